@@ -1,4 +1,4 @@
-//! The permissions that activities need, so that they can be asked for before a run and named when one is missing.
+//! The permissions that activities need, for checking before a run and reporting missing ones.
 
 mod review;
 mod roles;
@@ -9,10 +9,8 @@ pub use review::lacking;
 pub use roles::{Grantee, bindings, roles_granting};
 use windlass_cluster::lease;
 
-/// One permission.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Permission {
-    /// The verb.
     pub verb: &'static str,
     /// The API group; empty for the core group.
     pub group: &'static str,
@@ -20,7 +18,7 @@ pub struct Permission {
     pub resource: &'static str,
     /// The namespace; none for cluster-wide permissions.
     pub namespace: Option<&'static str>,
-    /// The one object that it is for; none for all.
+    /// Restricts it to one object; `None` means all.
     pub name: Option<&'static str>,
 }
 
@@ -52,7 +50,7 @@ impl fmt::Display for Permission {
     }
 }
 
-/// A permission in the whole cluster.
+/// A cluster-wide permission.
 pub const fn on(verb: &'static str, group: &'static str, resource: &'static str) -> Permission {
     Permission { verb, group, resource, namespace: None, name: None }
 }
@@ -66,14 +64,14 @@ pub(crate) const fn within(
     Permission { verb, group, resource, namespace: Some(namespace), name: None }
 }
 
-/// What a worker needs to drive a cluster alone; the namespace itself comes with the roles.
+/// For holding the lease. The namespace is created with the roles.
 pub const LEASE: [Permission; 3] = [
     within(lease::NAMESPACE, "get", "coordination.k8s.io", "leases").named(lease::NAME),
     within(lease::NAMESPACE, "create", "coordination.k8s.io", "leases"),
     within(lease::NAMESPACE, "patch", "coordination.k8s.io", "leases").named(lease::NAME),
 ];
 
-/// What a mirror in the cluster needs, and whoever adopts from it.
+/// For writing an in-cluster replica, or adopting from it.
 pub const MIRROR: [Permission; 4] = [
     within(lease::NAMESPACE, "create", "", "secrets"),
     within(lease::NAMESPACE, "delete", "", "secrets"),
@@ -89,7 +87,7 @@ pub(crate) const READ_VERSION: Permission = on("get", CONFIG, "clusterversions")
 pub(crate) const PATCH_VERSION: Permission = on("patch", CONFIG, "clusterversions").named("version");
 pub(crate) const LIST_POOLS: Permission = on("list", MACHINE_CONFIG, "machineconfigpools");
 
-/// Most clusters have none of these, and an older role does not name them.
+/// Most clusters have none of these, and older roles do not cover them.
 pub(crate) const LIST_OS_CONFIGS: Permission = on("list", MACHINE_CONFIG, "machineosconfigs");
 
 pub(crate) const LIST_HEALTH_CHECKS: Permission = within(MACHINES, "list", MACHINE, "machinehealthchecks");
@@ -99,7 +97,7 @@ pub(crate) const READ_GATES: &[Permission] = &[
     within("openshift-config", "get", "", "configmaps").named("admin-acks"),
 ];
 
-/// What the shared watches need, and a look at a drain that does not end and at machines that are being deleted.
+/// For the shared watches, and for inspecting stuck drains and machines being deleted.
 pub(crate) const WAIT: &[Permission] = &[
     READ_VERSION,
     on("list", CONFIG, "clusterversions"),

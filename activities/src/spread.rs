@@ -4,28 +4,26 @@ use std::iter::Sum;
 
 use serde::{Deserialize, Serialize};
 
-/// How long something takes, in one of two cases and in nine of ten.
+/// The median and 90th percentile of a duration.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Spread {
-    /// Half of the cases take no longer.
     pub p50_seconds: u64,
-    /// Nine of ten cases take no longer.
     pub p90_seconds: u64,
 }
 
 impl Spread {
     pub const ZERO: Self = Self::seconds(0);
 
-    /// Three good samples, half a minute apart; or operators that take their time.
+    /// Three healthy samples 30 seconds apart, or slow operators.
     pub const SETTLE: Self = Self { p50_seconds: 60, p90_seconds: 20 * 60 };
 
-    /// A pool that renders, or nodes that change pools without a reboot.
+    /// Rendering a pool, or moving nodes between pools without a reboot.
     pub const RECONCILE: Self = Self { p50_seconds: 60, p90_seconds: 10 * 60 };
 
-    /// A pod that is started again, or a database that agrees.
+    /// A pod restart, or a database reaching consensus.
     pub const POD_RESTART: Self = Self { p50_seconds: 20, p90_seconds: 2 * 60 };
 
-    /// A few pods that are started again, one after the other.
+    /// A rolling restart of a few pods.
     pub const POD_ROLLOUT: Self = Self { p50_seconds: 2 * 60, p90_seconds: 6 * 60 };
 
     /// A copy of a few megabytes, or a short-lived pod on a node.
@@ -56,8 +54,7 @@ impl Spread {
         Self { p50_seconds: p50 * 60, p90_seconds: p90 * 60 }
     }
 
-    /// So many of them, one after the other. The slow case is slow each time: the rounds of a pool share their hardware and
-    /// their disruption budgets, so that they do not even out.
+    /// Scales to `rounds` sequential rounds. The p90 scales linearly: a pool's rounds share hardware and PDBs, so they do not average out.
     #[must_use]
     pub const fn times(self, rounds: u64) -> Self {
         Self { p50_seconds: self.p50_seconds.saturating_mul(rounds), p90_seconds: self.p90_seconds.saturating_mul(rounds) }

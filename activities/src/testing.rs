@@ -15,7 +15,7 @@ pub(crate) fn offer(version: &str, channels: &[&str]) -> PublishedRelease {
     PublishedRelease { version: version.to_owned(), image: release(version).image, channels, architecture: None }
 }
 
-/// Brings the whole control plane to a release that began an hour ago.
+/// Completes a control-plane update that started an hour ago.
 pub(crate) fn updated_to(snapshot: &mut Snapshot, release: &Release) {
     let text = release.version.to_string();
     version(snapshot, |version| {

@@ -1,4 +1,4 @@
-//! How long a command takes that only looks: `cargo bench -p windlass --bench startup`.
+//! Latency of read-only commands: `cargo bench -p windlass --bench startup`.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -6,17 +6,17 @@ use std::time::{Duration, Instant};
 
 const ROUNDS: usize = 51;
 
-/// Nobody notices less than a frame or two.
+/// Less than a frame or two is imperceptible.
 const TARGET: Duration = Duration::from_millis(20);
 
 type Failure = Box<dyn std::error::Error>;
 
 fn main() -> Result<(), Failure> {
-    // `cargo test --benches` only wants to know whether this still runs.
+    // `cargo test --benches` only checks that this runs.
     let rounds = if std::env::args().any(|arg| arg == "--bench") { ROUNDS } else { 1 };
     let home = tempfile::tempdir()?;
     let journal = home.path().join("journal");
-    // A run of an ordinary update, some hundred events.
+    // An ordinary update run, with a few hundred events.
     let rehearsed = windlass(&journal).args(["rehearse", "eus-update"]).output()?;
     assert!(rehearsed.status.success(), "{}", String::from_utf8_lossy(&rehearsed.stderr));
     for line in ["--version", "list", "status latest", "history latest", "explain latest"] {

@@ -16,12 +16,12 @@ pub(crate) struct App {
     pub(crate) ui: Ui,
     pub(crate) runner: Runner,
     pub(crate) global: Global,
-    /// How a person is called.
+    /// Notification channels.
     pub(crate) notify: Channels,
 }
 
 impl App {
-    /// The journal's directory: as named, else under the XDG state directory.
+    /// The journal directory; defaults to one under the XDG state directory.
     pub(crate) fn journal(&self) -> Result<PathBuf, Failure> {
         self.runner.journal_dir().map(Path::to_owned)
     }

@@ -1,6 +1,6 @@
-//! The clock of a command: the machine's, or the one that a sped-up simulated cluster tells in its kubeconfig.
+//! A command's clock: the system's, or the accelerated one that a simulated cluster declares in its kubeconfig.
 //!
-//! On a cluster whose hours pass in seconds, a worker that slept half a real minute between two looks would see nothing of them.
+//! When hours pass in seconds, a worker sleeping 30 real seconds between polls would miss everything.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -13,7 +13,7 @@ use windlass_engine::{Clock, SystemClock, Timestamp};
 /// The name of the kubeconfig's extension.
 const EXTENSION: &str = windlass_sim::serve::CLOCK_EXTENSION;
 
-/// What to work with on the cluster that the options lead to. Whatever is wrong with a kubeconfig is said when connecting.
+/// Settings for the selected cluster. Kubeconfig errors are reported on connect, not here.
 pub(crate) fn settings(connection: &Connection) -> Settings {
     match from_kubeconfig(connection) {
         Some(clock) => Settings::simulated(Arc::new(clock)),
@@ -28,11 +28,11 @@ fn from_kubeconfig(connection: &Connection) -> Option<AcceleratedClock> {
 /// A clock that runs faster than the machine's.
 #[derive(Clone, Copy, Debug, Deserialize)]
 struct AcceleratedClock {
-    /// The machine's time when the cluster began, in microseconds.
+    /// System time when the cluster started.
     began_micros: i64,
-    /// What the cluster's clock showed then.
+    /// The cluster's time at that moment.
     showed_micros: i64,
-    /// Its seconds in one of the machine's.
+    /// Simulated seconds per real second.
     speed: f64,
 }
 

@@ -1,4 +1,4 @@
-//! From the command line to the command and back to an exit code.
+//! Parses the command line, runs the command and returns an exit code.
 
 use std::ffi::OsString;
 use std::io::IsTerminal as _;
@@ -19,7 +19,6 @@ use crate::exit::exit_code;
 use crate::live::notify::{self, Channels};
 use crate::output::ui::{Detail, Format, Ui};
 
-/// Runs the program.
 pub(crate) fn main() -> ExitCode {
     completion::answer();
     let words: Vec<OsString> = std::env::args_os().collect();
@@ -41,16 +40,16 @@ pub(crate) fn main() -> ExitCode {
     ExitCode::from(code)
 }
 
-/// The command line, with what the config file adds to it.
+/// Parses the command line and merges in the config file.
 fn parse(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
     let matches = usage::parse(words).map_err(|error| refuse(&error, words))?;
     let cli = Cli::from_arg_matches(&matches).map_err(|error| refuse(&error, words))?;
     let ui = cli.global.ui();
     let config = match Config::load() {
         Ok(config) => config,
-        // It says so itself.
+        // The `config` command reports the error itself.
         Err(_) if matches!(cli.command, CliCommand::Config(_)) => Config::default(),
-        // An approval in the night does not fail for a mistake in the calendar.
+        // A calendar mistake must not block an approval in the middle of the night.
         Err(failure) if !cli.command.plans() => {
             ui.info(&format!("ignoring the config file: {}", failure.message));
             Config::default()
@@ -77,7 +76,7 @@ fn parse(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
     Ok((cli, Channels { command, is_typed, bell: config.bell() }))
 }
 
-/// Whether a journal has a mirror, or a worker that would have to be told of one.
+/// Whether a journal has a replica, or a worker that would have to be notified of one.
 fn has_replica_or_worker(dir: &Path) -> bool {
     has_replica(dir) || block_on(async { Ok(find_worker(dir).await.is_some()) }).unwrap_or(false)
 }
@@ -93,15 +92,15 @@ fn block_on<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, F
         )
     })?;
     let outcome = runtime.block_on(command);
-    // A thread that still reads the terminal must not hold the program.
+    // A thread still reading the terminal must not block exit.
     runtime.shutdown_background();
     outcome
 }
 
-/// kube logs the whole address of each request, also a probe's secret one. Requests to the cluster are logged by us.
+/// kube logs each full URL, including a probe's secret one. We log cluster requests ourselves.
 const ADDRESSES_OFF: &str = "kube_client::client::builder=off";
 
-/// Diagnostics, only when asked for: the journal is the record, not the log.
+/// Diagnostics are opt-in: the journal is the record, not the log.
 fn log_to_stderr(verbose: u8) {
     let named = std::env::var("WINDLASS_LOG").or_else(|_| std::env::var("RUST_LOG")).ok();
     let asked = (verbose > 1).then(|| "debug".to_owned());
@@ -115,10 +114,10 @@ fn log_to_stderr(verbose: u8) {
     }
 }
 
-/// Help and version go to stdout; everything else is one line and what to type.
+/// Help and version go to stdout; errors are one line plus a suggestion.
 fn refuse(error: &clap::Error, words: &[OsString]) -> ExitCode {
     if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
-        // With stdout gone there is nobody left to read it.
+        // With stdout closed, there is nowhere to report this.
         let _ = error.print();
         return ExitCode::SUCCESS;
     }

@@ -2,22 +2,19 @@
 
 use windlass_runner::{Failure, FailureClass};
 
-/// What every command returns.
 pub(crate) type Outcome = Result<Exit, Failure>;
 
-/// How a command that was carried out ended.
+/// The result of a command that ran to completion.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Exit {
-    /// All is done.
     Done,
-    /// The run failed or was cancelled; what it said has been printed.
+    /// The run failed or was cancelled; its error has been printed.
     RunFailed,
     /// The run is parked, waits at a gate, or was left resumable; the next command has been printed.
     NeedsPerson,
 }
 
 impl Exit {
-    /// The exit code.
     pub(crate) const fn code(self) -> u8 {
         match self {
             Self::Done => 0,

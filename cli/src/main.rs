@@ -16,7 +16,7 @@ mod steer;
 
 use std::process::ExitCode;
 
-/// A simulated cluster is millions of small JSON values, which this keeps close together.
+/// Improves locality for the millions of small JSON values in a simulated cluster.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

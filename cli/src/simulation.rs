@@ -1,4 +1,4 @@
-//! A simulated cluster as the command line shapes it, and its time as the engine reads it.
+//! Builds a simulated cluster from command-line options, and exposes its clock to the engine.
 
 use std::future::Future;
 use std::path::PathBuf;
@@ -59,26 +59,24 @@ pub(crate) struct ShapeArgs {
     faults: Option<String>,
 }
 
-/// The seed where none is asked for.
+/// The default seed.
 const SEED: u64 = 1;
 
 impl ShapeArgs {
-    /// What random choices follow from.
     pub(crate) fn seed(&self) -> u64 {
         self.seed.unwrap_or(SEED)
     }
 
-    /// The faults that were asked for.
     pub(crate) fn faults(&self) -> Option<&str> {
         self.faults.as_deref()
     }
 
-    /// What `--faults` takes, if that is what was asked (`--faults help`).
+    /// The help text, if `--faults help` was given.
     pub(crate) fn faults_help(&self) -> Option<String> {
         matches!(self.faults.as_deref().map(str::trim), Some("help" | "list" | "?")).then(faults_help)
     }
 
-    /// As [`ShapeArgs::plan`], for a cluster that is served: like real ones, it has an id that no other has, unless a seed is asked for.
+    /// Like `plan`, for a served cluster. It gets a unique id, like a real one, unless a seed is given.
     pub(crate) fn plan_served(&self) -> Result<PlannedSim, Failure> {
         let mut planned = self.plan(|_| {})?;
         if self.seed.is_none() && planned.shape.copied.is_none() {
@@ -89,8 +87,7 @@ impl ShapeArgs {
         Ok(planned)
     }
 
-    /// The cluster as asked for, with what is wrong with it from the start and what goes wrong later; `suit` makes it one that a
-    /// workflow is for, whatever was asked for.
+    /// The requested cluster, with its initial and later faults. `suit` adapts it to a workflow, overriding the options.
     pub(crate) fn plan(&self, suit: impl Fn(&mut ClusterShape)) -> Result<PlannedSim, Failure> {
         let faults = Faults::read(self.faults.as_deref().unwrap_or_default()).map_err(|e| instructed(&e.to_string()))?;
         let copied = self.from.as_deref().map(SnapshotFile::load).transpose().map_err(|e| instructed(&e.to_string()))?;
@@ -116,7 +113,7 @@ impl ShapeArgs {
         }
         if let Some(plugin) = self.network {
             shape.network = plugin;
-            // Who names it looks at what migrations of the network do; Kuryr has nothing like it.
+            // Naming a plugin implies testing migrations, so add egress. Kuryr has no equivalent.
             shape.egress = plugin != CniPlugin::Kuryr;
         }
         if shape.network == CniPlugin::Kuryr {
@@ -161,7 +158,7 @@ fn faults_help() -> String {
     text
 }
 
-/// Refuses a number of nodes that leaves a pool another size than it was given. An empty pool takes what is left over.
+/// Refuses a node count that contradicts the pool sizes. An empty pool takes the remainder.
 fn refuse_other_sizes(nodes: &str, named: &str, before: &[PoolShape], after: &[PoolShape]) -> Result<(), Failure> {
     let kept = |pool: &PoolShape| pool.nodes == 0 || after.iter().any(|now| now.name == pool.name && now.nodes == pool.nodes);
     if before.iter().all(kept) {
@@ -177,14 +174,14 @@ fn refuse_other_sizes(nodes: &str, named: &str, before: &[PoolShape], after: &[P
 /// A simulated cluster that is not built yet.
 pub(crate) struct PlannedSim {
     pub(crate) shape: ClusterShape,
-    /// Where its time begins.
+    /// The start of simulated time.
     pub(crate) epoch: DateTime<Utc>,
     scenario: Scenario,
     notes: Vec<String>,
     is_troubled: bool,
 }
 
-/// How long what is wrong from the start has been so when somebody first looks: operators report within minutes.
+/// The age of initial faults when first observed. Operators report within minutes.
 const SETTLING: Duration = Duration::from_secs(5 * 60);
 
 impl PlannedSim {
@@ -195,7 +192,7 @@ impl PlannedSim {
         })
     }
 
-    /// As [`PlannedSim::start`], with real database servers of this machine under Kube-OVN.
+    /// Like `start`, but backs Kube-OVN with real local database servers.
     pub(crate) fn start_on_real_raft(mut self, clock: SimClock) -> Result<Sim, Failure> {
         let Some(kube_ovn) = &mut self.shape.kube_ovn else {
             return Err(Failure::usage("--raft needs Kube-OVN", "add --kube-ovn"));
@@ -209,14 +206,14 @@ impl PlannedSim {
         Sim::start_with(self.shape, self.scenario, clock, Arc::new(raft)).map_err(unbuildable)
     }
 
-    /// Says what of a snapshot is simulated otherwise.
+    /// Reports where the simulation differs from the snapshot.
     pub(crate) fn print_notes(&self, ui: &Ui) {
         for note in &self.notes {
             ui.info(&format!("note: {note}"));
         }
     }
 
-    /// As [`PlannedSim::start`], and waits until trouble that is there from the start shows.
+    /// Like `start`, but waits until the initial faults are visible.
     pub(crate) async fn start_settled(self, clock: SimClock) -> Result<Sim, Failure> {
         let is_troubled = self.is_troubled;
         let sim = self.start(clock)?;
@@ -227,7 +224,7 @@ impl PlannedSim {
     }
 }
 
-/// Reads a release; a minor one stands for a version of it that is as old as the usual one.
+/// Parses a release. A bare minor version gets the patch number of `usual`.
 fn whole_version(text: &str, usual: &str) -> Result<String, Failure> {
     let wrong = |error| Failure::usage(error, "write it as in: --version 4.16.30");
     if let (Ok(minor), Err(_)) = (parse::minor(text), parse::version(text)) {
@@ -237,20 +234,19 @@ fn whole_version(text: &str, usual: &str) -> Result<String, Failure> {
     parse::version(text).map(|version| version.to_string()).map_err(wrong)
 }
 
-/// Reads a version of Kube-OVN; what follows the option without being one was not meant for it.
+/// Parses a Kube-OVN version. Any other word after the option was not meant as its value.
 fn kube_ovn_version(text: &str) -> Result<String, String> {
     let version = text.trim_start_matches('v');
     let said = |_| format!("{text:?} is not a version; write it as in --kube-ovn=1.13.2, or put --kube-ovn last");
     semver::Version::parse(version).map(|version| version.to_string()).map_err(said)
 }
 
-/// Reads the name of a network plugin.
 fn network(text: &str) -> Result<CniPlugin, String> {
     let known = CniPlugin::ALL.map(CniPlugin::name).join(", ");
     CniPlugin::named(text).ok_or_else(|| format!("{text:?} is not a simulated network plugin; use one of: {known}"))
 }
 
-/// The simulated cluster's errors say what could not be done, a colon, and what to do.
+/// Simulator errors have the form `problem: advice`.
 fn instructed(text: &str) -> Failure {
     match text.split_once(": ") {
         Some((what, advice)) => Failure::usage(format!("can't {what}"), advice),
@@ -258,7 +254,7 @@ fn instructed(text: &str) -> Failure {
     }
 }
 
-/// A Monday morning: simulated time begins there, so that two rehearsals of one seed are the same to the second.
+/// Simulated time starts on this Monday morning, so rehearsals with the same seed match to the second.
 const EPOCH_SECONDS: i64 = 1_762_156_800;
 
 /// Where simulated time begins, unless it is a real cluster's.
@@ -266,7 +262,7 @@ fn epoch() -> DateTime<Utc> {
     DateTime::from_timestamp(EPOCH_SECONDS, 0).unwrap_or_default()
 }
 
-/// Reads a factor: `600`, `600x`.
+/// Parses a factor: `600`, `600x`.
 pub(crate) fn speed(text: &str) -> Result<f64, String> {
     let factor = text.trim().trim_end_matches(['x', 'X', ' ']);
     factor.parse().map_err(|_| format!("{text:?} is not a factor, as in 600"))
@@ -294,7 +290,7 @@ impl Clock for SimulatedTime {
     }
 }
 
-/// The login at the cloud under a simulated cluster, where there is one.
+/// Credentials for the simulated cluster's cloud, if any.
 pub(crate) fn cloud_access(sim: &Sim) -> Option<CloudAccess> {
     let account = sim.openstack()?.account();
     let url = format!("http://openstack.sim{}", account.auth_path);

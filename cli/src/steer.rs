@@ -7,9 +7,9 @@ use windlass_runner::{Delivery, user_request};
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 
-/// Tells a run something, and says that it is done.
+/// Sends a request and prints a confirmation.
 pub(crate) async fn send(app: &App, run: RunId, reason: Option<String>, what: Action, done: &str) -> Outcome {
-    // Neither moves a run, so nothing follows.
+    // Neither advances a run, so there is no next command.
     let moves = !matches!(what, Action::Pause | Action::Note { .. });
     let delivery = app.runner.send(user_request(run, reason, what), &app.clock()).await?;
     app.ui.info(&format!("run {run:#}: {done}"));

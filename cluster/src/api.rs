@@ -17,10 +17,10 @@ use crate::error::{ApiCall, CallError};
 use crate::transport::{ApiResponse, unreadable};
 use crate::views::{ApiResource, Pod, View};
 
-/// Who writes, as it stands in the managed fields of what we change.
+/// Our name in `managedFields`.
 pub const FIELD_MANAGER: &str = "windlass";
 
-/// Objects a page: a large cluster's nodes come in a few pages of a megabyte or two each.
+/// Objects per page: a large cluster's nodes fit in a few pages of 1-2 MB.
 const PAGE: u32 = 500;
 
 /// A change to an object: only the fields that change.
@@ -35,7 +35,6 @@ pub enum Patch {
 /// Which objects to list.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Query {
-    /// Only in this namespace.
     pub namespace: Option<String>,
     /// A field selector: `spec.nodeName=worker-0`.
     pub fields: Option<String>,
@@ -71,7 +70,7 @@ impl Cluster {
         response.map(|response| self.observe(&response)).transpose()
     }
 
-    /// Reads one object's metadata; the rest of it does not leave the server.
+    /// Fetches only an object's metadata; the rest never leaves the server.
     pub async fn get_metadata<K: View>(&self, namespace: Option<&str>, name: &str) -> Result<Option<K>, CallError> {
         let response = self.send_get(K::RESOURCE, namespace, name, Projection::Metadata).await?;
         response.map(|response| self.observe(&response)).transpose()
@@ -99,7 +98,7 @@ impl Cluster {
         Ok(objects)
     }
 
-    /// Lists objects of a kind that not every cluster serves; none if it does not.
+    /// Lists an optional kind; empty if the cluster does not serve it.
     pub async fn list_if_served<K: View>(&self, query: &Query) -> Result<Vec<K>, CallError> {
         match self.list(query).await {
             Err(error) if error.is_not_found() => Ok(Vec::new()),
@@ -107,12 +106,12 @@ impl Cluster {
         }
     }
 
-    /// Changes one object and returns it as it then is.
+    /// Patches an object and returns the result.
     pub async fn patch<K: View>(&self, namespace: Option<&str>, name: &str, patch: &Patch) -> Result<K, CallError> {
         self.observe(&self.send_patch(K::RESOURCE, namespace, name, patch, Fencing::Enforced).await?)
     }
 
-    /// As [`Cluster::patch`], past the fence: for the lease itself.
+    /// Like [`Cluster::patch`], but bypasses the fence. For the lease itself.
     pub(crate) async fn patch_unfenced<K: View>(
         &self,
         namespace: Option<&str>,
@@ -122,22 +121,22 @@ impl Cluster {
         self.send_patch(K::RESOURCE, namespace, name, patch, Fencing::Exempt).await?.parse(K::from_json)
     }
 
-    /// Creates one object from its whole text and returns it.
+    /// Creates an object from its manifest and returns it.
     pub async fn create<K: View>(&self, namespace: Option<&str>, object: &Value) -> Result<K, CallError> {
         self.send_create(K::RESOURCE, namespace, object, Fencing::Enforced).await?.parse(K::from_json)
     }
 
-    /// As [`Cluster::create`], past the fence: for the lease itself.
+    /// Like [`Cluster::create`], but bypasses the fence. For the lease itself.
     pub(crate) async fn create_unfenced<K: View>(&self, namespace: Option<&str>, object: &Value) -> Result<K, CallError> {
         self.send_create(K::RESOURCE, namespace, object, Fencing::Exempt).await?.parse(K::from_json)
     }
 
-    /// Deletes the one object that has this uid.
+    /// Deletes the object only if its UID matches.
     pub async fn delete<K: View>(&self, namespace: Option<&str>, name: &str, uid: &str) -> Result<(), CallError> {
         self.send_delete(K::RESOURCE, namespace, name, uid).await?.parse(ignore)
     }
 
-    /// Evicts the one pod that has this uid, if its budgets allow.
+    /// Evicts the pod if its UID matches and its PDBs allow.
     pub async fn evict(&self, namespace: &str, name: &str, uid: &str) -> Result<(), CallError> {
         let eviction = json!({
             "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"namespace": namespace, "name": name},

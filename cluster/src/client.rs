@@ -1,4 +1,4 @@
-//! A cluster: typed reads and smallest writes over one link, bound to the cluster's id.
+//! Typed reads and minimal writes over one connection, bound to the cluster ID.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -20,7 +20,7 @@ use crate::snapshot::Snapshot;
 use crate::transport::ApiTransport;
 use crate::watches::WatchCache;
 
-/// What every activity works on: one cluster, whatever the name of the context that leads to it.
+/// The cluster that activities work on, independent of the context name.
 pub struct Cluster {
     pub(crate) transport: Arc<ApiTransport>,
     pub(crate) external: ExternalTransport,
@@ -33,15 +33,14 @@ pub struct Cluster {
     pub(crate) clouds: Clouds,
 }
 
-/// What a cluster is told about its surroundings.
+/// The environment of a cluster client.
 #[derive(Clone)]
 pub struct Settings {
-    /// Tells the time.
     pub clock: Arc<dyn Clock>,
-    /// How many calls may be made; none is no limit.
+    /// API rate limit; `None` is unlimited.
     pub budget: Option<CallBudget>,
     pub external: ExternalTransport,
-    /// The login at the cloud under it, where it is not to be looked for in `clouds.yaml`.
+    /// Cloud credentials to use instead of `clouds.yaml`.
     pub cloud: Option<CloudAccess>,
 }
 
@@ -57,12 +56,11 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// For a simulated cluster: its clock, no limit on calls, and no host.
+    /// For a simulated cluster: its clock, no rate limit and no hosts.
     pub fn simulated(clock: Arc<dyn Clock>) -> Self {
         Self { clock, budget: None, external: ExternalTransport::simulated_hosts(), cloud: None }
     }
 
-    /// With a login at the cloud under it.
     #[must_use]
     pub fn with_cloud(self, cloud: Option<CloudAccess>) -> Self {
         Self { cloud, ..self }
@@ -70,14 +68,14 @@ impl Settings {
 }
 
 impl Cluster {
-    /// Takes a client as it is, such as one on a simulated cluster in memory, and asks the cluster for its id.
+    /// Wraps an existing client, such as an in-memory simulator's, and reads the cluster ID.
     pub async fn from_client(client: kube::Client, settings: Settings) -> Result<Self, ConnectError> {
         let external = settings.external.serving_http_from(client.clone());
         let transport = ApiTransport::new(None, client, Limiter::new(settings.budget), settings.clock);
         Self::over(transport, external, settings.cloud).await
     }
 
-    /// No cluster: for commands that need to know what activities are and reach nothing. Whatever is asked of it fails.
+    /// A placeholder for commands that only need activity metadata. Every call fails.
     pub fn absent() -> Self {
         let unreachable = tower::service_fn(|_: Request<kube::client::Body>| async {
             Err::<http::Response<kube::client::Body>, _>(std::io::Error::other("this command has no connection to a cluster"))
@@ -119,7 +117,7 @@ impl Cluster {
         Ok(Self::new(transport, external, identity, cloud))
     }
 
-    /// With hosts that may get credentials unencrypted.
+    /// Sets the hosts that may receive credentials unencrypted.
     #[must_use]
     pub fn allowing(self, plain_http: PlainHttp) -> Self {
         Self { plain_http, ..self }
@@ -130,38 +128,37 @@ impl Cluster {
         &self.plain_http
     }
 
-    /// The cluster's id.
     pub fn id(&self) -> &ClusterId {
         &self.id
     }
 
-    /// Says where this machine keeps what runs copy from the cluster, such as databases before they are changed; the first word holds.
+    /// Sets the local directory for copies from the cluster, such as database backups. The first call wins.
     pub fn keep_files_in(&self, dir: PathBuf) {
         self.files.get_or_init(|| dir);
     }
 
-    /// Says which pools earlier runs of our journal left paused; the first word holds.
+    /// Records the pools that earlier runs in this journal left paused. The first call wins.
     pub fn remember_left_paused(&self, pools: Vec<PoolName>) {
         self.left_paused.get_or_init(|| pools);
     }
 
-    /// The pools that earlier runs of our journal left paused, for the run that continues.
+    /// Pools that earlier runs in this journal left paused, for the follow-up run.
     pub fn left_paused(&self) -> &[PoolName] {
         self.left_paused.get().map(Vec::as_slice).unwrap_or_default()
     }
 
-    /// Where this machine keeps what runs copy from the cluster.
+    /// The local directory for copies from the cluster.
     pub fn files(&self) -> Result<&Path, ActivityError> {
         let nowhere = || ActivityError::permanent("no-place", "there is no folder for backups; choose a journal with --journal");
         self.files.get().map(PathBuf::as_path).ok_or_else(nowhere)
     }
 
-    /// Refuses to work on a cluster that is not OpenShift's.
+    /// Fails unless this is an OpenShift cluster.
     pub fn check_openshift(&self) -> Result<(), ConnectError> {
         if self.is_openshift { Ok(()) } else { Err(ConnectError::NotOpenShift { server: self.transport.address.clone() }) }
     }
 
-    /// Refuses to work on another cluster than the run was started for.
+    /// Fails if the run was started for a different cluster.
     pub fn check_identity(&self, expected: &str) -> Result<(), ConnectError> {
         if self.id.as_str() == expected {
             return Ok(());
@@ -169,17 +166,17 @@ impl Cluster {
         Err(ConnectError::OtherCluster { expected: expected.to_owned(), found: self.id.as_str().to_owned() })
     }
 
-    /// Says of each call that it is about to be made; the first listener stays.
+    /// Registers a listener that runs before each call. The first listener wins.
     pub fn on_call(&self, listener: impl Fn(&ApiCall) + Send + Sync + 'static) {
         self.transport.listener.get_or_init(|| Box::new(listener));
     }
 
-    /// The cluster's own time, as far as its answers tell.
+    /// The cluster's time, estimated from its responses.
     pub fn time(&self) -> Timestamp {
         self.transport.time.at(self.transport.clock.now())
     }
 
-    /// How far the cluster's clock and ours are apart.
+    /// The difference between the cluster's clock and ours.
     pub fn clock_skew(&self) -> std::time::Duration {
         self.transport.time.skew()
     }
@@ -194,7 +191,7 @@ impl Cluster {
         self.transport.read_your_writes.is_reached(snapshot)
     }
 
-    /// Takes note that the login has ended, and reads the kubeconfig again.
+    /// Marks the login as expired and reloads the kubeconfig.
     pub(crate) async fn renew_login(&self) {
         self.transport.note_login(true);
         crate::connect::identity::renew(&self.transport, &self.id).await;

@@ -12,14 +12,14 @@ use windlass_engine::ActivityError;
 use crate::error::CallFailure;
 use crate::shell;
 
-/// A release image is some hundred megabytes away at worst, a cloud's answers are seconds away.
+/// Enough to pull a release image of a few hundred MB; cloud calls take seconds.
 const LIMIT: Duration = Duration::from_secs(15 * 60);
-/// How much of the output is looked at.
+/// Maximum bytes of output kept.
 const OUTPUT: u64 = 64 * 1024;
-/// How much of it is repeated when the command fails.
+/// How much output is quoted when the command fails.
 const TAIL: usize = 600;
 
-/// Where a program is, by the PATH of this process.
+/// Looks up a program on this process's PATH.
 pub fn find(program: &str) -> Option<PathBuf> {
     find_in(program, &std::env::var_os("PATH")?)
 }
@@ -31,9 +31,9 @@ fn find_in(program: &str, path: &OsStr) -> Option<PathBuf> {
         .find(|file| file.is_file())
 }
 
-/// Runs a program to its end. A failure is said to be unknown: it may have done part of its work.
+/// Runs a program to completion. A failure has an unknown outcome: part of the work may be done.
 ///
-/// What it prints is not repeated: it works with the logins of registries and clouds, and errors are recorded.
+/// Output is never quoted: the program handles registry and cloud credentials, and errors are recorded.
 pub async fn run(program: &Path, arguments: &[String]) -> Result<(), ActivityError> {
     let name = program.file_name().and_then(OsStr::to_str).unwrap_or("the command");
     let message = match output(program, arguments, LIMIT).await {
@@ -53,7 +53,7 @@ pub async fn run(program: &Path, arguments: &[String]) -> Result<(), ActivityErr
     Err(ActivityError::unknown("command-failed", message))
 }
 
-/// Runs a program to its end, and stops it when its time is over; of what it says the first part is kept.
+/// Runs a program, killing it on timeout. Keeps the start of its output.
 pub(crate) async fn output(program: &Path, arguments: &[String], limit: Duration) -> Result<CommandOutput, CallFailure> {
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
@@ -66,11 +66,11 @@ pub(crate) async fn output(program: &Path, arguments: &[String], limit: Duration
     Ok(CommandOutput { stdout, stderr, code })
 }
 
-/// Reads to the end and keeps the first part, so that a talkative program does not block.
+/// Drains the stream so a verbose program does not block, and keeps the start.
 async fn read(stream: Option<impl tokio::io::AsyncRead + Unpin>) -> Vec<u8> {
     let mut kept = Vec::new();
     if let Some(mut stream) = stream {
-        // What can't be read is only missing from a message.
+        // A read error only truncates a message.
         let _ = (&mut stream).take(OUTPUT).read_to_end(&mut kept).await;
         let _ = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await;
     }
@@ -84,7 +84,7 @@ pub fn tail(text: &str) -> &str {
     if text.is_empty() { "it printed nothing" } else { &text[begin..] }
 }
 
-/// Makes a directory that only its owner may look into.
+/// Creates a directory accessible only to its owner.
 pub async fn make_private(directory: &Path) -> Result<(), ActivityError> {
     let mut builder = tokio::fs::DirBuilder::new();
     builder.recursive(true);
@@ -95,19 +95,16 @@ pub async fn make_private(directory: &Path) -> Result<(), ActivityError> {
     })
 }
 
-/// A command that ended.
+/// The output of a finished command.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CommandOutput {
-    /// What it wrote to standard output.
     pub stdout: Vec<u8>,
-    /// What it wrote to standard error.
     pub stderr: Vec<u8>,
-    /// Its exit code.
     pub code: i32,
 }
 
 impl CommandOutput {
-    /// What it said, for people: standard error, else standard output.
+    /// Output for display: stderr, or else stdout.
     pub fn describe(&self) -> String {
         let said = if self.stderr.is_empty() { &self.stdout } else { &self.stderr };
         String::from_utf8_lossy(said).trim().to_owned()

@@ -1,4 +1,4 @@
-//! From a kubeconfig to a cluster, and back again when the login has ended in mid-run.
+//! Connects to a cluster from a kubeconfig, and reconnects when the login expires mid-run.
 
 mod access;
 mod certificate;
@@ -19,12 +19,12 @@ use crate::limiter::Limiter;
 use crate::transport::ApiTransport;
 
 impl Connection {
-    /// The names of the contexts that the kubeconfig has; none if it can't be read.
+    /// The kubeconfig's context names; empty if it is unreadable.
     pub fn contexts(&self) -> Vec<String> {
         Kubeconfig::read(self).map(|kubeconfig| kubeconfig.context_names()).unwrap_or_default()
     }
 
-    /// Whether the kubeconfig takes any server for the cluster: it has `insecure-skip-tls-verify`, or `http://`.
+    /// Whether the server's identity goes unverified: `insecure-skip-tls-verify` or `http://`.
     pub fn is_unverified(&self) -> bool {
         self.access().is_ok_and(|access| !access.verifies_server())
     }
@@ -33,7 +33,7 @@ impl Connection {
         ApiAccess::to(Kubeconfig::read(self)?.target(self.context.as_deref())?)
     }
 
-    /// What the kubeconfig's cluster has under this name among its extensions. Whatever is wrong with a kubeconfig is said when connecting.
+    /// The named extension of the kubeconfig's cluster. Kubeconfig errors are reported on connect, not here.
     pub fn extension(&self, name: &str) -> Option<serde_json::Value> {
         let target = Kubeconfig::read(self).and_then(|kubeconfig| kubeconfig.target(self.context.as_deref())).ok()?;
         target.cluster.extension(name).cloned()
@@ -41,12 +41,12 @@ impl Connection {
 }
 
 impl Cluster {
-    /// Connects as kubectl would, with the machine's clock and a polite number of calls.
+    /// Connects as kubectl would, with the system clock and a modest rate limit.
     pub async fn connect(connection: &Connection) -> Result<Self, ConnectError> {
         Self::connect_with(connection, Settings::default()).await
     }
 
-    /// Connects as kubectl would, in the given surroundings.
+    /// Connects as kubectl would, with the given settings.
     pub async fn connect_with(connection: &Connection, settings: Settings) -> Result<Self, ConnectError> {
         let access = connection.access()?;
         let (address, proxy) = (access.server(), access.proxy.clone());
@@ -57,7 +57,7 @@ impl Cluster {
         Self::over(transport, settings.external, settings.cloud).await
     }
 
-    /// Whether the login is a token that only pods of the cluster can check: nobody is let in by it while they have no network.
+    /// Whether the token is validated by pods in the cluster, and so fails while they have no network.
     pub async fn login_needs_pods(&self) -> bool {
         match &self.transport.kubeconfig {
             None => false,

@@ -1,4 +1,4 @@
-//! Copies of what is about to be changed, on the operator's machine beside the journal.
+//! Backups taken before a change, stored locally next to the journal.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -10,22 +10,22 @@ use crate::client::Cluster;
 use crate::command::make_private;
 use crate::text::hex;
 
-/// A copy that is on the disk.
+/// A backup on disk.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BackupFile {
-    /// Where it is, 0600.
+    /// The file has mode 0600.
     pub path: String,
-    /// SHA-256 of it, in hexadecimal digits.
+    /// Hex-encoded.
     pub sha256: String,
 }
 
 impl Cluster {
-    /// Makes a run's own folder under [`Cluster::files`], 0700; one that leads elsewhere is refused.
+    /// Creates a run's directory under [`Cluster::files`], mode 0700. Rejects paths that escape it.
     pub async fn make_folder(&self, folder: &str) -> Result<PathBuf, ActivityError> {
         make_folder(self.files()?, folder).await
     }
 
-    /// Keeps a text in a run's own folder, under a name that carries its digest.
+    /// Saves text in a run's directory, with its digest in the file name.
     pub async fn keep_copy(&self, folder: &str, name: &str, text: &str) -> Result<BackupFile, ActivityError> {
         let folder = self.make_folder(folder).await?;
         let sha256 = hex(&digest(&SHA256, text.as_bytes()));
@@ -39,7 +39,7 @@ impl Cluster {
     }
 }
 
-/// Makes a folder below another one, 0700; one that leads elsewhere is refused.
+/// Creates a subdirectory with mode 0700. Rejects paths that escape the parent.
 pub async fn make_folder(files: &Path, folder: &str) -> Result<PathBuf, ActivityError> {
     let below = Path::new(folder);
     if below.components().any(|part| !matches!(part, Component::Normal(_))) {
@@ -51,7 +51,7 @@ pub async fn make_folder(files: &Path, folder: &str) -> Result<PathBuf, Activity
     Ok(folder)
 }
 
-/// Writes a file that is on the disk before it has its name.
+/// Writes and syncs a file, then renames it into place.
 async fn write(folder: &Path, path: &Path, text: &str) -> std::io::Result<()> {
     use tokio::io::AsyncWriteExt as _;
     let part = path.with_extension("part");

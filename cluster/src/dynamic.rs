@@ -1,4 +1,4 @@
-//! Reading objects whole, of kinds that no view knows: for a picture of the cluster, never for a decision.
+//! Reads full objects of kinds without a view. For cluster snapshots, never for decisions.
 
 use serde_json::Value;
 
@@ -9,8 +9,7 @@ use crate::transport::ApiResponse;
 use crate::views::{ApiResource, ListPage};
 
 impl Cluster {
-    /// Lists all objects of a kind page by page and hands each over at once, so that never more than a page is held; none of them
-    /// if the cluster does not serve the kind.
+    /// Streams all objects of a kind, holding at most one page. Yields nothing if the kind is not served.
     pub async fn each_object(
         &self,
         served: ApiResource<'_>,

@@ -1,4 +1,4 @@
-//! Text files in the encodings in which people save them.
+//! Decodes text files in common encodings.
 
 use std::io::Read as _;
 
@@ -7,13 +7,13 @@ use encoding_rs::UTF_8;
 /// A file that is not text in UTF-8, nor in UTF-16 with a byte-order mark.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NotText {
-    /// It is in a code page of old, or not text at all.
+    /// A legacy code page, or binary data.
     #[error("line {line} has a character that is not UTF-8; save the file as UTF-8, then retry")]
     Encoding {
-        /// Counted from one.
+        /// 1-based.
         line: usize,
     },
-    /// Nothing tells which of the two orders its bytes are in.
+    /// The byte order cannot be determined.
     #[error("it is in UTF-16 without a byte-order mark, or not text; save the file as UTF-8, then retry")]
     Zeros,
 }
@@ -29,7 +29,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
     if text.contains('\0') { Err(NotText::Zeros) } else { Ok(text.into_owned()) }
 }
 
-/// The one value in a file, without the line end that `oc whoami -t > token` and editors add.
+/// Reads a file's single value, without the newline that `oc whoami -t > token` and editors add.
 pub fn read_secret(path: &str, what: &str) -> Result<String, String> {
     const LARGEST: u64 = 64 * 1024;
     let unreadable = |cause: String| format!("the {what} file {path} cannot be read: {cause}");

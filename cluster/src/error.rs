@@ -1,7 +1,6 @@
-//! What a failed call to the API server means: the one place where that is decided.
+//! The single place that classifies failed API calls.
 //!
-//! A read that failed may be repeated. A write that was refused did nothing; a write whose answer was lost may have
-//! taken effect, and is said to be unknown, never failed.
+//! A failed read can be retried. A rejected write had no effect. A write whose response was lost may have taken effect, so it is unknown, never failed.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,7 +11,7 @@ use windlass_engine::ActivityError;
 /// One call to the API server, for messages.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ApiCall {
-    /// The verb as permissions name it: `get`, `patch`.
+    /// The RBAC verb: `get`, `patch`.
     pub verb: &'static str,
     /// The API group; empty for the core group.
     pub group: String,
@@ -25,17 +24,17 @@ pub struct ApiCall {
 }
 
 impl ApiCall {
-    /// Whether the call changes anything, as far as its verb tells.
+    /// Whether the verb is a mutating one.
     pub fn is_write(&self) -> bool {
         !matches!(self.verb, "get" | "list" | "watch")
     }
 
-    /// Whether the call changes nothing although it is written: a question for one's own permissions.
+    /// Whether this is a review of our own permissions, which uses a write verb but changes nothing.
     pub(crate) fn is_review(&self) -> bool {
         self.group == "authorization.k8s.io"
     }
 
-    /// The permission that the call needs, as a person would grant it.
+    /// The required permission, in human-readable form.
     pub fn permission(&self) -> String {
         let group = if self.group.is_empty() { String::new() } else { format!(".{}", self.group) };
         let namespace = self.namespace.as_ref().map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
@@ -51,52 +50,46 @@ impl fmt::Display for ApiCall {
     }
 }
 
-/// How a call ended, short of success.
+/// How a call failed.
 #[derive(Debug)]
 pub enum CallFailure {
-    /// The server answered with an error.
+    /// The server returned an error.
     Answered {
-        /// What it said.
         status: Box<Status>,
-        /// How long it asks to wait.
+        /// The delay the server requested.
         retry_after: Option<Duration>,
     },
-    /// No connection came about: nothing was sent.
+    /// The connection failed; nothing was sent.
     NotSent(String),
-    /// The request may have been sent and no whole answer came.
+    /// The request may have been sent, but no complete response arrived.
     Lost(String),
-    /// No answer came in time.
     TimedOut(Duration),
-    /// The credentials could not be had: nothing was sent.
+    /// Credentials were unavailable; nothing was sent.
     NoCredentials(String),
-    /// Somebody else drives the cluster: nothing was sent.
+    /// Another process drives the cluster; nothing was sent.
     Fenced(String),
-    /// The answer could not be read.
+    /// The response could not be read.
     Unreadable(String),
 }
 
-/// A call that failed: which one, and how.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", self.message())]
 pub struct CallError {
-    /// The call.
     pub call: Box<ApiCall>,
-    /// How it ended.
     pub failure: CallFailure,
 }
 
 impl CallError {
-    /// Whether the server says that the object does not exist.
     pub fn is_not_found(&self) -> bool {
         self.code() == Some(404)
     }
 
-    /// Whether a precondition did not hold: the object changed since it was read.
+    /// Whether a precondition failed: the object changed since it was read.
     pub fn is_precondition(&self) -> bool {
         matches!(self.code(), Some(409 | 412)) || (self.code() == Some(422) && self.call.verb == "patch")
     }
 
-    /// Whether the login has ended.
+    /// Whether the login has expired.
     pub fn is_unauthorized(&self) -> bool {
         self.code() == Some(401) || matches!(self.failure, CallFailure::NoCredentials(_))
     }
@@ -138,7 +131,7 @@ impl CallError {
     }
 }
 
-/// What is said when the server no longer knows the login.
+/// The message for an expired login.
 pub(crate) const LOGIN_ENDED: &str = "the login has ended; run `oc login` for this cluster, the kubeconfig is read again";
 
 /// A `Status` without a message still has a reason.
@@ -146,7 +139,7 @@ fn said(status: &Status) -> &str {
     if status.message.is_empty() { &status.reason } else { &status.message }
 }
 
-/// Decides what the failure of a call means for the attempt that made it.
+/// Maps a failed call to the attempt's error.
 pub fn classify(error: &CallError) -> ActivityError {
     let message = error.to_string();
     let write = error.call.is_write();
@@ -162,7 +155,7 @@ pub fn classify(error: &CallError) -> ActivityError {
         CallFailure::TimedOut(_) if write => ActivityError::unknown("timeout", message),
         CallFailure::Lost(_) => ActivityError::transient("connection-lost", message),
         CallFailure::TimedOut(_) => ActivityError::transient("timeout", message),
-        // The write took effect, only its result can't be read: the next look at the object tells.
+        // The write took effect but its result is unreadable; the next read will show it.
         CallFailure::Unreadable(_) if write => ActivityError::unknown("unreadable", message),
         CallFailure::Unreadable(_) => ActivityError::permanent("unreadable", message),
     }
@@ -186,7 +179,7 @@ fn refused_write(status: &Status, retry_after: Option<Duration>, message: String
         409 | 412 => ActivityError::transient("conflict", message),
         429 => ActivityError::transient("too-many-requests", message),
         422 => ActivityError::permanent("invalid", message),
-        // The server sends Retry-After when it turned the request away before looking at it.
+        // The server sends Retry-After when it rejects a request without processing it.
         503 if retry_after.is_some() => ActivityError::transient("unavailable", message),
         400..500 => ActivityError::permanent("refused", message),
         _ => ActivityError::unknown("server-error", message),

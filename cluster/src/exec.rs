@@ -1,4 +1,4 @@
-//! Commands in the containers of pods.
+//! Runs commands in pod containers.
 
 use std::future::Future;
 use std::time::Duration;
@@ -19,47 +19,41 @@ use crate::error::{ApiCall, CallError, CallFailure};
 /// A command to be run in a container.
 #[derive(Clone, Copy, Debug)]
 pub struct Exec<'a> {
-    /// The pod's namespace.
     pub namespace: &'a str,
-    /// The pod.
     pub pod: &'a str,
-    /// The container.
     pub container: &'a str,
-    /// The command and its arguments; no shell reads them.
+    /// The command and its arguments; no shell is involved.
     pub words: &'a [&'a str],
-    /// Whether it only looks.
     pub effect: CommandEffect,
-    /// How long it may take: a command that asks a server that hangs never ends.
+    /// Timeout: a command that queries a hung server never exits.
     pub limit: Duration,
-    /// As much output is read of each stream; more is an error.
+    /// Output limit per stream; exceeding it is an error.
     pub max_bytes: u64,
 }
 
-/// What a command is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CommandEffect {
     /// It changes nothing: it may be repeated. Only known read-only commands skip the lease check.
     Read,
-    /// It changes something: when its end is not heard, it is not known whether it did.
+    /// Mutating: if the exit status is lost, the outcome is unknown.
     Write,
 }
 
 impl Cluster {
-    /// Runs a command in a container and waits for its end.
+    /// Runs a command in a container and waits for it to exit.
     ///
     /// # Errors
-    /// [`CallError`]: for an act, `Lost` and `TimedOut` mean that it may have been done.
+    /// [`CallError`]: after `Lost` or `TimedOut`, a mutating command may have taken effect.
     pub async fn exec(&self, exec: &Exec<'_>) -> Result<CommandOutput, CallError> {
         let mut stdout = Vec::new();
         let ended = self.exec_into(exec, &mut stdout).await?;
         Ok(CommandOutput { stdout, ..ended })
     }
 
-    /// As [`Cluster::exec`], but standard output goes where it is told as it comes, and is not in the result: for what is too much
-    /// for memory.
+    /// Like [`Cluster::exec`], but streams to `stdout` instead of the result, for output too large for memory.
     ///
     /// # Errors
-    /// As [`Cluster::exec`]; what could not be written there is `Unreadable`.
+    /// As [`Cluster::exec`]; a failed write to `stdout` is `Unreadable`.
     pub fn exec_into<'a>(
         &'a self,
         exec: &'a Exec<'a>,
@@ -118,7 +112,7 @@ impl Exec<'_> {
         let params = AttachParams::default().stdin(false).stdout(true).stderr(true).container(self.container);
         let mut process = pods.exec(self.pod, self.words.iter().copied(), &params).await.map_err(|error| refused(&error))?;
         let (stdout, stderr, status) = streams(&mut process)?;
-        // Too much output ends it at once: who does not read on would wait for ever.
+        // Abort on excess output: once we stop reading, the wait would never end.
         let status = async { Ok(status.await) };
         let mut said = Vec::new();
         let ((), (), status) = tokio::try_join!(self.copy_stream(stdout, to), self.copy_stream(stderr, &mut said), status)?;
@@ -129,7 +123,7 @@ impl Exec<'_> {
         Ok(CommandOutput { stdout: Vec::new(), stderr: said, code: exit_code(&status)? })
     }
 
-    /// Takes a stream to its end, as far as is allowed.
+    /// Copies a stream until EOF or the output limit.
     async fn copy_stream(
         &self,
         mut from: impl AsyncRead + Unpin,
@@ -150,7 +144,7 @@ impl Exec<'_> {
     }
 }
 
-/// Bytes that are read at once, as kubelets send them.
+/// Read buffer size, matching the kubelet's chunks.
 const PIECE: usize = 32 << 10;
 
 type Stream = Box<dyn AsyncRead + Send + Unpin>;
@@ -164,7 +158,7 @@ fn streams(process: &mut AttachedProcess) -> Result<Streams, CallFailure> {
     }
 }
 
-/// A command that ran ends with a status that has its exit code; anything else did not get so far.
+/// A command that ran has an exit code in its status; any other status means it did not get that far.
 fn exit_code(status: &Status) -> Result<i32, CallFailure> {
     if status.status.as_deref() == Some("Success") {
         return Ok(0);

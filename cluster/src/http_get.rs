@@ -16,10 +16,10 @@ use crate::client::Cluster;
 use crate::connect::error::root_cause;
 use crate::error::ApiCall;
 
-/// A server that is there takes the connection at once.
+/// A running server accepts connections immediately.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
-/// A large cluster's alerts are some hundred kilobytes.
+/// A large cluster's alerts take a few hundred kilobytes.
 const MAX_RESPONSE_BYTES: usize = 8 * 1024 * 1024;
 
 #[derive(Default)]
@@ -103,14 +103,14 @@ impl HttpGet<'_> {
         request.headers_mut().insert(header::AUTHORIZATION, bearer);
         let mut answer = send(client, request).await?;
         if !answer.status.is_success() {
-            // A refusal may quote what it refuses.
+            // An error response may echo the token.
             answer.body = String::from_utf8_lossy(&answer.body).replace(token, REDACTED).into_bytes();
         }
         Ok(answer)
     }
 }
 
-/// Sends a request and reads the answer up to a limit.
+/// Sends a request and reads the response up to a limit.
 async fn send(client: Client, request: Request<Body>) -> Result<HttpResponse, String> {
     let (parts, body) = client.send(request).await.map_err(|error| root_cause(&error))?.into_parts();
     let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|error| {

@@ -1,4 +1,4 @@
-//! Names of things in a cluster, each its own type so that two of them can't be swapped.
+//! Newtypes for cluster names and IDs, so they cannot be mixed up.
 
 use std::fmt;
 
@@ -12,12 +12,10 @@ macro_rules! name {
         pub struct $name(String);
 
         impl $name {
-            /// Takes the name as it stands in the cluster.
             pub fn new(name: impl Into<String>) -> Self {
                 Self(name.into())
             }
 
-            /// The name as text.
             pub fn as_str(&self) -> &str {
                 &self.0
             }
@@ -50,11 +48,10 @@ name! {
     RenderedConfig
 }
 name! {
-    /// A node.
     NodeName
 }
 name! {
-    /// A server of OpenStack's Nova, by its id.
+    /// The ID of an OpenStack Nova server.
     ServerId
 }
 name! {

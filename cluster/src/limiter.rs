@@ -1,28 +1,27 @@
-//! Keeps the number of calls polite: a token bucket on tokio's clock.
+//! API rate limiting: a token bucket on tokio's clock.
 
 use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Lets through a burst of calls and then a steady rate.
+/// Allows a burst of calls, then a steady rate.
 #[derive(Debug)]
 pub(crate) struct Limiter {
     budget: Option<TokenBucket>,
 }
 
-/// How many calls may be made.
+/// An API rate limit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CallBudget {
-    /// Calls a second in the long run.
+    /// The sustained rate.
     pub per_second: u32,
     /// Calls that may be made at once.
     pub burst: u32,
 }
 
 impl CallBudget {
-    /// What an ordinary user's client is expected to keep to on a shared API server: client-go's default rate in the long run, and
-    /// kubectl's burst, which is enough for a plan without a wait.
+    /// Normal limits for a user's client on a shared API server: client-go's default rate, and kubectl's burst, which fits a plan without throttling.
     pub const POLITE: Self = Self { per_second: 5, burst: 300 };
 }
 

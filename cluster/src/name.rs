@@ -1,10 +1,9 @@
-//! What people call a cluster.
+//! A cluster's human-readable name.
 
 use crate::client::Cluster;
 use crate::views::Infrastructure;
 
-/// The name that everything of an OpenShift cluster begins with in its cloud: `harbour-k8l84`. None where it can't be read: a name is a
-/// courtesy, and the id says the same.
+/// The prefix of an OpenShift cluster's cloud resources: `harbour-k8l84`. `None` if unreadable; the name is only a convenience, and the ID suffices.
 pub async fn cluster_name(cluster: &Cluster) -> Option<String> {
     cluster.check_openshift().ok()?;
     let infrastructure: Infrastructure = cluster.get(None, "cluster").await.ok()??;

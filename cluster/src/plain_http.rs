@@ -2,12 +2,12 @@
 
 use crate::shell::quote;
 
-/// The hosts that may get credentials unencrypted; none by default. It is the choice of who runs the command, and never part of a plan.
+/// Hosts that may receive credentials unencrypted; none by default. Chosen per command, never stored in a plan.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct PlainHttp(pub Vec<String>);
 
 impl PlainHttp {
-    /// Refuses to send credentials to an address, unless it is encrypted or allowed. The error has no more of it than the host.
+    /// Rejects a URL that is neither encrypted nor allowed. The error reveals only the host.
     pub fn check(&self, address: &str) -> Result<(), String> {
         let url: http::Uri = address.parse().map_err(|error| format!("the address is not valid: {error}"))?;
         let host = url.host().unwrap_or_default();

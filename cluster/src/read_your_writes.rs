@@ -1,4 +1,4 @@
-//! What single calls have seen already: a watch may lag behind our own writes, and its older picture must not be judged.
+//! Read-your-writes: a watch may lag behind our own writes, and its stale snapshot must not be evaluated.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -8,13 +8,13 @@ use kube::core::ObjectMeta;
 use crate::snapshot::{Objects, Snapshot};
 use crate::views::{ClusterVersion, MachineConfigPool, View};
 
-/// The newest generation of each object that a single call has brought.
+/// The newest generation of each object returned by a direct call.
 #[derive(Debug, Default)]
 pub(crate) struct ReadYourWrites {
     seen: Mutex<BTreeMap<(String, String), ObjectGeneration>>,
 }
 
-/// A generation counts within the life of one object.
+/// Generations are only comparable within one object's lifetime.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct ObjectGeneration {
     uid: String,
@@ -28,7 +28,7 @@ impl ObjectGeneration {
 }
 
 impl ReadYourWrites {
-    /// Takes note of an object that a single call has brought.
+    /// Records an object returned by a direct call.
     pub(crate) fn note(&self, plural: &str, metadata: &ObjectMeta) {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (plural.to_owned(), metadata.name.clone().unwrap_or_default());
@@ -40,7 +40,7 @@ impl ReadYourWrites {
         }
     }
 
-    /// Whether a picture is at least as new as everything that single calls have brought.
+    /// Whether a snapshot is at least as new as all results of direct calls.
     pub(crate) fn is_reached(&self, snapshot: &Snapshot) -> bool {
         self.covers::<ClusterVersion>(&snapshot.versions) && self.covers::<MachineConfigPool>(&snapshot.pools)
     }

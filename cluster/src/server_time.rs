@@ -1,4 +1,4 @@
-//! The cluster's own time: since-whens are written by its clock, so they are compared with its clock.
+//! Tracks the cluster's clock, so its timestamps are compared with its own time.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -6,10 +6,10 @@ use std::time::Duration;
 use chrono::DateTime;
 use windlass_engine::Timestamp;
 
-/// `Date` headers count whole seconds; an offset below this is no offset.
+/// `Date` headers have one-second resolution; smaller offsets than this are ignored.
 const RESOLUTION_MICROS: i64 = 1_500_000;
 
-/// What is known of the cluster's clock, from the `Date` of its answers and the times in its objects.
+/// The cluster's clock, estimated from `Date` headers and object timestamps.
 #[derive(Debug, Default)]
 pub(crate) struct ServerTime {
     seen: Mutex<ClockSamples>,
@@ -22,7 +22,7 @@ struct ClockSamples {
 }
 
 impl ServerTime {
-    /// Takes note of an answer's `Date` header, received at `local`.
+    /// Records a `Date` header received at `local`.
     pub(crate) fn note_date(&self, date: &str, local: Timestamp) {
         let Ok(date) = DateTime::parse_from_rfc2822(date) else { return };
         let ahead = date.timestamp_micros().saturating_sub(local.as_micros());
@@ -30,19 +30,19 @@ impl ServerTime {
         seen.ahead_micros = if ahead.abs() < RESOLUTION_MICROS { 0 } else { ahead };
     }
 
-    /// Takes note of a time that the cluster wrote into an object.
+    /// Records a timestamp that the cluster wrote into an object.
     pub(crate) fn note_event(&self, at: Timestamp) {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         seen.latest = seen.latest.max(at);
     }
 
-    /// The cluster's time when it is `local` here.
+    /// Converts local time to cluster time.
     pub(crate) fn at(&self, local: Timestamp) -> Timestamp {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         Timestamp::from_micros(local.as_micros().saturating_add(seen.ahead_micros)).max(seen.latest)
     }
 
-    /// How far the two clocks are apart.
+    /// The difference between the two clocks.
     pub(crate) fn skew(&self) -> Duration {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         Duration::from_micros(seen.ahead_micros.unsigned_abs())

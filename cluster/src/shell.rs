@@ -2,14 +2,14 @@
 
 use std::fmt::Display;
 
-/// A word as a POSIX shell reads it as itself; in quotes only if it needs them.
+/// Quotes a word for a POSIX shell, only if needed.
 pub fn quote(word: impl Display) -> String {
     let word = word.to_string();
     let is_plain = !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_=./:,@%+".contains(c));
     if is_plain { word } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
-/// A command line of these words.
+/// Joins words into a quoted command line.
 pub fn join(words: impl IntoIterator<Item = impl Display>) -> String {
     words.into_iter().map(quote).collect::<Vec<_>>().join(" ")
 }

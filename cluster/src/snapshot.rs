@@ -1,4 +1,4 @@
-//! What the watches last said, all of it at once: conditions judge this and nothing else.
+//! The latest state from all watches, and the only input to conditions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,64 +11,52 @@ use crate::views::{ClusterOperator, ClusterVersion, MachineConfigPool, Node, Vie
 /// Objects of one kind by name.
 pub type Objects<K> = Arc<BTreeMap<String, Arc<K>>>;
 
-/// A consistent picture of the cluster; cheap to clone.
+/// A consistent view of the cluster; cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct Snapshot {
-    /// The cluster's time at which the picture is judged.
+    /// The cluster time at which the snapshot is evaluated.
     pub now: Timestamp,
-    /// The ClusterVersion, under its name.
+    /// The ClusterVersion, keyed by name.
     pub versions: Objects<ClusterVersion>,
-    /// The cluster operators.
     pub operators: Objects<ClusterOperator>,
-    /// The machine config pools.
     pub pools: Objects<MachineConfigPool>,
-    /// The nodes.
     pub nodes: Objects<Node>,
-    /// The pool of each node, in the order of `nodes`; none in a picture that no watch keeps.
+    /// Each node's pool, in the order of `nodes`; `None` if no watch maintains the snapshot.
     pub homes: Option<Arc<[Option<String>]>>,
-    /// Since when each node that is being drained is.
+    /// The start time of each node's drain.
     pub draining_since: Arc<BTreeMap<String, Timestamp>>,
-    /// How each kind's watch is doing.
     pub watches: Watches,
 }
 
-/// How the watches are doing.
+/// The state of each kind's watch.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Watches {
-    /// ClusterVersion.
     pub versions: WatchState,
-    /// Cluster operators.
     pub operators: WatchState,
-    /// Machine config pools.
     pub pools: WatchState,
-    /// Nodes.
     pub nodes: WatchState,
 }
 
-/// How one watch is doing.
+/// The state of one watch.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct WatchState {
-    /// When it last brought something; none before the first whole list.
+    /// The time of the last event; `None` before the first complete list.
     pub as_of: Option<Timestamp>,
-    /// What keeps it from following the cluster.
     pub trouble: Option<WatchProblem>,
 }
 
-/// What keeps a watch from following the cluster.
+/// Why a watch is failing.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WatchProblem {
-    /// Since when, by our clock.
+    /// By our clock.
     pub since: Timestamp,
-    /// What went wrong.
     pub error: String,
-    /// What sort of thing it is.
     pub sort: WatchProblemKind,
 }
 
-/// What sort of trouble a watch has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum WatchProblemKind {
-    /// The server is away.
+    /// The server is unreachable.
     Connection,
     /// The server no longer accepts the login.
     Login,
@@ -76,30 +64,28 @@ pub enum WatchProblemKind {
     Permission,
 }
 
-/// Whether the API server can be followed.
+/// The state of the connection to the API server.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ApiState {
-    /// The first lists are not there yet.
+    /// The initial lists are still loading.
     Reading,
-    /// The picture follows the cluster.
+    /// The snapshot is current.
     Reachable,
-    /// The server is away.
+    /// The server is unreachable.
     Lost {
-        /// Since when, by our clock.
+        /// By our clock.
         since: Timestamp,
-        /// What went wrong.
         error: String,
     },
     /// The server no longer accepts the login.
     LoginEnded {
-        /// Since when, by our clock.
+        /// By our clock.
         since: Timestamp,
-        /// What went wrong, and what reading the kubeconfig again brought.
+        /// The error, and the result of reloading the kubeconfig.
         error: String,
     },
     /// A permission is missing.
     Forbidden {
-        /// Which.
         error: String,
     },
 }
@@ -117,7 +103,7 @@ impl Watches {
         self.all().into_iter().filter_map(|watch| watch.trouble.as_ref()).filter(|t| t.sort == sort).min_by_key(|t| t.since)
     }
 
-    /// Whether the API server can be followed: one watch that can't is enough to distrust the picture.
+    /// The overall API state. One failing watch makes the snapshot untrusted.
     pub fn api(&self) -> ApiState {
         if let Some(trouble) = self.first(WatchProblemKind::Permission) {
             return ApiState::Forbidden { error: trouble.error.clone() };
@@ -134,22 +120,19 @@ impl Watches {
 }
 
 impl Snapshot {
-    /// Whether the API server can be followed.
     pub fn api(&self) -> ApiState {
         self.watches.api()
     }
 
-    /// The ClusterVersion.
     pub fn version(&self) -> Option<&ClusterVersion> {
         self.versions.get("version").map(Arc::as_ref)
     }
 
-    /// A pool by name.
     pub fn pool(&self, name: &PoolName) -> Option<&MachineConfigPool> {
         self.pools.get(name.as_str()).map(Arc::as_ref)
     }
 
-    /// The operators that are part of the release. Where none names its owner, as in a trimmed copy of a cluster, all are.
+    /// The release's operators. If none has an owner, as in a trimmed cluster copy, returns all.
     pub fn release_operators(&self) -> impl Iterator<Item = &ClusterOperator> + Clone {
         let owned = self.operators.values().any(|operator| operator.is_of_release());
         self.operators.values().map(Arc::as_ref).filter(move |operator| !owned || operator.is_of_release())
@@ -171,8 +154,7 @@ impl Snapshot {
         self.nodes.values().map(Arc::as_ref).enumerate().filter(is_inside).map(|(_, node)| node)
     }
 
-    /// Works out which pool each node is in. Due when a label or a selector changed, or a node or a pool came or went: to ask for
-    /// each change of a node would take the square of their number.
+    /// Recomputes pool membership. Needed when labels or selectors change, or nodes or pools come or go; doing it on every node change would be quadratic.
     pub fn sort_nodes(&mut self) {
         let homes = self.nodes.values().map(|node| self.home(node).map(|pool| pool.name().to_owned()));
         self.homes = Some(homes.collect());

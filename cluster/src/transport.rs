@@ -1,4 +1,4 @@
-//! The link to one API server: single calls with a budget and a deadline, and the client that watches share.
+//! The transport to one API server: rate-limited calls with timeouts, and the client shared by watches.
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
@@ -23,39 +23,37 @@ use crate::read_your_writes::ReadYourWrites;
 use crate::server_time::ServerTime;
 use crate::views::{Lease, View};
 
-/// How long one call may take. A healthy server answers in milliseconds; one that goes through a leader change needs
-/// a few seconds; the server itself gives up after a minute.
+/// Timeout per call. A healthy server responds in milliseconds, a leader change takes a few seconds, and the server times out after a minute.
 pub(crate) const CALL_LIMIT: Duration = Duration::from_secs(30);
 
-/// Is told of calls.
+/// A callback for API calls.
 type Listener = Box<dyn Fn(&ApiCall) + Send + Sync>;
 
-/// The link to one API server.
+/// The transport to one API server.
 pub(crate) struct ApiTransport {
     /// Read again when the login expires; `None` for a ready-made client.
     pub(crate) kubeconfig: Option<Connection>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) time: ServerTime,
     pub(crate) read_your_writes: ReadYourWrites,
-    /// The server's address.
     pub(crate) address: String,
     pub(crate) proxy: Option<http::Uri>,
     client: watch::Sender<Client>,
     limiter: Limiter,
     login_ended: Mutex<Option<LoginEnded>>,
     pub(crate) refusals: Refusals,
-    /// Is told each call before it is made.
+    /// Notified before each call.
     pub(crate) listener: OnceLock<Listener>,
     fence: RwLock<Option<Arc<Fence>>>,
-    /// Who we are, once it was said.
+    /// Our identity, once set.
     pub(crate) us: OnceLock<Holder>,
 }
 
-/// That the server no longer accepts the login.
+/// The server no longer accepts the login.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct LoginEnded {
     pub(crate) since: Timestamp,
-    /// What reading the kubeconfig again brought.
+    /// The result of reloading the kubeconfig.
     pub(crate) note: Option<String>,
 }
 
@@ -78,12 +76,12 @@ impl ApiTransport {
         }
     }
 
-    /// The client of the moment, for watches; the receiver tells when there is another one.
+    /// The current client, for watches. The receiver signals replacements.
     pub(crate) fn client(&self) -> watch::Receiver<Client> {
         self.client.subscribe()
     }
 
-    /// Puts another client in place, or the same one again to make every watch begin anew.
+    /// Installs a new client, or the same one again to restart all watches.
     pub(crate) fn replace_client(&self, client: Option<Client>) {
         self.client.send_modify(|current| {
             if let Some(client) = client {
@@ -111,20 +109,20 @@ impl ApiTransport {
         }
     }
 
-    /// Puts every write from now on behind a fence.
+    /// Fences all subsequent writes.
     pub(crate) fn guard(&self, fence: Arc<Fence>) {
         *self.fence.write().unwrap_or_else(PoisonError::into_inner) = Some(fence);
     }
 
-    /// Waits for the turn of a call.
+    /// Waits for the rate limiter.
     pub(crate) async fn admit_turn(&self) {
         self.limiter.admit().await;
     }
 
-    /// Makes one call and returns the body of its answer. Behind a fence, a write that may not be made is not sent.
+    /// Makes one call and returns the response body. A write rejected by the fence is not sent.
     pub(crate) async fn exchange(&self, call: ApiCall, request: Request<Vec<u8>>) -> Result<Vec<u8>, CallError> {
         let client = self.client.borrow().clone();
-        // Its turn comes first: between the look at the lease and the sending there must be no waiting.
+        // Rate-limit first: nothing may wait between the lease check and the send.
         self.limiter.admit().await;
         let passage = self.admit(&client, &call).await?;
         let outcome = self.answer(client, &call, request).await;
@@ -134,7 +132,7 @@ impl ApiTransport {
         outcome.map_err(|failure| CallError { call: call.into(), failure })
     }
 
-    /// Makes one call past the fence, with a certain client if one is given: a renewed login is tried before it is put in place.
+    /// Makes one unfenced call, optionally with a specific client, to test a renewed login before installing it.
     pub(crate) async fn exchange_unfenced(
         &self,
         client: Option<Client>,
@@ -146,7 +144,7 @@ impl ApiTransport {
         self.answer(client, &call, request).await.map_err(|failure| CallError { call: call.into(), failure })
     }
 
-    /// Lets a call pass that changes something, if there is a fence; everything else needs none.
+    /// Checks a write against the fence, if any. Other calls always pass.
     pub(crate) async fn admit(&self, client: &Client, call: &ApiCall) -> Result<Option<WritePermit>, CallError> {
         if !call.is_write() || call.is_review() {
             return Ok(None);
@@ -162,7 +160,7 @@ impl ApiTransport {
         fence.admit(call, self.clock.as_ref(), &self.time, read_lease).await.map(Some)
     }
 
-    /// Takes note of how a call ended, and makes of a refusal that will pass what it is: a server that is not ready.
+    /// Records a call's outcome, and converts a transient 403 into a not-ready error.
     pub(crate) async fn judged<T>(
         &self,
         client: &Client,
@@ -186,7 +184,7 @@ impl ApiTransport {
         }
     }
 
-    /// Whether a permission is missing, after the server answered 403.
+    /// Whether a 403 really means a missing permission.
     pub(crate) async fn refuses(&self, client: &Client, call: &ApiCall) -> bool {
         let ready = is_ready(client).await;
         self.refusals.is_final(call, ready, self.clock.now())
@@ -227,7 +225,7 @@ async fn send_request(client: Client, request: Request<Vec<u8>>) -> Result<(Stat
 
 fn refusal(code: StatusCode, headers: &HeaderMap, body: &[u8]) -> CallFailure {
     let mut status = serde_json::from_slice::<Status>(body).unwrap_or_else(|_| {
-        // Proxies and load balancers answer with a page of their own.
+        // Proxies and load balancers return their own error pages.
         Status::failure(code.canonical_reason().unwrap_or("no reason given"), "")
     });
     status.code = code.as_u16();
@@ -240,7 +238,7 @@ pub(crate) fn call_on<K: View>(verb: &'static str, namespace: Option<&str>, name
     K::RESOURCE.call(verb, namespace, name)
 }
 
-/// Reads one object, with a client that is not in place yet if one is given; `None` if it does not exist.
+/// Reads one object, using the candidate client if given; `None` if it does not exist.
 pub(crate) async fn get_unfenced<K: View>(
     transport: &ApiTransport,
     candidate: Option<kube::Client>,

@@ -1,4 +1,4 @@
-//! The shared watches: four of them a cluster, whatever the number of waits, each feeding one snapshot.
+//! Shared watches: four per cluster regardless of the number of waits, all feeding one snapshot.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,17 +19,16 @@ use crate::snapshot::{Objects, Snapshot, WatchProblem, WatchProblemKind, WatchSt
 use crate::transport::{ApiTransport, call_on, get_unfenced};
 use crate::views::{ClusterOperator, ClusterVersion, Condition, Conditions as _, MachineConfigPool, Node, View};
 
-/// How often a healthy server is asked whether the watches still follow it: a dropped connection can stay silent for
-/// minutes.
+/// How often to check that the watches are current. A dropped connection can go unnoticed for minutes.
 const SAFETY_CHECK: Duration = Duration::from_secs(60);
 
-/// How long a watch may lag behind a read before it is begun anew.
+/// How long a watch may lag behind a read before it is restarted.
 const LAG_LIMIT: Duration = Duration::from_secs(5);
 
-/// How often a server that is away is tried; doubles up to the second value.
+/// Initial and maximum retry interval for an unreachable server; doubles each time.
 const RETURN_CHECK: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(15));
 
-/// The running watches; dropping it ends them.
+/// The running watches; dropping this stops them.
 pub(crate) struct WatchCache {
     board: Arc<watch::Sender<Snapshot>>,
     tasks: Vec<JoinHandle<()>>,
@@ -54,33 +53,33 @@ impl WatchCache {
         Self { board, tasks }
     }
 
-    /// Every snapshot from now on; the present one at once.
+    /// Yields the current snapshot immediately, then every update.
     pub(crate) fn subscribe(&self) -> watch::Receiver<Snapshot> {
         self.board.subscribe()
     }
 }
 
-/// A kind that is watched: where it stands in a snapshot, and what of it is kept.
+/// A watched kind: its place in a snapshot, and which parts are kept.
 trait Watched: View + kube::Resource<Scope = kube::core::ClusterResourceScope> {
     fn objects(snapshot: &mut Snapshot) -> &mut Objects<Self>;
 
     fn state(snapshot: &mut Snapshot) -> &mut WatchState;
 
-    /// The conditions whose times tell the cluster's clock.
+    /// The conditions whose timestamps are used to estimate the cluster's clock.
     fn dated(&self) -> &[Condition] {
         &[]
     }
 
-    /// Works out what is asked of the object for every picture; nobody changes it any more.
+    /// Precomputes values needed for every snapshot. The object is immutable afterwards.
     fn settle(&mut self) {}
 
-    /// Whether the same nodes are in the same pools with `other` in place of this one.
+    /// Whether replacing this object with `other` leaves pool membership unchanged.
     fn sorts_like(&self, other: &Self) -> bool {
         let _ = other;
         true
     }
 
-    /// What else follows from a change of the objects.
+    /// Updates derived state after the objects change.
     fn derive(snapshot: &mut Snapshot, now: Timestamp) {
         let _ = (snapshot, now);
     }
@@ -149,7 +148,7 @@ impl Watched for Node {
         self.metadata.labels == other.metadata.labels
     }
 
-    /// A drain's begin stands nowhere but in the cordon's taint, and not always there.
+    /// A drain's start time is recorded only in the cordon taint, and not always there.
     fn derive(snapshot: &mut Snapshot, now: Timestamp) {
         let before = snapshot.draining_since.clone();
         let draining = snapshot.nodes.iter().filter(|(_, node)| node.is_draining());
@@ -161,7 +160,7 @@ impl Watched for Node {
     }
 }
 
-/// Follows one kind for ever; begins anew whenever the link's client is put in place again.
+/// Watches one kind indefinitely; restarts whenever the client is replaced.
 async fn follow<K: Watched>(transport: Arc<ApiTransport>, board: Arc<watch::Sender<Snapshot>>) {
     let mut clients = transport.client();
     loop {
@@ -184,7 +183,7 @@ async fn follow<K: Watched>(transport: Arc<ApiTransport>, board: Arc<watch::Send
     }
 }
 
-/// Something that happens to the objects of a snapshot; says whether nodes may be in other pools since.
+/// A change to a snapshot's objects; returns whether pool membership may have changed.
 type Change<'a, K> = dyn FnMut(&mut BTreeMap<String, Arc<K>>) -> bool + 'a;
 
 fn take<K: Watched>(
@@ -258,7 +257,7 @@ async fn note_watch_error<K: Watched>(transport: &ApiTransport, board: &watch::S
     }
 }
 
-/// The code of the server's answer; a login plugin that failed counts as 401.
+/// The response's status code; a failed login plugin counts as 401.
 fn answered(error: &kube::Error) -> Option<u16> {
     if let kube::Error::Api(status) = error {
         return Some(status.code);
@@ -270,7 +269,7 @@ fn note_trouble<K: Watched>(transport: &ApiTransport, board: &watch::Sender<Snap
     let since = transport.clock.now();
     board.send_if_modified(|snapshot| {
         let state = K::state(snapshot);
-        // The first error of an outage is kept: each attempt to come back has another wording for it.
+        // Keep the first error of an outage: each reconnect attempt words it differently.
         let news = state.trouble.as_ref().is_none_or(|trouble| trouble.sort != sort);
         if news {
             state.trouble = Some(WatchProblem { since, error, sort });
@@ -279,7 +278,7 @@ fn note_trouble<K: Watched>(transport: &ApiTransport, board: &watch::Sender<Snap
     });
 }
 
-/// Looks after the watches: notices a server that fell silent, one that is back, and a login that was renewed.
+/// Supervises the watches: detects an unresponsive server, its recovery, and a renewed login.
 async fn guard(transport: Arc<ApiTransport>, id: ClusterId, board: Arc<watch::Sender<Snapshot>>) {
     let mut changes = board.subscribe();
     loop {
@@ -308,8 +307,7 @@ fn has_trouble(snapshot: &Snapshot) -> bool {
     watches.all_mut().into_iter().any(|watch| watch.trouble.is_some())
 }
 
-/// Compares a read with what the watch brought: a watch that lost an event, or a server that went away without a word,
-/// is found here.
+/// Compares a direct read with the watch, to detect lost events and silently dropped connections.
 async fn check_lag(transport: &ApiTransport, board: &watch::Sender<Snapshot>) {
     let seen = || board.borrow().version().and_then(|version| version.metadata.resource_version.clone());
     let before = seen();
@@ -351,7 +349,7 @@ async fn reconnect(transport: &ApiTransport, id: &ClusterId, board: &watch::Send
     }
 }
 
-/// Adds what reading the kubeconfig again brought, when that is news.
+/// Records the result of reloading the kubeconfig, if it changed.
 fn note_renewal(board: &watch::Sender<Snapshot>, note: Option<String>) {
     let error = note.map_or_else(|| LOGIN_ENDED.to_owned(), |note| format!("{LOGIN_ENDED}; {note}"));
     board.send_if_modified(|snapshot| {
@@ -361,7 +359,7 @@ fn note_renewal(board: &watch::Sender<Snapshot>, note: Option<String>) {
     });
 }
 
-/// The server answers again: what each watch knew is out of date until it has listed anew.
+/// The server is reachable again; each watch is stale until it has relisted.
 fn clear_trouble(board: &watch::Sender<Snapshot>, transport: &ApiTransport) {
     tracing::debug!(at = %transport.clock.now(), "the API server answers again");
     board.send_modify(|snapshot| snapshot.watches.all_mut().into_iter().for_each(|watch| *watch = WatchState::default()));

@@ -1,7 +1,6 @@
-//! The engine against the disk and against its targets: `cargo bench -p windlass-engine --bench engine`.
+//! Benchmarks the engine against the raw disk and its targets: `cargo bench -p windlass-engine --bench engine`.
 //!
-//! Plain measurement without a harness, one line a figure. Each is the median of a few rounds; a ratio is of two measurements
-//! taken directly after one another, because machines drift.
+//! No harness; one line per figure, each the median of a few rounds. Ratios use back-to-back measurements, because machines drift.
 
 #[path = "../tests/engine/support/counting.rs"]
 mod counting;
@@ -29,7 +28,7 @@ type Failure = Box<dyn Error>;
 const ROUNDS: usize = 5;
 const STEPS: u32 = 2_000;
 
-/// What a step of one run writes: the result of the one and the intent of the next, with their headers.
+/// Bytes written per step: one result and the next intent, with headers.
 const STEP_BYTES: usize = 470;
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -40,7 +39,7 @@ struct NoOp {
 impl Activity for NoOp {
     const NAME: ActivityName = ActivityName::new("no-op");
     const EFFECT: Effect = Effect::Observe;
-    /// Whether to say when a body begins.
+    /// Whether to report when a body starts.
     type World = bool;
     type Output = String;
 
@@ -72,7 +71,7 @@ fn main() -> Result<(), Failure> {
         [_, "park", dir, runs] => return park_here(&runtime, Path::new(dir), runs.parse()?),
         _ => {}
     }
-    // `cargo test --benches` only wants to know whether this still runs.
+    // `cargo test --benches` is only a smoke test.
     let scale = if args.iter().any(|arg| arg == "--bench") { 1 } else { 100 };
     let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))?;
     sequential(&runtime, scratch.path(), STEPS / scale)?;
@@ -91,7 +90,7 @@ fn say(what: &str, figure: &str, target: Option<(&str, bool)>) {
     println!("{what:<34} | {figure:<64} | {target}");
 }
 
-/// One run, step after step, beside a bare loop of 256 bytes, and beside one that writes as much as the run does.
+/// Compares one sequential run with two raw loops: one of 256 bytes, and one that writes as much as the run.
 fn sequential(runtime: &tokio::runtime::Runtime, scratch: &Path, steps: u32) -> Result<(), Failure> {
     let (mut small, mut alike, mut rates) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
@@ -132,7 +131,7 @@ fn fan(runtime: &tokio::runtime::Runtime, scratch: &Path, runs: u32, each: u32, 
     Ok(())
 }
 
-/// From the start of a new process to the body of the step after so many finished ones.
+/// Time from process start to the next step's body, after `finished` steps.
 fn resume(runtime: &tokio::runtime::Runtime, scratch: &Path, finished: u32, target: Option<f64>) -> Result<(), Failure> {
     let mut times = Vec::new();
     let (mut read, mut replayed) = (Vec::new(), Vec::new());
@@ -178,7 +177,7 @@ fn resume(runtime: &tokio::runtime::Runtime, scratch: &Path, finished: u32, targ
     Ok(())
 }
 
-/// What a run costs that waits: resident memory of a process with so many, less that before them.
+/// Resident memory per waiting run, net of the process baseline.
 fn parked(scratch: &Path, runs: u32) -> Result<(), Failure> {
     let dir = tempfile::tempdir_in(scratch)?;
     let mut child = Command::new(std::env::current_exe()?);
@@ -269,7 +268,7 @@ fn start(number: u32, each: u32) -> Result<Request, serde_json::Error> {
     Ok(Request { run: RunId::new(Timestamp::from_micros(1), entropy), by: "bench".to_owned(), reason: None, what })
 }
 
-/// Appends so many bytes and syncs, so many times: what the disk can do.
+/// The disk baseline: appends `bytes` and syncs, `count` times.
 fn bare_loop(dir: &Path, count: u32, bytes: usize) -> Result<Duration, Failure> {
     let mut file = OpenOptions::new().create(true).append(true).open(dir.join(format!("bare-{bytes}")))?;
     let block = vec![7_u8; bytes];
@@ -281,7 +280,7 @@ fn bare_loop(dir: &Path, count: u32, bytes: usize) -> Result<Duration, Failure> 
     Ok(begun.elapsed())
 }
 
-/// Copies the log; the store is made anew.
+/// Copies the log; the store is rebuilt.
 fn copy(journal: &Path, to: &Path) -> Result<(), Failure> {
     std::fs::create_dir_all(to.join("log"))?;
     for segment in std::fs::read_dir(journal.join("log"))? {

@@ -1,4 +1,4 @@
-//! What the journal costs, as ratios to the bare disk taken in the same run: `cargo bench -p windlass-engine --bench journal`.
+//! Journal overhead relative to the raw disk in the same run: `cargo bench -p windlass-engine --bench journal`.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -22,7 +22,7 @@ fn main() -> Result<(), Failure> {
     {
         return fill_and_die(Path::new(dir), events.parse()?);
     }
-    // `cargo test --benches` only wants to know whether this still runs.
+    // `cargo test --benches` is only a smoke test.
     let scale: u16 = if args.iter().any(|arg| arg == "--bench") { 1 } else { 100 };
     let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))?;
     appends(scratch.path(), 7_000 / u32::from(scale))?;
@@ -32,7 +32,7 @@ fn main() -> Result<(), Failure> {
     sparse(scratch.path(), 200 / scale)
 }
 
-/// Appends of two events against a bare loop that appends 256 bytes and syncs, in turns, so that both see the same disk.
+/// Compares two-event appends with raw synced 256-byte appends, interleaved for equal disk conditions.
 fn appends(scratch: &Path, count: u32) -> Result<(), Failure> {
     let mut raw = OpenOptions::new().append(true).create(true).open(scratch.join("raw"))?;
     let mut journal = open(&scratch.join("appends"), ReplaySource::Cheapest)?;
@@ -58,7 +58,7 @@ fn appends(scratch: &Path, count: u32) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Opening after a kill, with the store unflushed, and replaying the one run that there is.
+/// Opens after a kill, with the store unflushed, and replays the only run.
 fn resumes(scratch: &Path, events: u32) -> Result<(), Failure> {
     for source in [ReplaySource::Log, ReplaySource::Store] {
         let (mut opens, mut replays) = (Vec::new(), Vec::new());
@@ -89,7 +89,7 @@ fn resumes(scratch: &Path, events: u32) -> Result<(), Failure> {
     Ok(())
 }
 
-/// One of many runs, thin in the log: where the store earns its keep.
+/// One of many runs, sparse in the log: the case the store is for.
 fn sparse(scratch: &Path, runs: u16) -> Result<(), Failure> {
     let dir = scratch.join("sparse");
     let mut journal = open(&dir, ReplaySource::Cheapest)?;

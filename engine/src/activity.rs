@@ -1,4 +1,4 @@
-//! What an activity is: one operation on the outside world, a struct that is its own input.
+//! Activities: single operations on the outside world, each a struct that is its own input.
 
 use std::fmt;
 use std::future::Future;
@@ -12,31 +12,31 @@ use crate::ids::{ActivityName, CommandId, RunId};
 use crate::json::Json;
 use crate::time::{Clock, Timestamp};
 
-/// What may be done with an attempt that began and whose end is unknown: after a crash, a timeout or a lost reply.
+/// How to handle an attempt whose outcome is unknown after a crash, a timeout or a lost reply.
 ///
 /// See [never twice](crate::guide#never-twice).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Effect {
-    /// Reads, waits, checks: run again.
+    /// Reads, waits or checks; safe to repeat.
     Observe,
-    /// Brings something to a stated value: run again, the goal is a state and not a keystroke.
+    /// Sets a desired state; safe to repeat.
     Declare,
     /// Carries a precondition or an [idempotency key](ActivityContext::idempotency_key) that makes a repeat a no-op: run again.
     Guarded,
-    /// Must not happen twice: after [time to settle](crate::context::StepCall::settle) it is probed, never simply repeated.
+    /// Must not happen twice: never repeated without an outcome check, which follows the [time to settle](crate::context::StepCall::settle).
     Once,
-    /// As `Once`, and never without an approval recorded before it.
+    /// Like `Once`, and requires a recorded approval.
     Irreversible,
 }
 
 impl Effect {
-    /// Whether an attempt with an unknown end must be probed before anything else.
+    /// Whether an attempt in doubt needs an outcome check first.
     pub const fn needs_outcome_check(self) -> bool {
         matches!(self, Self::Once | Self::Irreversible)
     }
 
-    /// The name as it stands in the journal.
+    /// The name stored in the journal.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Observe => "observe",
@@ -54,35 +54,34 @@ impl fmt::Display for Effect {
     }
 }
 
-/// What is known of a failed attempt.
+/// Classifies a failed attempt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FailureKind {
-    /// Nothing was changed and another attempt may succeed: retried by the activity's policy. After the last attempt the run
-    /// parks, unless the call says [`fail_when_exhausted`](crate::context::StepCall::fail_when_exhausted).
+    /// Nothing changed and a retry may succeed, so the retry policy applies. After the last attempt the run parks, unless the call sets [`fail_when_exhausted`](crate::context::StepCall::fail_when_exhausted).
     Transient,
-    /// Another attempt would end the same: handed to the workflow at once.
+    /// A retry would fail too, so the workflow gets the error at once.
     Permanent,
-    /// The request left and no answer came; it may have taken effect. `Once` is probed, the rest retried.
+    /// The request got no response and may have taken effect. `Once` gets an outcome check; the rest are retried.
     Unknown,
 }
 
 /// Why an attempt failed, as it is recorded.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ActivityError {
-    /// What is known of its effect.
+    /// Whether it may have taken effect or can be retried.
     pub kind: FailureKind,
-    /// A stable word for programs: `"forbidden"`, `"update-refused"`.
+    /// A stable, machine-readable code: `"forbidden"`, `"update-refused"`.
     pub code: String,
-    /// A lower-case fragment for people; names the thing and the cause.
+    /// A lower-case, human-readable fragment naming the object and the cause.
     pub message: String,
-    /// The server's own wish for the delay before the next attempt.
+    /// The retry delay requested by the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after_seconds: Option<u64>,
 }
 
 impl ActivityError {
-    /// The code of an attempt that was kept from acting because this worker lost the right to; the worker stops.
+    /// The code of an attempt that was fenced because this worker lost ownership. The worker stops.
     pub const FENCED: &'static str = "fenced";
 
     /// The code of a step whose input or result does not fit the journal. If it is the result, the step took effect.
@@ -103,7 +102,7 @@ impl ActivityError {
         Self::new(FailureKind::Unknown, code, message)
     }
 
-    /// Asks for a certain delay before the next attempt.
+    /// Requests a delay before the next attempt.
     #[must_use]
     pub fn retry_after(mut self, delay: Duration) -> Self {
         self.retry_after_seconds = Some(delay.as_secs());
@@ -156,39 +155,37 @@ impl<T, E: fmt::Display> OrFail<T> for Result<T, E> {
     }
 }
 
-/// What a look at the world says of an attempt in doubt.
+/// The result of an outcome check on an attempt in doubt.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum OutcomeCheck<T> {
-    /// It took effect; this is its result. The evidence says what was seen.
+    /// The attempt took effect.
     Happened {
         /// The result that the lost attempt would have returned.
         output: T,
-        /// What was seen, for the logbook.
+        /// The observation, for the history.
         evidence: String,
     },
-    /// It did not take effect, **and can't any more**, so it may be run again. The text says what was seen.
+    /// It did not take effect **and no longer can**, so it may run again. Holds the evidence.
     DidNotHappen(String),
-    /// The world does not tell; a person must. The text says what was seen.
+    /// Inconclusive; an operator must decide. Holds the evidence.
     CannotTell(String),
 }
 
 /// One operation on the outside world; the struct's fields are its journaled input.
 ///
-/// `run` observes, decides in a pure function, acts, and returns evidence. It states a goal: already so is success.
-/// Fields must serialise the same on each replay (no hash maps), and hold references to secrets, never secrets.
-/// [`StepDef`](crate::StepDef) is the shorter form.
+/// `run` observes, decides in a pure function, acts, and returns evidence. It succeeds if its goal is already met. Fields must serialise identically on each replay (no hash maps), and hold only references to secrets. [`StepDef`](crate::StepDef) is the shorter form.
 #[diagnostic::on_unimplemented(note = "`ctx.run` takes an Activity; run a StepDef with `ctx.call(&STEP, input)`")]
 pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static {
     /// The registered name; never changes once released.
     const NAME: ActivityName;
-    /// What a crash in mid-attempt means.
+    /// How a crash during an attempt is handled.
     const EFFECT: Effect;
-    /// What the activity works on: a cluster, a host.
+    /// The system it acts on, such as a cluster or a host.
     type World: Send + Sync + 'static;
     /// The recorded result.
     type Output: Serialize + DeserializeOwned + Send + 'static;
 
-    /// What it does in a few words for the logbook, imperative: `pause pool worker`.
+    /// A short imperative description for the history: `pause pool worker`.
     fn summary(&self) -> String;
 
     /// The exact requests that it makes to the outside, one line each, for a plan; reads are not listed.
@@ -199,10 +196,9 @@ pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static
     /// Makes one attempt.
     fn run(self, cx: ActivityContext<Self::World>) -> impl Future<Output = Result<Self::Output, ActivityError>> + Send;
 
-    /// Finds out whether an attempt in doubt took effect; required in substance for `Once` and `Irreversible`.
+    /// Checks whether an attempt in doubt took effect. `Once` and `Irreversible` need this in practice.
     ///
-    /// Answer [`OutcomeCheck::DidNotHappen`] only if it can't happen any more: a request that timed out may still be on its way. Give the call
-    /// enough [time to settle](crate::context::ActivityCall::settle), or return a transient error to be asked again.
+    /// Return `DidNotHappen` only if it can no longer happen: a timed-out request may still be in flight. Give the call enough [time to settle](crate::context::ActivityCall::settle), or return a transient error to retry the check.
     fn check_outcome(
         &self,
         cx: ActivityContext<Self::World>,
@@ -221,13 +217,13 @@ pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static
         async { Ok(OutcomeCheck::CannotTell("this activity can't check its outcome".to_owned())) }
     }
 
-    /// The result if a person says that it is done, or that it may be left out; `None` where only the world can tell.
+    /// The result to use if the step is skipped or marked done; `None` if it can't be assumed.
     fn assumed(&self) -> Option<Self::Output> {
         None
     }
 }
 
-/// What an attempt is given: the world, the time, and a way to say how it goes.
+/// An attempt's access to its world, the clock and progress reporting.
 pub struct ActivityContext<W> {
     world: Arc<W>,
     attempt: Attempt,
@@ -236,7 +232,7 @@ pub struct ActivityContext<W> {
     details: Option<Arc<dyn Fn(String, Json) + Send + Sync>>,
 }
 
-/// Which attempt this is.
+/// Identifies one attempt of a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Attempt {
     /// The run it belongs to.
@@ -248,35 +244,34 @@ pub struct Attempt {
 }
 
 impl<W> ActivityContext<W> {
-    /// Puts a context together; the worker does this for each attempt, tests of an activity do it by hand.
+    /// Builds a context. The worker does this for each attempt; activity tests call it directly.
     pub fn new(world: Arc<W>, attempt: Attempt, clock: Arc<dyn Clock>, progress: Arc<dyn Fn(String) + Send + Sync>) -> Self {
         Self { world, attempt, clock, progress, details: None }
     }
 
-    /// Where progress with details goes; without it only the text is reported.
+    /// Sets the sink for structured progress. Without one, only the text is reported.
     #[must_use]
     pub fn with_details(mut self, details: Arc<dyn Fn(String, Json) + Send + Sync>) -> Self {
         self.details = Some(details);
         self
     }
 
-    /// What the activity works on.
+    /// The system that the activity acts on.
     pub fn world(&self) -> &W {
         &self.world
     }
 
-    /// Which attempt this is.
+    /// Identifies the current attempt.
     pub fn attempt(&self) -> Attempt {
         self.attempt
     }
 
-    /// Names this step of this run: the same for every attempt and for the probe. Send it with the request, so that the other side can
-    /// drop a repeat and the probe can ask for it. A key that is started again after its run was pruned yields the same ones.
+    /// Identifies this step of this run, across all attempts and the outcome check. Send it with the request, so that the server can drop duplicates and the check can look it up. A run key reused after pruning yields the same idempotency keys.
     pub fn idempotency_key(&self) -> String {
         format!("{}-{}", self.attempt.run, self.attempt.command.0)
     }
 
-    /// The time now; an activity may look at the clock, a workflow may not.
+    /// The current time. Activities may read the clock; workflows may not.
     pub fn now(&self) -> Timestamp {
         self.clock.now()
     }
@@ -286,13 +281,12 @@ impl<W> ActivityContext<W> {
         self.clock.sleep_until(self.now().plus(duration)).await;
     }
 
-    /// Says what is being waited for and why not yet; counts as a heartbeat. Shown live, kept in the operational
-    /// stream, never in the history.
+    /// Reports what the attempt is waiting for and why; counts as a heartbeat. Shown live and kept in the operational stream, never in the history.
     pub fn progress(&self, text: impl Into<String>) {
         (self.progress)(text.into());
     }
 
-    /// As [`progress`](Self::progress), with the same in a form that programs can read.
+    /// Like [`progress`](Self::progress), with machine-readable details.
     pub fn progress_with(&self, text: impl Into<String>, details: &impl Serialize) {
         match (&self.details, Json::of(details)) {
             (Some(report), Ok(details)) => report(text.into(), details),

@@ -1,38 +1,34 @@
-//! The one place that names bincode: fixed-size layouts, frozen by golden-bytes tests, never a whole event.
+//! The only use of bincode: fixed-size layouts, frozen by golden-bytes tests, never whole events.
 
 use bincode::config::{Configuration, Fixint, Limit, LittleEndian, legacy};
 
-/// No layout of ours is longer, so a hostile length can't ask for more.
+/// Covers our largest layout, and bounds allocation for a hostile length.
 const DECODE_LIMIT: usize = 256;
 
 const LAYOUT: Configuration<LittleEndian, Fixint, Limit<DECODE_LIMIT>> = legacy().with_limit::<DECODE_LIMIT>();
 
-/// Why bytes are not the layout that they should be.
+/// Bytes do not match the expected layout.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CodecError {
-    /// They did not decode.
     #[error("its fields can't be decoded")]
     Decode(#[source] bincode::error::DecodeError),
-    /// They did not fit.
     #[error("its fields can't be encoded")]
     Encode(#[source] bincode::error::EncodeError),
-    /// bincode alone would pass over what is left.
+    /// bincode alone would ignore trailing bytes.
     #[error("it has {got} bytes instead of {want}")]
     Length {
-        /// The layout's length.
         want: usize,
-        /// The length given.
         got: usize,
     },
 }
 
-/// Writes a layout into exactly its place.
+/// Encodes a value that must fill `place` exactly.
 pub(crate) fn encode_into<T: bincode::Encode>(value: T, place: &mut [u8]) -> Result<(), CodecError> {
     let want = bincode::encode_into_slice(value, place, LAYOUT).map_err(CodecError::Encode)?;
     exact(want, place.len())
 }
 
-/// Reads a layout that fills `bytes` to the last one.
+/// Decodes a value that must fill `bytes` exactly.
 pub(crate) fn decode<T: bincode::Decode<()>>(bytes: &[u8]) -> Result<T, CodecError> {
     let (value, want) = bincode::decode_from_slice(bytes, LAYOUT).map_err(CodecError::Decode)?;
     exact(want, bytes.len())?;

@@ -25,12 +25,12 @@ impl<I, O> WorkflowDef<I, O> {
         Self { name, revision, types: PhantomData }
     }
 
-    /// The name.
+    /// The workflow's registered name.
     pub const fn name(&self) -> &'static str {
         self.name
     }
 
-    /// The revision.
+    /// The revision that this definition declares.
     pub const fn revision(&self) -> u32 {
         self.revision
     }
@@ -52,12 +52,12 @@ impl<I, O> StepDef<I, O> {
         Self { name, effect, types: PhantomData }
     }
 
-    /// The name.
+    /// The step's registered name.
     pub const fn name(&self) -> &'static str {
         self.name
     }
 
-    /// What a crash in the middle of it means.
+    /// How a crash during the step is handled.
     pub const fn effect(&self) -> Effect {
         self.effect
     }

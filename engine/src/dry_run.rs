@@ -1,6 +1,6 @@
-//! What a run would do: the workflow itself, led along answers that an oracle foresees, with a clock that only it moves.
+//! Dry runs: drives the real workflow on a virtual clock, with results predicted by an oracle.
 //!
-//! A plan made so can't differ from the run it is for: it comes out of the same code.
+//! The plan can't differ from the run, because both come from the same code.
 
 use std::future::Future;
 use std::time::Duration;
@@ -15,12 +15,12 @@ use crate::time::Timestamp;
 use crate::workflow::Registry;
 use crate::workflow_error::WorkflowResult;
 
-/// Says how an activity would end, and how long it would take.
+/// Predicts an activity's result and duration.
 pub trait Oracle: Send {
-    /// Why it can't say.
+    /// Why a prediction failed.
     type Error;
 
-    /// The foreseen end of an activity that begins at `now`.
+    /// Predicts the outcome of an activity that starts at `now`.
     fn answer(
         &mut self,
         asked: &ActivityRequest,
@@ -28,34 +28,34 @@ pub trait Oracle: Send {
     ) -> impl Future<Output = Result<PredictedResult, Self::Error>> + Send;
 }
 
-/// An activity that the workflow would ask for.
+/// An activity that the workflow would schedule.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ActivityRequest {
     /// Its registered name.
     pub activity: String,
-    /// Its class.
+    /// Its effect class.
     pub class: Effect,
-    /// Its input.
+    /// Its serialized input.
     pub input: Json,
-    /// What it does.
+    /// The activity's summary.
     pub summary: String,
     /// The gate whose approval permits it.
     pub approval: Option<String>,
 }
 
-/// How an activity would end.
+/// An activity's predicted outcome.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PredictedResult {
-    /// Its result.
+    /// The predicted output or error.
     pub result: Result<Json, ActivityError>,
     /// How long it would take.
     pub takes: Duration,
 }
 
-/// Something that a run would do.
+/// A planned step with its predicted times.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TimedStep {
-    /// What.
+    /// The planned step.
     pub what: DryRunStep,
     /// When it would begin.
     pub begins: Timestamp,
@@ -63,72 +63,72 @@ pub struct TimedStep {
     pub ends: Timestamp,
 }
 
-/// The kinds of what a run does.
+/// The kinds of planned step.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DryRunStep {
-    /// An activity and its foreseen result.
+    /// An activity and its predicted result.
     Activity {
-        /// What is asked for.
+        /// The scheduled activity.
         asked: ActivityRequest,
-        /// Its foreseen end.
+        /// The predicted output or error.
         result: Result<Json, ActivityError>,
     },
-    /// A gate, which a person is taken to approve.
+    /// A gate, assumed to be approved.
     Gate {
-        /// Its name.
+        /// The gate's name.
         gate: String,
-        /// What the person is asked.
+        /// The question shown to the approver.
         text: String,
     },
-    /// A sleep.
+    /// A wait on a timer.
     Sleep,
-    /// A temporary change that goes on record.
+    /// A temporary change is recorded.
     Hold {
-        /// What names it.
+        /// Identifies the change.
         key: String,
-        /// What is changed, and how to undo it by hand.
+        /// The change, and how to revert it by hand.
         text: String,
     },
-    /// A temporary change that is given back.
+    /// A temporary change is reverted.
     GiveBack {
-        /// What names it.
+        /// Identifies the change.
         key: String,
     },
 }
 
-/// A run as it would go.
+/// The result of a dry run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DryRun {
-    /// What it would do, in order.
+    /// The planned steps, in order.
     pub deeds: Vec<TimedStep>,
-    /// How it would end.
+    /// The workflow's predicted result.
     pub end: WorkflowResult<Json>,
 }
 
-/// Why nothing can be foreseen.
+/// Why a dry run failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum DryRunError<E> {
-    /// The oracle could not say.
+    /// The oracle could not predict a result.
     #[error("{0}")]
     Oracle(E),
     /// The workflow broke a rule.
     #[error("{0}")]
     Broken(Mismatch),
-    /// The workflow waits for something that only the outside can tell.
+    /// The workflow waits for an external signal.
     #[error("the workflow would wait for {0}, which can't be predicted")]
     Signal(String),
-    /// The workflow does not come to an end.
+    /// The workflow does not terminate.
     #[error("the workflow would take more than {0} steps")]
     Endless(usize),
 }
 
-/// A workflow that does more than this is taken to go in circles.
+/// A workflow with more steps is assumed to be looping.
 const MAX_STEPS: usize = 2_000;
 
-/// Leads a workflow from its start to its end. Gates are approved, sleeps last as long as they should.
+/// Dry-runs a workflow to its end. Gates are approved, and sleeps take their full virtual time.
 ///
 /// # Errors
-/// When the oracle can't say, or the workflow breaks a rule.
+/// When the oracle fails, or the workflow breaks a rule.
 pub async fn dry_run<O: Oracle>(
     registry: &Registry,
     workflow: &str,
@@ -186,7 +186,7 @@ impl DryRunner {
         self.deeds.push(TimedStep { what, begins, ends: self.now });
     }
 
-    /// What would end next: work first, then what a person decides, then the earliest sleep.
+    /// Completes the next command: activities first, then gates, then the earliest timer.
     async fn answer_next<O: Oracle>(&mut self, state: &OpenRun, oracle: &mut O) -> Result<(), DryRunError<O::Error>> {
         let rank = |open: &OpenCommand| match open {
             OpenCommand::Activity(_) => (0, Timestamp::default()),

@@ -1,4 +1,4 @@
-//! Names and numbers that identify things in a journal, each its own type so that two of them can't be swapped.
+//! Journal identifiers, each with its own type so that they can't be mixed up.
 
 use std::fmt;
 use std::str::FromStr;
@@ -40,12 +40,12 @@ impl RunId {
         Self(uuid::Builder::from_custom_bytes(std::array::from_fn(|place| hash.as_bytes()[place])).into_uuid())
     }
 
-    /// The sixteen bytes, big-endian, as they stand in records and store keys.
+    /// The sixteen big-endian bytes used in records and store keys.
     pub fn as_bytes(&self) -> &[u8; 16] {
         self.0.as_bytes()
     }
 
-    /// Reads back what [`RunId::as_bytes`] gave.
+    /// The inverse of [`RunId::as_bytes`].
     pub const fn from_bytes(bytes: [u8; 16]) -> Self {
         Self(Uuid::from_bytes(bytes))
     }
@@ -57,13 +57,13 @@ impl fmt::Display for RunId {
         if !f.alternate() {
             return fmt::Display::fmt(&self.0.hyphenated(), f);
         }
-        // The beginning of an id is its time: runs of one day share it.
+        // An id starts with its timestamp, so runs from one day share a prefix.
         let whole = self.0.simple().to_string();
         f.pad(&whole[whole.len() - SHORT_ID..])
     }
 }
 
-/// Characters of a short id: among ten thousand runs two share theirs once in a hundred journals.
+/// Length of a short id. With 10,000 runs, the chance of a collision is 1%.
 const SHORT_ID: usize = 8;
 
 impl fmt::Debug for RunId {
@@ -80,7 +80,7 @@ impl FromStr for RunId {
     }
 }
 
-/// Numbers the commands of a run in the order in which its workflow asked for them, from 0.
+/// Numbers a run's commands in the order its workflow issued them, from 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct CommandId(pub u32);

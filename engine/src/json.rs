@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-/// A recorded JSON value; compared by meaning, not by spelling.
+/// A recorded JSON value, compared by value rather than by text.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Json(Box<RawValue>);
@@ -22,7 +22,7 @@ impl Json {
         Self(RawValue::NULL.to_owned())
     }
 
-    /// An object with one text in it.
+    /// An object with one string field.
     pub(crate) fn field(name: &str, text: &str) -> Self {
         Self::of(&serde_json::json!({name: text})).expect("a JSON tree can be written")
     }
@@ -72,14 +72,14 @@ impl fmt::Display for Json {
     }
 }
 
-/// Where two JSON values part.
+/// Where two JSON values differ.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
     /// The path of the field; empty when the values differ as a whole.
     pub path: String,
-    /// What the left value has there; `(absent)` if nothing.
+    /// The left value at that path, or `(absent)`.
     pub left: String,
-    /// What the right value has there; `(absent)` if nothing.
+    /// The right value at that path, or `(absent)`.
     pub right: String,
 }
 

@@ -9,7 +9,7 @@ use crate::ids::{CommandId, RunId};
 use crate::journal::RunHead;
 use crate::json::Json;
 
-/// The activity that stands for a child workflow in its parent's history.
+/// The activity that represents a child workflow in its parent's history.
 pub(crate) const CHILD: &str = "engine/child";
 
 /// The error code of a child that was cancelled.
@@ -37,7 +37,7 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// Of a run that starts with this event.
+    /// The origin of the run that starts with this event.
     pub(crate) fn of(first: &Event) -> Self {
         let Event::RunStarted { by, .. } = first else { return Self::default() };
         serde_json::from_str(by).unwrap_or_else(|_| Self { by: by.clone(), ..Self::default() })
@@ -67,7 +67,7 @@ impl NewRun {
     }
 }
 
-/// What the ids of all runs share that continue one first run. Their last four bytes count up.
+/// The id prefix shared by a run and its continuations. The last four bytes count up.
 type Lineage = [u8; 12];
 
 /// The variant bits of a uuid that mark a continuation.
@@ -96,7 +96,7 @@ fn lineage(run: RunId) -> Lineage {
     std::array::from_fn(|place| next.as_bytes()[place])
 }
 
-/// The newest run of each lineage. Ids alone tell it, so a key still finds its run when the earlier ones were pruned.
+/// The newest run of each lineage. Derived from ids alone, so a key still finds its run after earlier ones are pruned.
 #[derive(Default)]
 pub(crate) struct Lineages(HashMap<Lineage, RunId>);
 

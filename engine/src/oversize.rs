@@ -1,4 +1,4 @@
-//! What is recorded in the place of a value that does not fit the journal.
+//! Substitutes for values that are too large for the journal.
 
 use serde_json::Value;
 
@@ -10,7 +10,7 @@ use crate::json::Json;
 /// The only field of a [`placeholder`].
 const FIELD: &str = "engine/too-large";
 
-/// So much of each text is kept when an event has to be shortened.
+/// Characters kept per text when an event is shortened.
 const KEPT_CHARACTERS: usize = 16 << 10;
 
 pub(crate) fn error(what: &str) -> ActivityError {
@@ -19,12 +19,12 @@ pub(crate) fn error(what: &str) -> ActivityError {
     ActivityError::permanent(ActivityError::TOO_LARGE, message)
 }
 
-/// How a run ends whose workflow returned too much.
+/// The final event of a run whose result is too large.
 pub(crate) fn run_failed() -> Event {
     Event::RunFailed { error: error("the workflow's result, or the input that it continues with,").message }
 }
 
-/// Stands for the input of a step, so that a replay can still compare it.
+/// Replaces a step's input, so that a replay can still compare it.
 pub(crate) fn placeholder(input: &Json) -> Json {
     Json::field(FIELD, &blake3::hash(input.as_str().as_bytes()).to_hex())
 }
@@ -33,7 +33,7 @@ pub(crate) fn is_placeholder(input: &Json) -> bool {
     input.as_str().strip_prefix("{\"").is_some_and(|rest| rest.starts_with(FIELD))
 }
 
-/// An event that fits, in the place of one that does not; none where a replay would need what is left out.
+/// A smaller replacement for an oversized event; `None` if a replay would need the omitted data.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other events have only texts for people")]
 pub(crate) fn substitute(mut event: Event, fits: impl Fn(&Event) -> bool) -> Option<Event> {
     match &mut event {

@@ -19,7 +19,7 @@ impl Program {
         self.0.as_deref().unwrap_or(WINDLASS)
     }
 
-    /// What a person does to have another build continue a run.
+    /// Instructions for continuing a run with another build.
     pub(crate) fn resume(&self, run: RunId) -> String {
         self.0.as_ref().map_or_else(|| format!("`{WINDLASS} resume {run:#}`"), |name| format!("restart {name}"))
     }

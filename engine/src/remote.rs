@@ -1,7 +1,6 @@
-//! The Unix socket beside the journal: how other processes talk to the worker that holds it.
+//! The Unix socket through which other processes reach a journal's worker.
 //!
-//! JSON lines, one question and one answer at a time; `Watch` turns a connection into a stream of news. Only the worker
-//! that holds the journal's lock listens, so a socket that is already there is a dead worker's and is replaced.
+//! JSON lines, one request and response at a time; `Watch` turns a connection into an update stream. Only the lock holder listens, so an existing socket is stale and is replaced.
 
 use std::io;
 use std::os::fd::AsRawFd;
@@ -29,7 +28,7 @@ const SOCKET: &str = "worker.sock";
 /// The longest path that fits the kernel's address; a longer one is reached through the directory's descriptor.
 const PATH_LIMIT: usize = 100;
 
-/// What is asked of a worker.
+/// A request to a worker.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum WireRequest {
@@ -39,7 +38,7 @@ enum WireRequest {
     Call(Box<embed::ClientCall>),
 }
 
-/// What a worker answers.
+/// A worker's response.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum WireResponse {
@@ -53,11 +52,11 @@ enum WireResponse {
     Watching,
     Called(embed::CallResult),
     News(WireEvent),
-    /// The question can't be read: another version asked it.
+    /// The request is unreadable: another version sent it.
     Unreadable(String),
 }
 
-/// News of a worker, as it travels.
+/// The wire form of a worker update.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum WireEvent {
@@ -67,12 +66,12 @@ enum WireEvent {
     Missed(u64),
 }
 
-/// What a watcher is told.
+/// A message to a watcher.
 #[derive(Clone, Debug)]
 pub enum WorkerEvent {
-    /// Something happened.
+    /// An update from the worker.
     Update(Update),
-    /// So many updates were lost; the journal has what matters.
+    /// This many updates were lost; the journal has the important ones.
     Missed(u64),
 }
 
@@ -80,10 +79,10 @@ pub enum WorkerEvent {
 #[doc(hidden)]
 pub use self::WorkerEvent as Heard;
 
-/// Why a worker could not be told something.
+/// Why a request to a worker failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RemoteError {
-    /// Nobody listens.
+    /// No worker is listening.
     #[error("no worker is running on this journal")]
     NoWorker,
     /// The worker works on another cluster.
@@ -92,7 +91,7 @@ pub enum RemoteError {
         /// The cluster that the worker drives.
         worker: String,
     },
-    /// The other side speaks another language.
+    /// The peer uses an incompatible protocol.
     #[error("the worker runs an incompatible windlass: {0}")]
     Protocol(String),
     /// The connection broke.
@@ -100,13 +99,13 @@ pub enum RemoteError {
     Io(#[from] io::Error),
 }
 
-/// A bound socket that does not answer yet. Only the holder of the journal's lock may make one.
+/// A bound socket that is not serving yet. Only the journal's lock holder may create one.
 pub struct Listener {
     listener: UnixListener,
 }
 
 impl Listener {
-    /// Binds the socket in a journal's directory, in the place of a dead worker's.
+    /// Binds the socket in a journal's directory, replacing a stale one.
     pub fn bind(dir: &Path) -> io::Result<Self> {
         let path = dir.join(SOCKET);
         match std::fs::remove_file(&path) {
@@ -119,17 +118,17 @@ impl Listener {
         Ok(Self { listener })
     }
 
-    /// Answers for a worker until dropped. `cluster` is the one that the worker drives runs of.
+    /// Serves requests until dropped. `cluster` is the worker's cluster.
     pub async fn serve(self, handle: WorkerHandle, cluster: Option<String>) {
         let cluster: Arc<Option<String>> = Arc::new(cluster);
-        // Connections end with this future: a worker that has stopped answers nobody.
+        // Connections end with this future, since a stopped worker can't respond.
         let mut connections = tokio::task::JoinSet::new();
         loop {
             match self.listener.accept().await {
                 Ok((stream, _)) => {
                     connections.spawn(answer_all(stream, handle.clone(), cluster.clone()));
                 }
-                // Out of descriptors, most likely; what is open stays open.
+                // Probably out of file descriptors; existing connections stay open.
                 Err(_) => tokio::time::sleep(std::time::Duration::from_millis(100)).await,
             }
             while connections.try_join_next().is_some() {}
@@ -150,7 +149,7 @@ fn reachable(dir: &Path) -> io::Result<(PathBuf, Option<std::fs::File>)> {
 
 async fn answer_all(stream: UnixStream, handle: WorkerHandle, cluster: Arc<Option<String>>) {
     let mut wire = JsonLines::new(stream);
-    // A connection that breaks is the client's loss; what it told is on record or was never acknowledged.
+    // A broken connection is harmless: each request was recorded or never acknowledged.
     while let Ok(Some(line)) = wire.line().await {
         let sent = match serde_json::from_str(&line) {
             Ok(WireRequest::Tell(request)) => {
@@ -239,7 +238,7 @@ impl Remote {
         }
     }
 
-    /// Tells something to a run; returns once it is on disk.
+    /// Sends a request to a run; returns once it is on disk.
     pub async fn send(&mut self, request: Request) -> Result<Result<(), Refusal>, RemoteError> {
         self.wire.send(&WireRequest::Tell(Box::new(request))).await?;
         let answer = self.answer().await?;
@@ -258,14 +257,14 @@ impl Remote {
         if let WireResponse::Called(called) = answer { Ok(called) } else { Err(unexpected(&answer)) }
     }
 
-    /// What the attempts in flight last said.
+    /// The latest progress of in-flight attempts.
     pub async fn progress(&mut self) -> Result<Vec<Progress>, RemoteError> {
         self.wire.send(&WireRequest::Progress).await?;
         let answer = self.answer().await?;
         if let WireResponse::Progress(progress) = answer { Ok(progress) } else { Err(unexpected(&answer)) }
     }
 
-    /// Turns the connection into a stream of what the worker does from now on.
+    /// Turns the connection into a stream of the worker's future updates.
     pub async fn watch(mut self) -> Result<Watch, RemoteError> {
         self.wire.send(&WireRequest::Watch).await?;
         let answer = self.answer().await?;
@@ -278,13 +277,13 @@ impl Remote {
     }
 }
 
-/// What a worker does, as it happens.
+/// A live stream of worker updates.
 pub struct Watch {
     remote: Remote,
 }
 
 impl Watch {
-    /// The next news; `None` when the worker has stopped.
+    /// The next update; `None` once the worker has stopped.
     pub async fn next(&mut self) -> Result<Option<WorkerEvent>, RemoteError> {
         let Some(line) = self.remote.wire.line().await? else { return Ok(None) };
         let answer = read(&line)?;
@@ -311,7 +310,7 @@ fn unexpected(answer: &WireResponse) -> RemoteError {
     RemoteError::Protocol(format!("unexpected answer {answer:?}"))
 }
 
-/// One JSON value a line, both ways.
+/// One JSON value per line, in both directions.
 struct JsonLines {
     lines: Lines<BufReader<OwnedReadHalf>>,
     writer: OwnedWriteHalf,
@@ -325,7 +324,7 @@ impl JsonLines {
 
     async fn line(&mut self) -> io::Result<Option<String>> {
         match self.lines.next_line().await {
-            // A peer that was killed is a peer that has gone.
+            // Treat a killed peer as a normal disconnect.
             Err(e) if e.kind() == io::ErrorKind::ConnectionReset => Ok(None),
             other => other,
         }

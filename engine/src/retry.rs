@@ -1,7 +1,6 @@
-//! The delays between attempts: the one file that names `backoff`, used as a calculator only.
+//! Retry delays. The only use of `backoff`, as a calculator.
 //!
-//! Its clock is fed by hand and its randomness is off, so the schedule is a pure function; the jitter is ours, seeded by
-//! run, command and attempt, and the due time that comes out is journaled.
+//! Its clock is manual and its randomness off, so the schedule is pure. Our own jitter is seeded by run, command and attempt, and the resulting due time is journaled.
 
 use std::time::{Duration, Instant};
 
@@ -22,16 +21,16 @@ use crate::activity::Attempt;
 pub struct RetryPolicy {
     /// The delay after the first failure.
     pub initial: Duration,
-    /// What each further delay is multiplied by.
+    /// The multiplier for each further delay.
     pub factor: f64,
-    /// No delay is longer, jitter aside.
+    /// The maximum delay, before jitter.
     pub longest: Duration,
     /// How many attempts are made before the run parks, or the step [fails](crate::context::StepCall::fail_when_exhausted).
     /// An attempt that a crash cut off does not count.
     pub attempts: u32,
 }
 
-/// Up to this share is added to each delay, so that many runs do not knock together.
+/// Maximum fraction added to each delay, so that runs don't all retry at once.
 const JITTER: f64 = 0.1;
 
 impl Default for RetryPolicy {
@@ -76,7 +75,7 @@ impl RetryPolicy {
 /// Every sensible schedule has reached its longest delay by then.
 const MAX_RAMP: u32 = 64;
 
-/// A clock that stands still: the elapsed time plays no part, attempts are counted instead.
+/// A stopped clock: only the attempt count matters, not elapsed time.
 #[derive(Clone, Debug)]
 struct StoppedClock(Instant);
 

@@ -1,4 +1,4 @@
-//! Signatures under plans and exports, checked; what makes them holds the key, and is outside.
+//! Verifies plan and export signatures. Signing, and the key, are outside this crate.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;

@@ -1,4 +1,4 @@
-//! Points in time, and the clock that the engine is given: nothing below the command line reads the machine's clock.
+//! Timestamps and the injected clock. Nothing below the command line reads the system clock.
 
 use std::fmt;
 use std::future::Future;
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 pub struct Timestamp(i64);
 
 impl Timestamp {
-    /// The instant so many microseconds after the Unix epoch.
+    /// The instant `micros` microseconds after the Unix epoch.
     pub const fn from_micros(micros: i64) -> Self {
         Self(micros)
     }
@@ -24,7 +24,7 @@ impl Timestamp {
         self.0
     }
 
-    /// This instant plus a duration; saturates at the end of time.
+    /// Adds a duration, saturating on overflow.
     #[must_use]
     pub fn plus(self, duration: Duration) -> Self {
         Self(self.0.saturating_add(i64::try_from(duration.as_micros()).unwrap_or(i64::MAX)))
@@ -59,16 +59,15 @@ impl fmt::Debug for Timestamp {
     }
 }
 
-/// Tells the time and waits for it; injected, so that a month of run time can pass in seconds.
+/// Provides the time and sleeps. Injected, so that a month of run time can pass in seconds.
 pub trait Clock: Send + Sync + 'static {
     /// The wall-clock time now.
     fn now(&self) -> Timestamp;
 
-    /// Completes once [`Clock::now`] is at or past `at`; right also after the machine slept.
+    /// Completes once [`Clock::now`] reaches `at`, even across a system suspend.
     fn sleep_until(&self, at: Timestamp) -> Pin<Box<dyn Future<Output = ()> + Send + '_>>;
 
-    /// How many of its seconds pass in one of the machine's. Limits on attempts are about the machine and its network, so on a
-    /// sped-up simulated cluster they are stretched by this.
+    /// Clock seconds per real second. Attempt timeouts concern the real machine and network, so an accelerated simulation scales them by this.
     fn speed(&self) -> f64 {
         1.0
     }
@@ -78,7 +77,7 @@ pub trait Clock: Send + Sync + 'static {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SystemClock;
 
-/// The longest stretch slept without a look at the wall clock: tokio's timers stand still while a laptop sleeps.
+/// Maximum sleep between wall clock checks: tokio's timers stop while a laptop is suspended.
 const MAX_SLEEP: Duration = Duration::from_secs(15);
 
 impl Clock for SystemClock {

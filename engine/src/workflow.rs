@@ -22,7 +22,7 @@ use crate::workflow_error::{WorkflowError, WorkflowResult};
 pub(crate) type WorkflowFuture = Pin<Box<dyn Future<Output = WorkflowResult<Json>> + Send>>;
 type WorkflowFn = Arc<dyn Fn(WorkflowContext, &Json) -> Result<WorkflowFuture, serde_json::Error> + Send + Sync>;
 
-/// A workflow as a binary knows it.
+/// A registered workflow.
 #[derive(Clone)]
 pub(crate) struct WorkflowEntry {
     pub(crate) make: WorkflowFn,
@@ -33,7 +33,7 @@ pub(crate) struct WorkflowEntry {
 pub(crate) type AttemptFuture = Pin<Box<dyn Future<Output = Result<Json, ActivityError>> + Send>>;
 pub(crate) type OutcomeCheckFuture = Pin<Box<dyn Future<Output = Result<OutcomeCheck<Json>, ActivityError>> + Send>>;
 
-/// What the worker hands to an attempt besides its world.
+/// An attempt's context, apart from its world.
 #[derive(Clone)]
 pub(crate) struct AttemptSetting {
     pub(crate) attempt: crate::activity::Attempt,
@@ -52,7 +52,7 @@ type RunFn = Arc<dyn Fn(&Json, AttemptSetting) -> Result<AttemptFuture, serde_js
 type RequestsFn = Arc<dyn Fn(&Json) -> Vec<String> + Send + Sync>;
 type OutcomeCheckFn = Arc<dyn Fn(&Json, AttemptSetting) -> Result<OutcomeCheckFuture, serde_json::Error> + Send + Sync>;
 
-/// An activity as a binary knows it.
+/// A registered activity.
 #[derive(Clone)]
 pub(crate) struct ActivityEntry {
     pub(crate) run: RunFn,
@@ -73,7 +73,7 @@ pub struct Registry {
     pub(crate) program: Program,
 }
 
-/// What is wrong with a [`Registry`].
+/// The problems found in a [`Registry`].
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{}", .0.join("; "))]
 pub struct RegistryError(Vec<String>);
@@ -84,9 +84,9 @@ impl Registry {
         Self::default()
     }
 
-    /// Adds a workflow: a plain async function of a context and an input. `revision` grows with each change to its commands.
+    /// Adds a workflow: a plain async function of a context and an input. Increase `revision` with each change to its commands.
     ///
-    /// A name may have several revisions: a run is led by the function of its own if that is registered, else by the newest.
+    /// A name may have several revisions: a run uses its own if registered, otherwise the newest.
     #[must_use]
     pub fn workflow<I, O, F, Fut>(mut self, name: &'static str, revision: u32, function: F) -> Self
     where
@@ -157,8 +157,7 @@ impl Registry {
         self.insert(def.name(), entry)
     }
 
-    /// Tells a step that was added before how to find out whether an attempt in doubt took effect. Without a probe, a step of
-    /// [`Effect::Once`] parks its run when in doubt. Read [never twice](crate::guide#never-twice) before you write one.
+    /// Adds an outcome check to a registered step, to find out whether an attempt in doubt took effect. Without one, a step of [`Effect::Once`] parks its run when in doubt. Read [never twice](crate::guide#never-twice) first.
     #[must_use]
     pub fn outcome_check<I, O, W, F, Fut>(mut self, def: &StepDef<I, O>, world: &Arc<W>, function: F) -> Self
     where
@@ -184,8 +183,7 @@ impl Registry {
         self
     }
 
-    /// Finds names that are registered twice, and probes that would never be asked. An [`Engine`](crate::Engine) refuses to open with
-    /// such a registry; a bare [`Worker`](crate::Worker) logs the error and takes the last registration.
+    /// Finds duplicate names, and outcome checks that would never run. An [`Engine`](crate::Engine) refuses to open with such a registry; a bare [`Worker`](crate::Worker) logs the error and uses the last registration.
     pub fn check(&self) -> Result<(), RegistryError> {
         if self.mistakes.is_empty() { Ok(()) } else { Err(RegistryError(self.mistakes.clone())) }
     }
@@ -239,15 +237,15 @@ impl Registry {
         self.activities.get(activity).map(|entry| (entry.requests)(input)).unwrap_or_default()
     }
 
-    /// What the result of an activity is taken to be when nobody looks: for a plan.
+    /// The result that a plan assumes for an activity without running it.
     pub fn assumed_result(&self, activity: &str, input: &Json) -> Option<Json> {
         self.assumed(activity, input)?.ok()?
     }
 
-    /// Makes one attempt of an activity outside of any run: a look, for a plan. Its clock is the one given.
+    /// Runs one attempt of an activity outside any run, to read state for a plan. Uses the given clock.
     ///
     /// # Errors
-    /// The activity's own, or that this build does not have it.
+    /// If the activity fails or is not in this build.
     pub async fn run_activity(
         &self,
         activity: &str,
@@ -286,12 +284,12 @@ impl Registry {
         revisions.get(&revision).or_else(|| revisions.values().next_back())
     }
 
-    /// What the result of an activity is if a person says that it is done; `None` if this binary does not have it.
+    /// An activity's result when marked done; `None` if it is not registered.
     pub(crate) fn assumed(&self, activity: &str, input: &Json) -> Option<Result<Option<Json>, serde_json::Error>> {
         self.activities.get(activity).map(|entry| (entry.assumed)(input))
     }
 
-    /// A result that a person gives, as the activity would have recorded it; `None` if this binary does not have it.
+    /// Normalizes a user-supplied result to the activity's recorded form; `None` if it is not registered.
     pub(crate) fn check_output(&self, activity: &str, output: &Json) -> Option<Result<Json, serde_json::Error>> {
         self.activities.get(activity).map(|entry| (entry.check_output)(output))
     }
@@ -301,7 +299,7 @@ impl Registry {
     }
 }
 
-/// After a panic it is unknown how far an attempt came.
+/// A panic leaves the attempt's outcome unknown.
 pub(crate) async fn catching<T>(attempt: impl Future<Output = Result<T, ActivityError>>) -> Result<T, ActivityError> {
     let ended = AssertUnwindSafe(attempt).catch_unwind().await;
     ended.unwrap_or_else(|panic| {
@@ -328,7 +326,7 @@ fn record_output<O: Serialize>(output: &O) -> WorkflowResult<Json> {
 }
 
 fn record_result<O: Serialize>(output: &O) -> Result<Json, ActivityError> {
-    // The effect took place, so a result that can't be written down leaves it in doubt.
+    // The effect happened, so an unserializable result leaves it in doubt.
     Json::of(output).map_err(|e| ActivityError::unknown("unrecordable", format!("the result can't be recorded: {e}")))
 }
 
@@ -340,7 +338,7 @@ fn record_outcome_check<O: Serialize>(outcome_check: OutcomeCheck<O>) -> Result<
     })
 }
 
-/// The facts of an activity that a workflow asks for.
+/// An activity as scheduled by a workflow.
 pub(crate) struct RequestedActivity {
     pub(crate) name: &'static str,
     pub(crate) class: Effect,

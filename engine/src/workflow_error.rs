@@ -5,31 +5,31 @@ use crate::activity::ActivityError;
 /// What a workflow returns.
 pub type WorkflowResult<T> = Result<T, WorkflowError>;
 
-/// Why a workflow, or a step of it, did not come to its good end.
+/// Why a workflow or one of its steps did not succeed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WorkflowError {
-    /// An activity failed for good.
+    /// An activity failed permanently.
     #[error("{summary}: {error}")]
     Activity {
-        /// What it was to do.
+        /// The activity's summary.
         summary: String,
         /// Why it failed.
         error: ActivityError,
     },
-    /// A person asked to cancel the run.
+    /// A user cancelled the run.
     #[error("cancelled")]
     Cancelled,
     /// A person rejected a gate.
     #[error("{by} rejected gate {gate}{}", .reason.as_ref().map(|r| format!(": {r}")).unwrap_or_default())]
     Rejected {
-        /// The gate.
+        /// The gate's name.
         gate: String,
-        /// Who.
+        /// The user who rejected it.
         by: String,
-        /// Why.
+        /// The stated reason, if any.
         reason: Option<String>,
     },
-    /// The procedure itself found that it can't go on.
+    /// The workflow itself found that it can't continue.
     #[error("{0}")]
     Failed(String),
 }

@@ -1,6 +1,4 @@
-//! The store where sled can't write, and the journal in a process without file handles. sled opens its files itself, so the limits
-//! of a process of its own stand in for the disk of the model. A program of its own, because a child that is being made holds the
-//! locks of all journals that are open beside it for a moment.
+//! The store when sled can't write, and the journal without file descriptors. sled opens its own files, so child process limits replace the simulated disk. A separate binary, because a forking child briefly holds the locks of all open journals.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking, its helpers too")]
 
 use std::path::Path;
@@ -10,12 +8,12 @@ use std::sync::Arc;
 use windlass_engine::journal::{DiskJournal, Journal, JournalError, JournalOptions, JournalReader, ReplaySource};
 use windlass_engine::{Clock, Event, NewEvent, RunId, SystemClock, Timestamp};
 
-/// Names the journal to the inner tests, which do nothing without it.
+/// Passes the journal to the inner tests, which do nothing without it.
 const LIMITED: &str = "WINDLASS_LIMITED_JOURNAL";
 
-/// Calls an inner test in a process under a limit, such as a shell sets it.
+/// Runs an inner test in a child process under a `ulimit`.
 fn limited(limit: &str, inner: &str, journal: &Path) -> Output {
-    // Without the trap the system would end a process that writes beyond its limit, instead of answering with an error.
+    // Without the trap, writing past the limit kills the process instead of returning an error.
     let script = format!("trap '' XFSZ; ulimit {limit}; exec \"$0\" --exact {inner} --nocapture");
     let this = std::env::current_exe().unwrap();
     Command::new("sh").arg("-c").arg(script).arg(this).env(LIMITED, journal).output().unwrap()
@@ -32,7 +30,7 @@ fn event(seq: u64) -> NewEvent {
     NewEvent { run: RunId::from_bytes([1; 16]), seq, at: Timestamp::from_micros(1), event }
 }
 
-/// The events that replaying shows.
+/// The number of events replayed.
 fn replayed(journal: &mut DiskJournal) -> Result<u64, JournalError> {
     let mut count = 0;
     let each = &mut |_| {
@@ -43,7 +41,7 @@ fn replayed(journal: &mut DiskJournal) -> Result<u64, JournalError> {
     Ok(count)
 }
 
-/// Opens a journal, replays it as far as it goes, adds to it, and says how many events it acknowledged.
+/// Opens and replays a journal, appends to it, and prints the number of acknowledged events.
 fn inner() {
     let Some(dir) = std::env::var_os(LIMITED) else { return };
     let reported = || -> Result<u64, JournalError> {
@@ -67,9 +65,9 @@ fn writes_forty_events() {
     inner();
 }
 
-/// A file-size limit below what sled makes of its first file, and above a segment.
+/// A file size limit above a segment but below sled's first file.
 ///
-/// Seen to fail with a replay that ends where the store ends.
+/// Catches: the replay ends where the store ends.
 #[test]
 fn a_store_that_cannot_be_written_is_done_without() {
     let root = tempfile::tempdir().unwrap();
@@ -88,9 +86,9 @@ fn a_store_that_cannot_be_written_is_done_without() {
     assert!(!journal.recovery().is_empty(), "the store was made anew, and the operator is told");
 }
 
-/// From too few handles to begin with up to enough for everything.
+/// Sweeps from too few file descriptors to enough.
 ///
-/// Seen to fail with a new segment's failure passed over.
+/// Catches: a failure to create a segment is ignored.
 #[test]
 fn a_process_without_file_handles_refuses_or_goes_on_and_loses_nothing() {
     let root = tempfile::tempdir().unwrap();

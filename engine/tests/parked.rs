@@ -1,4 +1,4 @@
-//! What a run costs that waits: measured on this process, so the only test of its file.
+//! Memory per waiting run. Measures the whole process, so it is the only test in this file.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::sync::Arc;
@@ -18,7 +18,7 @@ async fn waits(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
     ctx.signal("go").await
 }
 
-// Seen to fail with 24 KiB kept for each run.
+// Catches: 24 KiB is retained per run.
 #[tokio::test(start_paused = true)]
 async fn a_run_that_waits_stays_small() {
     let clock = Arc::new(TokioClock::starting_at(Timestamp::from_micros(1)));

@@ -1,4 +1,4 @@
-//! An event, as it stands in a record.
+//! An event as stored in a record.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,4 +1,4 @@
-//! A history that somebody else exported.
+//! An untrusted history export.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

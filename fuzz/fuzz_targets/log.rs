@@ -1,6 +1,6 @@
 //! The journal's log: segments, frames, records.
 //!
-//! Seen to fail with the seed of a run that begins with the last event that there can be, while such records were taken.
+//! Catches: a run that starts at the maximum sequence number is accepted (covered by a seed).
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

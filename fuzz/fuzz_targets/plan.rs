@@ -1,4 +1,4 @@
-//! A plan that somebody else made.
+//! An untrusted plan file.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,6 +1,6 @@
-//! What a database of ovn-central says of its raft.
+//! The raft status output of an ovn-central database.
 //!
-//! Seen to fail after two seconds: a refusal of 404 bytes, cut short before what can't be printed was escaped.
+//! Catches (in two seconds): an error is truncated before escaping, and grows to 404 bytes.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -197,10 +197,10 @@ impl RunAdoption<'_> {
     }
 }
 
-/// Why a run is paused that may have gone further than its mirror knows.
+/// The pause reason for a run that may be ahead of its replica.
 const PAUSE_REASON: &str = "adopted from a mirror that may lack the last steps: check the cluster for changes they made";
 
-/// The runs that were asked for.
+/// The requested runs.
 fn select_runs(options: &AdoptOptions, from: &ReplicaSource, mut found: Vec<Adoptable>) -> Result<Vec<Adoptable>, Failure> {
     if found.is_empty() {
         return Err(from.no_open_run());
@@ -223,7 +223,7 @@ fn states(found: &[Adoptable], runs: &[RunId]) -> impl Iterator<Item = OpenRun> 
     found.iter().filter(|found| runs.contains(&found.run)).filter_map(|found| OpenRun::fold(&found.records))
 }
 
-/// What these runs do on this machine. Their inputs tell: a step that does not follow from its run's input does not replay.
+/// The runs' actions on this machine. Inputs suffice: a step that does not follow from the input fails replay.
 fn local_uses(found: &[Adoptable], runs: &[RunId]) -> Vec<String> {
     states(found, runs).flat_map(|run| LocalUse::of(&run.workflow, &run.input).lines()).collect()
 }

@@ -27,7 +27,7 @@ pub enum ClusterEndpoint {
     Client(kube::Client),
 }
 
-/// The folder beside the journal with what runs copied from their clusters.
+/// Subdirectory of the journal for data that runs copied from clusters.
 pub(crate) const COPIES: &str = "copies";
 
 impl Runner {
@@ -35,7 +35,7 @@ impl Runner {
     pub fn connect<'a>(&'a self, access: &'a ClusterAccess) -> RunnerFuture<'a, Arc<Cluster>> {
         Box::pin(async move {
             let cluster = self.open_connection(access).await?.allowing(access.plain_http.clone());
-            // Without a place for a journal there is nothing of ours on any cluster.
+            // Without a journal directory we own nothing on any cluster.
             if let Ok(dir) = self.journal_dir() {
                 if let Some(holder) = ownership::existing_holder(dir)? {
                     cluster.introduce(holder);

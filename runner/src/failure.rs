@@ -1,4 +1,4 @@
-//! What goes wrong, as an operator meets it: a kind that decides the exit code, one line, and what to type next.
+//! User-facing errors: a kind that sets the exit code, a one-line message, and the next command.
 
 use std::path::Path;
 
@@ -10,18 +10,17 @@ use windlass_engine::remote::RemoteError;
 
 use crate::local_time;
 
-/// Why a command did not do what it was asked.
+/// Why a command failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FailureClass {
     /// The run failed, or something else did.
     Failed,
-    /// The cluster did not answer, or not as it should; it may later.
+    /// The cluster is unreachable or responded badly; a retry may work.
     Unavailable,
-    /// The command line asks for something that cannot be.
+    /// The command line is invalid.
     Usage,
     /// A person must decide first.
     NeedsPerson,
-    /// There is no such thing.
     NotFound,
     /// Another worker holds the journal or the cluster.
     Busy,
@@ -29,36 +28,33 @@ pub enum FailureClass {
     Damaged,
 }
 
-/// An error with the way out of it.
+/// An error with a suggested fix.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Failure {
     pub kind: FailureClass,
     /// One line that names the thing and the cause.
     pub message: String,
-    /// What to type or to do.
+    /// The suggested command or action.
     pub next: String,
 }
 
 impl Failure {
-    /// An error of a kind, with what to do.
     pub fn new(kind: FailureClass, message: impl Into<String>, next: impl Into<String>) -> Self {
         let message = message.into();
-        // What was typed is quoted as it was typed.
+        // Quote user input verbatim.
         let message = if kind == FailureClass::Usage { message } else { local_time::local_times(&message).into_owned() };
         Self { kind, message, next: next.into() }
     }
 
-    /// The command line asks for something that cannot be.
     pub fn usage(message: impl Into<String>, next: impl Into<String>) -> Self {
         Self::new(FailureClass::Usage, message, next)
     }
 
-    /// There is no such thing.
     pub fn not_found(message: impl Into<String>, next: impl Into<String>) -> Self {
         Self::new(FailureClass::NotFound, message, next)
     }
 
-    /// A file or a stream did not do what was asked.
+    /// An I/O error on a file or stream.
     pub fn io(action: &str, path: &Path, error: &std::io::Error) -> Self {
         let next = format!("check that {} exists and that you have access to it, then retry", path.display());
         Self::new(FailureClass::Failed, format!("{action} {}: {error}", path.display()), next)

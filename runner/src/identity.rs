@@ -2,7 +2,7 @@
 
 pub const BUILD: &str = env!("CARGO_PKG_VERSION");
 
-/// Who is at the keyboard: user and machine.
+/// The current user and host.
 pub fn current_user() -> String {
     let user = ["USER", "LOGNAME"].iter().find_map(|name| std::env::var(name).ok().filter(|user| !user.is_empty()));
     format!("{}@{}", user.or_else(user_of_process).unwrap_or_else(|| "unknown".to_owned()), hostname())
@@ -17,7 +17,6 @@ fn user_of_process() -> Option<String> {
     Some(entry.map_or_else(|| format!("uid-{uid}"), |entry| entry[0].to_owned()))
 }
 
-/// The machine's name.
 pub(crate) fn hostname() -> String {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     if name.trim().is_empty() { "localhost".to_owned() } else { name.trim().to_owned() }

@@ -1,4 +1,4 @@
-//! Holding a cluster: a worker takes its lease before it drives anything, and gives it back when it is done.
+//! Cluster ownership: a worker acquires the lease before driving anything and releases it when done.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
@@ -21,11 +21,10 @@ pub(crate) struct Ownership {
     held: LeaseGuard,
 }
 
-/// Whoever stops a worker does not wait longer for an API server that does not answer.
+/// Bounds shutdown when the API server does not respond.
 const RELEASE_LIMIT: Duration = Duration::from_secs(5);
 
-/// Takes a cluster for the journal in hand, and in the same write the runs that are adopted; waits as long as it takes to
-/// be sure that nobody else acts on it.
+/// Acquires the lease for this journal and claims adopted runs in the same write. Waits until no other worker can be acting on the cluster.
 pub(crate) async fn acquire(
     runner: &Runner,
     cluster: &Arc<Cluster>,
@@ -39,13 +38,13 @@ pub(crate) async fn acquire(
     Ok(Ownership { held })
 }
 
-/// Refuses early, before anything is asked of a person, if somebody else drives the cluster.
+/// Fails before any prompt if another worker drives the cluster.
 pub(crate) async fn refuse_if_held(runner: &Runner, cluster: &Cluster, dir: &Path) -> Result<(), Failure> {
     let us = existing_holder(dir)?;
     Ok(lease::check_available(cluster, us.as_ref(), &|text| runner.report(RunnerEvent::LeaseProgress(text))).await?)
 }
 
-/// Who we are to a cluster, if the journal was ever written.
+/// Our lease holder identity, if the journal was ever written.
 pub(crate) fn existing_holder(dir: &Path) -> Result<Option<Holder>, Failure> {
     let id = JournalId::read(dir)?;
     id.map(|id| holder(dir, id)).transpose()
@@ -58,19 +57,19 @@ fn holder(dir: &Path, id: JournalId) -> Result<Holder, Failure> {
     let file = dir.join("journal.id");
     let place = std::fs::metadata(&file).map_err(|e| Failure::io("looking at", &file, &e))?.ino();
     let machine = ["/etc/machine-id", "/var/lib/dbus/machine-id"].iter().find_map(|path| std::fs::read_to_string(path).ok());
-    // The machine's own id is not for everybody's eyes.
+    // The machine id is confidential.
     let place = blake3::hash(format!("{}/{place}", machine.unwrap_or_default().trim()).as_bytes());
     let home = format!("{}.{}", hostname(), &place.to_hex()[..10]);
     Ok(Holder { home, journal: id.to_string(), start })
 }
 
 impl Ownership {
-    /// Counts the times that the cluster was taken.
+    /// The number of times the lease was acquired.
     pub(crate) fn epoch(&self) -> u64 {
         self.held.epoch()
     }
 
-    /// Every run that another journal goes on with.
+    /// The runs adopted by other journals.
     pub(crate) fn elsewhere(&self) -> BTreeSet<RunId> {
         self.held.elsewhere()
     }
@@ -80,7 +79,7 @@ impl Ownership {
         self.held.adopted_after(run)
     }
 
-    /// What to say of a run that another journal goes on with; `None` if it is ours to drive.
+    /// The error for a run adopted by another journal; `None` if it is ours to drive.
     pub(crate) fn refusal_to_drive(&self, run: RunId) -> Option<Failure> {
         let adopter = self.held.adopted_elsewhere(run)?;
         let message = format!("run {run:#} was adopted by {} into journal {} and continues there", adopter.who, adopter.journal);
@@ -88,7 +87,7 @@ impl Ownership {
         Some(Failure::new(FailureClass::Busy, message, next))
     }
 
-    /// Stops a worker as soon as the cluster is lost, also one that only waits.
+    /// Stops the worker as soon as the lease is lost, even if it is idle.
     pub(crate) fn stop_when_lost(&self, worker: WorkerHandle) -> impl Future<Output = ()> + Send + 'static {
         let mut lost = self.held.lost();
         async move {
@@ -98,7 +97,7 @@ impl Ownership {
         }
     }
 
-    /// Gives the cluster back; who lost it learns to whom.
+    /// Releases the lease. If it was lost, returns who took it.
     pub(crate) async fn release(self, runner: &Runner) -> Option<Lost> {
         match tokio::time::timeout(RELEASE_LIMIT, self.held.release()).await {
             Ok(Ok(ReleaseOutcome::Released)) => {}
@@ -111,7 +110,7 @@ impl Ownership {
     }
 }
 
-/// What to say when another worker has taken the cluster.
+/// The error for losing the lease to another worker.
 pub(crate) fn lease_lost(lost: &Lost) -> Failure {
     let message = format!("{lost}; this worker has stopped and changed nothing since");
     Failure::new(

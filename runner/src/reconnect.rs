@@ -1,5 +1,4 @@
-//! Taking up runs while the API server is away: it is waited for as long as a worker under way would, since the runs themselves may have
-//! taken it away.
+//! Resumes runs during an API server outage. Waits as long as a running worker would, since the runs may have caused it.
 
 use std::time::Duration;
 
@@ -14,13 +13,12 @@ use crate::failure::{Failure, FailureClass};
 use crate::journal::JournalView;
 use crate::runner::{Runner, RunnerFuture};
 
-/// How soon it is tried again, and the hosts are looked at.
+/// Interval between retries and host checks.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// As long as a worker waits for hosts that it told to reboot.
+/// Matches a worker's timeout for rebooting hosts.
 const REBOOTS_BUDGET: Duration = Duration::from_secs(3 * 3600);
 
-/// Runs that are taken up.
 pub(crate) struct Reconnect<'a> {
     pub(crate) runner: &'a Runner,
     pub(crate) journal: &'a JournalView,
@@ -28,9 +26,9 @@ pub(crate) struct Reconnect<'a> {
     pub(crate) settings: &'a Settings,
 }
 
-/// A time without an API server.
+/// An API server outage.
 struct ApiDowntime {
-    /// The hosts that the runs told to reboot.
+    /// The hosts that the runs requested to reboot.
     boots: Vec<Boot>,
     until: Timestamp,
     /// The cause and the state of the hosts, as last reported.
@@ -38,7 +36,7 @@ struct ApiDowntime {
 }
 
 impl Reconnect<'_> {
-    /// Does something that needs the API server, and waits for it while it is away.
+    /// Retries `attempt` while the API server is unavailable.
     pub(crate) async fn retry<'a, T>(&self, attempt: impl Fn() -> RunnerFuture<'a, T>) -> Result<T, Failure> {
         let mut outage: Option<ApiDowntime> = None;
         loop {
@@ -83,7 +81,7 @@ impl Reconnect<'_> {
     }
 }
 
-/// The hosts that a run told to reboot.
+/// The hosts that a run requested to reboot.
 fn requested_reboots(view: &RunView) -> Vec<Boot> {
     let of = |step: &StepView| match &step.kind {
         StepKind::Activity { name, input, .. } if name == ArmReboot::NAME.as_str() => {

@@ -1,4 +1,4 @@
-//! Telling something to a run: through the worker that holds the journal, or with the lock in hand when there is none.
+//! Sends a request to a run through its worker, or writes it under the journal lock if there is none.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::identity::current_user;
 use crate::journal::open_for_writing;
 use crate::runner::{Runner, RunnerFuture};
 
-/// Who took the request.
+/// How the request was delivered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Delivery {
     /// The worker that drives the run; it acts at once.
@@ -25,7 +25,7 @@ pub enum Delivery {
     Offline,
 }
 
-/// A request by the person at the keyboard, without secrets that they pasted along with their words.
+/// A request from the current user, with any pasted secrets removed.
 pub fn user_request(run: RunId, reason: Option<String>, mut what: Action) -> Request {
     if let Action::Note { text } | Action::MarkDone { evidence: text, .. } = &mut what {
         *text = scrub(text).into_owned();
@@ -36,7 +36,7 @@ pub fn user_request(run: RunId, reason: Option<String>, mut what: Action) -> Req
     Request { run, by: current_user(), reason: reason.map(|reason| scrub(&reason).into_owned()), what }
 }
 
-/// A worker that has the lock but does not listen yet is given so many moments.
+/// Retries for a worker that holds the lock but is not listening yet.
 const CONNECT_ATTEMPTS: u32 = 20;
 const CONNECT_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -74,7 +74,7 @@ async fn send_to_worker(dir: &Path, request: &Request) -> Result<Option<Delivery
         Err(error) => return Err(error.into()),
     };
     match remote.send(request.clone()).await {
-        // The command has seen the run in the journal, so it is there.
+        // The command found the run in the journal, so it exists.
         Ok(Err(Refusal::NoSuchRun { run })) => Err(Failure::new(
             FailureClass::Busy,
             format!("the worker on this journal does not drive run {run:#}"),
@@ -84,7 +84,7 @@ async fn send_to_worker(dir: &Path, request: &Request) -> Result<Option<Delivery
             answer?;
             Ok(Some(Delivery::Worker))
         }
-        // It went in this very moment.
+        // The worker just exited.
         Err(RemoteError::NoWorker) => Ok(None),
         Err(error) => Err(error.into()),
     }
@@ -94,7 +94,7 @@ fn no_answer() -> Failure {
     Failure::new(FailureClass::Busy, "the worker on this journal has just stopped", "retry")
 }
 
-/// What this binary knows of workflows and activities, without a cluster to drive them on.
+/// This binary's workflows and activities, without a cluster.
 pub fn offline_registry() -> Registry {
     windlass_workflows::register(Registry::new(), &Arc::new(Cluster::absent()))
 }

@@ -194,7 +194,7 @@ impl Resumption<'_> {
     }
 }
 
-/// A person's word for the step that waits for its window at this moment, and for no other.
+/// Overrides the window for the currently waiting step only.
 fn window_override(journal: &JournalView, run: RunId, options: &ResumeOptions) -> Result<Request, Failure> {
     let view = journal.run(run)?.view;
     let waits = view.state.open.values().any(|open| matches!(open, OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL));
@@ -212,7 +212,7 @@ fn window_override(journal: &JournalView, run: RunId, options: &ResumeOptions) -
     Ok(user_request(run, options.reason.clone(), Action::Signal { signal: WINDOW_SIGNAL.to_owned(), payload }))
 }
 
-/// A person's pause is not lifted in passing.
+/// A manual pause is never lifted implicitly.
 fn paused(run: &OpenRun) -> Option<Failure> {
     let pause = run.paused.as_ref()?;
     let message = format!("run {:#} was paused by {}: {}", run.run, pause.by, pause.reason);
@@ -223,7 +223,7 @@ fn paused(run: &OpenRun) -> Option<Failure> {
     ))
 }
 
-/// The runs that could be driven, as the journal has them.
+/// The journal's runs that could be driven.
 fn open_runs(journal: &JournalView, only: Option<RunId>) -> Result<Vec<OpenRun>, Failure> {
     let Some(run) = only else {
         let read = journal.runs();

@@ -74,7 +74,7 @@ impl Starter {
         &self.planner
     }
 
-    /// Probes that may not be sent would park the run in the middle of a window.
+    /// A disallowed probe would park the run mid-window.
     pub fn refuse_plain_http(&self, prepared: &PreparedRun) -> Result<(), Failure> {
         LocalUse::of(&prepared.plan.workflow, &prepared.input)
             .check_transport(self.planner.cluster.plain_http())
@@ -92,7 +92,7 @@ impl Starter {
             };
             let requests = self.requests(run, prepared, &options)?;
             let mut session = Session::open(&self.runner, cluster.clone(), clock, Some(run))?;
-            // Before there is a run: a refusal leaves nothing behind.
+            // Before the run is created, so a refusal leaves nothing behind.
             if self.rehearsal_seed.is_none() {
                 self.refuse_plain_http(prepared)?;
                 session.claim(&options.replica).await?;
@@ -122,7 +122,7 @@ impl Starter {
     }
 }
 
-/// A plan that a run is told, with the approval of whoever agreed to it.
+/// The plan sent to a run, with its approval.
 #[derive(Serialize)]
 struct ApprovedPlan<'a> {
     #[serde(flatten)]
@@ -136,13 +136,12 @@ struct PlanApproval {
     by: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
-    /// The plan's digest.
     digest: String,
     /// The digest of the text that was shown.
     seen: String,
 }
 
-/// Tells a run the plan that was agreed to, so that it stands in the history.
+/// The signal that records the approved plan in the run's history.
 fn plan_signal(plan: &Plan, shown: &str, reason: Option<String>) -> Result<Action, Failure> {
     let seen = blake3::hash(shown.as_bytes()).to_hex()[..16].to_owned();
     let approved = PlanApproval { by: current_user(), reason, digest: plan.digest.clone(), seen };
@@ -151,7 +150,7 @@ fn plan_signal(plan: &Plan, shown: &str, reason: Option<String>) -> Result<Actio
     Ok(Action::Signal { signal: PLAN_SIGNAL.to_owned(), payload })
 }
 
-/// The same seed is the same run, to the last bit of its id.
+/// The same seed yields the same run, including its id.
 fn rehearsal_id(clock: &Arc<dyn Clock>, seed: u64) -> RunId {
     let mut entropy = [0; 10];
     entropy[2..].copy_from_slice(&seed.to_be_bytes());

@@ -120,7 +120,7 @@ impl ActiveWorker {
     }
 }
 
-/// How long the person of a rehearsal takes to do what a gate asks for.
+/// Simulated time a user spends at a gate in a rehearsal.
 const APPROVAL_DELAY: Duration = Duration::from_secs(15 * 60);
 
 /// Approves every gate that opens, after a while.
@@ -132,13 +132,13 @@ async fn approve_all(handle: WorkerHandle, clock: Arc<dyn Clock>) {
         if let Event::GateOpened { gate, text, .. } = &record.event {
             clock.sleep_until(record.at.plus(APPROVAL_DELAY)).await;
             let what = Action::Approve { gate: gate.clone(), in_advance: false, seen: Some(text_digest(text)), plan: None };
-            // One that was approved in advance is open no longer.
+            // A pre-approved gate is already closed.
             let _ = handle.send(Request { run, by, reason: Some("approved by the rehearsal".to_owned()), what }).await;
         }
     }
 }
 
-/// What to say when the worker's task itself ended badly.
+/// The error for a crashed worker task.
 fn crashed(error: &tokio::task::JoinError) -> Failure {
     let next = "`windlass resume`; no progress was lost. This is a bug in windlass, please report it";
     Failure::new(FailureClass::Failed, format!("the worker crashed: {error}"), next)

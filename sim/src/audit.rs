@@ -1,4 +1,4 @@
-//! What clients did: every write in full, reads as counts.
+//! Audit log of client requests: writes in full, reads as counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
@@ -19,28 +19,28 @@ pub struct AuditRecord {
     pub at: DateTime<Utc>,
     /// User and user agent.
     pub who: String,
-    /// What it did, e.g. `patch`.
+    /// For example `patch`.
     pub verb: String,
     /// Path and query.
     pub path: String,
     /// The request's body; null when it had none.
     pub body: Value,
-    /// The HTTP status that the server decided on, also when the reply was lost on the way.
+    /// The HTTP status the server returned, even if the response was lost.
     pub code: u16,
 }
 
-/// What was read.
+/// The key that reads are counted by.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ReadKey {
     /// `get`, `list` or `watch`.
     pub verb: String,
-    /// `plural[.group][/subresource]`, or the path of what is no resource.
+    /// `plural[.group][/subresource]`, or the path of a non-resource URL.
     pub resource: String,
-    /// Whether it was a list without a limit, or a page of one with it.
+    /// True for a list without a limit.
     pub unpaged: bool,
 }
 
-/// A request as RBAC judges it.
+/// The RBAC attributes of a request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AuditedAccess {
     /// `get`, `patch`.
@@ -53,7 +53,7 @@ pub struct AuditedAccess {
     pub name: Option<String>,
 }
 
-/// The record of what clients did; clones share it.
+/// The log of client requests, shared between clones.
 #[derive(Clone, Debug, Default)]
 pub struct Audit(Arc<Mutex<AuditState>>);
 
@@ -75,7 +75,7 @@ impl Audit {
         self.lock().records.clone()
     }
 
-    /// Everything that clients needed a permission for.
+    /// Every access that required a permission.
     pub fn accesses(&self) -> BTreeSet<AuditedAccess> {
         self.lock().accesses.clone()
     }
@@ -84,7 +84,7 @@ impl Audit {
         self.lock().accesses.insert(access);
     }
 
-    /// How often each thing was read.
+    /// Read counts by key.
     pub fn reads(&self) -> BTreeMap<ReadKey, u64> {
         self.lock().reads.clone()
     }
@@ -94,12 +94,12 @@ impl Audit {
         self.lock().reads.iter().filter(|(k, _)| k.verb == verb && k.resource == resource).map(|(_, n)| n).sum()
     }
 
-    /// Counts all reads, for whoever waits for one.
+    /// Subscribes to the total read count.
     pub fn reading(&self) -> watch::Receiver<u64> {
         self.lock().read.subscribe()
     }
 
-    /// Counts all writes, for whoever waits for one.
+    /// Subscribes to the total write count.
     pub fn writing(&self) -> watch::Receiver<u64> {
         self.lock().written.subscribe()
     }
@@ -109,12 +109,12 @@ impl Audit {
         self.lock().open_watches
     }
 
-    /// The most watches that were ever open at once.
+    /// Peak number of concurrent watches.
     pub fn most_watches(&self) -> usize {
         self.lock().most_watches
     }
 
-    /// Writes what comes from now on to a file too, a JSON object a line.
+    /// Also appends future records to a file, as JSON lines.
     pub fn append_to(&self, path: &Path) -> io::Result<()> {
         let file = OpenOptions::new().create(true).append(true).mode(0o600).open(path)?;
         self.lock().file = Some(file);
@@ -143,7 +143,7 @@ impl Audit {
         let mut inner = self.lock();
         *inner.reads.entry(key).or_default() += 1;
         let read = inner.read.clone();
-        // Whoever is woken may ask for the counts, so the lock is given back first.
+        // Release the lock first: a woken task may read the counts.
         drop(inner);
         read.send_modify(|count| *count += 1);
     }
@@ -162,7 +162,6 @@ impl Audit {
     }
 }
 
-/// An open watch.
 #[derive(Debug)]
 pub(crate) struct WatchGuard(Audit);
 

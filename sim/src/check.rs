@@ -1,4 +1,4 @@
-//! What must hold after a simulated maintenance, whatever went wrong in between.
+//! Invariants that must hold after a simulated maintenance, regardless of faults.
 
 mod kuryr;
 mod network;
@@ -19,7 +19,7 @@ use crate::world::json::{condition_is, cordoned, has_annotation, label, name, te
 use crate::world::nodes::HEALTH_CHECK_PAUSED;
 pub use kuryr::CloudBaseline;
 
-/// A broken invariant, in words.
+/// Describes a broken invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation(String);
 
@@ -29,7 +29,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// What was temporary before the maintenance began.
+/// The state of temporary settings before the maintenance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterBaseline {
     paused_pools: BTreeMap<String, bool>,
@@ -43,11 +43,11 @@ pub struct ClusterBaseline {
 }
 
 impl ClusterBaseline {
-    /// Remembers the cluster as it is now.
+    /// Captures the current cluster state.
     pub fn of(sim: &Sim) -> Self {
         let store = sim.store();
         let nodes = store.list(&NODES);
-        // Nobody here updates Windows.
+        // Windows nodes are not updated.
         let ours = || nodes.iter().filter(|n| label(n, "kubernetes.io/os") != Some("windows"));
         let named = |master: bool| ours().filter(|n| is_control_plane(n) == master).map(|n| name(n).to_owned()).collect();
         let version = store.get(&CLUSTERVERSIONS, None, "version");
@@ -63,13 +63,13 @@ impl ClusterBaseline {
         }
     }
 
-    /// Everything that an EUS-to-EUS update over these versions must have kept.
+    /// Checks all invariants of an EUS-to-EUS update through these versions.
     pub fn check_update(&self, sim: &Sim, hops: &[&str]) -> Vec<Violation> {
         let (store, ledger, audit) = (sim.store(), sim.ledger(), sim.audit().records());
         let mut found = hops_requested_once(&audit, hops);
         found.extend(hops_completed(store, hops));
         for (nodes, times) in [(&self.control_plane, hops.len()), (&self.workers, 1)] {
-            // A node that the scenario took away need not have come to its reboot.
+            // A node that the scenario removed may not have rebooted.
             let (lost, kept): (BTreeSet<&String>, BTreeSet<&String>) = nodes.iter().partition(|node| ledger.lost(node));
             found.extend(rebooted(&ledger.reboots, &kept, times..=times));
             found.extend(rebooted(&ledger.reboots, &lost, 0..=times));
@@ -81,14 +81,14 @@ impl ClusterBaseline {
         found
     }
 
-    /// The same, where pools that somebody had paused for the update may have been resumed by it.
+    /// A copy that allows the update to have resumed pools that were paused beforehand.
     fn with_resumed_pools(&self, sim: &Sim) -> Self {
         let now = paused_pools(sim.store());
         let still = |(pool, was): (&String, &bool)| (pool.clone(), *was && now.get(pool) == Some(&true));
         Self { paused_pools: self.paused_pools.iter().map(still).collect(), ..self.clone() }
     }
 
-    /// That everything temporary is as it was: also after a cancelled or failed maintenance.
+    /// Checks that temporary changes were reverted. Must also hold after a cancel or failure.
     pub fn check_reverted(&self, sim: &Sim) -> Vec<Violation> {
         let mut found = vec![];
         let pools = paused_pools(sim.store());
@@ -112,14 +112,14 @@ impl ClusterBaseline {
         found
     }
 
-    /// That every node has the roles that it had.
+    /// Checks that node roles are unchanged.
     fn check_roles(&self, nodes: &[Arc<Value>]) -> Vec<Violation> {
         let now = roles(nodes);
         let changed = self.roles.iter().filter_map(|(node, then)| Some((node, then, now.get(node).filter(|now| *now != then)?)));
         changed.map(|(node, then, now)| Violation(format!("{node} has the roles {now:?}, had {then:?}"))).collect()
     }
 
-    /// That a cordon is as it was wherever a client set or took one; those of the cluster itself are its own affair.
+    /// Checks that cordons changed by a client were restored. Ignores the cluster's own cordons.
     fn check_cordons(&self, nodes: &[Arc<Value>], audit: &[AuditRecord]) -> Vec<Violation> {
         let now = cordoned_nodes(nodes);
         let changed = nodes.iter().map(|n| name(n)).filter(|n| now.contains(*n) != self.cordoned.contains(*n));
@@ -155,7 +155,7 @@ fn cordoned_nodes(nodes: &[Arc<Value>]) -> BTreeSet<String> {
     nodes.iter().filter(|n| cordoned(n)).map(|n| name(n).to_owned()).collect()
 }
 
-/// What the last client that cordoned or uncordoned a node left.
+/// The cordon state that a client last set on a node.
 fn last_cordon(audit: &[AuditRecord], node: &str) -> Option<bool> {
     let path = format!("/api/v1/nodes/{node}");
     let of_node = |r: &&AuditRecord| (200..300).contains(&r.code) && r.path.split('?').next() == Some(path.as_str());
@@ -174,7 +174,7 @@ fn cordon_in(body: &Value) -> Option<bool> {
     }
 }
 
-/// Who asked each NodeHealthCheck for a pause.
+/// The pause requesters of each NodeHealthCheck.
 pub fn pause_requests(store: &Store) -> BTreeMap<String, BTreeSet<String>> {
     let of = |check: &Value| -> BTreeSet<String> {
         let requests = check["spec"]["pauseRequests"].as_array().into_iter().flatten();
@@ -194,7 +194,7 @@ pub fn paused_checks(store: &Store) -> BTreeSet<String> {
     checks.iter().filter(|c| has_annotation(c, HEALTH_CHECK_PAUSED)).map(|c| name(c).to_owned()).collect()
 }
 
-/// The targets that clients asked for, in order: the writes that changed `spec.desiredUpdate`.
+/// The requested targets, in order: the writes that changed `spec.desiredUpdate`.
 pub fn requested_targets(audit: &[AuditRecord]) -> Vec<String> {
     let mut targets: Vec<String> = vec![];
     for record in audit.iter().filter(|r| (200..300).contains(&r.code) && r.path.contains("/clusterversions/version")) {
@@ -209,7 +209,7 @@ pub fn requested_targets(audit: &[AuditRecord]) -> Vec<String> {
     targets
 }
 
-/// The version (or the image) that a write asks for: a merge patch, an apply, an update or a JSON patch.
+/// The version (or image) requested by a merge patch, apply, update or JSON patch.
 fn target_of(body: &Value) -> Option<String> {
     let named = |update: &Value| {
         let field = |key: &str| update[key].as_str().filter(|s| !s.is_empty()).map(str::to_owned);
@@ -217,7 +217,7 @@ fn target_of(body: &Value) -> Option<String> {
     };
     match body.as_array() {
         None => named(&body["spec"]["desiredUpdate"]),
-        // A `test` operation names what is there, not what is asked for.
+        // A `test` operation holds the current value, not the requested one.
         Some(operations) => operations.iter().filter(|op| op["op"] != "test").find_map(|op| match text(op, "/path") {
             "/spec/desiredUpdate" => named(&op["value"]),
             "/spec/desiredUpdate/version" | "/spec/desiredUpdate/image" => op["value"].as_str().map(str::to_owned),
@@ -226,7 +226,7 @@ fn target_of(body: &Value) -> Option<String> {
     }
 }
 
-/// That each hop was asked for exactly once, in order, and nothing else was.
+/// Checks that only these hops were requested, once each and in order.
 pub fn hops_requested_once(audit: &[AuditRecord], hops: &[&str]) -> Vec<Violation> {
     let targets = requested_targets(audit);
     if targets == hops {
@@ -235,7 +235,7 @@ pub fn hops_requested_once(audit: &[AuditRecord], hops: &[&str]) -> Vec<Violatio
     vec![Violation(format!("the requested updates are {targets:?}, expected {hops:?}"))]
 }
 
-/// That the cluster completed each hop, the last one last.
+/// Checks that the cluster completed each hop, ending with the last.
 pub fn hops_completed(store: &Store, hops: &[&str]) -> Vec<Violation> {
     let version = store.get(&CLUSTERVERSIONS, None, "version");
     let history = version.as_ref().and_then(|v| v["status"]["history"].as_array());
@@ -248,7 +248,7 @@ pub fn hops_completed(store: &Store, hops: &[&str]) -> Vec<Violation> {
     vec![Violation(format!("the newest updates are {newest:?}, expected {expected:?}"))]
 }
 
-/// That each of these nodes rebooted this often, each time with a new boot id; what the scenario rebooted does not count.
+/// Checks each node's reboot count, and that each reboot has a new boot id. Ignores scripted reboots.
 pub fn rebooted(reboots: &[Reboot], nodes: &BTreeSet<&String>, times: RangeInclusive<usize>) -> Vec<Violation> {
     let mut found = vec![];
     for node in nodes {
@@ -263,7 +263,7 @@ pub fn rebooted(reboots: &[Reboot], nodes: &BTreeSet<&String>, times: RangeInclu
     found
 }
 
-/// That nobody but the scenario deleted a machine.
+/// Checks that only the scenario deleted machines.
 pub fn no_machine_deleted(ledger: &Ledger) -> Vec<Violation> {
     let sentence = |d: &MachineDeletion| {
         let who = match d.by {
@@ -276,7 +276,7 @@ pub fn no_machine_deleted(ledger: &Ledger) -> Vec<Violation> {
     ledger.machine_deletions.iter().filter_map(sentence).collect()
 }
 
-/// That no NodeHealthCheck had a node rebooted.
+/// Checks that no NodeHealthCheck rebooted a node.
 pub fn no_node_remediated(ledger: &Ledger) -> Vec<Violation> {
     let sentence = |r: &crate::controllers::ledger::Remediation| {
         Violation(format!("health check {} rebooted {} at {}", r.check, r.node, r.at))
@@ -284,14 +284,14 @@ pub fn no_node_remediated(ledger: &Ledger) -> Vec<Violation> {
     ledger.remediations.iter().map(sentence).collect()
 }
 
-/// That no pool ever had more nodes out of service for an update than it allows.
+/// Checks that no pool ever updated more nodes at once than it allows.
 pub fn budgets_kept(ledger: &Ledger) -> Vec<Violation> {
     let over = ledger.disruptions.iter().filter(|d| d.updating > d.allowed);
     over.map(|d| Violation(format!("pool {} updated {} nodes at once at {}, but allows {}", d.pool, d.updating, d.at, d.allowed)))
         .collect()
 }
 
-/// That every pool that is not paused is updated, and none is degraded.
+/// Checks that every unpaused pool is updated and no pool is degraded.
 pub fn pools_updated(store: &Store) -> Vec<Violation> {
     let pools = store.list(&MACHINECONFIGPOOLS);
     let behind = pools.iter().filter(|p| !condition_is(p, "Updated", "True") || condition_is(p, "Degraded", "True"));

@@ -8,7 +8,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// The cluster's clock: tokio's clock, stretched by a speed, counted from an epoch.
+/// The cluster's clock: tokio's clock, scaled by a speed and counted from an epoch.
 ///
 /// On a paused tokio runtime with speed 1 it jumps from timer to timer.
 #[derive(Clone, Debug)]
@@ -25,17 +25,16 @@ struct ClockOffset {
     happened: Notify,
 }
 
-/// The slowest speed that is accepted; a clock that stands still would hang every sleeper.
+/// A stopped clock would hang every sleeper.
 const MIN_SPEED: f64 = 1e-3;
 
 impl SimClock {
-    /// A clock that shows `epoch` now and runs `speed` virtual seconds a real second.
+    /// Starts at `epoch` and runs `speed` virtual seconds per real second.
     pub fn new(epoch: DateTime<Utc>, speed: f64) -> Self {
         let speed = if speed.is_finite() { speed.max(MIN_SPEED) } else { 1.0 };
         Self { epoch, start: Instant::now(), speed, jumped: Arc::default() }
     }
 
-    /// The virtual time.
     pub fn now(&self) -> DateTime<Utc> {
         let passed = self.start.elapsed().mul_f64(self.speed);
         let jumped = TimeDelta::milliseconds(self.jumped.millis.load(Ordering::Acquire));
@@ -57,7 +56,7 @@ impl SimClock {
         self.sleep_until(self.now() + TimeDelta::from_std(d).unwrap_or(TimeDelta::MAX)).await;
     }
 
-    /// Sleeps until the clock shows `at`; returns at once when it already does.
+    /// Sleeps until virtual time `at`; returns immediately if it has passed.
     pub async fn sleep_until(&self, at: DateTime<Utc>) {
         loop {
             let jump = self.jumped.happened.notified();
@@ -74,26 +73,26 @@ impl SimClock {
         }
     }
 
-    /// Moves the clock by `millis` at once, for every holder of it; sleepers look again.
+    /// Shifts the clock by `millis` for all clones. Sleepers recheck their deadlines.
     pub fn jump(&self, millis: i64) {
         self.jumped.millis.fetch_add(millis, Ordering::AcqRel);
         self.jumped.happened.notify_waiters();
     }
 
-    /// Virtual seconds a real second.
+    /// Virtual seconds per real second.
     pub fn speed(&self) -> f64 {
         self.speed
     }
 }
 
-/// A time as Kubernetes writes it: RFC 3339 in UTC, whole seconds.
+/// Formats a Kubernetes timestamp: RFC 3339 in UTC, whole seconds.
 pub fn rfc3339(at: DateTime<Utc>) -> String {
     at.to_rfc3339_opts(chrono::SecondsFormat::Secs, true)
 }
 
-/// Minutes as a span of time.
+/// Converts minutes to a duration.
 pub(crate) fn minutes(minutes: f64) -> TimeDelta {
-    // A century is for ever; it keeps a script's absurd figure inside the calendar.
+    // Cap at a century, so that an absurd scripted value cannot overflow the date.
     TimeDelta::from_std(Duration::from_secs_f64(minutes.clamp(0.0, 52_596_000.0) * 60.0)).unwrap_or(TimeDelta::zero())
 }
 

@@ -1,4 +1,4 @@
-//! What runs in the containers of pods, for `pods/exec`.
+//! Command execution in containers, for `pods/exec`.
 
 use std::sync::Arc;
 
@@ -7,43 +7,40 @@ use serde_json::Value;
 
 /// Runs commands in the containers of a cluster's pods.
 pub trait Containers: Send + Sync + 'static {
-    /// Runs a command to its end in a container of a pod that has a node; `None` if nothing of the kind runs there.
+    /// Runs a command to completion in a container of a scheduled pod; `None` if it is not available there.
     ///
-    /// The future may be dropped before it ends, when the client goes away; the command then runs on, as on a real node.
+    /// The future may be dropped if the client disconnects. The command keeps running, as on a real node.
     fn exec(&self, pod: Arc<Value>, container: String, command: Vec<String>) -> BoxFuture<'static, Option<Output>>;
 
-    /// Runs a command on the host at an address, as its root; `None` if nobody answers there.
+    /// Runs a command as root on the host at an address; `None` if it is unreachable.
     fn on_host(&self, address: &str, command: &[String]) -> Option<Output> {
         let _ = (address, command);
         None
     }
 
-    /// Whether the host at an address takes connections at a port.
+    /// Whether the host accepts connections on a port.
     fn answers(&self, address: &str, port: u16) -> bool {
         let _ = (address, port);
         false
     }
 
-    /// Whether a command may change anything: those that only look are no writes in the audit and for faults.
+    /// Whether a command may change state. Read-only commands do not count as writes for the audit log or faults.
     fn is_act(&self, command: &[String]) -> bool {
         let _ = command;
         true
     }
 }
 
-/// How a command ended.
+/// The result of a command.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Output {
-    /// What it wrote to standard output.
     pub stdout: Vec<u8>,
-    /// What it wrote to standard error.
     pub stderr: Vec<u8>,
-    /// Its exit code.
     pub code: i32,
 }
 
 impl Output {
-    /// A command that ended well with this text.
+    /// A successful command with this output.
     pub fn success(text: impl Into<Vec<u8>>) -> Self {
         Self { stdout: text.into(), ..Self::default() }
     }

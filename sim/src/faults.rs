@@ -10,11 +10,10 @@ use crate::api::Verb;
 use crate::clock::SimClock;
 use crate::rng::Rng;
 
-/// Faults of the API server, tried in order; the first that fires decides, but delays add up.
+/// API server faults, tried in order. The first to fire wins, but delays add up.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FaultScript {
-    /// The faults.
     #[serde(default)]
     pub api: Vec<ApiFault>,
 }
@@ -23,34 +22,31 @@ pub struct FaultScript {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ApiFault {
-    /// Which requests.
     #[serde(default)]
     pub on: Match,
-    /// When.
     #[serde(default)]
     pub when: FaultTrigger,
-    /// What happens.
     pub effect: FaultEffect,
 }
 
-/// Which requests a fault hits; what is left out matches everything.
+/// Selects the requests a fault hits. Omitted fields match everything.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Match {
     /// Any of these verbs.
     #[serde(default)]
     pub verbs: Vec<Verb>,
-    /// `plural[.group][/subresource]`; a trailing `*` matches any ending.
+    /// `plural[.group][/subresource]`; a trailing `*` matches any suffix.
     pub resource: Option<String>,
-    /// The object's namespace; a trailing `*` matches any ending.
+    /// A trailing `*` matches any suffix.
     pub namespace: Option<String>,
-    /// The object's name; a trailing `*` matches any ending.
+    /// The object's name; a trailing `*` matches any suffix.
     pub name: Option<String>,
-    /// The start of the user agent.
+    /// A user agent prefix.
     pub agent: Option<String>,
 }
 
-/// When a fault fires; what is left out does not limit it.
+/// When a fault fires. Omitted fields impose no limit.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FaultTrigger {
@@ -66,18 +62,18 @@ pub struct FaultTrigger {
     pub probability: Option<f64>,
 }
 
-/// What a fault does.
+/// The effect of a fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum FaultEffect {
-    /// The reply is this HTTP status; the request is not carried out, unless `applied`.
+    /// Returns this HTTP status. The request is not executed unless `applied`.
     Status {
         /// The HTTP status, e.g. 429, 503 or 504.
         code: u16,
         /// Seconds for the Retry-After header.
         #[serde(default)]
         retry_after_seconds: Option<u32>,
-        /// Whether the request is carried out all the same.
+        /// Whether the request is executed anyway.
         #[serde(default)]
         applied: bool,
     },
@@ -85,35 +81,34 @@ pub enum FaultEffect {
     ResetBefore,
     /// The request is carried out, and the connection breaks instead of a reply.
     ResetAfter,
-    /// The request waits; seconds of the client's own time.
+    /// Delays the request, in seconds of the client's own time.
     Delay {
-        /// How long.
         seconds: f64,
     },
     /// A watch breaks after this many events.
     DropWatch {
-        /// How many it still delivers.
+        /// Events delivered before it breaks.
         #[serde(default)]
         after_events: u64,
     },
-    /// A watch is told that its resourceVersion is too old.
+    /// A watch fails because its resourceVersion is too old.
     ExpireWatch,
-    /// Nothing answers: connections are refused, and open watches break when the span begins.
+    /// Connections are refused, and open watches break when the span starts.
     Outage,
-    /// The login has ended: 401, until the span ends or a new token file is written.
+    /// Returns 401 until the span ends or a new token file is written.
     ExpiredToken,
-    /// 403, and access reviews say so too.
+    /// Returns 403; access reviews deny too.
     Forbidden,
 }
 
-/// What the faults do to one request.
+/// The faults' effect on one request.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct FaultDecision {
     pub(crate) delay: Duration,
     pub(crate) effect: Option<FaultEffect>,
 }
 
-/// A request, as far as faults look at it.
+/// The request attributes that faults match on.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Subject<'a> {
     pub(crate) verb: Verb,
@@ -145,7 +140,7 @@ impl FaultInjector {
         faults
     }
 
-    /// Adds the faults of another script behind those that there are.
+    /// Appends another script's faults.
     pub fn add(&self, script: FaultScript) {
         self.lock().faults.extend(script.api.into_iter().map(|f| (f, 0)));
     }
@@ -155,7 +150,7 @@ impl FaultInjector {
         self.lock().faults.clear();
     }
 
-    /// Decides on one request, and counts it.
+    /// Evaluates and counts one request.
     pub(crate) fn evaluate(&self, subject: &Subject<'_>) -> FaultDecision {
         let mut state = self.lock();
         let state = &mut *state;
@@ -188,12 +183,12 @@ impl FaultInjector {
         self.lock().faults.iter().any(|(f, _)| hit(f))
     }
 
-    /// Whether any rule takes a permission away.
+    /// Whether any rule denies a permission.
     pub(crate) fn forbids_any(&self) -> bool {
         self.lock().faults.iter().any(|(fault, _)| fault.effect == FaultEffect::Forbidden)
     }
 
-    /// When the next outage begins that breaks every open connection.
+    /// The start of the next outage, which breaks every open connection.
     pub(crate) fn next_outage(&self) -> Option<DateTime<Utc>> {
         let now = self.seconds();
         let of_all = |f: &&(ApiFault, u64)| f.0.effect == FaultEffect::Outage && f.0.on == Match::default();

@@ -40,31 +40,29 @@ pub struct FrozenError {
 }
 
 impl FrozenError {
-    /// What to do about it.
+    /// The suggested fix.
     pub fn advice(&self) -> &'static str {
         self.advice
     }
 }
 
 impl FrozenCluster {
-    /// Reads what `oc get … -o yaml` or `windlass snapshot` wrote: documents, lists or a snapshot, as YAML or JSON.
+    /// Reads the output of `oc get … -o yaml` or `windlass snapshot`: documents, lists or a snapshot, as YAML or JSON.
     pub fn load(path: &Path) -> Result<Self, FrozenError> {
         let mut cluster = read::read(path)?;
         cluster.identify();
         Ok(cluster)
     }
 
-    /// The number of objects.
     pub fn len(&self) -> usize {
         self.objects.len()
     }
 
-    /// Whether there are no objects.
     pub fn is_empty(&self) -> bool {
         self.objects.is_empty()
     }
 
-    /// The types in the file that the simulated API server does not have, with the number of their objects.
+    /// Object counts for types in the file that the simulated API server does not support.
     pub fn left_out(&self) -> &BTreeMap<String, usize> {
         &self.left_out
     }
@@ -92,7 +90,7 @@ impl FrozenCluster {
         operand.map(|version| format!("v{version}")).or_else(|| kubelet().map(str::to_owned))
     }
 
-    /// Gives objects without a uid one, and tells it those that they own: snapshots have none.
+    /// Assigns missing uids and updates owner references; snapshots have no uids.
     fn identify(&mut self) {
         let mut rng = Rng::new(0).fork("frozen");
         let mut uids = BTreeMap::new();

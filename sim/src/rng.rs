@@ -15,7 +15,7 @@ impl Rng {
         Self { state: std::array::from_fn(|_| splitmix64(&mut mix)) }
     }
 
-    /// A generator for one purpose; it neither disturbs this one nor depends on how far this one has run on other purposes.
+    /// Forks a generator for one purpose. It neither affects this one nor depends on draws for other purposes.
     #[must_use]
     pub fn fork(&self, label: &str) -> Self {
         let mut seed = self.state[0];
@@ -73,9 +73,9 @@ impl Rng {
         uuid::Builder::from_random_bytes(self.bytes()).into_uuid()
     }
 
-    /// A suffix of five letters as `generateName` makes it.
+    /// A five-character `generateName` suffix.
     pub fn suffix(&mut self) -> String {
-        // The alphabet of the real server: no vowels and nothing that reads like another letter.
+        // The real server's alphabet: no vowels or lookalike characters.
         const ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
         (0..5).map(|_| char::from(ALPHABET[usize::from(self.bytes::<1>()[0]) % ALPHABET.len()])).collect()
     }

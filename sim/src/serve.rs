@@ -1,4 +1,4 @@
-//! The API server over HTTPS on loopback. TLS is not for show: client-go sends no tokens over plain HTTP.
+//! The API server over HTTPS on loopback. TLS is required: client-go sends no tokens over plain HTTP.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -25,12 +25,12 @@ pub struct SimServer {
     kubeconfig: PathBuf,
     clouds: Option<PathBuf>,
     certificate: String,
-    /// The update service on a host of its own, where there is one.
+    /// The separately hosted update service, if any.
     pub(crate) updates: Option<UpdateServer>,
     accepting: AbortHandle,
 }
 
-/// A fresh certificate for loopback and the key that goes with it.
+/// A fresh loopback certificate and its key.
 struct TlsIdentity {
     pem: String,
     acceptor: TlsAcceptor,
@@ -45,7 +45,7 @@ impl TlsIdentity {
 }
 
 impl SimServer {
-    /// Serves on a port of loopback (0: any free one) and writes `kubeconfig`, `token` and `audit.jsonl` to `dir`.
+    /// Serves on a loopback port (0: any free one) and writes `kubeconfig`, `token` and `audit.jsonl` to `dir`.
     pub async fn start(service: ApiService, dir: &Path, port: u16) -> io::Result<Self> {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         let dir = dir.canonicalize()?;
@@ -85,22 +85,20 @@ impl SimServer {
         Ok(())
     }
 
-    /// The `clouds.yaml` that leads to its cloud, where there is one.
+    /// The `clouds.yaml` for its cloud, if any.
     pub fn clouds(&self) -> Option<&Path> {
         self.clouds.as_deref()
     }
 
-    /// The address of the update service, where it has a host of its own.
+    /// The update service's address, if hosted separately.
     pub fn update_service(&self) -> Option<String> {
         self.updates.as_ref().map(UpdateServer::url)
     }
 
-    /// Where it listens.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// The kubeconfig that leads to it.
     pub fn kubeconfig(&self) -> &Path {
         &self.kubeconfig
     }
@@ -112,7 +110,7 @@ impl Drop for SimServer {
     }
 }
 
-/// A random id from the operating system, as each installation gets one.
+/// A random id from the OS, like a real installation's.
 pub fn random_id() -> io::Result<uuid::Uuid> {
     let mut bytes = [0_u8; 16];
     io::Read::read_exact(&mut fs::File::open("/dev/urandom")?, &mut bytes)?;
@@ -128,8 +126,7 @@ fn write_private(path: &Path, text: &str) -> io::Result<()> {
     file.write_all(text.as_bytes())
 }
 
-/// The kubeconfig's extension that tells how the cluster's time runs: `began_micros` by the machine's clock, `showed_micros` by the
-/// cluster's at that moment, and the `speed` since.
+/// The kubeconfig extension that describes the cluster's clock: `began_micros` (machine time), `showed_micros` (cluster time at that moment) and `speed`.
 pub const CLOCK_EXTENSION: &str = "windlass.sim/clock";
 
 fn kubeconfig_for(address: SocketAddr, pem: &str, token: &str, clock: &SimClock) -> String {

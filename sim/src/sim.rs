@@ -41,7 +41,7 @@ pub struct Sim {
     graph: Arc<Mutex<SimGraph>>,
     cluster_id: String,
     disconnected: bool,
-    /// Whether the update service has a host of its own, as in every served cluster.
+    /// Whether the update service is hosted separately, as in every served cluster.
     updates_apart: Arc<AtomicBool>,
     kube_ovn: Option<KubeOvn>,
     openstack: Option<OpenStack>,
@@ -52,12 +52,12 @@ pub struct Sim {
 impl Sim {
     /// Builds the cluster and starts its controllers on the current runtime.
     ///
-    /// Fails when the shape asks for something that cannot be stored, such as two pools of one name.
+    /// Fails if the shape cannot be stored, such as with two pools of the same name.
     pub fn start(shape: ClusterShape, scenario: Scenario, clock: SimClock) -> Result<Self, ApiError> {
         Self::start_on(shape, scenario, clock, None)
     }
 
-    /// As [`Sim::start`], with OVN's databases run by this backend instead of the model; its members found their clusters first.
+    /// Like [`Sim::start`], but this backend runs OVN's databases instead of the model. Its members first bootstrap their clusters.
     pub fn start_with(
         shape: ClusterShape,
         scenario: Scenario,
@@ -80,7 +80,7 @@ impl Sim {
         let graph = shape.update_graph();
         populate(&store, &shape, &graph)?;
         if store.get(&CLUSTERVERSIONS, None, "version").is_some() {
-            // A cluster that has been running for a while knows what it is offered.
+            // An established cluster has already retrieved its available updates.
             let (disconnected, now) = (shape.disconnected, store.clock().now());
             store.modify(&CLUSTERVERSIONS, None, "version", |v| retrieve(v, &graph, disconnected, now))?;
         }
@@ -150,7 +150,7 @@ impl Sim {
         Ok(server)
     }
 
-    /// Serves the updates on a host of their own, as the cluster's ingress would, and lets the cluster trust it.
+    /// Serves updates on a separate host, as the ingress would, and makes the cluster trust it.
     async fn serve_updates_apart(&self) -> io::Result<UpdateServer> {
         let graph = Arc::clone(&self.graph);
         let server = UpdateServer::start(move |channel, architecture| document(&graph, channel, architecture)).await?;
@@ -164,7 +164,7 @@ impl Sim {
         };
         let trust = || {
             publish("openshift-config-managed", "default-ingress-cert", server.chain())?;
-            // The administrator's bundle, and what the network operator makes of it for everybody who trusts.
+            // The administrator's bundle, and the trust bundle that the network operator derives from it.
             publish("openshift-config", "user-ca-bundle", server.authority())?;
             publish("openshift-config-managed", "trusted-ca-bundle", server.authority())?;
             let trusted = json!({ "name": "user-ca-bundle" });
@@ -175,34 +175,31 @@ impl Sim {
         Ok(server)
     }
 
-    /// The virtual clock.
     pub fn clock(&self) -> &SimClock {
         self.store().clock()
     }
 
-    /// The objects.
     pub fn store(&self) -> &Store {
         self.service.store()
     }
 
-    /// What clients did.
     pub fn audit(&self) -> &Audit {
         self.service.audit()
     }
 
-    /// The faults of the API server, to add to or to end.
+    /// The API server's faults, for adding or clearing.
     pub fn faults(&self) -> &FaultInjector {
         self.service.faults()
     }
 
-    /// `spec.clusterID` of the ClusterVersion; the uid of the namespace `kube-system` where there is none.
+    /// `spec.clusterID` of the ClusterVersion, or else the uid of the `kube-system` namespace.
     pub fn cluster_id(&self) -> &str {
         &self.cluster_id
     }
 
-    /// Lets one more thing go wrong in the cluster; its minutes count from the start of the simulation, too.
+    /// Injects a cluster fault. Its minutes also count from the start of the simulation.
     pub fn disturb(&self, fault: WorldFault) {
-        // Whoever would do it has ended with the cluster.
+        // Fails only if the cluster has stopped.
         let _ = self.faults.send(fault);
     }
 
@@ -211,12 +208,12 @@ impl Sim {
         self.kube_ovn.as_ref()
     }
 
-    /// The cloud under the cluster, where it is OpenStack.
+    /// The cluster's cloud, if it is OpenStack.
     pub fn openstack(&self) -> Option<&OpenStack> {
         self.openstack.as_ref()
     }
 
-    /// What really happened so far.
+    /// The events recorded so far.
     pub fn ledger(&self) -> Ledger {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -226,7 +223,7 @@ impl Sim {
         self.ledger().reboots
     }
 
-    /// How often each node that there is now was rebooted.
+    /// The reboot count of each current node.
     pub fn reboot_counts(&self) -> BTreeMap<String, usize> {
         let mut counts: BTreeMap<String, usize> = self.store().list(&NODES).iter().map(|n| (name(n).to_owned(), 0)).collect();
         for reboot in self.reboots() {
@@ -240,7 +237,7 @@ impl Sim {
         self.graph.lock().unwrap_or_else(PoisonError::into_inner).document(channel)
     }
 
-    /// Lets the monitoring API under `/prometheus` ask for this bearer token; without one it answers everybody.
+    /// Requires this bearer token for the monitoring API under `/prometheus`, which is otherwise open.
     pub fn require_monitoring_token(&self, token: &str) {
         self.service.guard_monitoring(token);
     }
@@ -249,7 +246,7 @@ impl Sim {
     pub fn set_upstream(&self, url: &str) -> Result<(), ApiError> {
         let modify = |change: &dyn Fn(&mut Value)| self.store().modify(&CLUSTERVERSIONS, None, "version", change).map(drop);
         modify(&|version| version["spec"]["upstream"] = json!(url))?;
-        // The cluster had the address long before anyone looks at it.
+        // As if the address had been set long ago.
         modify(&|version| version["status"]["observedGeneration"] = version["metadata"]["generation"].clone())
     }
 }
@@ -262,7 +259,7 @@ impl Drop for Sim {
     }
 }
 
-/// What the update service sends for a channel and an architecture.
+/// The update service's response for a channel and architecture.
 fn document(graph: &Mutex<SimGraph>, channel: &str, architecture: &str) -> Value {
     let graph = graph.lock().unwrap_or_else(PoisonError::into_inner).clone();
     graph.for_payload(architecture == "multi").document(channel)
@@ -275,7 +272,7 @@ fn cluster_id(store: &Store) -> String {
     store.get(&NAMESPACES, None, "kube-system").map_or(String::new(), |ns| text(&ns, "/metadata/uid").to_owned())
 }
 
-/// Whether the cluster was told of an update service.
+/// Whether an update service is configured.
 fn has_upstream(store: &Store) -> bool {
     store.get(&CLUSTERVERSIONS, None, "version").is_some_and(|v| !text(&v, "/spec/upstream").is_empty())
 }
@@ -286,7 +283,7 @@ fn monitoring(store: &Store, shape: &ClusterShape, graph: &Arc<Mutex<SimGraph>>)
     Monitoring::new(alerts, move |risk| graph.lock().unwrap_or_else(PoisonError::into_inner).applies(risk))
 }
 
-/// Whether a pod's end cannot be confirmed because its kubelet does not speak.
+/// Whether a pod's termination is blocked by an unresponsive kubelet.
 fn is_held(store: &Store, pod: &Value) -> bool {
     let node = text(pod, "/spec/nodeName");
     !node.is_empty() && store.get(&NODES, None, node).is_some_and(|n| !node_ready(&n))

@@ -19,18 +19,17 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Time to pause after a failed accept (out of file descriptors), as long as it takes for connections to end.
+/// Pause after a failed accept (out of file descriptors), to let connections close.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Time for a TLS handshake; on loopback it takes milliseconds.
+/// TLS handshake timeout; on loopback it takes milliseconds.
 const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
 
-/// The names of loopback.
 pub(crate) fn loopback_names() -> Vec<String> {
     vec!["localhost".to_owned(), Ipv4Addr::LOCALHOST.to_string()]
 }
 
-/// Takes TLS connections with this certificate and key.
+/// Accepts TLS connections with this certificate and key.
 pub(crate) fn acceptor(chain: Vec<CertificateDer<'static>>, key: &rcgen::KeyPair) -> io::Result<TlsAcceptor> {
     let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der()));
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
@@ -40,7 +39,7 @@ pub(crate) fn acceptor(chain: Vec<CertificateDer<'static>>, key: &rcgen::KeyPair
     Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
-/// Answers the requests of all connections, for ever.
+/// Serves all connections indefinitely.
 pub(crate) async fn accept<H, F, B, E>(listener: TcpListener, tls: TlsAcceptor, answer: H) -> Infallible
 where
     H: Fn(Request<Incoming>) -> F + Clone + Send + Sync + 'static,
@@ -48,7 +47,7 @@ where
     B: Body<Data = Bytes, Error: Into<Box<dyn Error + Send + Sync>>> + Send + 'static,
     E: Into<Box<dyn Error + Send + Sync>> + 'static,
 {
-    // Ends with this task, and all connections with it.
+    // Dropped with this task, which closes all connections.
     let mut connections = JoinSet::new();
     loop {
         match listener.accept().await {

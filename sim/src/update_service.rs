@@ -1,4 +1,4 @@
-//! An update service of the cluster's own: behind its ingress, thus on another host than the API and with another authority.
+//! An in-cluster update service. It sits behind the ingress, so its host and CA differ from the API's.
 
 use std::convert::Infallible;
 use std::io;
@@ -21,15 +21,15 @@ use crate::tls::{accept, acceptor, loopback_names};
 #[derive(Debug)]
 pub(crate) struct UpdateServer {
     address: SocketAddr,
-    /// The certificate of the authority that signed its own.
+    /// The certificate of its CA.
     authority: String,
-    /// Its own certificate, and that of the authority after it.
+    /// Its certificate, followed by the CA's.
     chain: String,
     accepting: AbortHandle,
 }
 
 impl UpdateServer {
-    /// Serves the documents that `document` makes of a channel and an architecture.
+    /// Serves the output of `document` for a channel and architecture.
     pub(crate) async fn start(document: impl Fn(&str, &str) -> Value + Send + Sync + 'static) -> io::Result<Self> {
         let authority_key = KeyPair::generate().map_err(io::Error::other)?;
         let mut params = CertificateParams::new(vec![]).map_err(io::Error::other)?;
@@ -53,17 +53,17 @@ impl UpdateServer {
         Ok(Self { address, authority: authority.pem(), chain: own.pem() + &authority.pem(), accepting })
     }
 
-    /// Where the cluster asks.
+    /// The URL that the cluster queries.
     pub(crate) fn url(&self) -> String {
         format!("https://{}{UPDATE_SERVICE_PATH}", self.address)
     }
 
-    /// The certificate that vouches for it.
+    /// Its CA certificate.
     pub(crate) fn authority(&self) -> &str {
         &self.authority
     }
 
-    /// What the ingress operator publishes of it: the whole chain.
+    /// The full chain, as the ingress operator publishes it.
     pub(crate) fn chain(&self) -> &str {
         &self.chain
     }

@@ -1,5 +1,4 @@
-//! From a change in a simulated cluster to the body of the next step, in real time, over HTTP on loopback:
-//! `cargo bench -p windlass-tests --bench reaction`.
+//! Real-time latency from a simulated cluster change to the next step's body, over loopback HTTP: `cargo bench -p windlass-tests --bench reaction`.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,7 +20,7 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
 const ROUNDS: u32 = 41;
 
-/// Long enough that the wait of the round has begun and the cluster is quiet.
+/// Long enough for the round's wait to start and the cluster to go quiet.
 const LULL: Duration = Duration::from_millis(150);
 
 /// Waits until some node is cordoned, or none is.
@@ -52,7 +51,7 @@ impl Activity for AwaitCordon {
     }
 }
 
-/// The next step: says when its body began.
+/// The next step; reports when its body started.
 #[derive(Clone, Serialize, Deserialize)]
 struct Arrive {}
 
@@ -81,7 +80,7 @@ async fn react(ctx: WorkflowContext, rounds: u32) -> WorkflowResult<()> {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    // `cargo test --benches` only wants to know whether this still runs.
+    // `cargo test --benches` is only a smoke test.
     let rounds = if std::env::args().any(|arg| arg == "--bench") { ROUNDS } else { 3 };
     let dir = tempfile::tempdir()?;
     let sim = Sim::start(ClusterShape::default(), Scenario::default(), SimClock::new(chrono::Utc::now(), 1.0))?;

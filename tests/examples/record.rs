@@ -18,13 +18,13 @@ use windlass_sim::shape::{CcoMode, CredentialsShape};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{TestCluster, on_paused_time};
 
-/// A run on its way into the corpus.
+/// A run being recorded for the corpus.
 struct Recording<'a> {
     test_cluster: TestCluster,
     dir: &'a Path,
 }
 
-/// Tells when an activity of that name begins for the nth time.
+/// Notifies when the named activity starts for the nth time.
 struct SendAt {
     activity: &'static str,
     left: std::sync::atomic::AtomicUsize,
@@ -40,7 +40,7 @@ impl AttemptHook for SendAt {
     }
 }
 
-/// Loses the reply to the request for an update, and the API with it, for good.
+/// Drops the update request's response, then takes the API down permanently.
 struct GoneAtRequest(FaultInjector);
 
 impl AttemptHook for GoneAtRequest {
@@ -79,7 +79,7 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// Tells the run something while no worker drives it.
+    /// Sends the run a request while no worker is driving it.
     async fn send(&self, what: Action) -> anyhow::Result<()> {
         let client = kube::Client::new(self.test_cluster.sim.service(), "default");
         let cluster = Cluster::from_client(client, Settings::simulated(self.test_cluster.clock().clone())).await?;

@@ -6,13 +6,12 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-/// From nothing it takes some minutes; while another build holds the target directory, cargo itself would wait for ever.
+/// A clean build takes minutes. Cargo would wait indefinitely if another build locks the target directory.
 const LONGEST_BUILD: Duration = Duration::from_secs(30 * 60);
 
-/// The command, built by cargo in the profile of the tests; beside the test binaries.
+/// The binary, built by cargo with the test profile, next to the test binaries.
 ///
-/// `WINDLASS_BUILT` says that it is there already: a test of the whole workspace begins with it, and a second build, of the command
-/// alone, would build its dependencies again with other features. Whoever measures or bounds time asks for the command before that.
+/// `WINDLASS_BUILT` skips the build: a workspace test run has already built it, and building it alone would rebuild its dependencies with other features. Call this before starting any timer or timeout.
 pub fn windlass() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(|| {

@@ -1,15 +1,13 @@
-//! Valid inputs, damaged at random: what every reader of foreign bytes must withstand.
+//! Random mutations of valid inputs, which every parser of untrusted bytes must withstand.
 //!
-//! A case is one of the seeds with a few edits, so that it gets past the first check of a reader and into its depth. Cases are
-//! drawn from a number, which is printed when one fails: `WINDLASS_SEED` repeats it, `WINDLASS_SOAK` multiplies the cases, and
-//! `WINDLASS_FIRST` begins a storm with another one.
+//! A case is a seed with a few edits, so it gets past a parser's first check. A failure prints the random seed: `WINDLASS_SEED` reproduces it, `WINDLASS_SOAK` multiplies the cases, and `WINDLASS_FIRST` starts from a different seed.
 
 use std::cell::Cell;
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
-/// How hard a reader is attacked.
+/// Fuzzing intensity.
 #[derive(Clone, Copy, Debug)]
 pub struct FuzzBudget {
     /// How many cases are tried in an ordinary run.
@@ -18,10 +16,10 @@ pub struct FuzzBudget {
     pub most_bytes: usize,
 }
 
-/// Attacks a reader with damaged seeds; a panic in it is a failure, and so is whatever it says with `Err`.
+/// Feeds mutated seeds to a reader. A panic or an `Err` is a failure.
 ///
 /// # Panics
-/// When a case fails: with the smallest input that was found, and with what repeats it.
+/// If a case fails, with the smallest input found and how to reproduce it.
 #[expect(clippy::panic, reason = "the helper of a test fails as the test does")]
 pub fn fuzz_reader(name: &str, storm: FuzzBudget, seeds: &[Vec<u8>], reader: impl Fn(&[u8]) -> Result<(), String>) {
     assert!(!seeds.is_empty(), "{name}: without a valid input nothing beyond the first check is reached");
@@ -56,7 +54,7 @@ fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
 }
 
-/// One change of an input; places are shares of its length, so that they stay valid while a failure is made smaller.
+/// One mutation. Positions are fractions of the input's length, so they stay valid during shrinking.
 #[derive(Clone, Debug)]
 enum Mutation {
     Flip {
@@ -67,7 +65,7 @@ enum Mutation {
         at: u16,
         byte: u8,
     },
-    /// A number of two, four or eight bytes, at the extremes that counts and lengths break at.
+    /// A two-, four- or eight-byte boundary value, to break counts and lengths.
     Number {
         at: u16,
         width: u8,
@@ -90,7 +88,7 @@ enum Mutation {
     },
 }
 
-/// What text formats break at.
+/// Tokens that tend to break text formats.
 const TOKENS: [&str; 14] = [
     "null",
     "{}",

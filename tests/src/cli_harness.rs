@@ -1,4 +1,4 @@
-//! The real command against a simulated cluster over HTTPS, which sees all that it does, and the judgement at the end.
+//! Runs the real CLI over HTTPS against a simulated cluster that audits it, and checks the result.
 #![expect(clippy::panic, reason = "a test fails by panicking, its helpers too")]
 
 use std::path::{Path, PathBuf};
@@ -14,11 +14,10 @@ use windlass_sim::{AuditRecord, ClusterShape, Scenario, Sim, SimClock, SimServer
 
 use crate::windlass;
 
-/// A worker that is not killed takes a few seconds; one that takes this long hangs.
+/// A worker normally takes a few seconds; this long means it hung.
 pub const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Serves a cluster on loopback. Returns once its version operator has looked at the address of the update service that it was told by
-/// that: until then preflight lets nothing begin.
+/// Serves a cluster on loopback. Returns once the version operator has picked up the new update service address; preflight blocks until then.
 pub async fn serve(sim: &Sim, dir: &Path) -> SimServer {
     let server = sim.serve(dir, 0).await.expect("loopback can be listened on");
     let has_looked = || {
@@ -34,7 +33,7 @@ pub async fn serve(sim: &Sim, dir: &Path) -> SimServer {
     server
 }
 
-/// An EUS update of a simulated cluster, with a journal on a disk of its own.
+/// An EUS update of a simulated cluster, with the journal on a dedicated disk.
 pub struct CliHarness {
     scratch: tempfile::TempDir,
     sim: Sim,
@@ -43,7 +42,7 @@ pub struct CliHarness {
 }
 
 impl CliHarness {
-    /// A cluster that listens, and an empty disk; so many simulated seconds pass in a second.
+    /// A served cluster and an empty disk. `pace` is simulated seconds per second.
     pub async fn new(seed: u64, pace: f64) -> Self {
         let scratch = tempfile::tempdir().expect("a temporary folder");
         std::fs::create_dir(scratch.path().join("disk")).expect("a folder can be made");
@@ -65,12 +64,11 @@ impl CliHarness {
         self.scratch.path().join(name)
     }
 
-    /// The journal.
     pub fn journal(&self) -> PathBuf {
         self.disk().join("journal")
     }
 
-    /// The command that starts the update, or goes on with it if the journal has it.
+    /// The command that starts the update, or resumes it if it is in the journal.
     pub fn command(&self) -> Command {
         let mut command = Command::new(windlass());
         command.arg("--journal").arg(self.journal()).arg("--kubeconfig").arg(self.beside("sim/kubeconfig"));
@@ -83,13 +81,13 @@ impl CliHarness {
         command
     }
 
-    /// What is on record.
+    /// The journal's records.
     pub fn records(&self) -> Vec<Record> {
         let Ok(reader) = JournalReader::open(&self.journal()) else { return Vec::new() };
         reader.records().map(|record| record.expect("the journal is whole")).collect()
     }
 
-    /// Goes on undisturbed until the end.
+    /// Runs to completion without faults.
     pub async fn finish(&self, what: &str) {
         let last: Child = self.command().spawn().expect("the command starts");
         let output = tokio::time::timeout(TIMEOUT, last.wait_with_output()).await;
@@ -99,7 +97,7 @@ impl CliHarness {
         assert!(output.status.success(), "{what}: {}\n{reported}", output.status);
     }
 
-    /// What must hold at the end, however often the worker died; `known` was on record before.
+    /// Checks the final invariants, however often the worker died. `known` holds earlier records.
     pub fn verify(&self, what: &str, known: &[Record]) {
         let sim = &self.sim;
         let audit = sim.audit().records();
@@ -115,7 +113,7 @@ impl CliHarness {
         assert!(records.starts_with(known), "{what}: an event that was on record is gone");
         let intended =
             |at| records.iter().any(|r| matches!(r.event, Event::ActivityScheduled { .. }) && r.at.to_datetime() <= at);
-        // The lease is taken before anything is recorded, and is no part of the maintenance.
+        // The lease is acquired before anything is recorded, and is not part of the maintenance.
         let of_lease = |write: &AuditRecord| {
             write.path.starts_with("/api/v1/namespaces?") || write.path.contains("/namespaces/windlass/leases")
         };
@@ -125,9 +123,9 @@ impl CliHarness {
     }
 }
 
-/// Lets a worker run for a while, then kills it with SIGKILL by its own process id; it may have ended before.
+/// Lets a worker run for a while, then sends SIGKILL to its PID. It may have exited already.
 pub async fn kill_after(mut worker: Child, timeout: Duration) {
-    // Its talk is drained, so that it never waits for a reader.
+    // Drain stderr so that the worker never blocks on it.
     let mut talk = worker.stderr.take().expect("stderr is piped");
     let drain = tokio::spawn(async move { tokio::io::copy(&mut talk, &mut tokio::io::sink()).await });
     if tokio::time::timeout(timeout, worker.wait()).await.is_err() {

@@ -1,6 +1,6 @@
-//! Whole clusters from the short descriptions in `tests/clusters/`.
+//! Builds complete clusters from the short descriptions in `tests/clusters/`.
 //!
-//! `common.yaml` has the objects that every cluster has and says how they are written; a description says what differs.
+//! `common.yaml` has the shared objects and explains the syntax; each description lists its differences.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use chrono::{DateTime, SecondsFormat, TimeDelta, Utc};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-/// Values by name, as objects refer to them.
+/// Template variables by name.
 type Scope = BTreeMap<String, Value>;
 
 #[derive(Deserialize)]
@@ -27,7 +27,7 @@ struct Description {
     pools: Vec<PoolDescription>,
     #[serde(default)]
     objects: Vec<Value>,
-    /// Values in place of the defaults.
+    /// Overrides for the defaults.
     #[serde(flatten)]
     values: Scope,
 }
@@ -48,7 +48,7 @@ pub fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("clusters")
 }
 
-/// The objects of a described cluster as they are at a moment; `upstream` is where its update service answers.
+/// A described cluster's objects at `now`. `upstream` is its update service's URL.
 pub fn objects(name: &str, now: DateTime<Utc>, upstream: Option<&str>) -> Result<Vec<Value>> {
     let common: Common = read("common")?;
     let description: Description = read(name)?;
@@ -83,12 +83,12 @@ fn read<T: serde::de::DeserializeOwned>(name: &str) -> Result<T> {
     serde_saphyr::from_str(&text).with_context(|| path.display().to_string())
 }
 
-/// The image of a release: an invented digest, always the same.
+/// A release's image, with a stable fake digest.
 pub fn image(release: &semver::Version) -> String {
     format!("quay.io/openshift-release-dev/ocp-release@sha256:{}", blake3::hash(release.to_string().as_bytes()).to_hex())
 }
 
-/// The releases that the update service knows from one on: patch, next minor, and the minor after it.
+/// The releases offered after this one: a patch and the next two minors.
 pub fn successors(release: &semver::Version) -> [semver::Version; 3] {
     let minor = |minors, patch| semver::Version::new(release.major, release.minor + minors, patch);
     [minor(0, release.patch + 3), minor(1, 11), minor(2, 5)]
@@ -126,7 +126,7 @@ fn kubernetes(release: &semver::Version) -> String {
     format!("1.{}.6", release.minor + 13)
 }
 
-/// What objects are written from.
+/// The template for objects.
 struct Template {
     scope: Scope,
     pools: Vec<PoolDescription>,
@@ -135,7 +135,7 @@ struct Template {
 }
 
 impl Template {
-    /// The objects that an entry stands for.
+    /// Expands an entry into objects.
     fn write(&self, entry: &Value) -> Result<Vec<Value>> {
         let mut object = entry.clone();
         let fields = object.as_object_mut().context("an object is a mapping")?;
@@ -205,7 +205,7 @@ impl Template {
         .into()
     }
 
-    /// The nodes of some pools, numbered through all pools.
+    /// The nodes of the selected pools, numbered across all pools.
     fn nodes(&self, wanted: impl Fn(&str) -> bool) -> Result<Vec<Scope>> {
         let mut nodes = Vec::new();
         let all = self.pools.iter().flat_map(|pool| (0..pool.nodes).map(move |index| (pool, index)));
@@ -270,7 +270,7 @@ fn fill(value: &Value, scope: &Scope) -> Result<Value> {
     })
 }
 
-/// Puts in the values that a text names. One that is nothing but a name becomes the value itself.
+/// Substitutes variables in a text. A text that is just one variable becomes the value itself.
 fn fill_text(text: &str, scope: &Scope) -> Result<Value> {
     let named = text.strip_prefix('$').filter(|name| *name != "now").and_then(|name| scope.get(name));
     if let Some(value) = named {
@@ -296,7 +296,7 @@ fn as_text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-/// Reads `-30d`, `+2h` or `-5m`, and says what follows it.
+/// Parses `-30d`, `+2h` or `-5m`; also returns the remaining text.
 fn moment(now: i64, text: &str) -> Result<(String, &str)> {
     let now = DateTime::from_timestamp(now, 0).context("a time")?;
     let unit = text.find(|c: char| c.is_ascii_lowercase()).with_context(|| format!("$now{text}: write it as in $now-30d"))?;
@@ -310,7 +310,7 @@ fn moment(now: i64, text: &str) -> Result<(String, &str)> {
     Ok(((now + apart).to_rfc3339_opts(SecondsFormat::Secs, true), &text[unit + 1..]))
 }
 
-/// Lays one value over another. Entries of lists that have a type or a name are merged one by one.
+/// Merges one value into another. List entries with a type or name are merged individually.
 fn merge(base: &mut Value, over: Value) {
     let key = |entry: &Value| entry.get("type").or_else(|| entry.get("name")).cloned();
     match (base, over) {

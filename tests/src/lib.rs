@@ -1,4 +1,4 @@
-//! What tests of more than one crate share: a stage with a simulated cluster, and the proofs that every workflow must pass.
+//! Shared test support: a simulated cluster fixture, and the proofs that every workflow must pass.
 
 mod binary;
 mod bytes;

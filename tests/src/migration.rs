@@ -1,4 +1,4 @@
-//! Migrations from one network plugin to another, as all their tests have them.
+//! Shared fixtures for network migration tests.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,16 +18,16 @@ use crate::proof::{Hooks, Proof, on_paused_time};
 use crate::seeds::soaking;
 use crate::test_cluster::{RunOutcome, TestCluster};
 
-/// Where the cluster's network is served.
+/// API path of the cluster's network config.
 pub const CONFIG: &str = "/apis/config.openshift.io/v1/networks/cluster";
 
-/// Where the network operator's configuration is served.
+/// API path of the network operator's config.
 pub const OPERATOR: &str = "/apis/operator.openshift.io/v1/networks/cluster";
 
 /// Five nodes on OpenShift SDN, to be migrated to OVN-Kubernetes.
 ///
 /// # Panics
-/// Never: the shape is a good one.
+/// Never: the shape is valid.
 pub fn to_ovn() -> Proof {
     let shape = ClusterShape { network: CniPlugin::Sdn, egress: true, ..ClusterShape::default() };
     Proof {
@@ -46,7 +46,7 @@ pub fn to_ovn() -> Proof {
 /// Five nodes on OVN-Kubernetes, to be migrated back to OpenShift SDN.
 ///
 /// # Panics
-/// Never: the shape is a good one.
+/// Never: the shape is valid.
 pub fn to_sdn() -> Proof {
     let hooks = Hooks {
         after: |cluster| async { assert_migrated_to_sdn(&cluster.sim) }.boxed_local(),
@@ -57,17 +57,17 @@ pub fn to_sdn() -> Proof {
     Proof { workflow: "ovn-to-sdn", input: json!({}), shape, hooks, ..to_ovn() }
 }
 
-/// Five nodes on Kuryr with a router of its own, to be migrated to OVN-Kubernetes.
+/// Five nodes on Kuryr with its own router, to be migrated to OVN-Kubernetes.
 ///
 /// # Panics
-/// Never: the shape is a good one.
+/// Never: the shape is valid.
 pub fn from_kuryr() -> Proof {
     let mut shape = ClusterShape { workloads_per_node: 2, ..ClusterShape::default() };
     shape.suit_kuryr();
     shape.kuryr = KuryrShape { own_router: true, pods_per_namespace: 1, ..KuryrShape::default() };
-    // Until then it does what a migration from OpenShift SDN does.
+    // Earlier steps match a migration from OpenShift SDN.
     let since = (!soaking()).then_some("end-network-migration");
-    // Which pods there are when finalizers go depends on the hour.
+    // Which pods exist when finalizers are removed depends on timing.
     let effect = |effect: &str| normalize_write(effect).filter(|effect| !effect.contains("/metadata/finalizers/"));
     Proof {
         workflow: "kuryr-to-ovn",
@@ -92,7 +92,7 @@ pub fn live(mut proof: Proof) -> Proof {
     proof
 }
 
-/// The same with hosts that are told over ssh.
+/// The same, with reboots over ssh.
 #[must_use]
 pub fn by_ssh(mut proof: Proof) -> Proof {
     proof.input["reboot_by"] = json!({"ssh": {"user": "core"}});
@@ -100,7 +100,7 @@ pub fn by_ssh(mut proof: Proof) -> Proof {
     proof
 }
 
-/// The same on OpenStack, with hosts that are told by their cloud.
+/// The same on OpenStack, with reboots through the cloud.
 #[must_use]
 pub fn by_openstack(mut proof: Proof) -> Proof {
     proof.input["reboot_by"] = json!({"openstack": {"cloud": "openstack"}});
@@ -108,48 +108,48 @@ pub fn by_openstack(mut proof: Proof) -> Proof {
     proof
 }
 
-/// A host may be told to reboot more than once; what counts is how often it does.
+/// Reboot requests may repeat; only actual reboots count.
 fn normalize_write(effect: &str) -> Option<String> {
     (!effect.contains("/exec?") && !effect.contains("/sim/hosts/")).then(|| effect.to_owned())
 }
 
-/// Each node rebooted so often.
+/// Asserts each node's reboot count.
 ///
 /// # Panics
-/// If one did otherwise.
+/// If one differs.
 pub fn assert_each_rebooted(sim: &Sim, times: usize, what: &str) {
     for (node, found) in sim.reboot_counts() {
         assert_eq!(found, times, "{what}: {node} rebooted {found} times");
     }
 }
 
-/// The cluster of [`to_ovn`] is as it must be at the end.
+/// Asserts the final cluster state for [`to_ovn`].
 ///
 /// # Panics
-/// If it is not.
+/// If it is wrong.
 pub fn assert_migrated(cluster: &TestCluster) {
     assert_migrated_to_ovn(&cluster.sim);
 }
 
-/// As [`assert_migrated`].
+/// Like [`assert_migrated`].
 ///
 /// # Panics
-/// If it is not.
+/// If the state is wrong.
 pub fn assert_migrated_to_ovn(sim: &Sim) {
     assert_runs_on(sim, CniPlugin::Ovn);
     let operator = sim.store().get(&NETWORKS_OPERATOR, None, "cluster").expect("it is there");
     assert_eq!(operator["spec"]["defaultNetwork"]["ovnKubernetesConfig"]["mtu"], 8800);
 }
 
-/// The cluster of [`to_sdn`] is as it must be at the end.
+/// Asserts the final cluster state for [`to_sdn`].
 ///
 /// # Panics
-/// If it is not.
+/// If it is wrong.
 pub fn assert_migrated_to_sdn(sim: &Sim) {
     assert_runs_on(sim, CniPlugin::Sdn);
 }
 
-/// The cluster has come to one plugin with two reboots of each node, and nothing is left of the other or of the migration.
+/// Asserts that the cluster runs `plugin` after two reboots per node, with no trace of the old plugin or the migration.
 fn assert_runs_on(sim: &Sim, plugin: CniPlugin) {
     let sdn = ("OpenShiftSDN", "openshiftSDNConfig", "openshift-sdn", "sdn");
     let ovn = ("OVNKubernetes", "ovnKubernetesConfig", "openshift-ovn-kubernetes", "ovnkube-node");
@@ -169,12 +169,12 @@ fn assert_runs_on(sim: &Sim, plugin: CniPlugin) {
     assert!(sim.ledger().machine_deletions.is_empty());
 }
 
-/// A stage for the proof's workflow and cluster.
+/// A fixture for the proof's workflow and cluster.
 pub fn cluster_for(proof: &Proof) -> TestCluster {
     TestCluster::new(proof.workflow, proof.shape.clone(), Scenario::default())
 }
 
-/// Applies a merge patch as a person would with `oc patch`.
+/// Applies a merge patch, like a manual `oc patch`.
 ///
 /// # Panics
 /// If the cluster refuses it.
@@ -190,10 +190,10 @@ pub async fn pause_by_hand(cluster: &TestCluster, pool: &str, paused: bool) {
     patch_by_hand(cluster, &path, json!({"spec": {"paused": paused}})).await;
 }
 
-/// Cancels the run at each of its appends, leaves the cluster alone for `minutes`, and has another run adopt what is under way by then.
+/// Cancels the run at each append, waits `minutes`, and has another run adopt the migration.
 ///
 /// # Panics
-/// If the cluster does not end as after an undisturbed run.
+/// If the final state differs from an undisturbed run's.
 pub fn adopt_after_every_cancel(proof: &Proof, minutes: u64) {
     let mut adopted = 0;
     for append in 1.. {
@@ -231,10 +231,10 @@ fn assert_off_kuryr(cluster: &TestCluster) {
     assert_migrated_from_kuryr(&cluster.sim, cluster.cloud.as_ref().expect("it was looked at"));
 }
 
-/// The cluster of [`from_kuryr`] is as it must be at the end, and so is the cloud that was `then` as it was in the beginning.
+/// Asserts the final cluster and cloud state for [`from_kuryr`]. `then` is the cloud's initial state.
 ///
 /// # Panics
-/// If one of them is not.
+/// If either is wrong.
 pub fn assert_migrated_from_kuryr(sim: &Sim, then: &CloudBaseline) {
     let store = sim.store();
     assert_each_rebooted(sim, 2, "prepared, switched");
@@ -254,20 +254,20 @@ pub fn assert_migrated_from_kuryr(sim: &Sim, then: &CloudBaseline) {
     assert_eq!(deleted, BTreeMap::new(), "deleted more than once");
 }
 
-/// Nothing of Kuryr's is left in the cloud, and everything else is as it was.
+/// Asserts that Kuryr's cloud resources are gone and all others are unchanged.
 ///
 /// # Panics
-/// If it is not so.
+/// Otherwise.
 pub fn assert_cleaned_up(sim: &Sim, then: &CloudBaseline) {
     let cloud = sim.openstack().expect("it stands on a cloud");
     assert_eq!(CloudBaseline::left_of_kuryr(cloud), Vec::<String>::new());
     assert_eq!(then.check_others(cloud), Vec::new());
 }
 
-/// A migration that is asked for and not done is on record as owed, and health checks are given back.
+/// Asserts that an unfinished migration and any paused health checks are recorded as pending.
 ///
 /// # Panics
-/// If it is not.
+/// Otherwise.
 pub fn assert_revert_pending_if_started(cluster: &TestCluster, what: &str) {
     let held: Vec<String> = cluster.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
     let operator = cluster.sim.store().get(&NETWORKS_OPERATOR, None, "cluster").expect("it is there");

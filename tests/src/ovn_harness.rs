@@ -1,4 +1,4 @@
-//! A simulated Kube-OVN cluster on which single activities are tried, without a run around them.
+//! A simulated Kube-OVN cluster for testing single activities outside a run.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -20,25 +20,23 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use crate::raft::until;
 use crate::test_cluster::SimulatedTime;
 
-/// The cluster, and one worker's link to it. With a modelled raft it must be made on a paused current-thread runtime.
+/// The cluster and one worker's connection. With modelled Raft, create it on a paused current-thread runtime.
 pub struct OvnHarness {
-    /// The cluster.
     pub sim: Sim,
-    /// The link.
     pub cluster: Arc<Cluster>,
-    /// Where copies are kept.
+    /// The backup directory.
     pub files: TempDir,
     clock: Arc<dyn Clock>,
     reported: Arc<Mutex<Vec<String>>>,
 }
 
 impl OvnHarness {
-    /// Three members and two more nodes, when every server has found its leader.
+    /// Three members and two more nodes. Returns once every server has a leader.
     pub async fn begin(version: &str) -> anyhow::Result<Self> {
         Self::begin_with(version, Scenario::default()).await
     }
 
-    /// As [`OvnHarness::begin`], on a cluster that has its troubles.
+    /// Like `begin`, with a fault scenario.
     pub async fn begin_with(version: &str, scenario: Scenario) -> anyhow::Result<Self> {
         let kube_ovn = KubeOvnShape { version: version.to_owned(), ..KubeOvnShape::default() };
         let harness = Self::of(kube_ovn, |shape, clock| Sim::start(shape, scenario, clock)).await?;
@@ -46,7 +44,7 @@ impl OvnHarness {
         Ok(harness)
     }
 
-    /// As [`OvnHarness::begin`], with real database servers and in real time.
+    /// Like `begin`, with real database servers in real time.
     pub async fn begin_real(raft: Arc<RealRaft>) -> anyhow::Result<Self> {
         let kube_ovn = KubeOvnShape { address_base: raft.address(1), ..KubeOvnShape::default() };
         let harness = Self::of(kube_ovn, |shape, clock| Sim::start_with(shape, Scenario::default(), clock, raft)).await?;
@@ -76,17 +74,17 @@ impl OvnHarness {
         Ok(Self { sim, cluster, files, clock, reported: Arc::default() })
     }
 
-    /// The databases below.
+    /// The cluster's databases.
     pub fn kube_ovn(&self) -> &KubeOvn {
         self.sim.kube_ovn().expect("the shape is one of Kube-OVN")
     }
 
-    /// ovn-central as a look shows it.
+    /// Reads the state of ovn-central.
     pub async fn look(&self) -> Result<Central, ActivityError> {
         Central::look(&self.cluster).await
     }
 
-    /// Makes an attempt of an activity that is the run's step of that number.
+    /// Runs one attempt of an activity as step number `step`.
     pub async fn attempt<A: Activity<World = Cluster>>(&self, step: u32, activity: &A) -> Result<A::Output, ActivityError> {
         let run = RunId::new(Timestamp::from_micros(0), [1; 10]);
         let attempt = Attempt { run, command: CommandId(step), number: 1 };
@@ -95,7 +93,7 @@ impl OvnHarness {
         activity.clone().run(ActivityContext::new(self.cluster.clone(), attempt, self.clock.clone(), Arc::new(note))).await
     }
 
-    /// Tries an activity until it succeeds, as a worker does when replies are lost; says how many attempts that took.
+    /// Retries an activity until it succeeds, as a worker does after lost replies; returns the attempt count.
     pub async fn retry<A: Activity<World = Cluster>>(&self, step: u32, activity: &A) -> anyhow::Result<(A::Output, usize)> {
         for tried in 1..10 {
             match self.attempt(step, activity).await {
@@ -108,7 +106,7 @@ impl OvnHarness {
         anyhow::bail!("{} does not succeed", activity.summary())
     }
 
-    /// Takes the member on a node out of both databases, and the label from the node; its pod stays.
+    /// Removes a node's member from both databases and unlabels the node; its pod stays.
     pub async fn remove_member(&self, node: &NodeName) -> anyhow::Result<()> {
         for (step, database) in (101..).zip(Database::BOTH) {
             let central = self.look().await?;
@@ -134,19 +132,19 @@ impl OvnHarness {
         Ok(())
     }
 
-    /// What attempts said of their progress so far.
+    /// Progress messages so far.
     pub fn progress_log(&self) -> Vec<String> {
         self.reported.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The requests that changed something, with their bodies; looks by commands are none.
+    /// The mutating requests and their bodies, excluding read-only commands.
     pub fn writes(&self) -> Vec<(String, Value)> {
         let records = self.sim.audit().records().into_iter();
         let writes = records.filter(|record| record.code < 300 && !record.path.contains("selfsubjectaccessreview"));
         writes.map(|record| (format!("{} {}", record.verb, path_of(&record.path)), record.body)).collect()
     }
 
-    /// The nth write from now on meets this fault.
+    /// Injects this fault into the nth write from now.
     pub fn fault(&self, nth: usize, effect: &Value) {
         let on = json!({"verbs": ["create", "update", "patch", "delete"]});
         let fault = json!({"api": [{"on": on, "when": {"nth": nth, "times": 1}, "effect": effect}]});

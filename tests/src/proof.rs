@@ -17,33 +17,31 @@ use windlass_sim::{ClusterShape, Scenario};
 
 use crate::test_cluster::{RunOutcome, TestCluster};
 
-/// What is proven, and on which cluster.
+/// The workflow and cluster under test.
 #[derive(Clone)]
 pub struct Proof {
     /// The workflow's registered name.
     pub workflow: &'static str,
-    /// Its input.
     pub input: Value,
     /// The gates approved in advance.
     pub approvals: Vec<String>,
-    /// The cluster.
     pub shape: ClusterShape,
-    /// What is done to the cluster before the run, and how it must be after it.
+    /// Setup and final checks.
     pub hooks: Hooks,
 }
 
-/// What stands around a run: how the cluster is staged before it, and what must hold of it afterwards.
+/// Hooks around a run: cluster setup and final checks.
 #[derive(Clone, Copy)]
 pub struct Hooks {
-    /// Stages the cluster.
+    /// Sets up the cluster.
     pub before: for<'a> fn(&'a TestCluster) -> LocalBoxFuture<'a, ()>,
-    /// Looks at it afterwards; panics if it is not as it must be.
+    /// Checks the final state; panics if it is wrong.
     pub after: for<'a> fn(&'a TestCluster) -> LocalBoxFuture<'a, ()>,
-    /// What of a write must be the same in every run; none if it may be made again.
+    /// The part of a write that must match across runs; `None` if the write may repeat.
     pub effect: fn(&str) -> Option<String>,
-    /// How long the cluster is left to itself between a crash and the next worker.
+    /// Delay between a crash and the next worker.
     pub away: Duration,
-    /// The activity that disturbances begin with, where all before it is proven elsewhere.
+    /// The activity at which fault injection starts, if earlier ones are covered elsewhere.
     pub since: Option<&'static str>,
 }
 
@@ -59,16 +57,16 @@ impl Default for Hooks {
     }
 }
 
-/// An undisturbed run: what all others are compared with.
+/// An undisturbed run: the baseline for all others.
 struct Baseline {
     effects: Vec<String>,
-    /// How many writes there were, those that may be made again among them.
+    /// Number of writes, including repeatable ones.
     writes: usize,
     appends: Range<u64>,
     attempts: Range<usize>,
 }
 
-/// More resumes than any single crash can need; a run that needs more does not come to an end.
+/// More resumes than any single crash needs; a run that exceeds this is stuck.
 const MAX_RESUMES: usize = 5;
 
 impl Proof {
@@ -105,12 +103,12 @@ impl Proof {
         })
     }
 
-    /// Drives a disturbed run to its end and compares what the cluster has seen.
+    /// Drives a disturbed run to completion and compares the cluster's writes.
     async fn finish(&self, cluster: &TestCluster, baseline: &Baseline, what: &str) {
         cluster.sim.clock().sleep(self.hooks.away).await;
         for _ in 0..MAX_RESUMES {
             if cluster.state().is_none() {
-                // The crash came before the start was on record: for the operator the start failed, and is given again.
+                // It crashed before the start was recorded. The operator sees a failed start and retries.
                 self.start(cluster, None, None).await;
             } else if cluster.ending() != RunOutcome::Completed {
                 cluster.resume(None).await.expect("the stage works");
@@ -122,7 +120,7 @@ impl Proof {
     }
 }
 
-/// The worker dies at each append: what it had done since the last one is not on record.
+/// The worker dies at each append, leaving its work since the last one unrecorded.
 pub fn crash_at_every_append(proof: &Proof) {
     let baseline = proof.baseline();
     for append in baseline.appends.clone() {
@@ -147,7 +145,7 @@ pub fn crash_before_every_effect(proof: &Proof) {
     }
 }
 
-/// Each activity is made twice in a row.
+/// Each activity runs twice in a row.
 pub fn repeat_every_activity(proof: &Proof) {
     let baseline = proof.baseline();
     on_paused_time(async {
@@ -157,7 +155,7 @@ pub fn repeat_every_activity(proof: &Proof) {
     });
 }
 
-/// Each activity fails once in passing, which must change nothing; then once for good, which must leave nothing changed unseen.
+/// Each activity fails once transiently, which must change nothing; then permanently, which must leave no unrecorded change.
 pub fn fail_every_activity(proof: &Proof, check_left_behind: impl Fn(&TestCluster, &str)) {
     let baseline = proof.baseline();
     for attempt in baseline.attempts.clone() {
@@ -216,13 +214,13 @@ fn writing() -> Vec<windlass_sim::api::Verb> {
     vec![Verb::Create, Verb::Update, Verb::Patch, Verb::Delete]
 }
 
-/// Each case has a runtime of its own, so that nothing of one reaches into the next.
+/// Each case gets its own runtime, for isolation.
 pub fn on_paused_time<T>(case: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     runtime.expect("a runtime can be built").block_on(case)
 }
 
-/// Counts attempts, and notes after how many appends and attempts the activity came that disturbances begin with.
+/// Counts attempts, and records the append and attempt counts at which fault injection starts.
 struct Attempts {
     since: Option<&'static str>,
     journal: MemoryJournal,
@@ -270,7 +268,7 @@ impl AttemptHook for FailAt {
     }
 }
 
-/// From the hit on the journal takes nothing any more, and the effect does not take place.
+/// Once triggered, the journal rejects all appends and the effect does not happen.
 struct CrashBefore {
     at: usize,
     seen: AtomicUsize,

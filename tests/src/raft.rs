@@ -1,4 +1,4 @@
-//! Pods of ovn-central on a backend of their own, without a cluster around them: real processes, or the model of them.
+//! ovn-central pods on a standalone backend, without a cluster: real processes or the model.
 
 mod cases;
 
@@ -16,18 +16,18 @@ use windlass_sim::kube_ovn::{Backend, Health, Member, OvnDb};
 
 pub use cases::{CASES, Case};
 
-/// Set where a real raft must be there, as `tests/run` does: a test that can't have one then fails instead of being skipped.
+/// If set, as by `tests/run`, tests fail instead of skipping when real Raft servers are unavailable.
 const MUST: &str = "WINDLASS_REAL_RAFT";
 
-/// On a busy machine a raft of three takes a few seconds to form.
+/// A three-node Raft cluster takes a few seconds to form on a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Real database servers, or none, in words, where the packages are not installed.
+/// Real database servers; prints why and returns `None` if the packages are missing.
 ///
 /// # Panics
-/// If there are none and `WINDLASS_REAL_RAFT` is set.
+/// If they are missing and `WINDLASS_REAL_RAFT` is set.
 pub fn real_raft(settings: RealSettings) -> Option<Arc<RealRaft>> {
     if let Some(words) = real::missing() {
         assert!(std::env::var_os(MUST).is_none(), "{words}");
@@ -45,10 +45,10 @@ pub struct Pods {
 }
 
 impl Pods {
-    /// No pod yet; `addresses` are those of the nodes.
+    /// Starts no pods yet. `addresses` are the node addresses.
     ///
     /// # Errors
-    /// If there is no place for the directories of the nodes.
+    /// If the node directories can't be created.
     pub fn new(backend: Arc<dyn Backend>, addresses: Vec<Ipv4Addr>) -> Result<Self> {
         Ok(Self { backend, addresses, home: tempfile::tempdir()? })
     }
@@ -84,10 +84,10 @@ impl Pods {
         }
     }
 
-    /// Starts three pods and waits until they are one cluster in both databases.
+    /// Starts three pods and waits for them to form a cluster in both databases.
     ///
     /// # Errors
-    /// If they do not become one.
+    /// On timeout.
     pub async fn three(&self) -> Result<()> {
         self.three_of("1.13.2").await
     }
@@ -103,10 +103,10 @@ impl Pods {
         Ok(())
     }
 
-    /// Ends a pod and waits for its end; its files stay.
+    /// Stops a pod and waits for it to exit; its files remain.
     ///
     /// # Errors
-    /// If it does not end.
+    /// On timeout.
     pub async fn stop(&self, node: usize) -> Result<()> {
         self.backend.stop(&pod(node));
         self.ended(node).await.map(drop)
@@ -115,7 +115,7 @@ impl Pods {
     /// Waits until pods are ready.
     ///
     /// # Errors
-    /// If they do not become it.
+    /// On timeout.
     pub async fn ready(&self, nodes: &[usize]) -> Result<()> {
         for node in nodes {
             let health = || self.backend.health(&pod(*node));
@@ -129,10 +129,10 @@ impl Pods {
         Ok(())
     }
 
-    /// Waits until a pod has ended, and returns why.
+    /// Waits for a pod to exit; returns the reason.
     ///
     /// # Errors
-    /// If it does not end.
+    /// On timeout.
     pub async fn ended(&self, node: usize) -> Result<String> {
         until(&format!("{node} to end"), async || match self.backend.health(&pod(node)) {
             Health::Ended(words) => Ok(words),
@@ -141,15 +141,15 @@ impl Pods {
         .await
     }
 
-    /// Waits until exactly `nodes` are members, every one says so, they agree on a leader, and nothing is open.
+    /// Waits until all of `nodes` report exactly that membership, one leader and nothing pending.
     ///
     /// # Errors
-    /// If that does not come about.
+    /// On timeout.
     pub async fn members(&self, database: OvnDb, nodes: &[usize]) -> Result<usize> {
         self.members_as(database, nodes, nodes).await
     }
 
-    /// As [`members`](Self::members), said by `asked` alone.
+    /// Like [`members`](Self::members), but queries only `asked`.
     async fn members_as(&self, database: OvnDb, asked: &[usize], nodes: &[usize]) -> Result<usize> {
         until(&format!("{nodes:?} to be the members of {}", database.schema()), async || {
             let mut leaders = Vec::new();
@@ -169,13 +169,13 @@ impl Pods {
         .await
     }
 
-    /// Whom a pod's server takes for the leader.
+    /// The leader according to a pod's server.
     async fn leader(&self, node: usize, database: OvnDb) -> Result<usize> {
         let status = self.status(node, database).await?;
         self.leader_of(node, &status).with_context(|| format!("{node} knows no leader"))
     }
 
-    /// Stops a pod in its tracks, or lets it go on.
+    /// Freezes or resumes a pod.
     pub fn suspend(&self, node: usize, suspended: bool) {
         self.backend.suspend(&pod(node), suspended);
     }
@@ -185,7 +185,7 @@ impl Pods {
         self.backend.crash(&pod(node), database);
     }
 
-    /// Moves the files of a node away, as one does before it joins anew.
+    /// Moves a node's files aside, as before a rejoin.
     ///
     /// # Errors
     /// If there are none.
@@ -199,13 +199,13 @@ impl Pods {
         self.home.path().join(node.to_string()).join("ovn").join(format!("{}.db", database.stem())).exists()
     }
 
-    /// Adds a switch of this name to the northbound database, by a node's own server.
+    /// Adds a switch to the northbound database through a node's own server.
     async fn write(&self, node: usize, name: &str) -> Result<String> {
         let words = ["ovn-nbctl", "--timeout=3", "--no-leader-only", "ls-add", name];
         Ok(summarize(&self.run(node, &words).await?))
     }
 
-    /// The names of all switches, as a node's own server has them.
+    /// All switch names, read from a node's own server.
     async fn read(&self, node: usize) -> Result<String> {
         let listed = self.run(node, &["ovn-nbctl", "--timeout=3", "--no-leader-only", "ls-list"]).await?;
         let text = String::from_utf8_lossy(&listed.stdout).into_owned();
@@ -226,7 +226,7 @@ impl Pods {
     /// Runs a command in a pod.
     ///
     /// # Errors
-    /// If nothing runs there.
+    /// If the pod is not running.
     pub async fn run(&self, node: usize, words: &[&str]) -> Result<Output> {
         let words = words.iter().map(|word| (*word).to_owned()).collect();
         self.backend.exec(&pod(node), words).await.with_context(|| format!("nothing runs in {}", pod(node)))
@@ -239,28 +239,28 @@ impl Pods {
         self.run(node, &all).await
     }
 
-    /// The raft as a pod tells it.
+    /// The Raft status reported by a pod.
     ///
     /// # Errors
-    /// If it does not tell one.
+    /// If it reports none.
     pub async fn status(&self, node: usize, database: OvnDb) -> Result<RaftStatus> {
         let output = self.appctl(node, database, &["cluster/status"]).await?;
         ensure!(output.code == 0, "{node}: {}", summarize(&output));
         Ok(RaftStatus::parse(std::str::from_utf8(&output.stdout)?)?)
     }
 
-    /// Has a pod's server take out another, and returns what it said.
+    /// Kicks a server through a pod; returns the output.
     ///
     /// # Errors
-    /// If nothing runs there.
+    /// If the pod is not running.
     pub async fn kick(&self, node: usize, database: OvnDb, server: &str) -> Result<String> {
         Ok(summarize(&self.appctl(node, database, &["cluster/kick", server]).await?))
     }
 
-    /// Every one's own word of its membership: `1 member of 1,2 / 2 member of 1,2 / 3 unknown cluster`.
+    /// Each node's view of its membership: `1 member of 1,2 / 2 member of 1,2 / 3 unknown cluster`.
     ///
     /// # Errors
-    /// If nothing runs in one of them.
+    /// If a pod is not running.
     pub async fn view(&self, database: OvnDb, nodes: &[usize]) -> Result<String> {
         let mut view = Vec::new();
         for node in nodes {
@@ -281,16 +281,16 @@ impl Pods {
         Ok(view.join(" / "))
     }
 
-    /// Waits until the three say this of themselves, and returns it.
+    /// Waits until the three nodes report this view, and returns it.
     async fn settled(&self, database: OvnDb, wanted: &str) -> Result<String> {
         self.await_view(database, &[1, 2, 3], wanted).await?;
         Ok(wanted.to_owned())
     }
 
-    /// Waits until [`view`](Self::view) is this.
+    /// Waits until [`view`](Self::view) equals `wanted`.
     ///
     /// # Errors
-    /// If it never is.
+    /// On timeout.
     pub async fn await_view(&self, database: OvnDb, nodes: &[usize], wanted: &str) -> Result<()> {
         until(&format!("{wanted:?}"), async || {
             let view = self.view(database, nodes).await?;
@@ -316,7 +316,7 @@ fn describe(membership: &Membership) -> &'static str {
     }
 }
 
-/// What a command said, and how it ended if not well; only the first line of standard error, which says it.
+/// A command's output, plus its exit status on failure. Keeps only the first line of stderr, which has the cause.
 fn summarize(output: &Output) -> String {
     let stdout = String::from_utf8_lossy(&output.stdout).trim().to_owned();
     let stderr = String::from_utf8_lossy(&output.stderr);
@@ -324,10 +324,10 @@ fn summarize(output: &Output) -> String {
     if output.code == 0 { stdout } else { format!("{complaint} ({})", output.code) }
 }
 
-/// Waits until something holds, and says what it saw last if it does not within the limit.
+/// Waits until a check passes.
 ///
 /// # Errors
-/// When the limit is reached.
+/// On timeout, with the last observation.
 pub async fn until<T>(what: &str, look: impl AsyncFn() -> Result<T>) -> Result<T> {
     let end = tokio::time::Instant::now() + LIMIT;
     loop {

@@ -1,5 +1,4 @@
-//! A cluster of three members and two workers whose databases are real servers: one member is exchanged for a worker while others
-//! write, and what that left is judged.
+//! A cluster of three members and two workers with real database servers. Replaces a member with a worker under write load, and checks the result.
 
 mod data;
 mod quorum;
@@ -27,34 +26,33 @@ use data::{rows, write};
 pub use quorum::watch_quorum;
 pub use together::{Case, try_all};
 
-/// Kubernetes may hurry; the databases take the time that they take.
+/// Kubernetes runs accelerated; the databases run in real time.
 const SPEED: f64 = 20.0;
 
-/// A host that hangs does so for good: no kubelet is left on it to start its containers again.
+/// A hung host stays hung: it has no kubelet to restart its containers.
 const PERMANENTLY: Duration = Duration::from_secs(600);
 
-/// A command that asks a server that hangs is given up; any other takes some tens of milliseconds.
+/// Timeout for commands to a hung server; others take tens of milliseconds.
 const COMMAND_LIMIT: Duration = Duration::from_secs(3);
 
 /// The node that joins.
 pub const JOINING: &str = "worker-0";
 
-/// The workflow.
 pub const REPLACE: &str = "ovn-central-replace";
 
-/// The step that can't be done on a node that is dead.
+/// The step that can't run on a dead node.
 const DISK: &str = "move-ovn-directory-aside";
 
-/// How the member is that leaves.
+/// The state of the leaving member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LeavingMember {
     /// It leads neither database.
     Follower,
-    /// It leads the northbound database alone.
+    /// It leads only the northbound database.
     NorthboundLeader,
     /// It leads both.
     LeaderOfBoth,
-    /// Its servers are there and stand still; it led both.
+    /// Its servers are frozen; it led both.
     Hanging,
     /// Its node has no power; it led neither.
     DeadFollower,
@@ -69,33 +67,33 @@ impl LeavingMember {
     }
 }
 
-/// The cluster, and one exchange on it.
+/// The cluster and one member replacement.
 pub struct RealOvnHarness {
-    /// The cluster, and the run that exchanges the member.
+    /// The cluster and the replacement run.
     pub cluster: TestCluster,
     /// The member's node.
     pub node: String,
     leaving: LeavingMember,
     /// The ids of the servers that leave.
     ids: BTreeMap<OvnDb, String>,
-    /// What was written and acknowledged, and by which database.
+    /// Acknowledged writes, by database.
     written: Mutex<BTreeSet<(OvnDb, String)>>,
     _raft: Arc<RealRaft>,
 }
 
 impl RealOvnHarness {
-    /// A whole cluster with something in both databases, whose leaving member is as asked for; none where there are no real servers.
+    /// A healthy cluster with data in both databases and the leaving member in the given state; `None` without real servers.
     ///
     /// # Errors
-    /// If it does not become whole.
+    /// If it does not become healthy.
     pub async fn start(leaving: LeavingMember) -> Result<Option<Self>> {
         Self::start_with(leaving, RealSettings::default().restart_dead).await
     }
 
-    /// As [`RealOvnHarness::start`], with kubelets that leave a server alone for so long after its end.
+    /// Like [`RealOvnHarness::start`], with this delay before kubelets restart a dead server.
     ///
     /// # Errors
-    /// As there.
+    /// Same as `start`.
     pub async fn start_with(leaving: LeavingMember, restart_dead: Duration) -> Result<Option<Self>> {
         Self::start_on(KubeOvnShape::default(), leaving, restart_dead).await
     }
@@ -124,7 +122,7 @@ impl RealOvnHarness {
     /// The databases.
     ///
     /// # Panics
-    /// Never: the cluster was made with them.
+    /// Never: the cluster always has them.
     pub fn kube_ovn(&self) -> &KubeOvn {
         self.cluster.sim.kube_ovn().expect("a Kube-OVN cluster")
     }
@@ -134,7 +132,7 @@ impl RealOvnHarness {
         self.kube_ovn().central_nodes().into_iter().filter(|other| *other != self.node && other != JOINING).collect()
     }
 
-    /// The node of the member that leaves; leaders are moved to where they are wanted.
+    /// Picks the leaving member's node, moving leadership as needed.
     async fn choose(&self) -> Result<String> {
         for database in OvnDb::BOTH {
             ensure!(self.leads("control-plane-0", database).await?, "the first does not lead {database:?}");
@@ -146,7 +144,7 @@ impl RealOvnHarness {
         })
     }
 
-    /// Has another member than the one that leads lead a database, and returns which.
+    /// Moves a database's leadership to another member; returns the new leader.
     async fn hand_over(&self, from: &str, database: OvnDb) -> Result<String> {
         let words = ["ovn-appctl", "-t", database.control(), "cluster/failure-test", "transfer-leadership"];
         self.kube_ovn().exec(from, &words).await.context("it runs")?;
@@ -166,7 +164,7 @@ impl RealOvnHarness {
         .await
     }
 
-    /// Lets the leaving member hang or its node die, as asked for, and waits until the others have a leader and Kubernetes has noticed.
+    /// Hangs the leaving member or kills its node, as configured. Waits until the others have a leader and Kubernetes has noticed.
     async fn disable(&self) -> Result<()> {
         if self.leaving.is_dead() {
             self.cluster.sim.disturb(WorldFault::NodeOff { when: When::default(), node: self.node.clone(), minutes: None });
@@ -191,10 +189,10 @@ impl RealOvnHarness {
         .await
     }
 
-    /// Waits until both databases have the members that `NODE_IPS` names, of one mind, and every pod is ready.
+    /// Waits until both databases agree on the members in `NODE_IPS` and every pod is ready.
     ///
     /// # Errors
-    /// If that does not come about.
+    /// On timeout.
     pub async fn await_healthy(&self) -> Result<()> {
         until("ovn-central to be whole", async || {
             let violations = self.kube_ovn().violations().await;
@@ -217,19 +215,19 @@ impl RealOvnHarness {
         Ok(node["status"]["addresses"][0]["address"].as_str().context("an address")?.to_owned())
     }
 
-    /// What a member says of a database.
+    /// A member's status for a database.
     ///
     /// # Errors
-    /// If it says nothing.
+    /// If it reports none.
     pub async fn status(&self, node: &str, database: OvnDb) -> Result<RaftStatus> {
         let text = self.kube_ovn().status(node, database).await.with_context(|| format!("{node} does not answer"))?;
         Ok(RaftStatus::parse(&text)?)
     }
 
-    /// Whether a member leads a database, by its own words.
+    /// Whether a member reports being a database's leader.
     ///
     /// # Errors
-    /// If it says nothing.
+    /// If it reports no status.
     pub async fn leads(&self, node: &str, database: OvnDb) -> Result<bool> {
         Ok(self.status(node, database).await?.leader == ServerRef::Oneself)
     }
@@ -248,11 +246,10 @@ impl RealOvnHarness {
         (json!({"node": self.node, "with": JOINING}), vec![format!("kick-{}", self.node), "switch-node-label".to_owned()])
     }
 
-    /// One worker: begins the run or goes on with it, as far as its journal and its hook let it. On a dead node a person gives up
-    /// the disk, once that step has failed.
+    /// Runs one worker, which starts or resumes the run as far as its journal and hook allow. On a dead node, skips the disk step once it has failed.
     ///
     /// # Errors
-    /// If the worker fails otherwise than by its journal.
+    /// If the worker fails for a reason other than its journal.
     pub async fn drive(&self, journal: MemoryJournal, hook: Option<Arc<dyn AttemptHook>>) -> Result<RunOutcome> {
         let (input, approvals) = self.terms();
         let first = self.cluster.state().is_none().then(|| self.cluster.creation(&input, &approvals)).transpose()?;
@@ -261,7 +258,7 @@ impl RealOvnHarness {
             driven = driven => driven?,
             reported = self.watch_the_disk() => reported?,
         }
-        // The worker may have gone with the person's word.
+        // The skip request may have been lost with the worker.
         self.give_up_the_disk().await?;
         Ok(self.cluster.ending())
     }
@@ -273,22 +270,22 @@ impl RealOvnHarness {
         }
     }
 
-    /// What a person does when the step that needs the disk of a dead node is open and has failed.
+    /// Skips a dead node's disk step, as an operator would, if it is open and has failed.
     async fn give_up_the_disk(&self) -> Result<()> {
         let Some(state) = self.cluster.state().filter(|_| self.leaving.is_dead()) else { return Ok(()) };
         let failed = |open: &OpenCommand| matches!(open, OpenCommand::Activity(one) if one.name == DISK && one.failures > 0);
         if state.open.values().any(failed) {
             let skip = Action::Skip { step: DISK.to_owned() };
-            // Refused if the step has ended meanwhile.
+            // Refused if the step has already ended.
             let _ = self.cluster.send_with_reason(skip, "the node has no power").await?;
         }
         Ok(())
     }
 
-    /// Drives the run to its end while others write by way of the members that stay.
+    /// Drives the run to completion while writing through the remaining members.
     ///
     /// # Errors
-    /// If it does not come to its end, or if next to nothing could be written meanwhile.
+    /// If it does not complete, or almost no writes succeed.
     pub async fn exchanged(&self) -> Result<()> {
         let driven = self.drive(self.cluster.journal.reopen(), None);
         let (ending, acknowledged) = self.writing(driven).await;
@@ -297,7 +294,7 @@ impl RealOvnHarness {
         Ok(())
     }
 
-    /// Does something while both databases are written to; says how often that was acknowledged.
+    /// Runs `doing` while writing to both databases; also returns the number of acknowledged writes.
     pub async fn writing<T>(&self, doing: impl Future<Output = T>) -> (T, usize) {
         let nodes = self.others();
         let before = self.written().len();
@@ -319,7 +316,7 @@ impl RealOvnHarness {
         self.written.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Writes a name by way of a node; says whether that was acknowledged, and remembers it then.
+    /// Writes a name through a node. Records it and returns true if acknowledged.
     pub async fn write(&self, node: &str, database: OvnDb, name: &str) -> bool {
         let done = write(self.kube_ovn(), node, database, name).await;
         if done {
@@ -328,20 +325,19 @@ impl RealOvnHarness {
         done
     }
 
-    /// The run is complete, and [the cluster](Self::verify_cluster) is as it must be then.
+    /// Checks that the run is complete and [the cluster](Self::verify_cluster) is correct.
     ///
     /// # Errors
-    /// If anything of it is not so.
+    /// If a check fails.
     pub async fn verify(&self) -> Result<()> {
         ensure!(self.cluster.ending() == RunOutcome::Completed, "{:?}: {}", self.cluster.ending(), self.cluster.last_failure());
         self.verify_cluster().await
     }
 
-    /// The members are whole, the old ids are gone, each was kicked once; what was written before and meanwhile is everywhere, and so
-    /// is what each member is given now.
+    /// Checks that the members are healthy, and the old ids are gone after one kick each. All earlier writes, and a new one through each member, must be replicated everywhere.
     ///
     /// # Errors
-    /// If anything of it is not so.
+    /// If a check fails.
     pub async fn verify_cluster(&self) -> Result<()> {
         self.await_healthy().await?;
         let kube_ovn = self.kube_ovn();

@@ -1,6 +1,6 @@
-//! A real `sshd` on loopback in front of hosts that are directories: a boot id, the units that were armed, a count of reboots.
+//! A real `sshd` on loopback. Each fake host is a directory with a boot id, armed units and a reboot count.
 //!
-//! It runs as whoever runs the tests, with keys of its own, and is ended by its own process id.
+//! It runs as the test user with its own keys, and is killed by PID.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,22 +12,22 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use tempfile::TempDir;
 
-/// Set where an `sshd` must be there, as `tests/run` does: a test that can't have one then fails instead of being skipped.
+/// If set, as by `tests/run`, tests fail instead of skipping when `sshd` is unavailable.
 const MUST: &str = "WINDLASS_REAL_SSHD";
 
-/// Where Debian has it; it wants to be started by its whole path.
+/// Debian's location. `sshd` must be started by absolute path.
 const SSHD: &str = "/usr/sbin/sshd";
 
-/// Without this directory, which its service would make, it does not start as root.
+/// `sshd` needs this directory to start as root; its service normally creates it.
 const SEPARATION: &str = "/run/sshd";
 
-/// Ports are taken by others between the look for a free one and the start.
+/// Another process may take a free port before `sshd` binds it.
 const MAX_STARTS: usize = 5;
 
 const MAX_POLLS: usize = 200;
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// What every login runs: the command, on the host that was connected to, with that host's own programs.
+/// The forced command: runs the request on the target host, with that host's programs.
 const FORCED: &str = r#"#!/bin/sh
 set -- $SSH_CONNECTION
 HOST=ROOT/hosts/$3 PATH=ROOT/bin:$PATH
@@ -73,13 +73,13 @@ pub struct Sshd {
 }
 
 impl Sshd {
-    /// Starts it with a host for each address that a cluster knows; none where there is no `sshd`. To a `locked` host nobody gets in.
+    /// Starts `sshd` with one host per cluster address; `None` if it is not installed. A `locked` host rejects all logins.
     ///
     /// # Errors
     /// If it does not start.
     ///
     /// # Panics
-    /// If there is none and `WINDLASS_REAL_SSHD` is set.
+    /// If it is missing and `WINDLASS_REAL_SSHD` is set.
     pub fn start(addresses: &[String], locked: Option<&str>) -> Result<Option<Self>> {
         if !Path::new(SSHD).is_file() {
             assert!(std::env::var_os(MUST).is_none(), "{SSHD} is not here (apt-get install openssh-server)");
@@ -106,7 +106,7 @@ impl Sshd {
         anyhow::bail!("no port is free")
     }
 
-    /// What stands for `ssh`: the real one, with a configuration that leads from the cluster's addresses to these hosts.
+    /// A wrapper around the real `ssh` that maps the cluster's addresses to these hosts.
     pub fn ssh(&self) -> PathBuf {
         self.root.path().join("ssh")
     }
@@ -115,18 +115,18 @@ impl Sshd {
         self.root.path().join("hosts").join(self.hosts[address].to_string())
     }
 
-    /// Puts a host into a boot.
+    /// Sets a host's boot id.
     ///
     /// # Errors
-    /// If its directory can't be written to.
+    /// If its directory is not writable.
     pub fn set_boot(&self, address: &str, boot_id: &str) -> Result<()> {
         Ok(fs::write(self.host(address).join("boot_id"), format!("{boot_id}\n"))?)
     }
 
-    /// Lets the next command on a host end without an answer, or `sudo` ask for a password there.
+    /// Makes a host drop its next command's response, or require a `sudo` password.
     ///
     /// # Errors
-    /// If its directory can't be written to.
+    /// If its directory is not writable.
     pub fn inject_fault(&self, address: &str, how: HostFault) -> Result<()> {
         let name = match how {
             HostFault::HangsUp => "hangs-up",
@@ -136,7 +136,7 @@ impl Sshd {
         Ok(fs::write(self.host(address).join(name), "")?)
     }
 
-    /// The units that wait on a host.
+    /// A host's pending units.
     ///
     /// # Errors
     /// If its directory can't be read.
@@ -145,7 +145,7 @@ impl Sshd {
         entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
     }
 
-    /// Every command line of `systemd-run` that a host has taken.
+    /// Every `systemd-run` command line that a host accepted.
     pub fn command_log(&self, address: &str) -> String {
         fs::read_to_string(self.host(address).join("told")).unwrap_or_default()
     }
@@ -155,10 +155,10 @@ impl Sshd {
         fs::read_to_string(self.host(address).join("reboots")).unwrap_or_default().lines().count()
     }
 
-    /// Lets the units of a host elapse: each script is run by a shell, as systemd would, and a reboot leads into the boot `next`.
+    /// Fires a host's units, running each script in a shell as systemd would. A reboot sets the boot id to `next`.
     ///
     /// # Errors
-    /// If no shell runs.
+    /// If the shell can't start.
     pub fn elapse(&self, address: &str, next: &str) -> Result<()> {
         let host = self.host(address);
         let path = format!("{}:/usr/bin:/bin", self.root.path().join("bin").display());
@@ -166,7 +166,7 @@ impl Sshd {
             let script = fs::read_to_string(host.join("units").join(&unit))?;
             let mut shell = Command::new("/bin/sh");
             shell.args(["-c", &script]).env("PATH", &path).env("HOST", &host).env("NEXT_BOOT", next);
-            // A boot that is not the one that is named is left alone, and the script says so by its exit code.
+            // On a boot id mismatch the script skips the reboot and reports that in its exit code.
             shell.status().context("a shell")?;
             if host.join("units").join(&unit).exists() {
                 fs::remove_file(host.join("units").join(&unit))?;
@@ -176,18 +176,18 @@ impl Sshd {
     }
 }
 
-/// What is wrong with a host.
+/// A host fault.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum HostFault {
     /// The connection breaks after the next command was carried out.
     HangsUp,
-    /// The same, of the next command after which a unit waits.
+    /// The same, for the next command that leaves a unit pending.
     HangsUpOnceArmed,
-    /// `sudo` wants a password.
+    /// `sudo` requires a password.
     AsksForPassword,
 }
 
-/// The process; ended with its owner.
+/// The process; killed on drop.
 struct Server(Child);
 
 impl Server {
@@ -198,7 +198,7 @@ impl Server {
         Ok(Self(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn()?))
     }
 
-    /// Waits until it takes connections; false if it has ended instead.
+    /// Waits until it accepts connections; false if it exits instead.
     fn listens(&mut self, at: SocketAddr) -> Result<bool> {
         for _ in 0..MAX_POLLS {
             if self.0.try_wait()?.is_some() {
@@ -215,13 +215,13 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It has ended already if these fail.
+        // These fail only if it has already exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-/// Directories, keys and programs.
+/// Creates directories, keys and programs.
 fn create_files(root: &Path, hosts: &BTreeMap<String, Ipv4Addr>) -> Result<()> {
     fs::create_dir_all(root.join("bin"))?;
     for own in hosts.values() {
@@ -247,8 +247,7 @@ fn create_files(root: &Path, hosts: &BTreeMap<String, Ipv4Addr>) -> Result<()> {
     write_program(&root.join("ssh"), &SSH.replace("ROOT", &here).replace("ME", user.trim()))
 }
 
-/// Another process writes it: a child that another test forks at this moment would inherit a handle that is open for writing, and
-/// what is open for writing can't be run.
+/// Writes through a subprocess. Otherwise a child forked by another test could inherit the write handle, and a file open for writing can't be executed.
 fn write_program(file: &Path, text: &str) -> Result<()> {
     let mut shell = Command::new("sh");
     shell.args(["-c", "printf '%s' \"$1\" > \"$0\" && chmod 700 \"$0\""]).arg(file).arg(text);
@@ -256,7 +255,7 @@ fn write_program(file: &Path, text: &str) -> Result<()> {
     Ok(())
 }
 
-/// What both sides are told.
+/// Writes the client and server configs.
 fn configure(root: &Path, hosts: &BTreeMap<String, Ipv4Addr>, port: u16, locked: Option<Ipv4Addr>) -> Result<()> {
     let here = root.display();
     let mut server = vec![format!(
@@ -274,7 +273,7 @@ fn configure(root: &Path, hosts: &BTreeMap<String, Ipv4Addr>, port: u16, locked:
     Ok(fs::write(root.join("ssh_config"), client.join("\n"))?)
 }
 
-/// The `sshd` of somebody who is not root knows that user alone.
+/// A non-root `sshd` accepts only its own user.
 const SSH: &str = r#"#!/bin/sh
 left=$#
 while [ "$left" -gt 0 ]; do

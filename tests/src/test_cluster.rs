@@ -23,7 +23,7 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_workflows::Plan;
 use windlass_workflows::plan::{PlanSources, draft, plan};
 
-/// The cluster's time as the worker's: when it jumps, the worker's machine slept.
+/// Uses the cluster's clock for the worker. A jump simulates the worker's machine sleeping.
 pub struct SimulatedTime(pub SimClock);
 
 impl Clock for SimulatedTime {
@@ -40,13 +40,13 @@ impl Clock for SimulatedTime {
     }
 }
 
-/// A run's surroundings. Must be made on a paused current-thread runtime, unless the databases are real: those take real time.
+/// The fixture for a run. Create it on a paused current-thread runtime, unless the databases are real and need real time.
 pub struct TestCluster {
-    /// The cluster; it lives through every crash of the worker.
+    /// The cluster; survives worker crashes.
     pub sim: Sim,
-    /// The cloud under it as it was in the beginning, where there is one.
+    /// The cloud's initial state, if there is one.
     pub cloud: Option<CloudBaseline>,
-    /// The journal; it lives through every crash too.
+    /// The journal; also survives crashes.
     pub journal: MemoryJournal,
     clock: Arc<dyn Clock>,
     workflow: &'static str,
@@ -57,22 +57,22 @@ pub struct TestCluster {
     progress_log: Mutex<Vec<String>>,
 }
 
-/// Where a run stands after it was driven as far as it goes.
+/// A run's state after being driven as far as possible.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RunOutcome {
     /// The workflow returned.
     Completed,
-    /// It gave up or was cancelled, and said this.
+    /// It failed or was cancelled, with this message.
     Failed(String),
     /// It is parked, for this reason.
     Parked(String),
     /// It waits at these gates.
     AtGates(Vec<String>),
-    /// It stopped otherwise; a bug.
+    /// It stopped for any other reason, which is a bug.
     Stuck(String),
 }
 
-/// The login at the cloud under a simulated cluster, where there is one.
+/// Credentials for a simulated cluster's cloud, if it has one.
 pub fn cloud_access(sim: &Sim) -> Option<CloudAccess> {
     let account = sim.openstack()?.account();
     let url = format!("http://openstack.sim{}", account.auth_path);
@@ -81,18 +81,17 @@ pub fn cloud_access(sim: &Sim) -> Option<CloudAccess> {
 }
 
 impl TestCluster {
-    /// Sets the stage.
     pub fn new(workflow: &'static str, shape: ClusterShape, scenario: Scenario) -> Self {
         Self::beginning_at(epoch(), workflow, shape, scenario)
     }
 
-    /// As [`TestCluster::new`], at another time.
+    /// Like `new`, with a different start time.
     pub fn beginning_at(epoch: DateTime<Utc>, workflow: &'static str, shape: ClusterShape, scenario: Scenario) -> Self {
         let sim = Sim::start(shape, scenario, SimClock::new(epoch, 1.0)).expect("the shape can be built");
         Self::on_sim(sim, workflow)
     }
 
-    /// As [`TestCluster::new`], with OVN's databases run by this backend, on a clock that runs at this speed.
+    /// Like `new`, with this backend for OVN's databases and this clock speed.
     pub fn on_backend(workflow: &'static str, shape: ClusterShape, speed: f64, backend: Arc<dyn Backend>) -> Self {
         let clock = SimClock::new(epoch(), speed);
         let sim = Sim::start_with(shape, Scenario::default(), clock, backend).expect("the shape can be built");
@@ -118,19 +117,18 @@ impl TestCluster {
         }
     }
 
-    /// The next run on the same cluster, in a journal of its own.
+    /// The next run on the same cluster, with a new journal.
     #[must_use]
     pub fn next_run(self, workflow: &'static str) -> Self {
         let run = RunId::new(self.clock.now(), [8; 10]);
         Self { run, ..Self::on_sim(self.sim, workflow) }
     }
 
-    /// The clock of the worker; it shows what the cluster's shows.
+    /// The worker's clock, which matches the cluster's.
     pub fn clock(&self) -> &Arc<dyn Clock> {
         &self.clock
     }
 
-    /// The run's id.
     pub fn run_id(&self) -> RunId {
         self.run
     }
@@ -139,8 +137,7 @@ impl TestCluster {
         Settings::simulated(self.clock.clone()).with_cloud(cloud_access(&self.sim))
     }
 
-    /// A new worker process: its own connection, its own watches, nothing remembered. It drives the run as far as it goes, or until
-    /// its journal refuses an append; `first` creates the run.
+    /// Simulates a new worker process, with a fresh connection and watches and no prior state. Drives the run as far as possible, or until an append fails. `first` creates the run.
     pub async fn drive(
         &self,
         journal: Box<dyn Journal>,
@@ -157,7 +154,7 @@ impl TestCluster {
         *self.worker.lock().unwrap_or_else(PoisonError::into_inner) = Some(handle.clone());
         let reported = async {
             if let Some(request) = first {
-                // A crash at the very first append leaves nobody to answer.
+                // After a crash at the first append there is no reply.
                 let _ = handle.send(request).await;
             }
         };
@@ -186,12 +183,12 @@ impl TestCluster {
         }
     }
 
-    /// What the attempts of all workers said of their progress so far: the words that `status` shows.
+    /// Progress messages from all workers so far, as `status` shows them.
     pub fn progress_log(&self) -> Vec<String> {
         self.progress_log.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// What creates the run, with its gates approved in advance.
+    /// The request that creates the run, with its gates preapproved.
     pub fn creation(&self, input: &Value, approvals: &[String]) -> anyhow::Result<Request> {
         Ok(self.request(Action::Start {
             workflow: self.workflow.to_owned(),
@@ -207,7 +204,7 @@ impl TestCluster {
         }))
     }
 
-    /// Starts the run on the journal in memory, which takes so many appends before the worker crashes.
+    /// Starts the run on the in-memory journal. The worker crashes after the given number of appends.
     pub async fn start(
         &self,
         input: &Value,
@@ -222,17 +219,17 @@ impl TestCluster {
         self.drive(Box::new(journal), Some(self.creation(input, approvals)?), hook).await
     }
 
-    /// A new worker takes up what the last one left, and drives it as far as it goes.
+    /// Resumes the run on a new worker and drives it as far as possible.
     pub async fn resume(&self, hook: Option<Arc<dyn AttemptHook>>) -> anyhow::Result<()> {
         self.drive(Box::new(self.journal.reopen()), None, hook).await
     }
 
-    /// Tells the run something while no worker drives it.
+    /// Sends the run a request while no worker is driving it.
     pub fn send(&self, what: Action) -> anyhow::Result<Result<(), Refusal>> {
         Ok(record_offline(&mut self.journal.reopen(), &self.request(what), self.clock.now())?)
     }
 
-    /// As [`TestCluster::send`], with a reason, and to the worker if one drives the run.
+    /// Sends a request with a reason, through the worker if one is driving the run.
     pub async fn send_with_reason(&self, what: Action, reason: &str) -> anyhow::Result<Result<(), Refusal>> {
         let request = Request { reason: Some(reason.to_owned()), ..self.request(what) };
         let worker = self.worker();
@@ -245,7 +242,7 @@ impl TestCluster {
         Ok(record_offline_with(&mut self.journal.reopen(), &registry, &request, self.clock.now())?)
     }
 
-    /// What the attempts in flight last said, as `windlass status` shows it; nothing if no worker drives the run.
+    /// The latest progress of in-flight attempts, as `windlass status` shows it; empty without a worker.
     pub async fn progress(&self) -> Vec<String> {
         let Some(worker) = self.worker() else { return Vec::new() };
         worker.progress().await.unwrap_or_default().into_iter().map(|progress_log| progress_log.text).collect()
@@ -259,17 +256,16 @@ impl TestCluster {
         Request { run: self.run, by: "tester".to_owned(), reason: None, what }
     }
 
-    /// The run's history.
     pub fn history(&self) -> Vec<Record> {
         self.journal.records().into_iter().filter(|record| record.run == self.run).collect()
     }
 
-    /// What is open in the run; `None` before its first event is on record.
+    /// The run's open state; `None` before its first event is recorded.
     pub fn state(&self) -> Option<OpenRun> {
         OpenRun::fold(&self.history())
     }
 
-    /// What was asked last at a gate; empty if it was never opened.
+    /// A gate's latest prompt; empty if it never opened.
     pub fn gate_text(&self, wanted: &str) -> String {
         let asked = self.history().into_iter().rev().find_map(|record| {
             let Event::GateOpened { gate, text, .. } = record.event else { return None };
@@ -278,13 +274,13 @@ impl TestCluster {
         asked.unwrap_or_default()
     }
 
-    /// Approves an open gate, and drives the run on.
+    /// Approves an open gate and resumes the run.
     pub async fn approve(&self, gate: &str) -> anyhow::Result<()> {
         self.send(Action::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None })??;
         self.resume(None).await
     }
 
-    /// Where the run stands.
+    /// The run's current outcome.
     pub fn ending(&self) -> RunOutcome {
         let Some(state) = self.state() else { return RunOutcome::Stuck("the run is not on record".to_owned()) };
         let gates: Vec<String> = state.open_gates().map(str::to_owned).collect();
@@ -299,7 +295,7 @@ impl TestCluster {
         }
     }
 
-    /// What failed last, for whoever wonders about an ending.
+    /// The latest failure, for diagnosing an unexpected outcome.
     pub fn last_failure(&self) -> String {
         let failed = |record: &Record| {
             let event = &record.event;
@@ -311,25 +307,25 @@ impl TestCluster {
         self.history().iter().rev().find_map(failed).unwrap_or_else(|| "nothing failed".to_owned())
     }
 
-    /// Every write that changed the cluster, in order: who repeats an effect repeats a line.
+    /// Every write that changed the cluster, in order. A repeated effect shows as a repeated line.
     pub fn effects(&self) -> Vec<String> {
         let records = self.sim.audit().records();
         let applied = records.into_iter().filter(|record| record.code < 300 && !record.path.contains("selfsubjectaccessreview"));
         applied.map(|record| format!("{} {} {}", record.verb, record.path, normalize_write(record.body, self.run))).collect()
     }
 
-    /// The same without the pods that reach disks for a moment, and what is done in them.
+    /// The same, without the short-lived disk access pods and their commands.
     pub fn changes(&self) -> Vec<String> {
         let of_disks = |effect: &String| effect.contains("windlass-host-") || effect.contains("windlass.dev/step");
         self.effects().into_iter().filter(|effect| !of_disks(effect)).collect()
     }
 
-    /// What a plan says against it.
+    /// The plan's blockers for this input.
     pub async fn blockers(&self, input: &Value) -> anyhow::Result<Vec<String>> {
         Ok(self.plan(input).await?.blockers)
     }
 
-    /// Makes one attempt of an activity outside of any run, and hands on its lines of progress.
+    /// Runs one attempt of an activity outside a run, and forwards its progress lines.
     pub async fn run_alone<A: Activity<World = Cluster>>(
         &self,
         activity: A,
@@ -362,7 +358,7 @@ impl TestCluster {
         Ok(plan(&findings))
     }
 
-    /// How many attempts the history shows for each activity that was tried more than once.
+    /// The total number of retries in the history.
     pub fn retries(&self) -> usize {
         self.history().iter().filter(|record| matches!(record.event, Event::ActivityRetryScheduled { .. })).count()
     }
@@ -373,7 +369,7 @@ fn epoch() -> DateTime<Utc> {
     Utc.with_ymd_and_hms(2026, 3, 2, 6, 0, 0).single().unwrap_or_default()
 }
 
-/// A journal that refuses to go on is the crash that was asked for.
+/// A journal failure is the injected crash.
 fn crashed_or_done(result: Result<windlass_engine::WorkerReport, WorkerError>) -> anyhow::Result<()> {
     match result {
         Ok(_) | Err(WorkerError::Journal(windlass_engine::journal::JournalError::SyncFailed { .. })) => Ok(()),
@@ -381,7 +377,7 @@ fn crashed_or_done(result: Result<windlass_engine::WorkerReport, WorkerError>) -
     }
 }
 
-/// A request's body without what differs from one telling to the next: preconditions and the run's own id.
+/// A request body without the parts that vary between sends: preconditions and the run id.
 fn normalize_write(mut body: Value, run: RunId) -> String {
     if let Value::Array(operations) = &mut body {
         operations.retain(|operation| operation["op"] != "test");

@@ -1,6 +1,6 @@
-//! Readers of bytes that somebody else may have written: no panic, and no more memory than the input deserves.
+//! Parsers of untrusted bytes must not panic or use excessive memory.
 //!
-//! What must hold is in `tests/src/readers/`; `fuzz/` is led to inputs by coverage, this draws them.
+//! The invariants are in `tests/src/readers/`. `fuzz/` is coverage-guided; these tests use random inputs.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -17,7 +17,7 @@ static MEMORY: PeakAlloc = PeakAlloc;
 /// One reader at a time, so that the memory measured is its own.
 static TURN: Mutex<()> = Mutex::new(());
 
-/// Seen to fail with the limit on a record's length taken out of `frame::check`, and with records taken whose number no other can follow.
+/// Catches: `frame::check` has no record length limit; a record with the maximum sequence number is accepted.
 #[test]
 fn a_log_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
@@ -30,15 +30,14 @@ fn a_log_of_any_bytes() {
     });
 }
 
-/// Seen to fail with `in_advance` never written.
+/// Catches: `in_advance` is never written.
 #[test]
 fn an_event_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     fuzz_reader("event", FuzzBudget { cases: 3_000, most_bytes: 1 << 16 }, &event::seeds(), event::verify);
 }
 
-/// Events that are well-formed and stand where no engine would put them: shown, folded and replayed, or refused in
-/// words. Seen to fail with a fold that takes an end for granted to have a beginning.
+/// Well-formed events in impossible orders must display, fold and replay, or fail with an error message. Catches: the fold assumes that every end event has a start.
 #[test]
 fn a_history_of_any_events() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
@@ -70,7 +69,7 @@ fn a_history_of_any_events() {
     });
 }
 
-/// Seen to fail with neither links nor signature checked.
+/// Catches: neither links nor signature are checked.
 #[test]
 fn an_export_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
@@ -83,7 +82,7 @@ fn a_plan_file_of_any_bytes() {
     fuzz_reader("plan file", FuzzBudget { cases: 1_000, most_bytes: 1 << 16 }, &plan::seeds(), plan::verify);
 }
 
-/// Seen to fail with aliases allowed: two million entries from seven lines.
+/// Catches: aliases are allowed, so seven lines expand to two million entries.
 #[test]
 fn a_cluster_snapshot_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
@@ -91,7 +90,7 @@ fn a_cluster_snapshot_of_any_bytes() {
     fuzz_reader("cluster snapshot", storm, &cluster::snapshots(), cluster::verify_snapshot);
 }
 
-/// Seen to fail with a line that is not known taken for granted, and with what is refused cut short before it is escaped.
+/// Catches: an unknown line is assumed valid; rejected text is truncated before it is escaped.
 #[test]
 fn a_raft_status_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);

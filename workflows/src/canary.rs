@@ -1,6 +1,4 @@
-//! Canary waves: formed before anything is paused, proven one by one, dissolved at the end. An update does its hops in between; the
-//! drill does nothing in between, so that waves and probes can be tried long before the first window. Source: the vendor's
-//! "Updating clusters", chapter 10; what is done otherwise, and why, is in docs/canary.md.
+//! Canary waves: formed before anything is paused, verified one by one, dissolved at the end. An update runs its hops in between. The drill skips them, so waves and probes can be tested long before the first window. Source: the vendor's "Updating clusters", chapter 10; docs/canary.md explains the deviations.
 
 use std::time::Duration;
 
@@ -43,14 +41,12 @@ pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Optional(
 /// A trial of canary waves without an update.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CanaryDrill {
-    /// The waves.
     pub spec: CanarySpec,
 }
 
-/// What a trial did.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DrillReport {
-    /// The waves that were formed, watched and dissolved.
+    /// The waves that were formed, monitored and dissolved.
     pub waves: Vec<Wave>,
 }
 
@@ -63,7 +59,7 @@ pub(crate) const CANARY_DRILL: Declaration = Declaration {
     register: |declaration, registry| declaration.bind(registry, canary_drill),
 };
 
-/// Forms the waves, watches each, and gives their nodes back; nothing reboots.
+/// Forms the waves, monitors each, and moves their nodes back. Nothing reboots.
 pub async fn canary_drill(ctx: WorkflowContext, input: CanaryDrill) -> WorkflowResult<DrillReport> {
     let mut changes = TemporaryChanges::default();
     let outcome = drill(&ctx, &input.spec, &mut changes).await;
@@ -79,11 +75,11 @@ async fn drill(ctx: &WorkflowContext, spec: &CanarySpec, changes: &mut Temporary
     Ok(DrillReport { waves })
 }
 
-/// Moves the nodes of each wave into a pool of their own, without a reboot. Every pool must be at rest.
+/// Moves each wave's nodes into a dedicated pool, without a reboot. Every pool must be idle.
 pub(crate) async fn form(ctx: &WorkflowContext, spec: &CanarySpec, changes: &mut TemporaryChanges) -> WorkflowResult<Vec<Wave>> {
     ctx.status("forming the canary waves");
     let chosen = ctx.run(ChooseWaves { spec: spec.clone() }).await?;
-    // All of the pools first: one that renders differently is known before a single node has moved.
+    // Create all pools first, to catch one that renders differently before any node moves.
     for wave in &chosen.waves {
         changes.record_wave(ctx, wave)?;
         ctx.run(CreateWavePool { wave: wave.clone() }).await?;
@@ -96,7 +92,7 @@ pub(crate) async fn form(ctx: &WorkflowContext, spec: &CanarySpec, changes: &mut
     Ok(chosen.waves)
 }
 
-/// Takes over the waves that an earlier run left, so that their nodes go back in the end.
+/// Adopts an earlier run's waves, so that their nodes are moved back at the end.
 pub(crate) async fn take_over(ctx: &WorkflowContext, waves: &[Wave], changes: &mut TemporaryChanges) -> WorkflowResult<()> {
     for wave in waves {
         changes.record_wave(ctx, wave)?;
@@ -105,7 +101,7 @@ pub(crate) async fn take_over(ctx: &WorkflowContext, waves: &[Wave], changes: &m
     Ok(())
 }
 
-/// Watches a wave whose pool was rolled out; if it fails, does what was wished for that case and asks a person.
+/// Monitors a rolled-out wave. If it fails, applies the configured action and opens a gate.
 pub(crate) async fn verify(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
     let why = match soak(ctx, wave, spec).await {
         Err(WorkflowError::Activity { summary, error }) => format!("{summary}: {error}"),
@@ -130,11 +126,11 @@ pub(crate) async fn verify(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec
         Err(WorkflowError::Cancelled) if !cordoned.is_empty() => "cancelled".to_owned(),
         Err(other) => return Err(other),
     };
-    // Nodes that failed get no pods back by the way: a person decides when they are well again.
+    // Don't uncordon failed nodes implicitly: the user decides when they are healthy.
     Err(WorkflowError::Failed(if cordoned.is_empty() { error } else { format!("{error}\n{}", still_cordoned(&cordoned)) }))
 }
 
-/// The probes at once, since a wave that is broken should not be watched for half an hour; and again after the soak.
+/// Probes immediately, so a broken wave is not soaked for half an hour, and again after the soak.
 async fn soak(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
     check_health(ctx, wave, spec, "right after its rollout").await?;
     ctx.status(format!("canary wave {}: watching it for {} min", wave.name, spec.soak_minutes));
@@ -153,7 +149,7 @@ async fn check_health(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec, whe
     Ok(())
 }
 
-/// Cordons and drains a failed wave; says which nodes were cordoned, and how it went.
+/// Cordons and drains a failed wave; returns the cordoned nodes and a summary.
 async fn drain(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<(Vec<NodeName>, String)> {
     let mut cordoned = Vec::new();
     let mut notes = Vec::new();
@@ -178,7 +174,7 @@ async fn drain(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<(Vec<NodeNa
     Ok((cordoned, notes.join(".\n")))
 }
 
-/// Lets pods back onto the nodes of a wave that a person took for well.
+/// Uncordons a wave that the user approved as healthy.
 async fn uncordon(ctx: &WorkflowContext, cordoned: Vec<NodeName>) -> WorkflowResult<()> {
     for node in cordoned {
         match ctx.run(UncordonNode { node: node.clone() }).await? {
@@ -188,7 +184,7 @@ async fn uncordon(ctx: &WorkflowContext, cordoned: Vec<NodeName>) -> WorkflowRes
     Ok(())
 }
 
-/// Moves the nodes of each wave back into the pool that they came from, and deletes the empty pools.
+/// Moves each wave's nodes back to their original pool, and deletes the empty pools.
 pub(crate) async fn dissolve(ctx: &WorkflowContext, waves: &[Wave], changes: &mut TemporaryChanges) -> WorkflowResult<()> {
     for wave in waves {
         ctx.status(format!("moving canary wave {} back into pool {}", wave.name, wave.source));
@@ -199,7 +195,7 @@ pub(crate) async fn dissolve(ctx: &WorkflowContext, waves: &[Wave], changes: &mu
     Ok(())
 }
 
-/// How a wave stands, once it can go back; a person is asked if it can't.
+/// A wave's state once it can be dissolved; opens a gate if it can't.
 async fn settled(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<WaveState> {
     match ctx.run(ReadWave { wave: wave.clone() }).await? {
         WaveState::Owed { why } => {
@@ -210,7 +206,7 @@ async fn settled(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<WaveState
     }
 }
 
-/// The gate at which a failed wave is shown.
+/// The gate for a failed wave.
 pub fn canary_gate(wave: &str) -> String {
     format!("canary-{wave}")
 }
@@ -232,17 +228,17 @@ fn still_cordoned(nodes: &[NodeName]) -> String {
 /// Rendering takes seconds; the operator may be busy with another pool.
 const RENDER_LIMIT: Duration = Duration::from_secs(15 * 60);
 
-/// Operators settle within 20 minutes of a change; three times that is not settling.
+/// Operators settle within 20 minutes of a change; allow three times that.
 const SETTLE_MINUTES: u32 = 60;
 
-/// The activity ends by itself at its own limit; this is for an API server that is away meanwhile.
+/// The activity has its own timeout; this one covers API server outages.
 const HEALTH_LIMIT: Duration = Duration::from_secs(2 * 3600);
 
 /// Three rounds of the longest command.
 const PROBE_LIMIT: Duration = Duration::from_secs(3600);
 
-/// Most drains end within two to four minutes; the operator itself calls an hour too long.
+/// Most drains take two to four minutes; the operator's own limit is an hour.
 const DRAIN_MINUTES: u32 = 30;
 
-/// The activity ends by itself at its own limit.
+/// The activity has its own timeout.
 const DRAIN_LIMIT: Duration = Duration::from_secs(3600);

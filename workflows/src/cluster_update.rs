@@ -1,4 +1,4 @@
-//! A cluster update within a minor release or to the next one, on the steps of the EUS-to-EUS update.
+//! A patch or single-minor cluster update, built on the steps of the EUS-to-EUS update.
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::preflight::Preflight;
@@ -15,34 +15,31 @@ use crate::temporary_changes::HEALTH_CHECK_ACTIVITIES;
 use crate::terms::Terms;
 use crate::update::{UpdateRun, execute};
 
-/// What is to be done, as the plan resolved it.
+/// The workflow's input, as resolved by the plan.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ClusterUpdate {
-    /// The channel to follow; the cluster's present one if absent.
+    /// The channel to follow; defaults to the cluster's current one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub channel: Option<Channel>,
-    /// Which release.
     pub wanted: Wanted,
     /// How many days the pools may stay paused; certificates must outlast them.
     pub pause_days: u32,
-    /// What the plan resolved and a person saw; the run stops if it is no longer what the cluster offers.
+    /// The target shown in the plan. The run stops if the cluster no longer offers it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub planned: Option<UpdateTarget>,
-    /// What else was settled.
     #[serde(default, skip_serializing_if = "Terms::is_default")]
     pub terms: Terms,
 }
 
-/// What was done.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ClusterReport {
-    /// The release before.
+    /// The starting release.
     pub from: Release,
-    /// The releases gone through: one.
+    /// The releases applied: one.
     pub through: Vec<Release>,
-    /// The pools that were held and let go, in order.
+    /// The pools that were paused and released, in order.
     pub pools: Vec<PoolName>,
-    /// What the last look at the cluster showed, one line each.
+    /// Findings of the final cluster check, one line each.
     pub evidence: Vec<String>,
 }
 
@@ -74,7 +71,7 @@ pub async fn cluster_update(ctx: WorkflowContext, input: ClusterUpdate) -> Workf
         })
         .await;
     let target = match (&input.planned, found) {
-        // The list could be read for the plan; before the hop the cluster itself must offer the release.
+        // The list was readable at plan time, and the cluster must still offer the release before the hop.
         (Some(planned), Err(WorkflowError::Activity { error, .. }))
             if UNREAD.contains(&error.code.as_str()) && ctx.patched("plan-without-graph") =>
         {
@@ -89,10 +86,10 @@ pub async fn cluster_update(ctx: WorkflowContext, input: ClusterUpdate) -> Workf
             target.release.title()
         )));
     }
-    // A release that only a digest names is taken to be of the present minor until the cluster says otherwise.
+    // Assume that a digest-only release is in the current minor until the cluster reports otherwise.
     let known = if target.release.is_named() { &target.release } else { &target.from };
     let minor = Minor::of(&known.version);
-    // The control plane is there already if an earlier run ended with pools still paused.
+    // The control plane is already updated if an earlier run ended with pools still paused.
     let is_there = target.release == target.from;
     let preflight = input.terms.preflight(minor, input.pause_days, ctx.now());
     let longest_step = preflight.longest_step.clone().filter(|_| !is_there);
@@ -110,7 +107,7 @@ pub async fn cluster_update(ctx: WorkflowContext, input: ClusterUpdate) -> Workf
             )));
         }
     }
-    // A release that only a digest names stands in no list of updates.
+    // A digest-only release is not in any update list.
     let offered = target.release.is_named() && !target.disconnected;
     let hop = Hop { minor, release: Some(target.release.clone()) };
     let update = UpdateRun {

@@ -1,5 +1,4 @@
-//! Credentials kept by hand: prepared for a release before the control plane moves to it, once for each minor release. Source: the
-//! vendor's "Updating clusters", chapter 7; what a person does, and what is done here, is in docs/credentials.md.
+//! Manual credentials: prepared once per minor release, before the control plane updates. Source: the vendor's "Updating clusters", chapter 7; docs/credentials.md lists the manual and automated steps.
 
 use std::time::Duration;
 
@@ -24,8 +23,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards![
     SetUpgradeableTo
 ])];
 
-/// Prepares the credentials for a hop: nothing where the cluster makes them itself or was prepared already; else what the commands
-/// can do is done, a person is asked for the rest, and the cluster is told.
+/// Prepares the credentials for a hop, unless the cluster manages them or is already prepared. Runs the commands it can, opens a gate for the rest, and annotates the cluster.
 pub async fn prepare(ctx: &WorkflowContext, name: &str, release: &Release, spec: &CredentialsSpec) -> WorkflowResult<()> {
     match confirm(ctx, name, release, spec).await? {
         Some(version) => declare(ctx, name, version).await,
@@ -33,7 +31,7 @@ pub async fn prepare(ctx: &WorkflowContext, name: &str, release: &Release, spec:
     }
 }
 
-/// The part that changes nothing on the cluster; gives the version that it is to be told afterwards.
+/// The part that does not change the cluster; returns the version to declare afterwards.
 pub(crate) async fn confirm(
     ctx: &WorkflowContext,
     name: &str,
@@ -62,14 +60,14 @@ pub(crate) async fn confirm(
     Ok(Some(prepared_for(&state, release)))
 }
 
-/// Tells the cluster that its credentials are prepared for a version, and waits until it accepts that.
+/// Declares the credentials prepared for a version, and waits for the cluster to accept that.
 pub(crate) async fn declare(ctx: &WorkflowContext, name: &str, version: String) -> WorkflowResult<()> {
     ctx.run(SetUpgradeableTo { to: version }).await?;
     let wait = |_| ctx.run(AwaitCredentialsUpgradeable {}).timeout(ACCEPT_LIMIT).retry(WAIT_RETRIES);
     retry_or_ask(ctx, &format!("{}-accepted", credentials_gate(name)), wait).await.map(drop)
 }
 
-/// The gate at which a person prepares credentials.
+/// The gate for preparing credentials manually.
 pub fn credentials_gate(name: &str) -> String {
     format!("credentials-{name}")
 }
@@ -81,12 +79,12 @@ fn note_missing_root(ctx: &WorkflowContext, state: &CredentialsState) {
     }
 }
 
-/// A version that the annotation takes; the first of the minor while only a digest is known.
+/// A valid version for the annotation; the minor's first release if only a digest is known.
 fn prepared_for(state: &CredentialsState, release: &Release) -> String {
     if release.is_named() { release.version.to_string() } else { format!("{}.0", state.minor_of(release)) }
 }
 
-/// Does with commands what they may do, and compares what is there with what the release asks for.
+/// Runs the permitted commands, and compares the existing credentials with the release's requirements.
 async fn inspect_files(
     ctx: &WorkflowContext,
     release: &Release,
@@ -117,7 +115,7 @@ fn cloud_of(state: &CredentialsState) -> String {
     state.platform.to_lowercase()
 }
 
-/// Where the files of one hop are.
+/// The directories for one hop's files.
 struct Folders {
     output: String,
     requests: String,
@@ -136,7 +134,7 @@ impl Folders {
     }
 }
 
-/// What is left for a person.
+/// The remaining manual work.
 struct Work<'a> {
     release: &'a Release,
     spec: &'a CredentialsSpec,
@@ -212,7 +210,7 @@ impl Work<'_> {
     }
 }
 
-/// What `ccoctl` is told on a cluster that was made with it; the words in capitals are the person's to fill in.
+/// `ccoctl` arguments for a cluster created with it. Uppercase words are placeholders for the user.
 fn usual_arguments(cloud: &str) -> &'static str {
     match cloud {
         "aws" => "aws create-iam-roles --name=NAME --region=REGION --identity-provider-arn=ARN",
@@ -224,7 +222,7 @@ fn usual_arguments(cloud: &str) -> &'static str {
     }
 }
 
-/// The operator looks at the annotation within minutes.
+/// The operator picks up the annotation within minutes.
 const ACCEPT_LIMIT: Duration = Duration::from_secs(30 * 60);
 
 #[cfg(test)]

@@ -94,7 +94,6 @@ pub(crate) enum RoleScope {
     Migration { from: NetworkPlugin, to: NetworkPlugin },
 }
 
-/// What a role is for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Purpose {
     Always,
@@ -107,7 +106,7 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    /// The end of the role's name, and what it gives to those who hold it.
+    /// The role's name suffix, and what it grants.
     pub fn described(self) -> (&'static str, &'static str) {
         match self {
             Self::Always => ("", "What every run needs."),

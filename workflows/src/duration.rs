@@ -1,8 +1,8 @@
-//! How long something takes, as people say it.
+//! Human-readable durations.
 
 use std::time::Duration;
 
-/// `45 s`, `20 min`, `2 h 30 min`, `3 d 4 h`; rounded up from the second unit on.
+/// `45 s`, `20 min`, `2 h 30 min`, `3 d 4 h`. Rounds up from one minute on.
 pub(crate) fn format_duration(length: Duration) -> String {
     let seconds = length.as_secs();
     if seconds < 60 {

@@ -1,6 +1,4 @@
-//! EUS-to-EUS update: takes the control plane through two minor versions while the other pools stay paused, so that each of
-//! their nodes drains and reboots once instead of twice. Source: the vendor's "Updating clusters", chapter 6; what is done
-//! otherwise, and why, is in docs/eus-update.md.
+//! EUS-to-EUS update: takes the control plane through two minor versions with the other pools paused, so their nodes drain and reboot once instead of twice. Source: the vendor's "Updating clusters", chapter 6; docs/eus-update.md explains the deviations.
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::update::graph::UNREAD;
@@ -14,7 +12,7 @@ use crate::temporary_changes::HEALTH_CHECK_ACTIVITIES;
 use crate::terms::Terms;
 use crate::update::{UpdateRun, execute};
 
-/// What is to be done, as the plan resolved it.
+/// The workflow's input, as resolved by the plan.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct EusUpdate {
     /// The channel that has the path: `eus-4.18`.
@@ -23,24 +21,22 @@ pub struct EusUpdate {
     pub target: Minor,
     /// How many days the pools may stay paused; certificates must outlast them.
     pub pause_days: u32,
-    /// The releases that the plan pinned and a person saw; the run stops if the cluster no longer offers them.
+    /// The releases pinned and shown in the plan. The run stops if the cluster no longer offers them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub planned: Option<UpdatePath>,
-    /// What else was settled.
     #[serde(default, skip_serializing_if = "Terms::is_default")]
     pub terms: Terms,
 }
 
-/// What was done.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct EusReport {
-    /// The release before.
+    /// The starting release.
     pub from: Release,
-    /// The releases gone through, in order.
+    /// The releases applied, in order.
     pub through: Vec<Release>,
-    /// The pools that were held and let go, in order.
+    /// The pools that were paused and released, in order.
     pub pools: Vec<PoolName>,
-    /// What the last look at the cluster showed, one line each.
+    /// Findings of the final cluster check, one line each.
     pub evidence: Vec<String>,
 }
 
@@ -59,7 +55,7 @@ pub(crate) const EUS_UPDATE: Declaration = Declaration {
     register: |declaration, registry| declaration.bind(registry, eus_update),
 };
 
-/// Goes from one EUS release to the next.
+/// Updates from one EUS release to the next.
 pub async fn eus_update(ctx: WorkflowContext, input: EusUpdate) -> WorkflowResult<EusReport> {
     run_preflight(&ctx, &input).await?;
     let path = pin_releases(&ctx, &input).await?;
@@ -75,7 +71,7 @@ pub async fn eus_update(ctx: WorkflowContext, input: EusUpdate) -> WorkflowResul
     Ok(EusReport { from: path.from.clone(), through: done.through, pools: done.pools, evidence: done.evidence })
 }
 
-/// Looks at everything that would stop the update half way, before anything is changed.
+/// Before any change, checks for anything that would stop the update midway.
 async fn run_preflight(ctx: &WorkflowContext, input: &EusUpdate) -> WorkflowResult<()> {
     ctx.status("checking the cluster before anything is changed");
     let mut preflight = input.terms.preflight(input.target, input.pause_days, ctx.now());
@@ -88,7 +84,7 @@ async fn run_preflight(ctx: &WorkflowContext, input: &EusUpdate) -> WorkflowResu
     report.refuse_blocked().map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))
 }
 
-/// Pins the releases by digest, and stops if they are no longer those that the plan showed.
+/// Pins the releases by digest, and stops if they differ from the plan's.
 async fn pin_releases(ctx: &WorkflowContext, input: &EusUpdate) -> WorkflowResult<UpdatePath> {
     let resolve = ResolvePath {
         channel: input.channel.clone(),
@@ -101,7 +97,7 @@ async fn pin_releases(ctx: &WorkflowContext, input: &EusUpdate) -> WorkflowResul
     match (&input.planned, found) {
         (None, found) => found,
         (Some(planned), Ok(path)) if planned.hops == path.hops => Ok(path),
-        // The graph could be read for the plan; before each hop the cluster itself must offer its release.
+        // The graph was readable at plan time, and the cluster must still offer each release before its hop.
         (Some(planned), found) if is_unread(planned, &found) && ctx.patched("plan-without-graph") => Ok(planned.clone()),
         (Some(planned), Ok(path)) => Err(WorkflowError::Failed(format!(
             "the update path has changed since the plan: planned {}, now {}. Nothing was changed; plan again",
@@ -112,7 +108,7 @@ async fn pin_releases(ctx: &WorkflowContext, input: &EusUpdate) -> WorkflowResul
     }
 }
 
-/// Whether nothing speaks against the plan but that its releases can't be looked up from here now.
+/// Whether the only problem is that the plan's releases can't currently be looked up from here.
 fn is_unread(planned: &UpdatePath, found: &WorkflowResult<UpdatePath>) -> bool {
     let agrees =
         |(planned, now): (&Hop, &Hop)| planned.minor == now.minor && (now.release.is_none() || now.release == planned.release);

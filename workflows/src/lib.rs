@@ -1,7 +1,6 @@
-//! The procedures: deterministic async functions, one a file, that read like the runbook they come from.
+//! The workflows: deterministic async functions, one per file, that read like their runbooks.
 //!
-//! Nothing here may look at a clock, at randomness, at the environment, or touch a cluster: whatever the outside has to say comes
-//! through an activity and stands in the journal.
+//! Nothing here may use a clock, randomness or the environment, or touch a cluster. All external input comes through activities and is recorded in the journal.
 
 pub mod canary;
 mod catalogue;

@@ -1,4 +1,4 @@
-//! What a run does on the machine that drives it: the input of a run is also a program for that machine.
+//! A run's actions on the local machine. A run's input is effectively a program for that machine.
 
 use windlass_activities::network::reboot::RebootMethod;
 use windlass_activities::update::credentials::CredentialsSpec;
@@ -16,7 +16,7 @@ use crate::network_migration::NetworkMigration;
 use crate::ovn_central::{OvnCentralAdd, OvnCentralRemove, OvnCentralReplace};
 use crate::terms::Terms;
 
-/// The commands, addresses, files and logins that the input of a run names.
+/// The commands, addresses, files and logins in a run's input.
 #[derive(Default)]
 pub struct LocalUse {
     probes: Vec<HealthProbes>,
@@ -24,7 +24,7 @@ pub struct LocalUse {
 }
 
 impl LocalUse {
-    /// Reads them off an input, without running or contacting anything.
+    /// Extracts them from an input, without running or contacting anything.
     pub fn of(workflow: &str, input: &Json) -> Self {
         let mut found = Self::default();
         let read = match workflow {
@@ -45,7 +45,7 @@ impl LocalUse {
         found
     }
 
-    /// One line for each, as it is shown to the person who allows them.
+    /// One line each, as shown for approval.
     pub fn lines(&self) -> Vec<String> {
         let mut lines: Vec<String> = self.probes.iter().flat_map(HealthProbes::local_uses).chain(self.others.clone()).collect();
         let mut seen = std::collections::BTreeSet::new();

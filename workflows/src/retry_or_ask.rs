@@ -1,14 +1,13 @@
-//! Asking a person what to do when a step failed permanently, instead of leaving a cluster half-way.
+//! Prompts the user when a step fails permanently, instead of leaving a cluster half changed.
 
 use std::future::Future;
 
 use windlass_engine::{Gate, WorkflowContext, WorkflowError, WorkflowResult};
 
-/// How often a person is asked about the same step before the run gives up.
+/// Maximum prompts for one step before the run gives up.
 const MAX_QUESTIONS: u32 = 20;
 
-/// Does a step, which is told how often it was tried before; if it fails permanently, opens the gate `retry-NAME` with the reason:
-/// approved, it is done again, rejected, the failure stands.
+/// Runs a step, passing the number of earlier tries. On permanent failure, opens the gate `retry-NAME` with the reason. Approving retries the step; rejecting returns the failure.
 pub(crate) async fn retry_or_ask<T, F>(ctx: &WorkflowContext, name: &str, step: impl Fn(u32) -> F) -> WorkflowResult<T>
 where
     F: Future<Output = WorkflowResult<T>>,

@@ -11,10 +11,10 @@ use crate::catalogue::CATALOGUE;
 pub use crate::declaration::Purpose;
 use crate::declaration::RoleScope;
 
-/// Every command first reads which cluster it is.
+/// Every command first identifies the cluster.
 const CONNECT: Permission = on("get", "config.openshift.io", "clusterversions").named("version");
 
-/// A cluster that is not OpenShift's is known by its namespace `kube-system`.
+/// A non-OpenShift cluster is identified by its `kube-system` namespace.
 const IDENTIFY: Permission = on("get", "", "namespaces").named("kube-system");
 
 pub type Roles = BTreeMap<Purpose, BTreeSet<Permission>>;
@@ -75,7 +75,7 @@ fn complete(mut always: BTreeSet<Permission>, mut roles: Roles) -> Roles {
     roles
 }
 
-/// A blocker for what the login lacks of a role that an option needs. The run would find that out half-way.
+/// A blocker for missing permissions that an option needs. Otherwise the run would fail halfway.
 pub async fn missing(
     cluster: &Cluster,
     workflow: &str,

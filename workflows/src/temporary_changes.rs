@@ -1,4 +1,4 @@
-//! What an update changes temporarily, and how that is reverted on every ending.
+//! An update's temporary changes, and how they are reverted on any outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,12 +22,12 @@ pub(crate) const HEALTH_CHECK_ACTIVITIES: &[Activities] = &[
 /// The pool of the control plane.
 const MASTER: &str = "master";
 
-/// What reboots the nodes while the health checks are paused.
+/// The cause of node reboots while health checks are paused.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reboots {
     /// The machine-config operator, which gives them a new configuration.
     Rolling,
-    /// The run itself, all of them.
+    /// The run itself, which reboots all nodes.
     AtOnce,
 }
 
@@ -35,29 +35,27 @@ enum Reboots {
 #[derive(Default)]
 pub(crate) struct TemporaryChanges {
     pools: BTreeSet<PoolName>,
-    /// Those of them that someone else had paused before the run.
+    /// The pools that were already paused externally.
     found_paused: BTreeSet<PoolName>,
     /// Whether the pools stay paused and on record when the run ends.
     keeps_pools: bool,
     health_checks: BTreeSet<HealthCheckName>,
     node_health_checks: BTreeSet<HealthCheckName>,
     waves: BTreeMap<PoolName, Wave>,
-    /// What is not reverted on purpose, in words.
+    /// Descriptions of changes deliberately left in place.
     kept: Vec<String>,
     /// How to continue once the run has ended with pools still paused.
     continue_hint: String,
 }
 
 impl TemporaryChanges {
-    /// The changes of an update that this command continues; with windows, those have to be named once more.
+    /// Sets the command that continues the update. Any windows must be passed to it again.
     pub(crate) fn continued_by(command: &str, has_windows: bool) -> Self {
         let windows = if has_windows { ", with the same windows" } else { "" };
         Self { continue_hint: format!("To continue with the pools that are still paused{windows}: {command}"), ..Self::default() }
     }
 
-    /// Pauses the health checks, then every pool with nodes that the control plane does not need; those come back, smallest
-    /// first. The health checks of a single node are left alone: none of its machines could be replaced while it is away. A pool that an
-    /// earlier run `left` paused is this run's from now on.
+    /// Pauses the health checks, then every non-empty pool that the control plane does not need. Returns those pools, smallest first. Skips health checks on a single-node cluster, where no machine can be replaced while the node is down. Adopts pools that an earlier run `left` paused.
     pub(crate) async fn pause_for_update(&mut self, ctx: &WorkflowContext, left: &[PoolName]) -> WorkflowResult<Vec<PoolState>> {
         ctx.status("pausing the other pools and the health checks");
         let pools = if ctx.patched("pools-before-health-checks") {
@@ -83,7 +81,7 @@ impl TemporaryChanges {
         Ok(pools)
     }
 
-    /// Takes over the pools that an update left paused behind the control plane, whoever paused them; changes nothing on the cluster.
+    /// Adopts all paused pools that lag the control plane, regardless of who paused them. Does not change the cluster.
     pub(crate) fn take_over(&mut self, ctx: &WorkflowContext, pools: Vec<PoolState>) -> WorkflowResult<Vec<PoolState>> {
         let mut behind = pools_to_pause(pools);
         behind.retain(PoolState::waits_for_update);
@@ -94,17 +92,17 @@ impl TemporaryChanges {
         Ok(behind)
     }
 
-    /// Pauses the health checks alone, for pools that roll out one after the other.
+    /// Pauses only the health checks, for pools that roll out in turn.
     pub(crate) async fn pause_health_checks_for_rollout(&mut self, ctx: &WorkflowContext) -> WorkflowResult<()> {
         self.pause_health_checks(ctx, Reboots::Rolling).await
     }
 
-    /// Pauses the health checks alone, for nodes that all reboot at once.
+    /// Pauses only the health checks, for nodes that all reboot at once.
     pub(crate) async fn pause_health_checks_for_reboot(&mut self, ctx: &WorkflowContext) -> WorkflowResult<()> {
         self.pause_health_checks(ctx, Reboots::AtOnce).await
     }
 
-    /// The same for a procedure that somebody began: what a run of it that ended has left paused goes on when this one is done.
+    /// The same for an adopted procedure. Checks that an ended run left paused are resumed when this one finishes.
     pub(crate) async fn adopt_health_checks(&mut self, ctx: &WorkflowContext) -> WorkflowResult<()> {
         for check in ctx.run(ListHealthChecks {}).await? {
             let is_left = check.paused.as_deref().is_some_and(is_ours);
@@ -145,7 +143,7 @@ impl TemporaryChanges {
         ctx.run(PauseHealthCheck { name, left_by }).await.map(drop)
     }
 
-    /// Pauses pools, the control plane's too, with this advice on record in place of the command that unpauses them.
+    /// Pauses pools, including the control plane's. Records `advice` in place of the unpause command.
     pub(crate) async fn pause_pools(&mut self, ctx: &WorkflowContext, pools: &[PoolState], advice: &str) -> WorkflowResult<()> {
         for PoolState { name, paused, .. } in pools {
             ctx.hold(pool_key(name), format!("pool {name} is paused. {advice}"), paused)?;
@@ -159,33 +157,33 @@ impl TemporaryChanges {
         Ok(())
     }
 
-    /// Says whether an early end leaves the pools paused, even those that have nothing to roll out yet.
+    /// Sets whether an early end leaves the pools paused, even those with nothing to roll out yet.
     pub(crate) fn keep_pools(&mut self, keep: bool) {
         self.keeps_pools = keep;
     }
 
-    /// Notes that a pool was let go by its own step.
+    /// Records that a pool was released by its own step.
     pub(crate) fn mark_pool_released(&mut self, ctx: &WorkflowContext, pool: &PoolName) {
         if self.pools.remove(pool) {
             ctx.mark_reverted(pool_key(pool));
         }
     }
 
-    /// Notes the pool of a wave and the labels of its nodes, right before they are made.
+    /// Records a wave's pool and node labels, right before they are created.
     pub(crate) fn record_wave(&mut self, ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<()> {
         ctx.hold(wave_key(&wave.pool), wave_text(wave), &None::<PoolName>)?;
         self.waves.insert(wave.pool.clone(), wave.clone());
         Ok(())
     }
 
-    /// Notes that a wave was given back by its own step.
+    /// Records that a wave was dissolved by its own step.
     pub(crate) fn mark_wave_reverted(&mut self, ctx: &WorkflowContext, pool: &PoolName) {
         if self.waves.remove(pool).is_some() {
             ctx.mark_reverted(wave_key(pool));
         }
     }
 
-    /// Lets the health checks that this run paused go on.
+    /// Resumes the health checks that this run paused.
     pub(crate) async fn resume_health_checks(&mut self, ctx: &WorkflowContext) -> WorkflowResult<()> {
         while let Some(name) = self.health_checks.first().cloned() {
             let outcome = ctx.run(ResumeHealthCheck { name: name.clone() }).await?;
@@ -205,7 +203,7 @@ impl TemporaryChanges {
         Ok(())
     }
 
-    /// Leaves the health checks that this run paused as they are, still on record, for a reason that the run's end tells.
+    /// Keeps this run's health checks paused and recorded. `why` is reported when the run ends.
     pub(crate) fn keep_health_checks(&mut self, why: &str) {
         let names: Vec<&str> = self.health_checks.iter().chain(&self.node_health_checks).map(HealthCheckName::as_str).collect();
         let names = if names.is_empty() { String::new() } else { format!(" ({})", names.join(", ")) };
@@ -214,7 +212,7 @@ impl TemporaryChanges {
         self.node_health_checks.clear();
     }
 
-    /// Reverts what can be reverted without rebooting anything. The rest stays on record; what the record does not say is returned.
+    /// Reverts everything that needs no reboot; the rest stays recorded. Returns notes that the record does not cover.
     async fn revert(&mut self, ctx: &WorkflowContext) -> WorkflowResult<Vec<String>> {
         if self.keeps_pools {
             self.pools.clear();
@@ -245,7 +243,7 @@ impl TemporaryChanges {
         Ok(notes)
     }
 
-    /// Ends a run, however it went: reverts what can be reverted, and adds to the error what a person should know besides.
+    /// Ends a run on any outcome: reverts what it can, and appends notes for the user to the error.
     pub(crate) async fn end<T>(mut self, ctx: &WorkflowContext, outcome: WorkflowResult<T>) -> WorkflowResult<T> {
         let mut notes = self.revert(ctx).await?;
         notes.append(&mut self.kept);
@@ -258,7 +256,7 @@ impl TemporaryChanges {
         }
     }
 
-    /// Comes after the pauses: nodes go back only into a pool that takes them.
+    /// Runs after the pauses are reverted: nodes can only return to a pool that accepts them.
     async fn revert_waves(&mut self, ctx: &WorkflowContext) -> WorkflowResult<Vec<String>> {
         let mut notes = Vec::new();
         for (pool, wave) in std::mem::take(&mut self.waves) {
@@ -266,7 +264,7 @@ impl TemporaryChanges {
             match revert_wave(ctx, state).await {
                 Ok(None) => ctx.mark_reverted(wave_key(&pool)),
                 Ok(Some(why)) => notes.push(format!("The nodes of wave {} stay in pool {pool}: {why}.", wave.name)),
-                // The rest is reverted all the same.
+                // Still revert the rest.
                 Err(WorkflowError::Activity { error, .. }) => {
                     notes.push(format!("The nodes of wave {} stay in pool {pool}: {error}.", wave.name));
                 }
@@ -277,7 +275,7 @@ impl TemporaryChanges {
     }
 }
 
-/// Gives a wave back in the one safe order: label off, nodes back, pool deleted. Says what is owed if that would reboot nodes.
+/// Dissolves a wave in the only safe order: remove the label, move nodes back, delete the pool. If that would reboot nodes, returns the pending revert instead.
 pub(crate) async fn revert_wave(ctx: &WorkflowContext, state: WaveState) -> WorkflowResult<Option<String>> {
     let (uid, wave) = match state {
         WaveState::Gone => return Ok(None),
@@ -296,8 +294,7 @@ pub(crate) async fn revert_wave(ctx: &WorkflowContext, state: WaveState) -> Work
     Ok(None)
 }
 
-/// The pools that an update holds still, in the order in which they are let go: smallest first, so that a bad release is found
-/// where it hurts least.
+/// The pools that an update pauses, in release order: smallest first, to limit the impact of a bad release.
 pub(crate) fn pools_to_pause(mut pools: Vec<PoolState>) -> Vec<PoolState> {
     pools.retain(|pool| pool.name.as_str() != MASTER && !pool.required && pool.nodes > 0);
     pools.sort_by(|a, b| (a.nodes, &a.name).cmp(&(b.nodes, &b.name)));
@@ -314,7 +311,7 @@ fn pool_key(pool: &PoolName) -> String {
     format!("pool/{pool}/paused")
 }
 
-/// The pool whose pause a key names: the keys are on record, and other programs read them.
+/// The pool that a pause key refers to. Keys are persisted, and other programs read them.
 pub fn paused_pool(key: &str) -> Option<&str> {
     key.strip_prefix("pool/")?.strip_suffix("/paused")
 }
@@ -385,7 +382,7 @@ mod tests {
     fn pools_that_the_control_plane_needs_are_not_held() {
         let pools = vec![
             pool("arbiter", 1, true),
-            // Recorded before pools were asked whether they are required.
+            // Recorded before pools had the required flag.
             pool("master", 2, false),
             pool("worker", 5, false),
             pool("infra", 3, false),

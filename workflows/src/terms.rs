@@ -1,4 +1,4 @@
-//! What a person settles for an update besides where it goes: when, how carefully, and with what prepared.
+//! An update's settings other than its target: schedule, safeguards and preparation.
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::preflight::{AcceptedCheck, LongestStep, Preflight};
@@ -11,44 +11,44 @@ use windlass_activities::windows::{Blackout, Calendar};
 use windlass_cluster::PoolName;
 use windlass_engine::Timestamp;
 
-/// The terms of an update. Everything absent is as it was before the term existed, so that old runs replay.
+/// The terms of an update. An absent term keeps the behaviour from before it existed, so that old runs replay.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Terms {
     /// When disruptive steps may begin; at any time if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub windows: Option<Calendar>,
-    /// The longest of these windows, in seconds, as the plan found.
+    /// The longest window, as computed by the plan.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub longest_window_seconds: Option<u64>,
-    /// How long steps take, as the plan found; the model's figures if absent.
+    /// Step durations from the plan; the model's defaults if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub estimates: Option<Estimates>,
-    /// Which nodes go first, watched.
+    /// The nodes to update and observe first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub canary: Option<CanarySpec>,
-    /// How cloud credentials are prepared before each minor release; not looked at if absent.
+    /// How to prepare cloud credentials before each minor release; not checked if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials: Option<CredentialsSpec>,
-    /// What else must be well before each disruptive step.
+    /// Extra health checks before each disruptive step.
     #[serde(skip_serializing_if = "HealthProbes::is_empty")]
     pub probes: HealthProbes,
-    /// Products on top of the platform that a person updates after each hop.
+    /// Layered products that the user updates after each hop.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub layered: Vec<String>,
     /// The risks of conditional updates that were accepted, by name.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub accepted_risks: Vec<String>,
-    /// The update service to ask, if not the one that the cluster names.
+    /// Overrides the cluster's update service.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upstream: Option<String>,
-    /// Files with saved graphs, read instead of asking the update service.
+    /// Saved graph files, used instead of the update service.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub graphs: Vec<String>,
     /// Whether certificates and pause ages are watched while pools are paused.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub deadlines: bool,
-    /// Checks that a person accepts although they block.
+    /// Blocking checks that the user accepted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub accepted_checks: Vec<AcceptedCheck>,
     /// Pools that an earlier run of the same journal left paused: this run takes them over.
@@ -57,12 +57,11 @@ pub struct Terms {
 }
 
 impl Terms {
-    /// Whether nothing was settled.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }
 
-    /// The look at the cluster before anything is changed.
+    /// The checks to run before any change.
     pub fn preflight(&self, target: Minor, pause_days: u32, now: Timestamp) -> Preflight {
         let longest_step = self
             .windows
@@ -80,7 +79,6 @@ impl Terms {
         }
     }
 
-    /// How long steps take.
     pub(crate) fn estimates(&self) -> Estimates {
         self.estimates.clone().unwrap_or_default()
     }

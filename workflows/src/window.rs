@@ -1,4 +1,4 @@
-//! Waiting for a maintenance window that a step fits, or for a person who overrules it.
+//! Waits for a long enough maintenance window, or for a user's override.
 
 use std::time::Duration;
 
@@ -6,21 +6,20 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::windows::{Calendar, FindWindow, Placement};
 use windlass_engine::{Either, Gate, Timestamp, WorkflowContext, WorkflowError, WorkflowResult};
 
-/// The signal with which a person lets a step begin outside of its window.
+/// The signal that lets a step start outside its window.
 pub const WINDOW_SIGNAL: &str = "window-override";
 
-/// A person's word that a step shall not wait for its window.
+/// A user's request to start a step without waiting for its window.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Override {
-    /// The step that is meant; a word for another one is not heeded.
+    /// The target step; overrides for other steps are ignored.
     pub step: String,
-    /// Why.
     pub reason: String,
 }
 
-/// Waits until the step would end inside a window; gives the latest moment to begin, none if a person overruled it.
+/// Waits until the step would finish inside a window. Returns the latest start time; `None` if overridden.
 ///
-/// `name` is the step's in gates, `what` its to people, and `needs` how long it takes at most in nine of ten cases.
+/// `name` is the step's name in gates, `what` its description, and `needs` its P90 duration.
 pub(crate) async fn in_window(
     ctx: &WorkflowContext,
     calendar: &Calendar,
@@ -58,7 +57,7 @@ pub(crate) async fn in_window(
     }
 }
 
-/// What a step waits for, in the same words in the plan, in the run and in the logbook.
+/// Describes a step's wait identically in the plan, the run and the history.
 pub(crate) fn reason_to_wait(what: &str) -> String {
     format!("the window to {what}")
 }

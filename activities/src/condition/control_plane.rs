@@ -1,4 +1,4 @@
-//! The control plane at a release: applied, refused, taken over by somebody else, or how far it is.
+//! State of a control-plane update: applied, rejected, superseded or in progress.
 
 use std::time::Duration;
 
@@ -10,18 +10,17 @@ use super::refusal::{RejectionOutlook, ReleaseRejection, refusal};
 use super::{Concern, Reason, Verdict, operator_troubles, pool_rolled_out};
 use crate::update::release::Release;
 
-/// A refusal that stands this long is about this request; before that it may be left from the one before.
+/// A rejection that lasts this long applies to this request; before that it may be stale.
 const REFUSAL_LIMIT: Duration = Duration::from_secs(60);
 
-/// A request that the cluster says nothing of after this long was not heard.
+/// A request with no reaction after this long was not picked up.
 const UNHEARD_LIMIT: Duration = Duration::from_secs(5 * 60);
-/// Time for three attempts of the cluster to fetch a release, of four minutes each at most.
+/// Allows three attempts to fetch a release, at up to four minutes each.
 const RETRY_LIMIT: Duration = Duration::from_secs(15 * 60);
-/// A backup of etcd takes minutes; one that takes an hour needs somebody to look.
+/// An etcd backup takes minutes; after an hour it needs investigating.
 const PREPARATION_LIMIT: Duration = Duration::from_secs(60 * 60);
 
-/// Whether the control plane has wholly arrived at a release: the cluster version, every operator of the release, and the
-/// pools that the update includes. Other pools are not part of it, and `Completed` alone is not enough.
+/// Whether the control plane is fully at a release: the cluster version, all the release's operators, and the pools included in the update. Other pools are ignored, and `Completed` alone is not enough.
 pub fn control_plane_done(snapshot: &Snapshot, release: &Release) -> Verdict {
     let Some(version) = snapshot.version() else {
         return Verdict::not_yet(Reason::waiting("the cluster", "shows no ClusterVersion"));
@@ -30,12 +29,12 @@ pub fn control_plane_done(snapshot: &Snapshot, release: &Release) -> Verdict {
         return verdict;
     }
     let mut reasons = progress_of(version, release);
-    // Of an image that was asked for by digest alone the cluster tells the version once it is accepted.
+    // For an image requested by digest only, the cluster reports the version once it is accepted.
     let wanted = if release.is_named() { release.version.to_string() } else { version.status.desired.version.clone() };
     let rolled_out = |operator: &&ClusterOperator| operator.rolled_out() == Some(wanted.as_str());
     let operators = || snapshot.release_operators();
     let behind: Vec<&ClusterOperator> = operators().filter(|operator| !rolled_out(operator)).collect();
-    // While the update runs, an operator that waits for its turn is no news; one in trouble is.
+    // During the update, report only unhealthy operators, not those awaiting their turn.
     let under_way = !reasons.is_empty();
     let troubles = operators().flat_map(|operator| operator_troubles(operator, snapshot.now));
     reasons.extend(troubles.filter(|trouble| !under_way || trouble.concern != Concern::Waiting));
@@ -61,21 +60,21 @@ pub fn control_plane_done(snapshot: &Snapshot, release: &Release) -> Verdict {
     })
 }
 
-/// `master` first: a cluster without it is not one.
+/// `master` comes first and is always required.
 fn required_pools(snapshot: &Snapshot) -> Vec<PoolName> {
     let master = PoolName::new("master");
     let others = snapshot.required_pools().map(|pool| PoolName::new(pool.name())).filter(|pool| *pool != master);
     std::iter::once(master.clone()).chain(others).collect()
 }
 
-/// Somebody asked for something else, or took the request back.
+/// Detects that the request was replaced or withdrawn externally.
 fn not_ours(version: &ClusterVersion, release: &Release) -> Option<Verdict> {
     let asked = version.spec.desired_update.as_ref();
     let other = match asked {
         Some(asked) if asked.image == release.image => return None,
         Some(asked) if asked.image.is_empty() && asked.version == release.version.to_string() => return None,
         Some(asked) => format!("{} {}", asked.version, asked.image),
-        // Taken back after it was accepted: the cluster goes on with it.
+        // Withdrawn after acceptance: the cluster continues the update.
         None if version.status.desired.image == release.image => return None,
         None => "no update".to_owned(),
     };
@@ -122,7 +121,7 @@ fn permanently_refused(refused: &Condition, release: &Release) -> Verdict {
     Verdict::Failed { code: "update-refused", message }
 }
 
-/// How long the cluster may take to accept a release that it was asked for, and what is said once that time is over.
+/// How long the cluster may take to accept a requested release, and the verdict on timeout.
 pub fn acceptance_limit(version: &ClusterVersion, release: &Release, now: Timestamp) -> (Duration, Verdict) {
     let accepted = version.condition("ReleaseAccepted").filter(|_| version.is_observed());
     if let Some(refused) = accepted.filter(|accepted| accepted.status == Status::False) {
@@ -132,7 +131,7 @@ pub fn acceptance_limit(version: &ClusterVersion, release: &Release, now: Timest
         };
         return (limit, permanently_refused(refused, release));
     }
-    // While the cluster fetches a release once more, the reason of the attempt before is gone.
+    // While the cluster retries the fetch, the previous attempt's reason is cleared.
     let fetching = accepted.filter(|accepted| accepted.status == Status::Unknown).and_then(Condition::since);
     let is_at_it = fetching.is_some_and(|since| now.since(since) < UNHEARD_LIMIT);
     let limit = if is_at_it { PREPARATION_LIMIT } else { UNHEARD_LIMIT };
@@ -205,7 +204,7 @@ mod tests {
         });
     }
 
-    /// The old release is still the target: the request is there and nothing came of it yet.
+    /// The update is requested, but the old release is still the target.
     fn not_picked_up(snapshot: &mut Snapshot) {
         version(snapshot, |version| {
             version.status.desired.image = release("4.16.20").image;
@@ -267,7 +266,7 @@ mod tests {
             }
         };
         check(with_aro(true), "4.17.9 applied: 4 operators and pool master are up to date");
-        // Without owners nothing tells them apart.
+        // Without owner references they are indistinguishable.
         check(with_aro(false), "1 of 5 operators is not at 4.17.9 yet: aro");
     }
 

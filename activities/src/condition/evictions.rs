@@ -1,5 +1,4 @@
-//! What keeps the last pods on a node that is being drained. Source: the eviction API, and the drain rules of the machine-config
-//! operator, which says nothing for an hour and then retries indefinitely.
+//! Finds what blocks the remaining pods on a draining node. Sources: the eviction API, and the drain rules of the machine-config operator, which reports nothing for an hour and then retries indefinitely.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,36 +12,36 @@ use windlass_engine::Timestamp;
 use super::{Concern, Reason};
 use crate::text::list;
 
-/// A drain that lasts longer is reported as slow even if nothing is found that blocks it: most end within two to four minutes.
+/// Longer drains are reported as slow even without a known blocker; most take two to four minutes.
 const SLOW_DRAIN: Duration = Duration::from_secs(10 * 60);
 
-/// How long a pod may take beyond the time that it was given to end.
+/// How long a pod may outlive its grace period.
 const STUCK: Duration = Duration::from_secs(5 * 60);
 
-/// How many pods one line names.
+/// Maximum pods listed per line.
 const MAX_LISTED: usize = 3;
 
-/// What was found on a node.
+/// Findings for one node.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Evictions {
-    /// What blocks the drain, one cause each.
+    /// One entry per blocking cause.
     pub reasons: Vec<Reason>,
-    /// The budgets and pods, if nothing else blocks the drain.
+    /// The PDBs and pods, if nothing else blocks the drain.
     pub held: Option<BlockedEvictions>,
-    /// When a pod that is ending now would be ending for too long.
+    /// When a currently terminating pod would count as stuck.
     pub look_again_at: Option<Timestamp>,
 }
 
-/// Pods that the same budgets protect; two budgets on one pod make every eviction of it fail.
+/// Pods covered by the same PDBs. Two PDBs on one pod make every eviction fail.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BlockedEvictions {
-    /// The budgets, as `namespace/name`.
+    /// As `namespace/name`.
     pub budgets: Vec<String>,
-    /// The pods, as `namespace/name`.
+    /// As `namespace/name`.
     pub pods: Vec<String>,
-    /// How the budget counts, or why it can't.
+    /// The PDB's counts, or why they cannot be computed.
     state: String,
-    /// What lets the pods go.
+    /// How to unblock the eviction.
     remedy: String,
 }
 
@@ -57,7 +56,7 @@ impl fmt::Display for BlockedEvictions {
 }
 
 impl BlockedEvictions {
-    /// The reason of a drain that these pods block.
+    /// The reason to report for a drain blocked by these pods.
     fn reason(&self, subject: String, verb: &str) -> Reason {
         let namespace = self.budgets.first().and_then(|budget| budget.split_once('/')).map_or("", |(namespace, _)| namespace);
         Reason::waiting(subject, format!("{verb} not drain: {self}"))
@@ -66,7 +65,7 @@ impl BlockedEvictions {
     }
 }
 
-/// Several nodes that do not drain because of the same budgets.
+/// Groups nodes whose drains are blocked by the same PDBs.
 pub fn held_together(drains: &[(&NodeName, &BlockedEvictions, Timestamp)]) -> Option<Reason> {
     let (first, held, _) = drains.first()?;
     let since = drains.iter().map(|(_, _, since)| *since).min()?;
@@ -77,7 +76,7 @@ pub fn held_together(drains: &[(&NodeName, &BlockedEvictions, Timestamp)]) -> Op
     Some(all.reason(named("node", &nodes), "do").since(Some(since)).graded(concern))
 }
 
-/// What of these pods and budgets keeps a node from draining since then.
+/// Finds the pods and PDBs blocking a drain that started at `since`.
 pub fn evictions(node: &NodeName, since: Timestamp, pods: &[Pod], budgets: &[Budget], now: Timestamp) -> Evictions {
     let here = |pod: &&Pod| pod.spec.node_name.as_deref() == Some(node.as_str()) && pod.must_be_evicted();
     let left: Vec<&Pod> = pods.iter().filter(here).collect();
@@ -99,7 +98,7 @@ pub fn evictions(node: &NodeName, since: Timestamp, pods: &[Pod], budgets: &[Bud
     Evictions { reasons, held, look_again_at }
 }
 
-/// The namespaces in which budgets may protect pods of a node.
+/// Namespaces whose PDBs may cover pods on the node.
 pub fn namespaces_left<'a>(node: &NodeName, pods: &'a [Pod]) -> Vec<&'a str> {
     let here = |pod: &&Pod| pod.spec.node_name.as_deref() == Some(node.as_str()) && pod.must_be_evicted();
     let mut namespaces: Vec<&str> = pods.iter().filter(here).map(View::namespace_name).collect();
@@ -108,7 +107,7 @@ pub fn namespaces_left<'a>(node: &NodeName, pods: &'a [Pod]) -> Vec<&'a str> {
     namespaces
 }
 
-/// Budgets that protect some of the pods; two on one pod make every eviction of it fail.
+/// PDBs covering some of the pods; two on one pod make every eviction fail.
 fn held(left: &[&Pod], budgets: &[Budget]) -> Vec<BlockedEvictions> {
     let mut held: BTreeMap<Vec<String>, BlockedEvictions> = BTreeMap::new();
     for pod in left {
@@ -126,7 +125,7 @@ fn held(left: &[&Pod], budgets: &[Budget]) -> Vec<BlockedEvictions> {
     held.into_values().collect()
 }
 
-/// How a budget counts, and what lets its pods go.
+/// Describes a PDB's state and the remedy.
 fn described(budgets: &[&Budget]) -> (String, String) {
     let [budget] = budgets else {
         return (String::new(), "keep only one PDB for these pods: a pod with two can't be evicted".to_owned());
@@ -146,7 +145,7 @@ fn described(budgets: &[&Budget]) -> (String, String) {
     (state, remedy)
 }
 
-/// Pods that were told to end and do not.
+/// Pods stuck terminating.
 fn stuck(subject: String, left: &[&Pod], now: Timestamp) -> Option<Reason> {
     let late = left.iter().filter(|pod| deadline(pod).is_some_and(|at| at <= now));
     let late: Vec<&Pod> = late.copied().collect();
@@ -170,7 +169,7 @@ fn stuck(subject: String, left: &[&Pod], now: Timestamp) -> Option<Reason> {
     Some(reason.remedy("find out what keeps the pod: a finalizer, a volume that doesn't unmount, or the node's kubelet"))
 }
 
-/// When a pod that was told to end is stuck: the server's time of deletion has the pod's grace in it.
+/// When a terminating pod counts as stuck. The deletion timestamp includes the grace period.
 fn deadline(pod: &Pod) -> Option<Timestamp> {
     let ends = pod.metadata.deletion_timestamp.as_ref()?;
     Some(windlass_cluster::views::timestamp(ends).plus(STUCK))

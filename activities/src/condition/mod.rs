@@ -1,8 +1,6 @@
-//! Conditions on a cluster: pure functions over one snapshot that say met, failed, or why not yet.
+//! Cluster conditions: pure functions over one snapshot that return met, failed, or why not yet.
 //!
-//! A condition never believes a status that is older than the wish it answers: generation, target and observed
-//! generation are compared first. Sources: the ClusterVersion, ClusterOperator and MachineConfigPool APIs, and the
-//! thresholds of `oc adm upgrade status`.
+//! A condition never trusts a status older than its spec: generation, target and observed generation are compared first. Sources: the ClusterVersion, ClusterOperator and MachineConfigPool APIs, and the thresholds of `oc adm upgrade status`.
 
 mod control_plane;
 mod diagnostics;

@@ -1,4 +1,4 @@
-//! Nodes: ready and settled, and drains that do not end.
+//! Node health and stuck drains.
 
 use std::time::Duration;
 
@@ -7,8 +7,7 @@ use windlass_cluster::{NodeName, Snapshot};
 
 use super::{Concern, Reason, Verdict};
 
-/// A drain that lasts longer is looked into: most end within two to four minutes, and the operator says nothing for an
-/// hour.
+/// Longer drains are investigated: most take two to four minutes, and the operator reports nothing for an hour.
 const DRAIN_LIMIT: Duration = Duration::from_secs(10 * 60);
 
 /// Whether every node is ready, schedulable and settled on its configuration.
@@ -24,7 +23,7 @@ fn not_settled(node: &Node) -> Option<Reason> {
     if node.is_at_rest() {
         return None;
     }
-    // What else happens to a Windows node is up to the operator that brought it.
+    // Everything else on a Windows node is managed by its own operator.
     if node.is_windows() {
         return not_ready(node);
     }
@@ -48,7 +47,7 @@ pub(crate) fn not_ready(node: &Node) -> Option<Reason> {
     }
 }
 
-/// What the machine-config daemon still does on a node, if anything.
+/// The machine-config daemon's pending work on a node, if any.
 pub(crate) fn configuring(node: &Node) -> Option<Reason> {
     if node.is_at_rest() || node.is_windows() {
         return None;
@@ -56,7 +55,7 @@ pub(crate) fn configuring(node: &Node) -> Option<Reason> {
     let (current, desired) = (node.current_config(), node.desired_config());
     let cause = node.config_reason();
     match node.config_state() {
-        // After an hour the daemon reports a failure, while the operator goes on with the drain.
+        // After an hour the daemon reports a failure, but the operator keeps draining.
         "Degraded" if node.is_draining() && cause.contains("drain") => {
             let blocked = Reason::waiting(subject(node), format!("does not drain: {cause}")).since(node.cordoned_at());
             Some(blocked.graded(Concern::BlockedDrain(NodeName::new(node.name()))))
@@ -81,7 +80,7 @@ pub(crate) fn configuring(node: &Node) -> Option<Reason> {
     }
 }
 
-/// The drains that have not ended after ten minutes: someone should look at the budgets.
+/// Drains still running after ten minutes, whose PDBs should be checked.
 pub fn drains_blocked(snapshot: &Snapshot) -> Vec<Reason> {
     let draining = snapshot.draining_since.iter().filter(|(_, since)| snapshot.now.since(**since) >= DRAIN_LIMIT);
     draining

@@ -1,4 +1,4 @@
-//! Cluster operators: healthy, or which one is not and since when.
+//! Cluster operator health.
 
 use std::time::Duration;
 
@@ -10,16 +10,16 @@ use super::{Concern, Reason, Verdict};
 
 /// `oc adm upgrade status` mentions an operator that is unavailable or degraded this long.
 const NOTEWORTHY: Duration = Duration::from_secs(5 * 60);
-/// As an error once it was unavailable this long.
+/// Unavailable for this long is an error.
 const UNAVAILABLE_LIMIT: Duration = Duration::from_secs(20 * 60);
-/// As an error once it was degraded this long.
+/// Degraded for this long is an error.
 const DEGRADED_LIMIT: Duration = Duration::from_secs(40 * 60);
-/// The contract for a version change of one operator, below 250 nodes.
+/// The contractual limit for updating one operator, below 250 nodes.
 const ROLLOUT_LIMIT: Duration = Duration::from_secs(20 * 60);
 /// The same for `machine-config`, which reboots nodes.
 const MACHINE_CONFIG_LIMIT: Duration = Duration::from_secs(90 * 60);
 
-/// Whether every operator of the release is available, not degraded and at rest, in one snapshot.
+/// Whether all the release's operators are available, not degraded and not progressing in one snapshot.
 pub fn operators_healthy(snapshot: &Snapshot) -> Verdict {
     if snapshot.operators.is_empty() {
         return Verdict::not_yet(Reason::waiting("the cluster", "shows no operators"));
@@ -29,7 +29,7 @@ pub fn operators_healthy(snapshot: &Snapshot) -> Verdict {
     Verdict::from_reasons(reasons, || format!("{} operators available, not progressing, not degraded", operators.count()))
 }
 
-/// What keeps one operator from being healthy, graded by how long it lasts.
+/// An operator's health problems, graded by duration.
 pub fn operator_troubles(operator: &ClusterOperator, now: Timestamp) -> Vec<Reason> {
     let rollout = if operator.name() == "machine-config" { MACHINE_CONFIG_LIMIT } else { ROLLOUT_LIMIT };
     let wrong = [

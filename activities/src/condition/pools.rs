@@ -1,7 +1,6 @@
 //! Machine config pools: rolled out to a target, paused, degraded.
 //!
-//! Right after a pool is told to move its old status is still green, so the target, the generations and the nodes'
-//! own annotations are compared before any condition is believed.
+//! Right after a change a pool's stale status is still green, so the target, the generations and the node annotations are compared before any condition is trusted.
 
 use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, Status, View as _};
 use windlass_cluster::{PoolName, RenderedConfig, Snapshot};
@@ -9,9 +8,9 @@ use windlass_cluster::{PoolName, RenderedConfig, Snapshot};
 use super::nodes::{configuring, not_ready};
 use super::{Concern, Reason, Verdict};
 
-/// Whether every node of a pool has the pool's target configuration and is back.
+/// Whether every node of a pool has the target config and is back up.
 ///
-/// `was` is the configuration from before the rollout: while the pool still targets it, nothing has begun.
+/// `was` is the previous config: while the pool still targets it, the rollout has not started.
 pub fn pool_rolled_out(snapshot: &Snapshot, name: &PoolName, was: Option<&RenderedConfig>) -> Verdict {
     let Some(pool) = snapshot.pool(name) else {
         return Verdict::Failed {
@@ -42,7 +41,6 @@ pub fn pool_rolled_out(snapshot: &Snapshot, name: &PoolName, was: Option<&Render
     Verdict::from_reasons(reasons, || format!("pool {name}: {} nodes at {}", pool.status.machine_count, target(pool)))
 }
 
-/// Whether a pool is paused.
 pub fn pool_paused(snapshot: &Snapshot, name: &PoolName) -> Verdict {
     match snapshot.pool(name) {
         Some(pool) if pool.spec.paused => Verdict::Met { evidence: format!("pool {name} is paused") },
@@ -51,7 +49,7 @@ pub fn pool_paused(snapshot: &Snapshot, name: &PoolName) -> Verdict {
     }
 }
 
-/// What is broken about a pool, in its own words or its nodes'.
+/// Failures reported by a pool or its nodes.
 pub fn pool_troubles(pool: &MachineConfigPool) -> Vec<Reason> {
     let told = ["RenderDegraded", "NodeDegraded", "Degraded"].into_iter().find_map(|kind| pool.holds(kind));
     let reason = told.map(|condition| {
@@ -87,7 +85,7 @@ fn unfinished(pool: &MachineConfigPool) -> Option<Reason> {
     (!whole || !settled).then(|| Reason::waiting(subject(pool), format!("is moving to {}: {counts}", target(pool))).since(since))
 }
 
-/// Nodes that are settled on another configuration than the pool's: a large pool has many, so they are counted.
+/// Idle nodes not yet on the pool's config. Counted rather than listed, as there may be many.
 fn waiting_for_their_turn(nodes: &[&Node], target: &str) -> Option<Reason> {
     let settled = |node: &&&Node| not_ready(node).is_none() && configuring(node).is_none();
     let waiting: Vec<&&Node> = nodes.iter().filter(settled).filter(|node| node.desired_config() != target).collect();
@@ -113,7 +111,7 @@ mod tests {
 
     use super::*;
 
-    /// A picture of pool `worker` on its way from `r0` to `r1`, changed by `edit`.
+    /// A snapshot of pool `worker` rolling from `r0` to `r1`, modified by `edit`.
     fn check(edit: impl Fn(&mut Snapshot), expect: &str) {
         let mut snapshot = healthy();
         pool(&mut snapshot, "worker", |pool| pool.spec.configuration.name = "rendered-worker-r1".to_owned());

@@ -1,44 +1,40 @@
-//! Why the cluster has not accepted a release, and whether that passes by itself.
+//! Why the cluster rejected a release, and whether that is transient.
 //!
-//! Source: `syncPayload` and the preconditions of the cluster-version operator. It tries again every two to four minutes, so a
-//! cause that goes away needs no new request.
+//! Source: `syncPayload` and the preconditions of the cluster-version operator. It retries every two to four minutes, so a transient cause needs no new request.
 
 use windlass_cluster::views::Condition;
 
-/// Why a release is not accepted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReleaseRejection {
-    /// Whether it stays so.
     pub outlook: RejectionOutlook,
-    /// What stands in the way.
     pub cause: String,
 }
 
-/// Whether a refusal passes.
+/// Whether a rejection is transient.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum RejectionOutlook {
-    /// The cluster is at work on it.
+    /// The cluster is working on it.
     Passes,
-    /// Another attempt of the cluster may succeed.
+    /// The cluster's next attempt may succeed.
     Retried,
-    /// Nothing changes before a person does something.
+    /// Needs manual intervention.
     Final,
 }
 
-/// Reads the condition `ReleaseAccepted` of a release that was not accepted.
+/// Interprets the `ReleaseAccepted` condition of a rejected release.
 pub fn refusal(accepted: &Condition) -> ReleaseRejection {
     let whole = |outlook| ReleaseRejection { outlook, cause: accepted.explanation().to_owned() };
     match accepted.reason.as_str() {
         "PreconditionChecks" => worst(&preconditions(&accepted.message)).unwrap_or_else(|| whole(RejectionOutlook::Retried)),
-        // The release itself is broken, or is not the one whose version was asked for.
+        // The release is broken, or does not have the requested version.
         "LoadPayload" | "VerifyPayloadVersion" => whole(RejectionOutlook::Final),
         "RetrievePayload" if is_unsigned(&accepted.message) => whole(RejectionOutlook::Final),
-        // A registry or a signature store that does not answer, and whatever later releases add.
+        // An unreachable registry or signature store, and any reason that later releases add.
         _ => whole(RejectionOutlook::Retried),
     }
 }
 
-/// Told apart from a signature store that does not answer: every store was asked, and none has a signature that fits.
+/// Every store responded and none has a matching signature, as opposed to an unreachable store.
 fn is_unsigned(message: &str) -> bool {
     message.contains("cannot be verified") && !["deadline", "timeout", "connect", "dial tcp"].iter().any(|s| message.contains(s))
 }
@@ -50,7 +46,7 @@ struct UnmetPrecondition<'a> {
     message: &'a str,
 }
 
-/// Takes apart `Precondition "NAME" failed because of "REASON": MESSAGE`, of which there may be several.
+/// Parses one or more of `Precondition "NAME" failed because of "REASON": MESSAGE`.
 fn preconditions(message: &str) -> Vec<UnmetPrecondition<'_>> {
     let parts = message.split("Precondition \"").skip(1);
     let unmet = parts.filter_map(|part| {
@@ -65,7 +61,7 @@ fn worst(unmet: &[UnmetPrecondition<'_>]) -> Option<ReleaseRejection> {
     unmet.iter().filter_map(judged).max_by_key(|refusal| refusal.outlook)
 }
 
-/// What one precondition means; none for those that only warn and are listed with the others all the same.
+/// Classifies a precondition; `None` for warnings, which appear in the same list.
 fn judged(unmet: &UnmetPrecondition<'_>) -> Option<ReleaseRejection> {
     let UnmetPrecondition { name, reason, message } = unmet;
     let plain = format!("{reason}: {message}");

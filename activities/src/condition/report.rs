@@ -1,4 +1,4 @@
-//! What a wait reports for programs that show it, beside the text: each finding by itself, and the nodes of a pool that rolls out.
+//! A wait's structured progress for display: individual findings, and the nodes of pools that are rolling out.
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Snapshot;
@@ -9,87 +9,76 @@ use windlass_engine::Timestamp;
 use super::nodes::not_ready;
 use super::{Concern, Reason};
 
-/// How many findings are reported; the rest is counted.
+/// Maximum findings listed; the rest are counted.
 const FINDINGS: usize = 8;
 
-/// How many nodes of a pool are listed; a pool may have hundreds.
+/// Maximum nodes listed per pool; a pool may have hundreds.
 const NODES: usize = 12;
 
-/// What a wait reports; the details of its progress.
+/// The details of a wait's progress.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WaitReport {
-    /// What is in the way, the gravest first.
+    /// Most severe first.
     pub findings: Vec<Finding>,
-    /// How many findings are left out.
+    /// Number of omitted findings.
     pub more: usize,
     /// The pools that are rolling out.
     pub rollouts: Vec<PoolRollout>,
 }
 
-/// One thing that is in the way.
+/// One reason the wait is not over.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Finding {
-    /// How grave it is.
     pub severity: Severity,
-    /// What it is, subject first: `node worker-0 does not drain: …`.
+    /// Starts with the subject: `node worker-0 does not drain: …`.
     pub text: String,
-    /// Since when, by the cluster's clock.
+    /// By the cluster's clock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
-    /// A read-only command that shows it.
+    /// A read-only diagnostic command.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub look: Option<String>,
-    /// What kind of change would help.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remedy: Option<String>,
 }
 
-/// How grave a finding is.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// It does not end without a person.
+    /// Needs manual intervention.
     Problem,
-    /// It takes longer than it should.
+    /// Taking longer than expected.
     Slow,
-    /// Unexpected, and in nobody's way.
+    /// Unexpected, but not blocking.
     Note,
-    /// It takes its time.
+    /// Progressing normally.
     Waiting,
 }
 
-/// A pool whose nodes take a new configuration, one after the other.
+/// A pool that is rolling out a new config.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PoolRollout {
-    /// The pool.
     pub pool: String,
-    /// How many nodes it has.
     pub total: usize,
-    /// How many are updated.
     pub updated: usize,
-    /// How many have not started.
+    /// Nodes that have not started.
     pub waiting: usize,
-    /// The nodes, those in trouble first, then those that are being updated; not all of a large pool.
+    /// Failing nodes first, then updating ones. Truncated for large pools.
     pub nodes: Vec<NodeRollout>,
 }
 
-/// Where a node of such a pool is.
+/// A node's progress in a rollout.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NodeRollout {
-    /// The node.
     pub name: String,
-    /// What happens to it.
     pub phase: NodePhase,
-    /// Since when, if that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
-    /// What is wrong with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
 }
 
-/// What happens to a node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodePhase {
@@ -97,19 +86,16 @@ pub enum NodePhase {
     Draining,
     /// The new configuration is being written.
     Updating,
-    /// It is away.
     Rebooting,
-    /// It has not started.
     Waiting,
-    /// It is done.
     Updated,
 }
 
-/// How the lines of a wait's evidence begin that say what held it up.
+/// Prefix of the evidence lines that explain a delay.
 pub const HELD_UP: &str = "held up for ";
 
 impl WaitReport {
-    /// Reports reasons, which are in order already.
+    /// `reasons` must already be sorted.
     pub fn of(reasons: &[Reason]) -> Self {
         let findings = reasons.iter().take(FINDINGS).map(Finding::of).collect();
         Self { findings, more: reasons.len().saturating_sub(FINDINGS), rollouts: Vec::new() }
@@ -134,7 +120,7 @@ impl Finding {
     }
 }
 
-/// The read-only command that shows a subject of reasons.
+/// The default diagnostic command for a subject.
 fn usual_look(subject: &str) -> Option<String> {
     let (kind, name) = subject.split_once(' ')?;
     Some(match (kind, name) {
@@ -147,7 +133,7 @@ fn usual_look(subject: &str) -> Option<String> {
     })
 }
 
-/// The pools that are rolling out, with what `reasons` say of their nodes.
+/// The pools that are rolling out, with `reasons` attached to their nodes.
 pub fn rollouts(snapshot: &Snapshot, reasons: &[Reason]) -> Vec<PoolRollout> {
     let pools = snapshot.pools.values().filter(|pool| !pool.spec.paused && is_rolling(pool));
     pools.map(|pool| rollout(snapshot, pool, reasons)).filter(|rollout| rollout.updated < rollout.total).collect()

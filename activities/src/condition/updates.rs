@@ -1,4 +1,4 @@
-//! The offered updates: read anew for a channel, and whether one of them is offered.
+//! Whether a channel's updates were retrieved and include a given release.
 
 use windlass_cluster::views::{ClusterVersion, Conditions as _, PublishedRelease, Status};
 use windlass_cluster::{Channel, Snapshot};
@@ -6,14 +6,13 @@ use windlass_cluster::{Channel, Snapshot};
 use super::{Concern, Reason, Verdict};
 use crate::update::release::{Minor, Release};
 
-/// Reasons with which the update service says that asking again will not help.
+/// Update service reasons for which a retry will not help.
 const FINAL: [&str; 7] =
     ["NoUpstream", "InvalidURI", "InvalidID", "NoArchitecture", "NoChannel", "InvalidCurrentVersion", "VersionNotFound"];
 
-/// Whether the offered updates are those of the channel, and hold `offers` if one is given.
+/// Whether the offered updates belong to the channel and include `offers`, if given.
 ///
-/// For a moment after the channel changed the list is still the old channel's.
-/// A release that is offered only with risks counts if all of them are `accepted` by name.
+/// The list is briefly stale after a channel change. A conditional update counts if all its risks are `accepted` by name.
 pub fn updates_retrieved(snapshot: &Snapshot, channel: &Channel, offers: Option<&Release>, accepted: &[String]) -> Verdict {
     const SUBJECT: &str = "the list of updates";
     let Some(version) = snapshot.version() else {
@@ -53,7 +52,7 @@ pub fn updates_retrieved(snapshot: &Snapshot, channel: &Channel, offers: Option<
     }
 }
 
-/// What keeps a hop whose release is not chosen yet: after an update the list is for a while still that of the release before.
+/// Holds back a hop whose release is not chosen yet: after an update, the list is still the previous release's for a while.
 pub fn offers_minor(snapshot: &Snapshot, minor: Option<Minor>, accepted: &[String]) -> Option<Verdict> {
     let (version, minor) = (snapshot.version()?, minor?);
     let of_minor = |release: &PublishedRelease| release.version.parse().is_ok_and(|version| Minor::of(&version) == minor);
@@ -62,7 +61,7 @@ pub fn offers_minor(snapshot: &Snapshot, minor: Option<Minor>, accepted: &[Strin
     (!version.acceptable(accepted).any(of_minor)).then(|| Verdict::not_yet(reason().graded(Concern::Slow)))
 }
 
-/// Why a release is not on offer: gone from the list, or there with a risk that nobody accepted.
+/// Why a release is not offered: it is missing, or has an unaccepted risk.
 fn not_offered(version: &ClusterVersion, wanted: &Release, accepted: &[String]) -> String {
     let conditional = version.status.conditional_updates.iter().find(|update| update.release.image == wanted.image);
     if let Some(update) = conditional {

@@ -5,64 +5,58 @@ use windlass_engine::Timestamp;
 
 use crate::text::list;
 
-/// What a condition says of a snapshot.
+/// The result of evaluating a condition on a snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Verdict {
-    /// It holds.
     Met {
-        /// What was seen.
         evidence: String,
     },
-    /// It does not hold yet.
     NotYet {
-        /// Everything that stands in the way, the gravest first.
+        /// Most severe first.
         reasons: Vec<Reason>,
     },
-    /// It will not hold without a person.
+    /// Needs manual intervention.
     Failed {
-        /// A stable word for programs.
+        /// A stable, machine-readable code.
         code: &'static str,
-        /// What was seen, and what to do.
+        /// The observation and the remedy.
         message: String,
     },
 }
 
-/// One thing that stands in the way.
+/// One reason a condition is not met.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Reason {
-    /// Who: `operator machine-config`, `node worker-2`.
+    /// For example `operator machine-config` or `node worker-2`.
     pub subject: String,
-    /// What it does or does not.
+    /// The text that follows the subject.
     pub what: String,
-    /// Since when, by the cluster's clock.
+    /// By the cluster's clock.
     pub since: Option<Timestamp>,
-    /// How grave it is.
     pub concern: Concern,
-    /// The read-only command that shows it, where the usual one for its subject would not.
+    /// Overrides the subject's default read-only diagnostic command.
     pub look: Option<String>,
-    /// What kind of change would help, if that is known.
     pub remedy: Option<String>,
 }
 
-/// How grave a reason is.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Concern {
-    /// It needs a person.
+    /// Needs manual intervention.
     Broken,
-    /// A node's drain does not end; budgets are the usual cause.
+    /// A stuck drain, usually caused by PDBs.
     BlockedDrain(NodeName),
-    /// It takes longer than it should.
+    /// Taking longer than expected.
     Slow,
-    /// Not what is expected, and in nobody's way.
+    /// Unexpected, but not blocking.
     Odd,
-    /// A node is being drained; what is left on it may be looked at.
+    /// A drain in progress; its remaining pods may be inspected.
     Draining(NodeName),
-    /// It takes its time.
+    /// Progressing normally.
     Waiting,
 }
 
 impl Concern {
-    /// The node whose drain it is about.
+    /// The node being drained, if any.
     pub fn drained(&self) -> Option<&NodeName> {
         match self {
             Self::BlockedDrain(node) | Self::Draining(node) => Some(node),
@@ -72,33 +66,29 @@ impl Concern {
 }
 
 impl Reason {
-    /// Something that takes its time.
+    /// A reason for normal progress.
     pub fn waiting(subject: impl Into<String>, what: impl Into<String>) -> Self {
         Self { subject: subject.into(), what: what.into(), since: None, concern: Concern::Waiting, look: None, remedy: None }
     }
 
-    /// Says since when.
     #[must_use]
     pub fn since(mut self, since: Option<Timestamp>) -> Self {
         self.since = since;
         self
     }
 
-    /// Names the read-only command that shows it.
     #[must_use]
     pub fn look(mut self, command: String) -> Self {
         self.look = Some(command);
         self
     }
 
-    /// Says what kind of change would help.
     #[must_use]
     pub fn remedy(mut self, change: impl Into<String>) -> Self {
         self.remedy = Some(change.into());
         self
     }
 
-    /// Says how grave it is.
     #[must_use]
     pub fn graded(mut self, concern: Concern) -> Self {
         self.concern = concern;
@@ -119,16 +109,16 @@ impl fmt::Display for Reason {
     }
 }
 
-/// How many reasons are named before the rest is counted.
+/// Maximum reasons listed; the rest are counted.
 const MAX_LISTED: usize = 4;
 
-/// The first reasons, each in words, and how many are left out.
+/// Formats the first reasons and counts the rest.
 pub fn summarize_reasons(reasons: &[Reason]) -> Vec<String> {
     list::entries(reasons, MAX_LISTED)
 }
 
 impl Verdict {
-    /// Met if nothing stands in the way.
+    /// Met if `reasons` is empty.
     pub fn from_reasons(mut reasons: Vec<Reason>, evidence: impl FnOnce() -> String) -> Self {
         if reasons.is_empty() {
             return Self::Met { evidence: evidence() };
@@ -137,17 +127,14 @@ impl Verdict {
         Self::NotYet { reasons }
     }
 
-    /// Not yet, for one reason.
     pub fn not_yet(reason: Reason) -> Self {
         Self::NotYet { reasons: vec![reason] }
     }
 
-    /// Whether it is met.
     pub fn is_met(&self) -> bool {
         matches!(self, Self::Met { .. })
     }
 
-    /// The reasons, when there are any.
     pub fn reasons(&self) -> &[Reason] {
         if let Self::NotYet { reasons } = self { reasons } else { &[] }
     }

@@ -1,4 +1,4 @@
-//! What would hold up the drains of one pool: looked up right before a person is asked to let its nodes reboot.
+//! Checks a pool for drain blockers just before requesting approval to reboot its nodes.
 
 use std::collections::BTreeMap;
 
@@ -11,21 +11,19 @@ use super::{Allowance, BudgetIndex};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{LIST_POOLS, Permission, on};
 
-/// Looks for PDBs that will not let the nodes of a pool drain.
+/// Finds PDBs that would block draining a pool's nodes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CheckDrains {
-    /// The pool.
     pub pool: PoolName,
 }
 
-/// What was found.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DrainsChecked {
-    /// A line for each PDB that blocks until a person acts.
+    /// One line per PDB that needs manual intervention.
     pub blocked: Vec<String>,
 }
 
-/// More of them are counted.
+/// Maximum PDBs listed; the rest are counted.
 const MAX_LISTED: usize = 5;
 
 impl Activity for CheckDrains {
@@ -38,7 +36,7 @@ impl Activity for CheckDrains {
         format!("check whether the nodes of pool {} can drain", self.pool)
     }
 
-    /// The preflight has looked at the PDBs of today.
+    /// The preflight already checked the current PDBs.
     fn assumed(&self) -> Option<DrainsChecked> {
         Some(DrainsChecked { blocked: Vec::new() })
     }
@@ -100,7 +98,7 @@ mod tests {
 
     use super::*;
 
-    /// Catches: a person approves reboots of which the first drain never ends.
+    /// Catches: reboots are approved although the first drain would never finish.
     #[test]
     fn budgets_that_never_allow_an_eviction_are_named() {
         let pod = |name: &str, node: &str| -> Pod {

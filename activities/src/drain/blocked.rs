@@ -1,4 +1,4 @@
-//! Why a node does not drain: the pods that are still on it, and the budgets that hold them.
+//! Explains a blocked drain: the remaining pods and the PDBs that protect them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,29 +8,27 @@ use windlass_cluster::{CallError, Cluster, NodeName, Query};
 
 use crate::text::list;
 
-/// What keeps a node from draining.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BlockedDrain {
-    /// The node.
     pub node: NodeName,
-    /// Pods that a drain has to evict and that are still there.
+    /// Pods still to be evicted.
     pub left: usize,
-    /// Budgets that hold some of them, each with those pods.
+    /// Blocking PDBs, each with its pods.
     pub held: Vec<BlockedPods>,
-    /// Pods that are being deleted and do not end.
+    /// Pods stuck terminating.
     pub terminating: Vec<String>,
 }
 
-/// Pods on a node that one or more budgets hold.
+/// Pods on a node that are blocked by one or more PDBs.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct BlockedPods {
-    /// The budgets, as `namespace/name`; two on one pod make every eviction fail.
+    /// As `namespace/name`. Two PDBs on one pod make every eviction fail.
     pub budgets: Vec<String>,
-    /// The pods, as `namespace/name`.
+    /// As `namespace/name`.
     pub pods: Vec<String>,
 }
 
-/// How many pods one line names.
+/// Maximum pods listed per line.
 const MAX_LISTED: usize = 3;
 
 impl fmt::Display for BlockedDrain {
@@ -55,14 +53,14 @@ fn named(pods: &[String]) -> String {
     list::and_more(pods, MAX_LISTED)
 }
 
-/// Looks at the pods of one node and the budgets of their namespaces.
+/// Inspects a node's pods and the PDBs in their namespaces.
 pub async fn explain_blocked_drain(cluster: &Cluster, node: &NodeName) -> Result<BlockedDrain, CallError> {
     let pods: Vec<Pod> = cluster.list(&Query { fields: Some(format!("spec.nodeName={node}")), ..Query::default() }).await?;
     let budgets: Vec<Budget> = cluster.list(&Query::default()).await?;
     Ok(blocked(node, &pods, &budgets))
 }
 
-/// What of these pods and budgets keeps the node from draining.
+/// Finds the pods and PDBs that block the node's drain.
 pub fn blocked(node: &NodeName, pods: &[Pod], budgets: &[Budget]) -> BlockedDrain {
     let here = |pod: &&Pod| pod.spec.node_name.as_deref() == Some(node.as_str()) && pod.must_be_evicted();
     let left: Vec<&Pod> = pods.iter().filter(here).collect();

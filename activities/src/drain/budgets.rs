@@ -1,31 +1,31 @@
-//! What budgets come to when pods are evicted: one judgement for the forecast of drains and for the check of budgets.
+//! Evaluates PDBs for evictions. Shared by the drain prediction and the PDB check.
 
 use std::collections::BTreeMap;
 
 use windlass_cluster::views::{Budget, Pod, View};
 
-/// The budgets of a cluster, with the pods that tell whether a drain meets them.
+/// A cluster's PDBs, with the pods that determine whether they affect a drain.
 pub(crate) struct BudgetIndex<'a> {
     budgets: BTreeMap<&'a str, Vec<&'a Budget>>,
     pods: BTreeMap<&'a str, Vec<&'a Pod>>,
 }
 
-/// What a budget says to the eviction of a pod under it.
+/// Whether a PDB allows evicting one of its pods.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Allowance<'a> {
-    /// It allows one, or its owner moves the pod away by itself.
+    /// Allowed, or the owner relocates the pod itself.
     Allowed,
-    /// It allows none at this moment.
+    /// Temporarily blocked.
     NotNow,
-    /// It allows none until a person does something.
+    /// Blocked until manual intervention.
     Never,
-    /// How many it allows can't be reckoned, so it allows none; why.
+    /// Blocked because allowed disruptions cannot be computed; carries the reason.
     Failed(&'a str),
 }
 
-/// Names the database of `CloudNativePG` that a pod is an instance of.
+/// Names the `CloudNativePG` database that a pod belongs to.
 const DATABASE: &str = "cnpg.io/cluster";
-/// What the instance is at the moment, `primary` or `replica`; the second name is that of earlier versions.
+/// Labels for the instance's current role, `primary` or `replica`. Older versions use the second.
 const ROLES: [&str; 2] = ["cnpg.io/instanceRole", "role"];
 
 impl<'a> BudgetIndex<'a> {
@@ -40,7 +40,7 @@ impl<'a> BudgetIndex<'a> {
         all
     }
 
-    /// The budgets that an eviction of a pod meets. A virtual machine is moved to another node instead, whatever its budgets say.
+    /// The PDBs that apply to a pod's eviction. A VM is migrated instead, regardless of its PDBs.
     pub(crate) fn on(&self, pod: &Pod) -> Vec<&'a Budget> {
         if is_of_machine(pod) {
             return Vec::new();
@@ -61,14 +61,13 @@ impl<'a> BudgetIndex<'a> {
         }
     }
 
-    /// Whether drains leave all pods under the budget alone, such as those of a daemon set.
+    /// Whether drains skip all the PDB's pods, as with a DaemonSet.
     fn is_not_met(&self, budget: &Budget) -> bool {
         let mut under = self.beside(budget).filter(|pod| budget.covers(pod.metadata.labels.as_ref())).peekable();
         under.peek().is_some() && !under.any(Pod::must_be_evicted)
     }
 
-    /// Whether the budget is on the primary instance of a database whose operator makes another instance the primary once the
-    /// node is cordoned. It does so if one runs elsewhere.
+    /// Whether the PDB covers a database primary whose operator switches over once the node is cordoned. That needs an instance running elsewhere.
     fn is_handed_over(&self, budget: &Budget) -> bool {
         let Some(labels) = budget.spec.selector.as_ref().map(|selector| &selector.match_labels) else { return false };
         let role = ROLES.into_iter().find(|role| labels.get(*role).is_some_and(|role| role == "primary"));
@@ -86,7 +85,7 @@ impl<'a> BudgetIndex<'a> {
     }
 }
 
-/// Whether a pod or a budget is a virtual machine's.
+/// Whether a pod or PDB belongs to a VM.
 pub(crate) fn is_of_machine<K: View>(object: &K) -> bool {
     object.meta().owner_references.iter().flatten().any(|owner| owner.kind == "VirtualMachineInstance")
 }

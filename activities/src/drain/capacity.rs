@@ -1,16 +1,16 @@
-//! Where pods find a place when nodes are gone.
+//! Simulates pod scheduling with some nodes down.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use windlass_cluster::views::{Node, NodeSelector, PersistentVolume, Pod, Quantity, Status, Taint, View as _};
 
-/// What is reckoned with, in the order of [`Amounts`].
+/// The resources considered, in the order of [`Amounts`].
 const RESOURCES: [&str; 3] = ["cpu", "memory", "pods"];
 
 /// Thousandths of cores, of bytes and of pods.
 type Amounts = [i128; RESOURCES.len()];
 
-/// The nodes of a cluster with what is free on each, and what ties pods to some of them.
+/// Free capacity per node, and pod placement constraints.
 pub(crate) struct ClusterCapacity<'a> {
     nodes: Vec<NodeCapacity<'a>>,
     ties: BTreeMap<(&'a str, &'a str), &'a NodeSelector>,
@@ -22,19 +22,19 @@ struct NodeCapacity<'a> {
     free: Amounts,
 }
 
-/// Why a pod finds no place.
+/// Why a pod is unschedulable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum SchedulingFailure {
     /// Its volume is on this node.
     Volume,
-    /// It asks for this node, or for what only this node has.
+    /// It requires this node, or something only this node has.
     Node,
-    /// Nothing is wrong but that the others are full, cordoned or not ready.
+    /// The other nodes are full, cordoned or not ready.
     Room,
 }
 
 impl<'a> ClusterCapacity<'a> {
-    /// Reckons what is free; a node that does not say what it has counts as endless.
+    /// Computes free capacity. A node that reports none counts as unlimited.
     pub(crate) fn new(nodes: &'a [Node], pods: &'a [Pod], volumes: &'a [PersistentVolume]) -> Self {
         let mut used: BTreeMap<&str, Amounts> = BTreeMap::new();
         for pod in pods.iter().filter(|pod| !pod.has_ended()) {
@@ -51,7 +51,7 @@ impl<'a> ClusterCapacity<'a> {
         Self { nodes: nodes.iter().map(place).collect(), ties }
     }
 
-    /// Which of these pods find no place while some nodes are gone, and why: the largest are placed first, each where it first fits.
+    /// The pods that are unschedulable with `gone` down, and why. Places first-fit, largest first.
     pub(crate) fn lacking<'p>(&self, gone: &BTreeSet<&str>, pods: &[&'p Pod]) -> Vec<(&'p Pod, SchedulingFailure)> {
         let mut free: Vec<Amounts> = self.nodes.iter().map(|place| place.free).collect();
         let mut by_size: Vec<&Pod> = pods.to_vec();
@@ -74,7 +74,7 @@ impl<'a> ClusterCapacity<'a> {
         lacking
     }
 
-    /// Distinguishes what a pod is tied to from a mere lack of room.
+    /// Distinguishes placement constraints from lack of capacity.
     fn why(&self, pod: &Pod, tie: Option<&NodeSelector>) -> SchedulingFailure {
         let elsewhere =
             || self.nodes.iter().map(|place| place.node).filter(|node| Some(node.name()) != pod.spec.node_name.as_deref());
@@ -106,11 +106,11 @@ fn is_open(node: &Node) -> bool {
     !node.spec.unschedulable && node.says("Ready") == Status::True
 }
 
-/// Whether a pod's selector, affinity and tolerations let it run on a node, room or not.
+/// Whether a pod's selector, affinity and tolerations allow a node, ignoring capacity.
 fn may_run(pod: &Pod, node: &Node) -> bool {
     let labels = node.metadata.labels.as_ref();
     let has = |(key, value): (&String, &String)| labels.and_then(|labels| labels.get(key)) == Some(value);
-    // Cordons and passing pressure are taints, too; who is closed at the moment is judged apart.
+    // Cordons and transient pressure are taints too; current schedulability is checked separately.
     let keeps_away = |taint: &&Taint| {
         matches!(taint.effect.as_str(), "NoSchedule" | "NoExecute") && !taint.key.starts_with("node.kubernetes.io/")
     };

@@ -1,4 +1,4 @@
-//! Drains: why one that is under way does not end, and which of those to come will not.
+//! Explains stuck drains and predicts future ones.
 
 mod ahead;
 mod blocked;

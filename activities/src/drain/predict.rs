@@ -1,4 +1,4 @@
-//! Which nodes will not drain, before the first of them reboots: one answer for each, with the pod and the budget.
+//! Predicts which nodes will not drain, before the first reboot, and names the pod and PDB.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,61 +16,56 @@ use crate::preflight::facts::Facts;
 /// How a node will drain.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PredictedDrain {
-    /// The node.
     pub node: NodeName,
     /// How many pods must be evicted.
     pub pods: usize,
-    /// What stands in the way or is lost, the gravest first.
+    /// Pods that block the drain or would be lost, most severe first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub blockers: Vec<Blocker>,
-    /// How many more there are than are listed.
+    /// Number of omitted blockers.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub more: usize,
-    /// How long the evictions take if nothing holds them.
+    /// Eviction time if nothing blocks.
     pub seconds: u64,
 }
 
-/// A pod that a drain does not get rid of, or should not without a person knowing.
+/// A pod that cannot be evicted, or whose eviction deserves a warning.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct Blocker {
-    /// The pod.
     pub pod: String,
-    /// Its namespace.
     pub namespace: String,
-    /// What is the matter.
     pub cause: BlockCause,
-    /// The budget or budgets that hold it, without the namespace.
+    /// The blocking PDB or PDBs, without the namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget: Option<String>,
-    /// Whether the drain waits for it until a person does something.
+    /// Whether it blocks the drain until manual intervention.
     pub for_ever: bool,
 }
 
-/// What is the matter with a pod that should be evicted.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BlockCause {
-    /// Two budgets are on it: the eviction fails with a server error.
+    /// Two PDBs cover it, so eviction fails with a server error.
     SeveralBudgets,
-    /// Its budget never allows an eviction.
+    /// Its PDB never allows an eviction.
     BudgetForbids,
-    /// How many evictions its budget allows can't be reckoned, so it allows none.
+    /// Its PDB's allowed disruptions cannot be computed, so it allows none.
     BudgetFailed,
-    /// Its budget allows fewer evictions than there are pods without a place elsewhere.
+    /// Its PDB allows fewer evictions than there are unschedulable pods.
     BudgetWithoutPlace,
-    /// Its budget allows no eviction at the moment.
+    /// Its PDB currently allows no eviction.
     BudgetShort,
-    /// It is a virtual machine that can't be moved.
+    /// A VM that cannot be migrated.
     VirtualMachine,
-    /// It is being deleted and does not end.
+    /// Stuck terminating.
     Terminating,
     /// Its volume is on this node.
     LocalVolume,
-    /// Only this node is what it asks for.
+    /// It can only run on this node.
     Pinned,
     /// The other nodes have no room for it.
     NoRoom,
-    /// Nothing makes it anew: it is lost.
+    /// No controller recreates it, so it is lost.
     Bare,
 }
 
@@ -93,22 +88,22 @@ impl fmt::Display for BlockCause {
 }
 
 impl PredictedDrain {
-    /// Whether the drain will wait until a person does something.
+    /// Whether the drain needs manual intervention.
     pub fn never_ends(&self) -> bool {
         self.blockers.iter().any(|blocker| blocker.for_ever)
     }
 }
 
-/// Listed a node; the rest is counted.
+/// Maximum blockers listed per node; the rest are counted.
 const LISTED: usize = 20;
-/// A pod that was told to end and is still there so long after its grace does not end by itself.
+/// A pod that outlives its grace period by this long is stuck.
 const STUCK: Duration = Duration::from_secs(5 * 60);
-/// What a pod gets to end if it does not say.
+/// The default termination grace period.
 const GRACE_SECONDS: u64 = 30;
-/// A replacement counts for its budget about so long after it was made.
+/// Approximate time until a replacement pod counts toward its PDB.
 const READY_SECONDS: u64 = 30;
 
-/// Predicts the drain of every node, in the order of their names; none where nodes reboot without one.
+/// Predicts each node's drain, in name order. Empty where nodes reboot without draining.
 pub fn predict(facts: &Facts) -> Vec<PredictedDrain> {
     if !facts.are_drained() {
         return Vec::new();
@@ -119,7 +114,7 @@ pub fn predict(facts: &Facts) -> Vec<PredictedDrain> {
     nodes.into_iter().map(|node| look.drain(node)).collect()
 }
 
-/// The pods of the largest nodes that a pool may have down at once, which find no place on the others.
+/// Pods that are unschedulable when the pool's `maxUnavailable` largest nodes are down.
 pub(crate) fn homeless<'a>(facts: &'a Facts, pool: &MachineConfigPool) -> Vec<(&'a Pod, SchedulingFailure)> {
     let look = DrainPredictor::at(facts);
     let members = facts.members(pool);
@@ -134,13 +129,13 @@ fn load(pods: &[&Pod]) -> i128 {
     pods.iter().map(|pod| pod.requests("memory")).sum()
 }
 
-/// The facts, arranged for one question a node.
+/// Cluster state indexed for per-node queries.
 struct DrainPredictor<'a> {
     now: Timestamp,
     /// The pods that a drain must evict.
     by_node: BTreeMap<&'a str, Vec<&'a Pod>>,
     budgets: BudgetIndex<'a>,
-    /// Virtual machines that can't be moved, by namespace and name.
+    /// Non-migratable VMs, by namespace and name.
     fixed: BTreeSet<(&'a str, &'a str)>,
     places: ClusterCapacity<'a>,
 }
@@ -183,16 +178,16 @@ impl<'a> DrainPredictor<'a> {
         PredictedDrain { node: NodeName::new(node.name()), pods: pods.len(), blockers: found, more, seconds }
     }
 
-    /// What holds one pod whatever room there is.
+    /// A pod's blocker that is independent of capacity.
     fn held(&self, pod: &Pod) -> Option<Blocker> {
         if let Some(told) = &pod.metadata.deletion_timestamp {
-            // The timestamp is when its grace ends.
+            // The timestamp marks the end of the grace period.
             let lasts = self.now.since(Timestamp::from_micros(told.0.as_microsecond())) > STUCK;
             return lasts.then(|| blocker(pod, BlockCause::Terminating, true));
         }
         if is_of_machine(pod) {
             let fixed = machine_of(pod).is_some_and(|name| self.fixed.contains(&(pod.namespace_name(), name)));
-            // A machine that can be moved is moved, whatever its budget says.
+            // A migratable VM is migrated regardless of its PDB.
             return fixed.then(|| blocker(pod, BlockCause::VirtualMachine, true));
         }
         let budgets = self.budgets.on(pod);
@@ -210,7 +205,7 @@ impl<'a> DrainPredictor<'a> {
         Some(Blocker { budget: Some(names.join(", ")), ..blocker(pod, cause, for_ever) })
     }
 
-    /// Pods without a place elsewhere; a budget that allows fewer of them never lets the last one go.
+    /// Unschedulable pods. A PDB that allows fewer disruptions blocks the last one indefinitely.
     fn without_place(&self, lacking: &[(&Pod, SchedulingFailure)]) -> Vec<Blocker> {
         let mut under: BTreeMap<(&str, &str), i32> = BTreeMap::new();
         let one_budget = |pod: &Pod| match self.budgets.on(pod).as_slice() {
@@ -241,7 +236,7 @@ impl<'a> DrainPredictor<'a> {
         lacking.iter().map(describe).collect()
     }
 
-    /// All pods at once but where a budget lets them go only a few at a time.
+    /// Evictions run in parallel, except where a PDB limits them.
     fn seconds(&self, pods: &[&Pod]) -> u64 {
         let mut rounds: BTreeMap<(&str, &str), (u64, u64)> = BTreeMap::new();
         let mut longest = 0;
@@ -261,7 +256,7 @@ impl<'a> DrainPredictor<'a> {
     }
 }
 
-/// Whether a pod guards a static pod of the control plane: no controller owns it, and its operator makes it again.
+/// Whether this is a guard for a control-plane static pod. It has no controller, but its operator recreates it.
 fn is_guard(pod: &Pod) -> bool {
     pod.namespace_name().starts_with("openshift-") && pod.label("app") == Some("guard")
 }

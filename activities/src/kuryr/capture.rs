@@ -1,4 +1,4 @@
-//! Everything of Kuryr's, found: what the cluster's own objects name, and what carries the cluster's tag and is of Kuryr's making.
+//! Finds Kuryr's resources: those referenced by cluster objects, and those created by Kuryr with the cluster's tag.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,13 +21,13 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::kuryr::rbac::READ_KURYR;
 use crate::rbac::Permission;
 
-/// How the installer describes a router that it made: that one was there before Kuryr, and other things hang on it.
+/// The description of an installer-created router, which predates Kuryr and has other users.
 const INSTALLERS: &str = "Created By OpenShift Installer";
 
-/// How Kuryr describes the security groups that it makes for network policies.
+/// The description of Kuryr's security groups for network policies.
 const OF_POLICY: &str = "Kuryr-Kubernetes Network Policy";
 
-/// Finds and writes down everything that Kuryr made for this cluster, by id.
+/// Records the ID of everything Kuryr created for this cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CaptureKuryr {
     /// The cloud's name in `clouds.yaml`.
@@ -65,7 +65,7 @@ impl ClusterActivity for CaptureKuryr {
     }
 }
 
-/// What the cluster's own objects name.
+/// Resources referenced by cluster objects.
 #[derive(Default)]
 pub(super) struct InCluster {
     pub(super) cluster: String,
@@ -77,7 +77,7 @@ pub(super) struct InCluster {
 }
 
 impl InCluster {
-    /// The kinds of Kuryr's are not served any more once somebody removed their definitions.
+    /// Kuryr's kinds are no longer served once their CRDs are removed.
     pub(super) async fn read(cluster: &Cluster) -> Result<Self, ActivityError> {
         let infrastructure: Infrastructure = cluster.must_get(None, "cluster").await?;
         let name = infrastructure.status.infrastructure_name;
@@ -97,7 +97,7 @@ impl InCluster {
     }
 }
 
-/// What the cloud shows.
+/// Resources found in the cloud.
 #[derive(Default)]
 pub(super) struct InCloud {
     networks: BTreeMap<String, Network>,
@@ -107,7 +107,7 @@ pub(super) struct InCloud {
     groups: BTreeMap<String, SecurityGroup>,
     pools: Vec<SubnetPool>,
     routers: BTreeMap<String, Router>,
-    /// The routers that the service network hangs on.
+    /// The routers attached to the service network.
     service_routers: BTreeSet<String>,
     /// The networks that `routers` have an interface in.
     routed: BTreeSet<String>,
@@ -116,18 +116,18 @@ pub(super) struct InCloud {
 }
 
 impl InCloud {
-    /// Lists what carries the tag, and reads one by one what the cluster names and the lists do not have.
+    /// Lists tagged resources, then fetches referenced ones missing from the lists.
     pub(super) async fn read(cloud: &Cloud<'_>, tag: &str, named: &InCluster) -> Result<Self, ActivityError> {
         let tagged = [("tags", tag)];
         let mut found = Self {
             networks: by_id(cloud.list(&tagged).await?),
             ports: cloud.list(&tagged).await?,
             trunks: cloud.list(&tagged).await?,
-            // Where the service has no tags yet, Kuryr's tag stands in the description, which can't be asked for.
+            // Without tag support, Kuryr puts its tag in the description, which cannot be queried.
             balancers: by_id(cloud.list(&[]).await?),
             groups: by_id(cloud.list(&tagged).await?),
             pools: cloud.list(&tagged).await?,
-            // Kuryr tags a subnet in a second request, and a service may use a floating IP that a person allocated.
+            // Kuryr tags a subnet in a second request, and a service may use a manually allocated floating IP.
             subnets: cloud.list(&[]).await?,
             floating_ips: cloud.list(&[]).await?,
             ..Self::default()
@@ -153,14 +153,14 @@ pub(super) async fn routed_by(cloud: &Cloud<'_>, router: &str) -> Result<BTreeSe
     Ok(ports.into_iter().filter(Port::is_router_interface).map(|port| port.network_id).collect())
 }
 
-/// Why a router stays that connects these networks; `None` if there are none.
+/// Why a router connecting these networks must be kept; `None` if there are none.
 pub(super) fn needed_for<'a>(networks: impl Iterator<Item = &'a String>) -> Option<String> {
     let ids: Vec<&str> = networks.map(String::as_str).collect();
     (!ids.is_empty())
         .then(|| format!("it connects other networks ({}), which the nodes may depend on; leave them attached", ids.join(", ")))
 }
 
-/// The namespaces' networks that can be recognised in the cloud alone.
+/// The namespace networks identifiable from the cloud alone.
 pub(super) async fn namespace_networks(cloud: &Cloud<'_>, tag: &str) -> Result<Vec<KuryrNet>, ActivityError> {
     let named = InCluster { cluster: tag.trim_start_matches(TAG_PREFIX).to_owned(), ..InCluster::default() };
     Ok(judge(&named, &InCloud::read(cloud, tag, &named).await?)?.networks)
@@ -189,7 +189,7 @@ fn service_network(cluster: &str) -> String {
     format!("{cluster}-kuryr-service-network")
 }
 
-/// From what is named and what is there to what is Kuryr's and this cluster's.
+/// Determines which resources belong to both Kuryr and this cluster.
 pub(super) fn judge(named: &InCluster, found: &InCloud) -> Result<KuryrInventory, ActivityError> {
     let tag = tag_of(&named.cluster);
     let mut not_ours = Vec::new();
@@ -236,7 +236,7 @@ fn remains(inventory: &KuryrInventory, named: &InCluster, found: &InCloud, tag: 
     }
 }
 
-/// Whether it is what Kuryr calls a namespace's network: `UID/NAMESPACE`, or `ns/NAMESPACE-net` if an older release created it.
+/// Matches Kuryr's namespace network names: `UID/NAMESPACE`, or `ns/NAMESPACE-net` in older releases.
 fn is_namespace_network(name: &str) -> bool {
     let Some((prefix, rest)) = name.split_once('/') else { return false };
     let is_uid =
@@ -256,8 +256,7 @@ fn networks(inventory: &mut KuryrInventory, named: &InCluster, found: &InCloud, 
     for net in found.networks.values() {
         let is_services = net.name == services;
         let is_named = subnets.contains_key(net.id.as_str());
-        // A namespace that was deleted while Kuryr was down has left its network, and nothing names it any more.
-        // Only the name identifies one that never got its subnet.
+        // Deleting a namespace while Kuryr is down orphans its network. One that never got a subnet is identifiable only by name.
         let is_orphan = from_pool.contains(&net.id) || is_namespace_network(&net.name);
         if !is_services && !is_named && !is_orphan {
             continue;
@@ -309,7 +308,7 @@ fn balancers(inventory: &mut KuryrInventory, named: &InCluster, found: &InCloud,
     }
 }
 
-/// A description alone says whose kind a group is, never whose: every cluster of a project has groups of the same description.
+/// A description gives a group's kind, not its owner: all clusters in a project use the same descriptions.
 fn groups(inventory: &mut KuryrInventory, named: &InCluster, found: &InCloud, tag: &str, not_ours: &mut Vec<String>) {
     let pods = format!("{}-kuryr-pods-security-group", named.cluster);
     for group in found.groups.values() {
@@ -327,8 +326,7 @@ fn groups(inventory: &mut KuryrInventory, named: &InCluster, found: &InCloud, ta
     }
 }
 
-/// The one router that all of Kuryr's networks hang on; one that is named and gone is none. The vendor takes the first that is named, and
-/// an empty name if there is none.
+/// The single router for all of Kuryr's networks; a referenced but deleted one counts as none. The vendor's procedure takes the first reference, or an empty name.
 fn router(
     inventory: &KuryrInventory,
     named: &InCluster,

@@ -1,4 +1,4 @@
-//! One object of the cloud, deleted by its id, once nothing needs it any more.
+//! Deletes one cloud resource by ID once it is unused.
 
 use std::fmt;
 use std::time::Duration;
@@ -15,22 +15,18 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
-/// How soon an object that is still needed, or still being deleted, is looked at again.
+/// Poll interval for a resource that is in use or being deleted.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// A kind of object that is deleted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CloudKind {
-    /// A load balancer, with everything below it.
+    /// Includes its child resources.
     LoadBalancer,
-    /// A network, with its subnets.
+    /// Includes its subnets.
     Network,
-    /// A security group.
     SecurityGroup,
-    /// A pool that subnets get their addresses from.
     SubnetPool,
-    /// A router.
     Router,
 }
 
@@ -45,7 +41,7 @@ impl CloudKind {
         }
     }
 
-    /// As `openstack` is told it.
+    /// The name in the `openstack` CLI.
     fn command(self) -> &'static str {
         match self {
             Self::LoadBalancer => "loadbalancer",
@@ -69,37 +65,33 @@ impl fmt::Display for CloudKind {
     }
 }
 
-/// Deletes one object of the cloud that carries this cluster's tag, and waits until it is gone. A router that is in use is kept.
+/// Deletes a cloud resource with this cluster's tag and waits until it is gone. A router in use is kept.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DeleteCloudObject {
     /// The cloud's name in `clouds.yaml`.
     pub cloud: String,
     /// The tag that it must carry.
     pub tag: String,
-    /// What it is.
     pub kind: CloudKind,
-    /// Its id.
     pub id: String,
-    /// Its name, for people.
     pub name: String,
 }
 
-/// That it is not there any more, unless it was `kept`.
+/// The resource is gone, unless `kept`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CloudObjectGone {
-    /// Whether it was gone before anything was asked for.
+    /// Whether it was gone before any request.
     pub already: bool,
-    /// What was seen.
     pub evidence: String,
     /// Whether it is a router that is in use, and was not deleted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub kept: bool,
 }
 
-/// What is seen of an object.
+/// A resource's observed state.
 struct DeletionStatus {
     is_ours: bool,
-    /// Of load balancers, how far a change of it has come.
+    /// The provisioning status, for load balancers.
     state: String,
 }
 
@@ -135,8 +127,7 @@ impl Activity for DeleteCloudObject {
             };
             already = false;
             if look.state.starts_with("PENDING") {
-                // It takes no request before it has done with the last one, and may show no tags: Octavia reads them last, and finds none of
-                // what went meanwhile.
+                // It accepts no request until the previous one finishes, and may show no tags: Octavia reads them last, and finds none if it was just deleted.
                 cx.progress(format!("{} {} is {}", self.kind, self.name, look.state));
             } else if !look.is_ours {
                 return Err(self.not_ours());
@@ -194,7 +185,7 @@ impl ClusterActivity for DeleteCloudObject {
 }
 
 impl DeleteCloudObject {
-    /// A load balancer goes with its listeners, pools and members.
+    /// A load balancer is deleted with its listeners, pools and members.
     fn query(&self) -> &'static str {
         if self.kind == CloudKind::LoadBalancer { "?cascade=true" } else { "" }
     }
@@ -225,7 +216,7 @@ impl DeleteCloudObject {
         deleted.map(drop)
     }
 
-    /// Security groups and subnet pools go after the networks that use them, so waiting does not help if one of those is left.
+    /// Security groups and subnet pools are deleted after the networks using them, so waiting is pointless if one remains.
     async fn check_no_network_was_missed(&self, cloud: &Cloud<'_>) -> Result<(), ActivityError> {
         if !matches!(self.kind, CloudKind::SecurityGroup | CloudKind::SubnetPool) {
             return Ok(());

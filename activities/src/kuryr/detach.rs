@@ -1,4 +1,4 @@
-//! What hangs on something that stays is taken off it: subnets off the router, ports off the nodes' trunks.
+//! Detaches subnets from the router and ports from the nodes' trunks.
 
 use http::Method;
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ use super::inventory::carries;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::Permission;
 
-/// Takes one of Kuryr's subnets off the router.
+/// Detaches a Kuryr subnet from the router.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DetachSubnet {
     /// The cloud's name in `clouds.yaml`.
@@ -26,10 +26,8 @@ pub struct DetachSubnet {
     pub network: String,
 }
 
-/// What became of it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Detached {
-    /// Whether it was so already.
     pub already: bool,
 }
 
@@ -74,7 +72,7 @@ impl Activity for DetachSubnet {
                 let message = format!("subnet {} can't be detached from router {}: {said}", self.subnet, self.router);
                 Err(ActivityError::transient("in-use", message))
             }
-            // Of a network with several subnets, this one was off it already.
+            // The network has several subnets, and this one was already detached.
             Err(CloudError::Other(error)) if error.code == "not-found" => Ok(Detached { already: true }),
             Err(CloudError::Other(error)) => Err(error),
         }
@@ -94,7 +92,7 @@ impl ClusterActivity for DetachSubnet {
     }
 }
 
-/// Takes Kuryr's ports off a node's trunk; the trunk and the node's own port stay.
+/// Removes Kuryr's ports from a node's trunk, keeping the trunk and the node's own port.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RemoveSubPorts {
     /// The cloud's name in `clouds.yaml`.
@@ -103,16 +101,13 @@ pub struct RemoveSubPorts {
     pub tag: String,
     /// The trunk's id.
     pub trunk: String,
-    /// Its name, for people.
     pub name: String,
     /// The ids of the ports.
     pub ports: Vec<String>,
 }
 
-/// What was taken off.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SubPortsRemoved {
-    /// How many ports.
     pub removed: usize,
 }
 
@@ -141,7 +136,7 @@ impl Activity for RemoveSubPorts {
             let message = format!("trunk {} does not have the tag {}; nothing was changed", self.trunk, self.tag);
             return Err(ActivityError::permanent("not-ours", message));
         }
-        // Pods came since the ports were written down; what carries the tag is Kuryr's, since the node's own port is no sub-port.
+        // Pods may have started since the capture. Every tagged subport is Kuryr's, as the node's own port is not a subport.
         let tagged: Vec<Port> = cloud.list(&[("tags", &self.tag)]).await?;
         let is_ours = |id: &String| self.ports.contains(id) || tagged.iter().any(|port| port.id == *id);
         let there = trunk.sub_ports.iter().filter(|sub| is_ours(&sub.port_id));

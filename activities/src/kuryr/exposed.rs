@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::openstack::FloatingIp;
 use windlass_cluster::views::{Service, View as _};
 
-/// Asks the cloud controller manager for a load balancer without a floating IP.
+/// Requests a load balancer without a floating IP from the cloud controller manager.
 const INTERNAL: &str = "service.beta.kubernetes.io/openstack-internal-load-balancer";
 
 /// A service of type `LoadBalancer`, and its external address before and after the migration.
@@ -59,7 +59,7 @@ impl ExposedService {
     }
 }
 
-/// What happened to its address, or is expected to while Kuryr's load balancers exist.
+/// Describes the address change, or the expected one while Kuryr's load balancers exist.
 impl fmt::Display for ExposedService {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "service {} ", self.name)?;

@@ -1,4 +1,4 @@
-//! Kuryr's finalizers, which nobody takes off any more once Kuryr is gone: taken off one object at a time, and nothing else with them.
+//! Removes the finalizers orphaned by Kuryr, one object at a time, changing nothing else.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -12,34 +12,30 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::kuryr::rbac::{LIST_SERVICES, OPENSTACK};
 use crate::rbac::{Permission, on, within};
 
-/// How often an object that somebody else changes meanwhile is read anew.
+/// Maximum rereads after concurrent modifications.
 const ROUNDS: u32 = 10;
 
-/// After how many objects it is said how far it is.
+/// Objects between progress reports.
 const REPORT_EVERY: usize = 25;
 
 /// A kind of object that Kuryr puts a finalizer on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Finalized {
-    /// Services.
     Services,
-    /// What Kuryr keeps of load balancers.
+    /// Kuryr's load balancer records.
     LoadBalancers,
-    /// Pods.
     Pods,
-    /// What Kuryr keeps of pods' ports.
+    /// Kuryr's pod port records.
     Ports,
-    /// Network policies.
     NetworkPolicies,
-    /// What Kuryr keeps of network policies.
+    /// Kuryr's network policy records.
     KuryrNetworkPolicies,
-    /// What Kuryr keeps of namespaces' networks: the only place in the cluster that names them.
+    /// Kuryr's namespace network records, the cluster's only references to those networks.
     Networks,
 }
 
 impl Finalized {
-    /// The finalizer.
     pub fn finalizer(self) -> &'static str {
         match self {
             Self::Services => "kuryr.openstack.org/service-finalizer",
@@ -51,7 +47,7 @@ impl Finalized {
         }
     }
 
-    /// As `oc` is told it.
+    /// The resource name for `oc`.
     pub fn plural(self) -> &'static str {
         match self {
             Self::Services => "services",
@@ -65,19 +61,16 @@ impl Finalized {
     }
 }
 
-/// Takes Kuryr's finalizer off every object of a kind.
+/// Removes Kuryr's finalizer from every object of a kind.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RemoveFinalizers {
-    /// The kind.
     pub of: Finalized,
 }
 
-/// What was changed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FinalizersRemoved {
-    /// How many objects lost the finalizer.
+    /// Number of objects changed.
     pub removed: usize,
-    /// What was seen.
     pub evidence: String,
 }
 
@@ -149,7 +142,7 @@ impl ClusterActivity for RemoveFinalizers {
     }
 }
 
-/// Until a list shows none that has it: objects come and go meanwhile.
+/// Repeats until no listed object has the finalizer, since objects come and go.
 async fn strip<K: View>(cx: &ActivityContext<Cluster>, finalizer: &str) -> Result<usize, ActivityError> {
     let (cluster, mut removed) = (cx.world(), 0);
     for _ in 0..ROUNDS {
@@ -178,12 +171,12 @@ async fn strip<K: View>(cx: &ActivityContext<Cluster>, finalizer: &str) -> Resul
     Err(ActivityError::transient("keep-coming", message))
 }
 
-/// It is gone, or somebody changed it since it was listed: the next list tells.
+/// The object was deleted or changed since listing; the next list will show which.
 fn is_overtaken(error: &CallError) -> bool {
     error.is_not_found() || error.is_precondition()
 }
 
-/// The change that takes the finalizer off, if the object has it and is as it was seen.
+/// A patch that removes the finalizer, if present, provided the object is unchanged.
 fn without<K: View>(object: &K, finalizer: &str) -> Option<Patch> {
     let at = object.meta().finalizers.as_ref()?.iter().position(|own| own == finalizer)?;
     let path = format!("/metadata/finalizers/{at}");
@@ -195,20 +188,17 @@ fn without<K: View>(object: &K, finalizer: &str) -> Option<Patch> {
     ])))
 }
 
-/// Where Kuryr lives.
 const NAMESPACE: &str = "openshift-kuryr";
 
-/// The service that stands for the gateway of the services' network.
+/// The placeholder service for the service network's gateway.
 const GATEWAY: &str = "service-subnet-gateway-ip";
 
-/// Deletes the service that held an address for the gateway of the services' network.
+/// Deletes the service that reserved the service network's gateway address.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DeleteGatewayService {}
 
-/// That it is not there.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct GatewayServiceGone {
-    /// Whether it was gone already.
     pub already: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Everything of Kuryr's in the cloud, by id.
+//! Kuryr's cloud resources, by ID.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,91 +7,77 @@ use windlass_cluster::openstack::Resource;
 
 use super::exposed::ExposedService;
 
-/// What precedes a cluster's name in its tag.
+/// Precedes the cluster name in its tag.
 pub(super) const TAG_PREFIX: &str = "openshiftClusterID=";
 
-/// Everything of Kuryr's in the cloud that belongs to one cluster, each list in the order of its ids.
+/// One cluster's Kuryr resources in the cloud. Lists are sorted by ID.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct KuryrInventory {
-    /// What everything of the cluster is called by: `ocp-7xk2p`.
+    /// The infrastructure name: `ocp-7xk2p`.
     pub cluster: String,
     /// The router that connects Kuryr's networks.
     pub router: Option<KuryrRouter>,
-    /// The network that services have their addresses in.
+    /// The service network.
     pub services: Option<KuryrNet>,
     /// The namespaces' networks.
     pub networks: Vec<KuryrNet>,
-    /// The nodes' trunks, and what of Kuryr's they carry. The trunks themselves are the nodes'.
+    /// Kuryr's ports on each trunk. The trunks themselves belong to the nodes.
     pub trunks: Vec<KuryrTrunk>,
-    /// Load balancers.
     pub balancers: Vec<CloudObjectRef>,
-    /// Security groups.
     pub groups: Vec<CloudObjectRef>,
-    /// Pools of addresses for subnets.
     pub pools: Vec<CloudObjectRef>,
-    /// What has the cluster's tag or is of Kuryr's making, but not both, one line each: left alone.
+    /// Resources that have the cluster's tag or were created by Kuryr, but not both. One line each; left alone.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_ours: Vec<String>,
     /// The ranges of the subnet pools.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pod_ranges: Vec<String>,
-    /// What the clean-up does not delete.
+    /// Resources that the cleanup does not delete.
     #[serde(default, skip_serializing_if = "KuryrRemains::is_empty")]
     pub remains: KuryrRemains,
 }
 
-/// An object of the cloud.
+/// A cloud resource.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 pub struct CloudObjectRef {
-    /// Its id.
     pub id: String,
-    /// Its name.
     pub name: String,
 }
 
-/// A network of Kuryr's.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct KuryrNet {
-    /// Its id.
     pub id: String,
-    /// Its name.
     pub name: String,
-    /// Its subnets.
     pub subnets: Vec<String>,
     /// Its ports that carry the cluster's tag.
     pub ports: Vec<String>,
 }
 
-/// What a node's trunk carries of Kuryr's.
+/// Kuryr's ports on a node's trunk.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct KuryrTrunk {
-    /// Its id.
     pub id: String,
-    /// Its name.
     pub name: String,
-    /// The ports.
     pub ports: Vec<String>,
 }
 
 /// The router of Kuryr's networks.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct KuryrRouter {
-    /// Its id.
     pub id: String,
-    /// Its name.
     pub name: String,
-    /// Why it stays, if it does.
+    /// The reason to keep it, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stays: Option<String>,
 }
 
 impl KuryrInventory {
-    /// The tag that everything of the cluster carries.
+    /// The tag on all the cluster's resources.
     pub fn tag(&self) -> String {
         tag_of(&self.cluster)
     }
 
-    /// Everything that was seen at one time or the other.
+    /// The union of two captures.
     #[must_use]
     pub fn and(mut self, later: Self) -> Self {
         self.networks = union(self.networks, later.networks, |net| net.id.clone(), merge_nets);
@@ -104,7 +90,7 @@ impl KuryrInventory {
         self.balancers = union(self.balancers, later.balancers, |one| one.id.clone(), same);
         self.groups = union(self.groups, later.groups, |one| one.id.clone(), same);
         self.pools = union(self.pools, later.pools, |one| one.id.clone(), same);
-        // What was learned of the router last holds: it may have got a description.
+        // The later capture wins: the router may have gained a description.
         self.router = later.router.or(self.router);
         self.not_ours = self.not_ours.into_iter().chain(later.not_ours).collect::<BTreeSet<_>>().into_iter().collect();
         merge_ids(&mut self.pod_ranges, later.pod_ranges);
@@ -116,7 +102,7 @@ impl KuryrInventory {
         self
     }
 
-    /// How much there is, for a person: `14 networks with 320 ports, 9 load balancers, …`.
+    /// A summary: `14 networks with 320 ports, 9 load balancers, …`.
     pub fn describe(&self) -> String {
         let nets = self.networks.len() + usize::from(self.services.is_some());
         let ports: usize = self.networks.iter().chain(&self.services).map(|net| net.ports.len()).sum();
@@ -143,7 +129,7 @@ impl KuryrInventory {
     }
 }
 
-/// The tag that everything of a cluster carries.
+/// The tag on all of a cluster's resources.
 pub(super) fn tag_of(cluster: &str) -> String {
     format!("{TAG_PREFIX}{cluster}")
 }
@@ -169,7 +155,7 @@ fn union<T>(a: Vec<T>, b: Vec<T>, id: impl Fn(&T) -> String, mut merge: impl FnM
     all.into_values().collect()
 }
 
-/// What a person has to take care of after the migration.
+/// Manual follow-up after the migration.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct KuryrRemains {
     /// The services of type `LoadBalancer`.

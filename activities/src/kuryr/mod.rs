@@ -1,8 +1,6 @@
-//! What Kuryr leaves behind in the cloud, and in the cluster, once another plugin has taken over: found and written down by id before
-//! anything that names it is deleted, then deleted in the order in which one thing needs another.
+//! Cleans up Kuryr's cloud and cluster resources after a migration. IDs are recorded before anything that references them is deleted; resources are then deleted in dependency order.
 //!
-//! Nothing is deleted by a name, a description or a filter: only by an id that was captured, and only if the object carries the tag of
-//! this cluster when its turn comes.
+//! Nothing is deleted by name, description or filter: only by captured ID, and only if it still carries this cluster's tag.
 
 pub mod capture;
 pub mod delete;

@@ -1,4 +1,4 @@
-//! The ports of one of Kuryr's networks, deleted one by one, a few at a time.
+//! Deletes a Kuryr network's ports with limited concurrency.
 
 use std::time::Duration;
 
@@ -13,16 +13,16 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::Permission;
 use crate::text::list;
 
-/// How many deletions may be under way at a time, as in the vendor's text: Neutron serves other clusters, too.
+/// Maximum concurrent deletions, as in the vendor's procedure: Neutron also serves other clusters.
 const CONCURRENCY: usize = 20;
 
-/// How soon ports that are still needed are tried again.
+/// Retry interval for ports still in use.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// How many ports a message names.
+/// Maximum ports listed per message.
 const MAX_LISTED: usize = 5;
 
-/// Deletes the ports of one network of Kuryr's, those of its router excepted.
+/// Deletes a Kuryr network's ports, except its router's.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DeletePorts {
     /// The cloud's name in `clouds.yaml`.
@@ -31,16 +31,13 @@ pub struct DeletePorts {
     pub tag: String,
     /// The network's id.
     pub network: String,
-    /// Its name, for people.
     pub name: String,
-    /// How many ports there were when they were captured.
+    /// The port count at capture time.
     pub ports: usize,
 }
 
-/// What was deleted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PortsDeleted {
-    /// How many ports.
     pub deleted: usize,
 }
 
@@ -111,7 +108,7 @@ impl ClusterActivity for DeletePorts {
     }
 }
 
-/// The ports that are to go. One that is not this cluster's stops everything: its network can't go, and somebody must look.
+/// The ports to delete. A foreign port is an error: the network cannot be deleted and needs investigating.
 fn ours(network: &str, ports: Vec<Port>, tag: &str) -> Result<Vec<Port>, ActivityError> {
     let to_go = ports.into_iter().filter(|port| !port.is_router_interface() && !port.is_networks_own());
     let (ours, others): (Vec<Port>, Vec<Port>) = to_go.partition(|port| carries(port, tag));

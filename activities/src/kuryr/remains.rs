@@ -1,5 +1,4 @@
-//! What the clean-up does not delete: floating IPs, which can't be had back once released, and rules in the nodes' security groups, which
-//! have no tag to prove who created them.
+//! Resources that the cleanup keeps: floating IPs, which cannot be recovered once released, and rules in the nodes' security groups, which have no ownership tag.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +16,7 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::kuryr::rbac::{LIST_SERVICES, READ_NETWORK};
 use crate::rbac::Permission;
 
-/// How Kuryr describes the floating IPs that it allocates.
+/// The description of floating IPs allocated by Kuryr.
 const ALLOCATED_BY_KURYR: &str = "kuryr_lb";
 
 /// The ports of nodes that the network operator opens to Kuryr's pods: DNS, etcd and metrics.
@@ -27,7 +26,7 @@ const FROM_PODS: [(u16, u16); 7] =
 /// The ports that it opens to Kuryr's load balancers: etcd and the API.
 const FROM_SERVICES: [(u16, u16); 2] = [(2379, 2379), (6443, 6443)];
 
-/// Twice the longest pause between two attempts of Kubernetes' service controller.
+/// Twice the maximum backoff of the Kubernetes service controller.
 const ADDRESS_MINUTES: u64 = 10;
 
 const PAUSE: Duration = Duration::from_secs(20);
@@ -41,7 +40,7 @@ pub struct ReportRemains {
     pub cluster: String,
     /// The address that each service had under Kuryr.
     pub addresses: BTreeMap<String, String>,
-    /// The ranges of Kuryr's pods; the cluster's present ones if none were recorded.
+    /// Kuryr's pod ranges; defaults to the cluster's current ones if none were recorded.
     pub pod_ranges: Vec<String>,
 }
 
@@ -95,7 +94,7 @@ impl ClusterActivity for ReportRemains {
     }
 }
 
-/// The floating IPs of Kuryr that have no use once `kuryr_ports` are gone.
+/// Kuryr's floating IPs that are unused once `kuryr_ports` are gone.
 pub(super) fn unused_ips(
     ips: &[FloatingIp],
     tag: &str,

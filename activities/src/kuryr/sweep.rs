@@ -1,4 +1,4 @@
-//! The last look: what of Kuryr's is still in the cloud.
+//! The final check for Kuryr resources left in the cloud.
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
@@ -11,23 +11,21 @@ use crate::kuryr::rbac::READ_KURYR;
 use crate::rbac::Permission;
 use crate::text::list;
 
-/// What the clean-up deletes.
+/// Describes the cleanup's scope.
 const DELETED: &str = "Kuryr's networks, load balancers, security groups and subnet pools";
 
-/// How many objects of a kind a message names.
+/// Maximum resources of a kind listed per message.
 const MAX_LISTED: usize = 5;
 
-/// Looks for what of Kuryr's is still in the cloud.
+/// Checks for Kuryr resources left in the cloud.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SweepKuryr {
     /// The cloud's name in `clouds.yaml`.
     pub cloud: String,
 }
 
-/// What is left.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct KuryrSwept {
-    /// What was seen.
     pub evidence: String,
 }
 
@@ -49,7 +47,7 @@ impl Activity for SweepKuryr {
         let named = InCluster::read(cx.world()).await?;
         let cloud = cx.world().cloud(&self.cloud).await?;
         let mut left = judge(&named, &InCloud::read(&cloud, &tag_of(&named.cluster), &named).await?)?;
-        // The router is the last to go.
+        // The router is deleted last.
         let router = left.router.take();
         if !left.is_empty() {
             let message = format!(

@@ -1,5 +1,4 @@
-//! A copy of both network objects, and of the old plugin's own, before anything is changed, kept on the operator's machine beside the
-//! journal.
+//! Backs up both network objects and the old plugin's objects before any change. Stored locally next to the journal.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
@@ -15,13 +14,12 @@ use crate::network::rbac::{LIST_EGRESS, READ_CONFIG, READ_OPERATOR};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
-/// Copies what is wished of the network, and what the network operator is told.
+/// Backs up the cluster's network config and the network operator's.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct BackUpNetwork {
-    /// The run's own folder under [`Cluster::files`]; made if it is not there, 0700.
+    /// The run's directory under [`Cluster::files`]; created with mode 0700 if missing.
     pub folder: String,
-    /// The plugin whose egress IPs and egress firewalls are copied, too: once the migration is ended, its objects are deleted.
-    /// While a migration is requested, the other plugin's are copied as well, because the operator may have moved some.
+    /// Also backs up this plugin's egress IPs and firewalls, which are deleted when the migration ends. During a migration the other plugin's are included, because the operator may have moved some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress_of: Option<NetworkPlugin>,
 }
@@ -29,11 +27,11 @@ pub struct BackUpNetwork {
 /// A copy of the network's configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NetworkCopy {
-    /// Where it is, 0600.
+    /// The file has mode 0600.
     pub path: String,
-    /// SHA-256 of it, in hexadecimal digits.
+    /// Hex-encoded.
     pub sha256: String,
-    /// What it is good for.
+    /// How the backup can be used.
     pub evidence: String,
 }
 

@@ -1,4 +1,4 @@
-//! The hosts' own network, as far as the cluster tells of it: which addresses are theirs, and how large their packets may be.
+//! Host addresses and MTUs, as far as the cluster reports them.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -9,11 +9,11 @@ use windlass_cluster::views::{ConfigMap, HostInterface, HostRoute, Node, NodeNet
 
 use crate::text::list;
 
-/// Where the installer left its own configuration.
+/// The ConfigMap with the install config.
 pub(super) const INSTALL_CONFIG: (&str, &str) = ("kube-system", "cluster-config-v1");
 const KEY: &str = "install-config";
 
-/// How many hosts are named in a line.
+/// Maximum hosts listed per line.
 const MAX_LISTED: usize = 5;
 
 #[derive(Deserialize, Default)]
@@ -36,10 +36,10 @@ struct MachineRange {
     cidr: String,
 }
 
-/// The machine network by the installer's configuration, and every address of a node that is not in it: nodes were added since.
+/// The install config's machine network, plus addresses outside it from nodes added later.
 pub(super) fn ranges(installed: Option<&ConfigMap>, nodes: &[Node]) -> Vec<IpNet> {
     let text = installed.and_then(|map| map.data.get(KEY));
-    // What can't be read is not a reason to stop: the nodes' own addresses are there.
+    // An unreadable config is not fatal: the node addresses are still available.
     let config: InstallConfig = text.and_then(|text| serde_saphyr::from_str(text).ok()).unwrap_or_default();
     let networking = config.networking;
     let named = networking.machine_network.into_iter().map(|range| range.cidr).chain(networking.machine_cidr);
@@ -51,11 +51,11 @@ pub(super) fn ranges(installed: Option<&ConfigMap>, nodes: &[Node]) -> Vec<IpNet
     ranges.into_iter().chain(others).collect()
 }
 
-/// The largest packet of each host's way out, by the names of those that share it; none where nothing tells of the hosts' interfaces.
+/// Hosts grouped by the MTU of their default interface; empty without interface data.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct HostMtus {
     sizes: BTreeMap<u32, Vec<String>>,
-    /// What the new plugin adds to each packet.
+    /// The new plugin's per-packet overhead.
     overhead: u32,
 }
 
@@ -74,7 +74,7 @@ impl HostMtus {
         self.sizes.keys().next().copied()
     }
 
-    /// Every host that packets of this size, and what the tunnels add, do not fit.
+    /// Reports hosts whose MTU is too small for this size plus tunnel overhead.
     pub(super) fn troubles(&self, wished: u32) -> Vec<String> {
         let too_small = self.sizes.iter().filter(|(size, _)| wished + self.overhead > **size);
         let trouble = |(size, hosts): (&u32, &Vec<String>)| {
@@ -88,7 +88,7 @@ impl HostMtus {
         too_small.map(trouble).collect()
     }
 
-    /// That the operator would take the size of whichever host it looks at, where no other is named.
+    /// Warns that without an explicit MTU, the operator uses that of whichever host it probes.
     pub(super) fn unequal(&self) -> Option<String> {
         let ((least, hosts), (most, _)) = (self.sizes.first_key_value()?, self.sizes.last_key_value()?);
         let named = least.saturating_sub(self.overhead);
@@ -107,7 +107,7 @@ pub(super) fn is_default(route: &HostRoute) -> bool {
     matches!(route.destination.as_str(), "0.0.0.0/0" | "::/0") && matches!(route.table_id, 0 | 254)
 }
 
-/// The interface by which a host reaches everything else.
+/// The interface of a host's default route.
 pub(super) fn default_interface(state: &NodeNetworkState) -> Option<&HostInterface> {
     let current = &state.status.current_state;
     let route = current.routes.running.iter().filter(|route| is_default(route)).min_by_key(|route| route.metric)?;
@@ -129,7 +129,7 @@ mod tests {
         serde_json::from_value(json!({"status": {"addresses": [{"type": "InternalIP", "address": address}]}})).unwrap()
     }
 
-    /// Seen to fail with: addresses within the range kept beside it; the old name not read.
+    /// Catches: addresses inside the range are listed separately; the legacy field is not read.
     #[test]
     fn the_machine_network_is_the_installers_and_what_was_added_since() {
         let nodes = [node("10.0.24.4"), node("192.168.7.9")];
@@ -159,7 +159,7 @@ mod tests {
         state(name, &interfaces, &json!([local, way("eth1", 200), way("eth0", 100)]))
     }
 
-    /// Seen to fail with: any interface taken for the one with the default route; the tunnels' share left out.
+    /// Catches: any interface is treated as the default one; tunnel overhead is omitted.
     #[test]
     fn the_smallest_way_out_decides_and_is_named() {
         let packets = HostMtus::of(&[host("a", 1500), host("b", 9001), host("c", 9001)], 100);

@@ -1,8 +1,6 @@
-//! The network plugin that connects a cluster's pods, and its exchange for another one: what stands in the way, the nodes prepared, the
-//! plugin switched, every node told to reboot once, and what is left over removed.
+//! Network plugin migration: check for blockers, prepare the nodes, switch the plugin, reboot each node once, and clean up.
 //!
-//! In the order of a migration: [`check`], [`tunnels`], [`backup`], [`policies`], [`operator`], [`prepared`], [`switch`], [`reboot`], [`stranded`], [`egress`], [`remove`]. Of one that somebody else began: [`infer`].
-//! The migration that the network operator drives itself: [`live`].
+//! In migration order: [`check`], [`tunnels`], [`backup`], [`policies`], [`operator`], [`prepared`], [`switch`], [`reboot`], [`stranded`], [`egress`], [`remove`]. For an externally started migration: [`infer`]. For the operator-driven one: [`live`].
 
 pub mod backup;
 pub mod check;

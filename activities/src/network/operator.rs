@@ -1,4 +1,4 @@
-//! What the network operator is told, and waiting until it has applied it.
+//! Configures the network operator and waits until the config is applied.
 
 use std::time::Duration;
 
@@ -19,22 +19,21 @@ use crate::network::rbac::{LIST_EGRESS, PATCH_OPERATOR, READ_CONFIG, READ_OPERAT
 use crate::rbac::{CONFIG, MACHINE_CONFIG, Permission, on};
 use crate::text::requests::{ASSUMED, patch_line};
 
-/// How soon the network is looked at again.
+/// Poll interval.
 const PAUSE: Duration = Duration::from_secs(3);
 
-/// The operator reacts within seconds; after this long its silence is worth a word.
+/// The operator reacts within seconds; a longer silence is reported.
 const SILENCE: Duration = Duration::from_secs(45);
 
-/// Some errors of the operator, those of converting egress objects among them, stand only here.
+/// Some operator errors, including egress conversion errors, appear only here.
 pub(super) const OPERATOR_LOG: &str = "oc -n openshift-network-operator logs deployment/network-operator";
 
-/// Tells the network operator where to migrate to, with all settings in one patch: every node is given another machine configuration
-/// once, drained, and rebooted, a pool's at a time.
+/// Requests the migration with all settings in one patch. Each node gets a new machine config, drains and reboots once, in turn within its pool.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PrepareMigration {
     /// The plugin to migrate to.
     pub to: NetworkPlugin,
-    /// What is carried over.
+    /// The features to migrate.
     #[serde(default, skip_serializing_if = "Features::is_default")]
     pub features: Features,
     /// Settings of the new plugin.
@@ -42,12 +41,10 @@ pub struct PrepareMigration {
     pub settings: OvnSettings,
 }
 
-/// That the operator is told so.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MigrationRequested {
-    /// The generation of the object that has it.
+    /// The generation that includes the request.
     pub generation: i64,
-    /// Whether it was so already.
     pub already: bool,
 }
 
@@ -134,15 +131,13 @@ async fn refuse_unpaused_pools(cluster: &Cluster) -> Result<(), ActivityError> {
     Err(ActivityError::permanent(POOL_NOT_PAUSED, message))
 }
 
-/// The error code with which the way back is refused before anything is sent.
+/// The error code for a rollback refused before any write.
 pub const POOL_NOT_PAUSED: &str = "pool-not-paused";
 
 /// Writes the settings of a plugin that is not in use yet, which changes nothing on the nodes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ConfigurePlugin {
-    /// The plugin.
     pub plugin: NetworkPlugin,
-    /// Its settings.
     pub settings: OvnSettings,
 }
 
@@ -193,7 +188,7 @@ impl ClusterActivity for ConfigurePlugin {
     }
 }
 
-/// The operator's object with every field that it has.
+/// The operator's object with all its fields.
 async fn whole(cluster: &Cluster) -> Result<Value, ActivityError> {
     let found: RawNetworkOperator = cluster.must_get(None, CLUSTER).await?;
     Ok(json!({"metadata": {"generation": found.metadata.generation}, "spec": found.spec()}))
@@ -209,18 +204,16 @@ fn contains(object: &Value, patch: &Value) -> bool {
     }
 }
 
-/// Takes the migration out of what the network operator is told. Before the plugin is switched, this takes every node back; after it, it
-/// changes nothing on them.
+/// Removes the migration from the operator's config. Before the switch this reverts every node; afterwards it does not affect them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct EndMigration {
     /// The plugin that must be applied for this to be safe.
     pub applied: NetworkPlugin,
 }
 
-/// That no migration is asked for.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MigrationEnded {
-    /// Where it was to lead, if one was asked for.
+    /// The target of the removed migration, if any.
     pub was: Option<String>,
 }
 
@@ -288,20 +281,18 @@ impl ClusterActivity for EndMigration {
     }
 }
 
-/// Waits until the network operator has applied a plugin and a migration; its refusal ends the wait at once, in its words.
+/// Waits until the network operator has applied a plugin and a migration. A rejection fails the wait immediately, with the operator's message.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitNetworkOperator {
-    /// The plugin that it is to have applied.
+    /// The plugin it must have applied.
     pub applied: NetworkPlugin,
-    /// The migration that it is to have accepted.
+    /// The migration it must have accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<NetworkPlugin>,
 }
 
-/// That the operator has applied it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NetworkApplied {
-    /// What was seen.
     pub evidence: String,
 }
 
@@ -364,8 +355,7 @@ impl ClusterActivity for AwaitNetworkOperator {
     }
 }
 
-/// What the operator will not do until a person changes its configuration. It tries again after its other errors, and a run that stopped
-/// for one of them after the switch would prolong the outage.
+/// An error that needs a manual config change. The operator retries other errors, and stopping for one after the switch would prolong the outage.
 pub(super) fn refusal(operator: &ClusterOperator) -> Option<&Condition> {
     let reasons = ["InvalidOperatorConfig", "InvalidClusterConfig", "NetworkTypeMigrationFailed"];
     operator.holds("Degraded").filter(|found| reasons.contains(&found.reason.as_str()))

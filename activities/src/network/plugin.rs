@@ -2,27 +2,26 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// What connects the pods of all nodes.
+/// A cluster's pod network plugin.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub enum NetworkPlugin {
-    /// OVN-Kubernetes.
     #[serde(rename = "OVNKubernetes")]
     OvnKubernetes,
-    /// OpenShift SDN; releases since 4.17 do not have it.
+    /// Removed in 4.17.
     #[serde(rename = "OpenShiftSDN")]
     OpenShiftSdn,
-    /// Kuryr, on OpenStack; releases since 4.15 do not have it.
+    /// For OpenStack; removed in 4.15.
     #[serde(rename = "Kuryr")]
     Kuryr,
 }
 
 impl NetworkPlugin {
-    /// Whether nodes must not get its machine configuration before the switch: that of OpenShift SDN removes the bridges of OVN-Kubernetes.
+    /// Whether its machine config must wait until after the switch: OpenShift SDN's removes the OVN-Kubernetes bridges.
     pub fn is_prepared_after_switch(self) -> bool {
         self == Self::OpenShiftSdn
     }
 
-    /// The workflow that leads away from it.
+    /// The workflow that migrates away from it.
     pub fn workflow(self) -> &'static str {
         match self {
             Self::OpenShiftSdn => "sdn-to-ovn",
@@ -31,10 +30,9 @@ impl NetworkPlugin {
         }
     }
 
-    /// Every plugin.
     pub const ALL: [Self; 3] = [Self::OvnKubernetes, Self::OpenShiftSdn, Self::Kuryr];
 
-    /// As the network objects name it: `OVNKubernetes`.
+    /// The name in the network objects: `OVNKubernetes`.
     pub fn name(self) -> &'static str {
         match self {
             Self::OvnKubernetes => "OVNKubernetes",
@@ -43,12 +41,11 @@ impl NetworkPlugin {
         }
     }
 
-    /// The plugin of this name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|plugin| plugin.name() == name)
     }
 
-    /// As people say it: `OVN-Kubernetes`.
+    /// The display name: `OVN-Kubernetes`.
     pub fn title(self) -> &'static str {
         match self {
             Self::OvnKubernetes => "OVN-Kubernetes",
@@ -66,7 +63,7 @@ impl NetworkPlugin {
         }
     }
 
-    /// The DaemonSet of its namespace that connects the pods of every node.
+    /// The DaemonSet that provides pod networking on each node.
     pub fn daemons(self) -> &'static str {
         match self {
             Self::OvnKubernetes => "ovnkube-node",
@@ -75,7 +72,7 @@ impl NetworkPlugin {
         }
     }
 
-    /// Under which field of `spec.defaultNetwork` its settings stand.
+    /// Its settings field in `spec.defaultNetwork`.
     pub fn settings_field(self) -> &'static str {
         match self {
             Self::OvnKubernetes => "ovnKubernetesConfig",

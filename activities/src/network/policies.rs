@@ -1,5 +1,4 @@
-//! Policies of the hosts' own network that hold the interface on which the new plugin makes its bridge: found, copied, deleted by name
-//! and uid. Deleting a policy leaves the hosts as they are.
+//! Finds, backs up and deletes (by name and UID) host network policies that manage the interface needed for the new plugin's bridge. Deleting a policy does not change the hosts.
 
 use std::collections::BTreeSet;
 
@@ -15,18 +14,17 @@ use crate::network::rbac::HOST_POLICIES;
 use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
 
-/// A policy that has to go before hosts are prepared.
+/// A policy that must be deleted before hosts are prepared.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostPolicy {
-    /// Its name.
     pub name: String,
-    /// Its uid: another one of this name is left alone.
+    /// A policy with the same name but another UID is left alone.
     pub uid: String,
-    /// What it configures that is in the way.
+    /// The conflicting configuration.
     pub why: String,
 }
 
-/// The policies that are in the way of the bridge, by name.
+/// The policies that conflict with the bridge, by name.
 pub(super) fn in_the_way(policies: &[NodeNetworkPolicy], states: &[NodeNetworkState]) -> Vec<HostPolicy> {
     let taken = taken_interfaces(states);
     let mut found: Vec<HostPolicy> = policies
@@ -56,8 +54,7 @@ pub(super) fn taken_interfaces(states: &[NodeNetworkState]) -> BTreeSet<&str> {
     taken
 }
 
-/// Why an interface of a policy is in the way, if it is. Where no host tells its routes, every interface that may have one counts, and so
-/// does one whose name is only known on the hosts.
+/// Why a policy's interface conflicts, if it does. If no host reports routes, any interface that could have one counts, as does one whose name is resolved only on the hosts.
 fn reason(interface: &HostInterface, taken: &BTreeSet<&str>) -> Option<String> {
     let name = interface.name.as_str();
     if taken.contains(name) || name == "br-ex" {
@@ -71,23 +68,21 @@ fn reason(interface: &HostInterface, taken: &BTreeSet<&str>) -> Option<String> {
         .then(|| format!("it configures {name}, and no host reports which interface has its default route"))
 }
 
-/// Copies policies before they are deleted.
+/// Backs up policies before they are deleted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct BackUpHostPolicies {
-    /// The run's own folder under [`Cluster::files`]; made if it is not there, 0700.
+    /// The run's directory under [`Cluster::files`]; created with mode 0700 if missing.
     pub folder: String,
-    /// Which.
     pub policies: Vec<HostPolicy>,
 }
 
-/// A copy of policies.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PoliciesCopy {
-    /// Where it is, 0600.
+    /// The file has mode 0600.
     pub path: String,
-    /// SHA-256 of it, in hexadecimal digits.
+    /// Hex-encoded.
     pub sha256: String,
-    /// How they are made again by hand.
+    /// How to restore them manually.
     pub evidence: String,
 }
 
@@ -140,22 +135,18 @@ impl ClusterActivity for BackUpHostPolicies {
     }
 }
 
-/// Deletes a policy of the hosts' network, by its uid.
+/// Deletes a host network policy by UID.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DeleteHostPolicy {
-    /// Which.
     pub policy: HostPolicy,
 }
 
-/// What became of it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HostPolicyDeleted {
-    /// It is deleted.
     Deleted,
-    /// It is not there any more.
     Gone,
-    /// There is another one of this name now, which was left alone.
+    /// A different policy now has this name and was left alone.
     Another,
 }
 

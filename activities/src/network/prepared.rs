@@ -1,4 +1,4 @@
-//! The proof that every host is prepared for the new plugin, before the old one is taken away.
+//! Verifies that every host is prepared for the new plugin before the old one is removed.
 
 use std::collections::BTreeMap;
 
@@ -14,23 +14,22 @@ use crate::rbac::{MACHINE_CONFIG, Permission, on};
 use crate::text::list;
 use crate::text::requests::ASSUMED;
 
-/// The unit that makes the host's bridges before the kubelet starts.
+/// The unit that creates the host's bridges before the kubelet starts.
 const UNIT: &str = "ovs-configuration.service";
 
-/// How many nodes are named in an error.
+/// Maximum nodes listed per error.
 const MAX_LISTED: usize = 5;
 
-/// Looks at the machine configuration that every node runs: one that was not prepared comes back from its reboot without a network.
+/// Checks each node's current machine config: an unprepared node has no network after its reboot.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CheckPrepared {
     /// The plugin that they must be prepared for.
     pub to: NetworkPlugin,
 }
 
-/// That every node is prepared, and which boot each is in.
+/// Confirms that every node is prepared.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NodesPrepared {
-    /// What was seen.
     pub evidence: String,
 }
 
@@ -89,11 +88,11 @@ impl ClusterActivity for CheckPrepared {
     }
 }
 
-/// Configurations by name; none for one that is gone.
+/// Configs by name; `None` if deleted.
 pub(super) type Configs = BTreeMap<String, Option<MachineConfig>>;
 
 impl CheckPrepared {
-    /// The configurations that nodes run, those that are known already among them.
+    /// The nodes' current configs, including those already `known`.
     pub(super) async fn configs(&self, cluster: &Cluster, nodes: &[Node], known: &Configs) -> Result<Configs, ActivityError> {
         let mut configs = known.clone();
         for config in nodes.iter().map(Node::current_config).filter(|config| !config.is_empty()) {
@@ -106,7 +105,7 @@ impl CheckPrepared {
     }
 }
 
-/// Why a node is not prepared for a plugin; none if it is.
+/// Why a node is not prepared for a plugin; `None` if it is.
 pub(super) fn trouble(node: &Node, to: NetworkPlugin, configs: &Configs) -> Option<String> {
     let (name, current, desired, state) = (node.name(), node.current_config(), node.desired_config(), node.config_state());
     if current.is_empty() {

@@ -33,7 +33,7 @@ pub(super) const CHECK_TO_OVN: &[Permission] = &[
 pub(super) const CHECK_FROM_SDN: &[Permission] =
     &[within("openshift-sdn", "list", "apps", "daemonsets"), on("list", "rbac.authorization.k8s.io", "clusterroles")];
 
-/// A command in a container is asked for with GET where it goes over a WebSocket, and with POST elsewhere.
+/// Exec uses GET over WebSocket, and POST otherwise.
 pub(super) const EXEC_ON_HOSTS: &[Permission] = &[
     on("get", "", "nodes"),
     on("list", "", "nodes"),

@@ -1,4 +1,4 @@
-//! What is left of the old plugin, removed once the cluster is well: its settings, and its namespace by uid.
+//! Removes the old plugin's settings and namespace (by UID) once the cluster is healthy.
 
 use std::time::Duration;
 
@@ -16,17 +16,15 @@ use crate::text::requests::{ASSUMED, patch_line};
 
 const PAUSE: Duration = Duration::from_secs(3);
 
-/// Takes the settings of a plugin out of what the network operator is told.
+/// Removes a plugin's settings from the network operator's config.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ClearPluginSettings {
     /// The plugin, which must not be the managed one.
     pub plugin: NetworkPlugin,
 }
 
-/// That they are not there.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SettingsCleared {
-    /// Whether they were not there already.
     pub already: bool,
 }
 
@@ -86,24 +84,21 @@ impl ClusterActivity for ClearPluginSettings {
     }
 }
 
-/// Deletes the namespace that the old plugin lived in, by its uid.
+/// Deletes the old plugin's namespace by UID.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DeleteNamespace {
-    /// Its name.
     pub name: String,
-    /// The one that was seen before the migration; another one of this name is left alone.
+    /// The UID from before the migration; a recreated namespace is left alone.
     pub uid: String,
 }
 
-/// What became of it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NamespaceDeleted {
-    /// It is asked to go.
+    /// Deletion was requested.
     Deleted,
-    /// It is not there any more.
     Gone,
-    /// There is another one of this name now, which was left alone.
+    /// A different namespace now has this name and was left alone.
     Another,
 }
 
@@ -150,16 +145,15 @@ impl ClusterActivity for DeleteNamespace {
     }
 }
 
-/// Waits until a namespace is gone, and says what holds it.
+/// Waits until a namespace is gone, and reports what blocks it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitNamespaceGone {
-    /// Its name.
     pub name: String,
-    /// The one that was deleted.
+    /// The UID of the deleted namespace.
     pub uid: String,
 }
 
-/// What holds a namespace, in the words of whoever deletes what is in it.
+/// The namespace controller's explanation of what blocks deletion.
 fn what_holds(found: &Namespace) -> String {
     let finalizers = found.metadata.finalizers.iter().flatten().map(|one| format!("held by {one}"));
     let remaining = |condition: &&Condition| condition.kind.starts_with("Namespace") && condition.status == Status::True;
@@ -168,10 +162,8 @@ fn what_holds(found: &Namespace) -> String {
     if all.is_empty() { String::new() } else { format!(": {}", all.join("; ")) }
 }
 
-/// That it is gone.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NamespaceGone {
-    /// What was seen.
     pub evidence: String,
 }
 

@@ -9,49 +9,44 @@ use serde_json::{Value, json};
 /// The default port of OVN-Kubernetes' tunnels.
 pub(super) const GENEVE_PORT: u16 = 6081;
 
-/// Settings of the new plugin; what is absent is as the plugin has it by itself.
+/// Settings of the new plugin. Unset fields use the plugin's defaults.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct OvnSettings {
-    /// The largest packet of a pod, in bytes: at least 100 less than the smallest of any node, or 50 for OpenShift SDN.
+    /// The pod MTU: at least 100 bytes below the smallest node MTU, or 50 for OpenShift SDN.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mtu: Option<u32>,
     /// The UDP port of its tunnels.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub geneve_port: Option<u16>,
-    /// The UDP port of OpenShift SDN's tunnels, on the way back.
+    /// The UDP port of OpenShift SDN's tunnels, for a rollback.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vxlan_port: Option<u16>,
-    /// Its own IPv4 addresses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub v4_internal_subnet: Option<Ipv4Net>,
-    /// Its own IPv6 addresses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub v6_internal_subnet: Option<Ipv6Net>,
 }
 
-/// Which features' settings are carried over; the network operator carries all over that are not named.
+/// Which features to migrate. The network operator migrates unset ones.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Features {
-    /// Egress addresses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub egress_ip: Option<bool>,
-    /// Egress firewalls.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub egress_firewall: Option<bool>,
-    /// Multicast.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub multicast: Option<bool>,
 }
 
-/// Where pods get their addresses from.
+/// A pod address range.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterRange {
     /// `10.128.0.0/14`.
     pub cidr: IpNet,
-    /// The length of each node's share.
+    /// The prefix length of each node's subnet.
     pub host_prefix: u8,
 }
 
@@ -62,12 +57,11 @@ impl fmt::Display for ClusterRange {
 }
 
 impl OvnSettings {
-    /// Whether nothing was settled.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }
 
-    /// As the new plugin's part of `spec.defaultNetwork` has it, what was settled only.
+    /// The plugin's section of `spec.defaultNetwork`, with only the fields that are set.
     pub(super) fn to_config(&self) -> Value {
         let mut config = json!({});
         if let Some(mtu) = self.mtu {
@@ -90,7 +84,6 @@ impl OvnSettings {
 }
 
 impl Features {
-    /// Whether nothing was settled.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }
@@ -107,7 +100,7 @@ impl Features {
         self.multicast != Some(false)
     }
 
-    /// As `spec.migration.features` has it.
+    /// The value for `spec.migration.features`.
     pub(super) fn to_config(self) -> Value {
         let mut config = json!({});
         let named = [("egressIP", self.egress_ip), ("egressFirewall", self.egress_firewall), ("multicast", self.multicast)];
@@ -131,7 +124,7 @@ mod tests {
         assert_eq!(OvnSettings::default().to_config(), json!({}));
         let features = Features { egress_ip: Some(false), ..Features::default() };
         assert_eq!(features.to_config(), json!({"egressIP": false}));
-        // A typing error of the vendor's own page, and a number that is none.
+        // A typo from the vendor's own page, and an invalid number.
         assert!(serde_json::from_value::<OvnSettings>(json!({"v4_internal_subnet": "10064.0.0/16"})).is_err());
         assert!(serde_json::from_value::<ClusterRange>(json!({"cidr": "10.128.0.0/14", "hostPrefix": "23"})).is_err());
     }

@@ -1,5 +1,4 @@
-//! Nodes on which pods find no network after the reboots. The vendor's advice is to reboot such a node once more, which is a person's
-//! decision.
+//! Finds nodes whose pods have no network after the reboots. The vendor advises another reboot, which is left to the user.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,38 +12,35 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
 
-/// All pods are listed, page by page; those of a node start within a few minutes.
+/// Each poll lists all pods, and a node's pods take a few minutes to start.
 const PAUSE: Duration = Duration::from_secs(60);
 
 /// One pod that does not come up says nothing about its node.
 const FEWEST: usize = 2;
 
-/// Waits until pods are up on every node, but not for ever, and names the nodes on which most are not.
+/// Waits a limited time for pods on every node, and reports nodes where most are not ready.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitPods {
-    /// How long they are given.
+    /// Timeout.
     pub minutes: u32,
 }
 
-/// Where pods come up.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PodsObservation {
     /// The nodes on which most pods are not ready, by name.
     pub stranded: Vec<Stranded>,
-    /// What was seen.
     pub evidence: String,
 }
 
 /// A node on which most pods are not ready.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Stranded {
-    /// The node.
     pub node: NodeName,
-    /// What was seen there: `7 of 9 pods are not ready, such as shop/web-1`.
+    /// For example `7 of 9 pods are not ready, such as shop/web-1`.
     pub why: String,
 }
 
-/// The pods of a node that need the pods' network.
+/// A node's pods that use the pod network.
 #[derive(Default)]
 struct NodePodCounts {
     all: usize,
@@ -98,7 +94,7 @@ impl ClusterActivity for AwaitPods {
 fn judge(pods: &[Pod]) -> PodsObservation {
     let mut nodes: BTreeMap<&str, NodePodCounts> = BTreeMap::new();
     for pod in pods {
-        // A pod on its host's network starts whatever became of the other one.
+        // Host-network pods start regardless of the pod network.
         let Some(node) = pod.spec.node_name.as_deref().filter(|_| !pod.spec.host_network) else { continue };
         if pod.metadata.deletion_timestamp.is_some() || matches!(pod.status.phase.as_deref(), Some("Succeeded" | "Failed")) {
             continue;
@@ -131,7 +127,7 @@ mod tests {
 
     use super::*;
 
-    /// Seen to fail with: pods of the hosts' network counted; half of the pods taken for most.
+    /// Catches: host-network pods are counted; half counts as most.
     #[test]
     fn a_node_is_stranded_if_most_of_its_pods_are() {
         let pod = |node: &str, ready: bool, more: serde_json::Value| {

@@ -18,24 +18,23 @@ use crate::text::requests::{ASSUMED, patch_line};
 /// Switches the cluster to another plugin: from here on pods reach each other only where both nodes have rebooted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SwitchPlugin {
-    /// The plugin now.
+    /// The current plugin.
     pub from: NetworkPlugin,
     /// The plugin to switch to.
     pub to: NetworkPlugin,
-    /// Other addresses for the pods, if they are to change.
+    /// New pod ranges, if they change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cluster_network: Vec<ClusterRange>,
 }
 
-/// That the switch is asked for.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PluginSwitched {
-    /// `spec.networkType` as it is.
+    /// The current `spec.networkType`.
     pub network_type: String,
 }
 
 impl SwitchPlugin {
-    /// Refused if somebody switched it meanwhile.
+    /// Fails if the plugin was switched concurrently.
     fn patch(&self) -> Patch {
         let mut operations = vec![
             json!({"op": "test", "path": "/spec/networkType", "value": self.from.name()}),
@@ -113,25 +112,24 @@ impl ClusterActivity for SwitchPlugin {
     }
 }
 
-/// Where multus lives, and its DaemonSet.
+/// The Multus namespace and DaemonSet.
 const MULTUS: (&str, &str) = ("openshift-multus", "multus");
 
-/// How soon multus is looked at again.
+/// Poll interval.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// Waits for multus to be rolled out, but not for ever: on nodes whose network is gone it can't be, and it proves nothing.
+/// Waits a limited time for the Multus rollout. It cannot finish on nodes without a network, and proves nothing.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitMultus {
-    /// How long at most.
+    /// Timeout.
     pub minutes: u32,
 }
 
-/// How far multus came.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MultusObservation {
     /// Whether all of its pods are new and ready.
     pub complete: bool,
-    /// What was seen last.
+    /// The last observation.
     pub evidence: String,
 }
 

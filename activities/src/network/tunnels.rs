@@ -1,4 +1,4 @@
-//! Whether the cloud lets the new plugin's tunnels through between the nodes, as far as the security groups of their ports tell.
+//! Checks that the nodes' security groups allow the new plugin's tunnels.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,26 +17,25 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{Permission, on};
 use crate::text::list;
 
-/// A cloud's services answer a few dozen requests a second.
+/// Cloud services handle a few dozen requests per second.
 const CONCURRENCY: usize = 8;
 
-/// How many nodes are named in a line.
+/// Maximum nodes listed per line.
 const MAX_LISTED: usize = 5;
 
-/// Looks whether every node may send UDP to every other at the port of the tunnels.
+/// Checks that UDP on the tunnel port is allowed between all nodes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CheckTunnels {
     /// The cloud's name in `clouds.yaml`.
     pub cloud: String,
-    /// The port, if it is not the usual one.
+    /// Overrides the default port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
 }
 
-/// What was found.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct TunnelsObservation {
-    /// What must be mended first, one line each.
+    /// Problems to fix first, one line each.
     pub blockers: Vec<String>,
 }
 
@@ -45,7 +44,7 @@ pub struct TunnelsObservation {
 struct TunnelEndpoint {
     name: String,
     address: Option<IpAddr>,
-    /// The security groups of its ports; none if the cloud lets everything through.
+    /// The security groups of its ports; `None` if traffic is unfiltered.
     groups: Option<Vec<String>>,
 }
 
@@ -94,7 +93,7 @@ impl ClusterActivity for CheckTunnels {
 impl TunnelEndpoint {
     async fn read(cloud: &Cloud<'_>, boot: Boot) -> Result<Self, ActivityError> {
         let place = Self { name: boot.node.to_string(), address: boot.addresses.first().copied(), groups: None };
-        // Whoever is no server of this cloud is none of its firewall's, either.
+        // A node outside this cloud is not subject to its firewall.
         let Some(server) = boot.server else { return Ok(place) };
         let ports: Vec<Port> = cloud.list(&[("device_id", server.as_str())]).await?;
         let is_open = ports.is_empty() || ports.iter().any(|port| port.port_security_enabled == Some(false));
@@ -133,7 +132,7 @@ impl CheckTunnels {
     }
 }
 
-/// Whether a rule is about UDP that comes in at a port.
+/// Whether a rule allows inbound UDP on a port.
 fn lets_in(rule: &GroupRule, port: u16) -> bool {
     let is_udp = matches!(rule.protocol.as_deref(), None | Some("any" | "udp" | "17"));
     let from = rule.port_range_min.unwrap_or(0);
@@ -141,7 +140,7 @@ fn lets_in(rule: &GroupRule, port: u16) -> bool {
     rule.direction == "ingress" && is_udp && (from..=to).contains(&port)
 }
 
-/// Whether a rule is about what a node sends.
+/// Whether a rule matches traffic from a node.
 fn comes_from(rule: &GroupRule, from: &TunnelEndpoint) -> bool {
     match (&rule.remote_group_id, &rule.remote_ip_prefix) {
         (Some(group), _) => from.groups.iter().flatten().any(|own| own == group),
@@ -159,7 +158,7 @@ mod tests {
 
     use super::*;
 
-    /// Seen to fail with: rules for TCP counted; a rule of another group taken for one of the sender's.
+    /// Catches: TCP rules are counted; a rule for another group matches the sender.
     #[test]
     fn every_node_must_hear_every_other() {
         let place = |name: &str, last: u8, groups: Option<&[&str]>| TunnelEndpoint {

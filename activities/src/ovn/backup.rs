@@ -1,4 +1,4 @@
-//! A copy of each database before it is changed, kept on the operator's machine beside the journal.
+//! Backs up each database before a change. Stored locally next to the journal.
 
 mod copy;
 
@@ -19,21 +19,19 @@ use crate::ovn::rbac::READ_CENTRAL;
 use crate::rbac::Permission;
 use copy::Copy;
 
-/// A database of half a gigabyte over a slow line; workflows allow for a little more.
+/// Enough for half a gigabyte over a slow link; workflows allow slightly more.
 const LIMIT: Duration = Duration::from_secs(25 * 60);
-/// The same for the command, which would else go on in the pod when nobody listens any more.
+/// The same timeout for the command, which would otherwise keep running in the pod.
 const COMMAND_LIMIT: &str = "--timeout=1500";
 /// Far above any database that OVN works with.
 const MAX_BYTES: u64 = 1 << 30;
 
-/// Copies a database from a member that is alive, and checks that the copy is whole.
+/// Backs up a database from a live member and verifies that the copy is complete.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct BackUpDatabase {
-    /// The database.
     pub database: Database,
-    /// The run's own folder under [`Cluster::files`] of the machine that makes the copy; made if it is not there, 0700.
+    /// The run's directory under [`Cluster::files`] on the machine taking the backup; created with mode 0700 if missing.
     pub folder: String,
-    /// The namespace of Kube-OVN.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub namespace: OvnNamespace,
 }
@@ -41,13 +39,12 @@ pub struct BackUpDatabase {
 /// A copy of a database.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DatabaseCopy {
-    /// Where it is, 0600.
+    /// The file has mode 0600.
     pub path: String,
-    /// Its size in bytes.
     pub bytes: u64,
-    /// SHA-256 of it, in hexadecimal digits.
+    /// Hex-encoded.
     pub sha256: String,
-    /// From which pod it came, and how it is put back by hand.
+    /// The source pod, and how to restore manually.
     pub evidence: String,
 }
 
@@ -111,7 +108,7 @@ struct BackupSource {
     role: &'static str,
 }
 
-/// The members to copy from: a follower that has everything first, because the leader has more to do.
+/// Backup sources, a caught-up follower first because the leader is busier.
 fn sources(raft: &Raft) -> Vec<BackupSource> {
     let caught_up = |server: &&RaftMember| server.standing == RaftMemberState::Follower && server.behind.unwrap_or_default() == 0;
     let of = |server: &RaftMember, role| server.pod.clone().map(|pod| BackupSource { pod, role });
@@ -122,7 +119,7 @@ fn sources(raft: &Raft) -> Vec<BackupSource> {
 }
 
 impl BackUpDatabase {
-    /// Copies from one member into a file that is not the copy yet; the inner error is for the next member to do better.
+    /// Copies from one member to a temporary file. An inner error means try the next member.
     async fn fetch(
         &self,
         cx: &ActivityContext<Cluster>,
@@ -133,7 +130,7 @@ impl BackUpDatabase {
         let path = folder.join(format!(".{}-{}.part", self.database.file(), attempt.command.0));
         let mut file = copy::create(&path).await?;
         let socket = format!("unix:{}", self.database.socket());
-        // A client may pass over a follower otherwise, by its own documentation; this one has everything.
+        // Per its documentation, the client may otherwise skip followers; this one is caught up.
         let words = ["ovsdb-client", "--no-leader-only", COMMAND_LIMIT, "backup", socket.as_str(), schema];
         let exec = Exec {
             namespace: self.namespace.as_str(),
@@ -156,11 +153,11 @@ impl BackUpDatabase {
         copy::examine(path, schema).await
     }
 
-    /// Gives a copy its name, which has the first digits of its hash: the same copy is there once.
+    /// Renames a backup to include its hash prefix, which deduplicates identical copies.
     async fn keep(&self, folder: &Path, copy: Copy, source: &BackupSource) -> Result<DatabaseCopy, ActivityError> {
         let path = folder.join(format!("{}-{}.db", self.database.schema(), &copy.sha256[..16]));
         if copy::is_same(&path, &copy).await {
-            // What can't be removed is found by whoever looks into the folder, and is harmless.
+            // A leftover file is harmless and easy to spot.
             let _ = fs::remove_file(&copy.path).await;
         } else {
             copy::publish(&copy.path, &path, folder).await?;

@@ -1,4 +1,4 @@
-//! The Deployment ovn-central: its replicas and the addresses that its pods are started with, in one change.
+//! Changes the ovn-central Deployment's replicas and member addresses in one patch.
 
 mod members;
 mod pod;
@@ -19,18 +19,18 @@ use super::observe::{CentralObservation, look};
 use super::template::AddressVariable;
 use super::{Central, Database, DisruptiveAction, OvnNamespace, allow};
 
-/// The Deployment, and the label `app` of its pods.
+/// The Deployment's name, and its pods' `app` label.
 pub(super) const NAME: &str = "ovn-central";
 /// The container with both databases.
 pub(super) const CONTAINER: &str = "ovn-central";
-/// The variable that has the members' addresses.
+/// The variable that lists the member addresses.
 pub(super) const NODE_IPS: &str = "NODE_IPS";
 
-/// How often a guard that says no is asked again before it is believed: leaders are busy for moments.
+/// Guard checks before a refusal is final: leaders can be briefly busy.
 const POLLS: u32 = 5;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Looks at both databases, and lets an act pass only if one look shows that both let it.
+/// Permits an action only if both databases allow it in the same observation.
 pub(super) async fn permitted(
     cx: &ActivityContext<Cluster>,
     namespace: &OvnNamespace,
@@ -55,7 +55,7 @@ fn allowed(central: &Central, database: Database, act: DisruptiveAction) -> Resu
     Ok(())
 }
 
-/// `NODE_IPS` as the template has it.
+/// `NODE_IPS` from the pod template.
 fn told(deployment: &Deployment) -> Result<AddressVariable, ActivityError> {
     AddressVariable::read(&deployment.spec.template.spec, CONTAINER, NODE_IPS).map_err(|why| {
         let message = format!("the members of ovn-central can't be read from its Deployment: {why}; check it, then plan again");

@@ -1,4 +1,4 @@
-//! Whether ovn-central is fit for a change of its members, before anything is changed.
+//! Preflight for an ovn-central membership change.
 
 use std::net::IpAddr;
 
@@ -17,46 +17,43 @@ use crate::rbac::Permission;
 mod judge;
 mod version;
 
-/// Looks at ovn-central and judges whether its members may be changed so.
+/// Checks whether a membership change is safe.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CheckCentral {
-    /// The node that shall leave; a member whose node is gone, by its address.
+    /// The node to remove, or the member's address if its node is gone.
     pub remove: Option<NodeName>,
-    /// The node that shall join.
+    /// The node to add.
     pub add: Option<NodeName>,
     /// Whether the new one joins before the old one leaves.
     #[serde(default)]
     pub add_first: bool,
 }
 
-/// ovn-central before a change, and what speaks against it.
+/// The state of ovn-central before a change, and any blockers.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CentralReport {
-    /// As it was seen.
     pub central: Central,
-    /// The member that shall leave.
+    /// The member to remove.
     pub leaving: Option<Leaving>,
-    /// The address of the node that shall join.
+    /// The address of the node to add.
     pub joining: Option<IpAddr>,
     /// How many nodes the cluster has.
     #[serde(default)]
     pub nodes: u32,
-    /// What forbids the change, one line each, with the evidence and what to do.
+    /// One line each, with evidence and remedy.
     pub blockers: Vec<String>,
-    /// What a person should know; it stops nothing.
     pub warnings: Vec<String>,
-    /// How Kube-OVN is installed; none in runs that were recorded before it was read.
+    /// `None` in runs recorded before this field existed.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub installation: Option<Installation>,
 }
 
 impl CentralReport {
-    /// The namespace of Kube-OVN.
     pub fn namespace(&self) -> OvnNamespace {
         self.installation.as_ref().map(|found| found.namespace.clone()).unwrap_or_default()
     }
 
-    /// What keeps the next upgrade of Kube-OVN from undoing the change.
+    /// How to keep the next Kube-OVN upgrade from undoing the change.
     pub fn upgrade_advice(&self) -> Option<String> {
         let stays = |member: &IpAddr| self.leaving.as_ref().is_none_or(|leaving| leaving.address != *member);
         let members: Vec<IpAddr> = self.central.node_ips.iter().copied().filter(stays).chain(self.joining).collect();
@@ -64,19 +61,18 @@ impl CentralReport {
     }
 }
 
-/// The member that shall leave, in both databases.
+/// The member to remove from both databases.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Leaving {
-    /// Its node, or its address if that is gone.
+    /// The node name, or the address if the node is gone.
     pub node: NodeName,
-    /// Its address.
     pub address: IpAddr,
-    /// Whether its node is gone from the cluster; it is named by its address then.
+    /// Whether the node is gone; the member is then identified by address.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gone: bool,
-    /// Its pod of ovn-central, if there is one.
+    /// Its ovn-central pod, if any.
     pub pod: Option<super::CentralPod>,
-    /// What it is in each database, northbound first.
+    /// Its server in each database, northbound first.
     pub servers: Vec<LeavingServer>,
 }
 
@@ -88,18 +84,17 @@ impl Leaving {
     }
 }
 
-/// A server that shall leave a database.
+/// A server to remove from a database.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LeavingServer {
-    /// The database.
     pub database: Database,
     /// The cluster that it belongs to.
     pub cluster: Uuid,
-    /// Its full id, if it told it.
+    /// The full ID, if the server reported it.
     pub id: Option<Uuid>,
-    /// The first digits of its id.
+    /// The ID prefix.
     pub short: String,
-    /// Whether it leads.
+    /// Whether it is the leader.
     pub leads: bool,
 }
 
@@ -126,7 +121,7 @@ impl Activity for CheckCentral {
             if report.blockers.is_empty() {
                 break;
             }
-            // A leader is busy for moments, and an election is over in seconds: what forbids it is believed if it stays.
+            // Busy leaders and elections pass in seconds, so only persistent blockers count.
             cx.progress(report.blockers.join("; "));
             cx.sleep(PAUSE).await;
             report = judge::judge(&self, &look(cx.world(), &namespace).await?, &directory);

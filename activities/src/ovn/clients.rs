@@ -1,4 +1,4 @@
-//! The workloads that are told where the databases are, and the restart of those that only learn it so.
+//! Workloads configured with the database addresses, and restarts for those that need one.
 
 mod pods;
 mod rollout;
@@ -24,27 +24,25 @@ pub use pods::{ListStalePods, OvsPod, RestartOvsPod};
 pub use rollout::{AwaitClient, ClientRolledOut};
 use workload::ClientWorkload;
 
-/// The variable that has the addresses.
+/// The variable that lists the addresses.
 const OVN_DB_IPS: &str = "OVN_DB_IPS";
 
-/// Who is told first: without it a node's datapath is not programmed; the controller is next, all others can wait.
+/// Update order: ovs-ovn, which programs each node's datapath, then the controller. The rest can wait.
 const FIRST: [&str; 2] = ["ovs-ovn", CONTROLLER];
 const CONTROLLER: &str = "kube-ovn-controller";
 
-/// A workload that is told where the databases are.
+/// A workload configured with the database addresses.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OvnClient {
-    /// Which sort of workload.
     pub kind: ClientKind,
-    /// Its name: `ovs-ovn`, `kube-ovn-controller`, `ovs-ovn-dpdk`, `ovn-ic-controller`.
+    /// For example `ovs-ovn`, `kube-ovn-controller`, `ovs-ovn-dpdk`, `ovn-ic-controller`.
     pub name: String,
-    /// The container whose environment has it.
+    /// The container that has the variable.
     pub container: String,
-    /// The addresses that it is told.
+    /// The configured addresses.
     pub addresses: Vec<IpAddr>,
-    /// Whether its pods must be deleted to take up a change: the strategy `OnDelete`.
+    /// Whether the strategy is `OnDelete`, so pods must be deleted to pick up a change.
     pub on_delete: bool,
-    /// The namespace of Kube-OVN.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub namespace: OvnNamespace,
     /// Whether it runs one replica on each member's node, as the install script's controller does; its replicas then follow the members.
@@ -52,19 +50,15 @@ pub struct OvnClient {
     pub per_member: bool,
 }
 
-/// A sort of workload.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum ClientKind {
-    /// A Deployment.
     Deployment,
-    /// A DaemonSet.
     DaemonSet,
 }
 
 /// Lists the workloads that carry `OVN_DB_IPS`: ovs-ovn first, then the controller, then whatever else does.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ListClients {
-    /// The namespace of Kube-OVN.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub namespace: OvnNamespace,
 }
@@ -117,7 +111,7 @@ impl ClusterActivity for ListClients {
     }
 }
 
-/// The containers of a workload that are told. An empty list means that they find the databases by their Services.
+/// A workload's containers with configured addresses. An empty address list means they use the Services.
 fn clients(
     namespace: &OvnNamespace,
     kind: ClientKind,
@@ -156,19 +150,17 @@ fn unreadable(name: &str, why: &str) -> ActivityError {
     ActivityError::permanent("addresses-unreadable", message)
 }
 
-/// Tells a workload where the databases are; refuses if it was told neither the one nor the other before.
+/// Sets a workload's database addresses. Refuses if it has neither the old nor the new ones.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SetDatabaseAddresses {
-    /// The workload as it was.
+    /// The workload before the change.
     pub client: OvnClient,
-    /// The addresses as they shall be.
+    /// The desired addresses.
     pub addresses: Vec<IpAddr>,
 }
 
-/// That a workload is told.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AddressesSet {
-    /// Whether it was told so already.
     pub already: bool,
 }
 

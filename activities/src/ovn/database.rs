@@ -4,13 +4,13 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// One of OVN's two databases; each is a raft of its own.
+/// One of OVN's two databases; each is a separate Raft cluster.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Database {
-    /// What the network should be.
+    /// The desired network state.
     Northbound,
-    /// What it is made into for the nodes.
+    /// Its translation for the nodes.
     Southbound,
 }
 

@@ -1,4 +1,4 @@
-//! The directory of the databases on a node's disk: looked at, and moved aside; never deleted.
+//! Inspects a node's database directory and moves it aside; never deletes it.
 
 mod aside;
 mod host;

@@ -1,4 +1,4 @@
-//! What is known of ovn-central: its objects, its pods, and the raft of each database as all of its servers together tell it.
+//! The observed state of ovn-central: objects, pods, and each database's Raft state across all servers.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -9,18 +9,17 @@ use windlass_cluster::NodeName;
 
 use super::Database;
 
-/// ovn-central as one look shows it.
+/// One observation of ovn-central.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Central {
-    /// Kube-OVN's version, from the tag of the image: `1.13.2`; none if the tag tells none.
+    /// The Kube-OVN version from the image tag, if it has one: `1.13.2`.
     pub version: Option<semver::Version>,
-    /// The image.
     pub image: String,
     /// `spec.replicas` of the Deployment.
     pub replicas: u32,
     /// `NODE_IPS` of the Deployment's template, in order.
     pub node_ips: Vec<IpAddr>,
-    /// The nodes that the Deployment selects, and those on which a pod of ovn-central is.
+    /// Nodes that the Deployment selects or that host an ovn-central pod.
     pub nodes: Vec<CentralNode>,
     /// The pods of ovn-central, whatever state they are in.
     pub pods: Vec<CentralPod>,
@@ -28,77 +27,69 @@ pub struct Central {
     pub databases: Vec<Raft>,
 }
 
-/// A node that has to do with ovn-central.
+/// A node relevant to ovn-central.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CentralNode {
-    /// Its name.
     pub name: NodeName,
     /// Its internal address.
     pub address: IpAddr,
     /// Whether the Deployment's node selector and affinity select it.
     pub labelled: bool,
-    /// Whether its kubelet says that it is ready.
+    /// As reported by the kubelet.
     pub ready: bool,
 }
 
 /// A pod of ovn-central.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CentralPod {
-    /// Its name.
     pub name: String,
-    /// Its uid.
     pub uid: String,
-    /// The node it is on, if it is on one.
     pub node: Option<NodeName>,
     /// The node's address.
     pub address: Option<IpAddr>,
-    /// Whether it is ready.
     pub ready: bool,
-    /// Whether it runs and is not being deleted.
+    /// Running and not terminating.
     pub runs: bool,
 }
 
-/// The raft of one database.
+/// The Raft state of one database.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Raft {
-    /// Which.
     pub database: Database,
-    /// The cluster's id; none if no member tells one.
+    /// `None` if no member reports a cluster ID.
     pub cluster: Option<Uuid>,
-    /// The highest term that any member told.
+    /// The highest term that any member reports.
     pub term: u64,
-    /// The address of the leader, if one says that it is and nobody says otherwise.
+    /// The leader's address, if there is an undisputed one.
     pub leader: Option<IpAddr>,
-    /// After how long without a leader an election begins, in milliseconds.
+    /// Time without a leader before an election starts.
     pub election_timer_ms: u64,
-    /// The members: by the leader's list if there is a leader, else by every list that was told, and whoever else answered.
+    /// The leader's member list or, without a leader, the union of all lists; plus any other server that responded.
     pub servers: Vec<RaftMember>,
-    /// What is not as it should be; empty if all is well. A text that was not understood is here, too.
+    /// Empty if healthy. Includes unparsable responses.
     pub troubles: Vec<RaftProblem>,
 }
 
-/// Something in a raft that is not as it should be.
+/// A problem in a Raft cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RaftProblem {
-    /// What sort of thing it is.
     pub kind: RaftProblemKind,
-    /// The servers without which it would be gone; empty if it is about the raft as a whole.
+    /// The servers whose removal would resolve it; empty if it is cluster-wide.
     pub concerns: Vec<IpAddr>,
     /// One line with the evidence.
     pub text: String,
 }
 
-/// What sort of thing is not as it should be.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RaftProblemKind {
-    /// A server belongs to another cluster: it founded one of its own.
+    /// A server bootstrapped a separate cluster.
     Foreign,
-    /// A server is being taken in or out, or the election timer is being changed.
+    /// A membership or election timer change is in progress.
     Changing,
-    /// The leader works on entries; that passes.
+    /// The leader is processing entries; transient.
     Busy,
-    /// A server names other members than the leader does.
+    /// A server's member list differs from the leader's.
     Disagree,
     /// Anything else.
     Amiss,
@@ -110,51 +101,47 @@ impl fmt::Display for RaftProblem {
     }
 }
 
-/// A server of a raft.
+/// A Raft server.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RaftMember {
     /// Its address, without the port.
     pub address: IpAddr,
-    /// Its raft address as the members write it: `tcp:[172.18.0.5]:6643`.
+    /// As it appears in member lists: `tcp:[172.18.0.5]:6643`.
     pub raft_address: String,
-    /// Its full id, if it told it itself.
+    /// The full ID, if the server reported it.
     pub id: Option<Uuid>,
-    /// The first digits of its id, as others write it.
+    /// The ID prefix that other servers use.
     pub short: String,
-    /// The pod that it runs in, if it answered from one.
+    /// The pod it responded from, if any.
     pub pod: Option<String>,
-    /// How it stands.
     pub standing: RaftMemberState,
-    /// Whether the members list it: it has a vote.
+    /// Whether it is a listed, voting member.
     pub votes: bool,
     /// How many entries it is behind the leader; only the leader knows.
     pub behind: Option<u64>,
 }
 
-/// How a server of a raft stands.
+/// The state of a Raft server.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RaftMemberState {
-    /// It leads.
     Leader,
-    /// It follows a leader.
     Follower,
-    /// It seeks a leader, or to be one.
+    /// Looking for a leader, or standing for election.
     Candidate,
-    /// It asks to be taken in.
+    /// It has requested to join.
     Joining,
-    /// It asks to be taken out.
+    /// It has requested to leave.
     Leaving,
-    /// It was taken out.
+    /// It was removed.
     Left,
-    /// It has failed, or lost touch with the others.
+    /// Failed or disconnected.
     Down {
-        /// What it says.
+        /// The reported status.
         says: String,
     },
-    /// It does not answer.
+    /// Not responding.
     Silent {
-        /// Why.
         why: String,
     },
 }
@@ -177,21 +164,19 @@ impl fmt::Display for RaftMemberState {
 }
 
 impl RaftProblem {
-    /// Whether it would be gone without these servers.
+    /// Whether removing these servers would resolve it.
     pub fn is_only_about(&self, servers: &[IpAddr]) -> bool {
         !self.concerns.is_empty() && self.concerns.iter().all(|server| servers.contains(server))
     }
 }
 
 impl Central {
-    /// The raft of a database.
     pub fn raft(&self, database: Database) -> Option<&Raft> {
         self.databases.iter().find(|raft| raft.database == database)
     }
 }
 
 impl Raft {
-    /// The servers that have a vote.
     pub fn voters(&self) -> impl Iterator<Item = &RaftMember> {
         self.servers.iter().filter(|server| server.votes)
     }
@@ -201,37 +186,37 @@ impl Raft {
         self.servers.iter().find(|server| server.address == address)
     }
 
-    /// What it is in one line: cluster, term, leader, and how each server stands.
+    /// A one-line summary: cluster, term, leader and server states.
     pub fn describe(&self) -> String {
         let cluster = self.cluster.map_or_else(|| "no cluster".to_owned(), |id| format!("cluster {id}"));
         let servers: Vec<String> = self.servers.iter().map(RaftMember::describe).collect();
         format!("{cluster}, term {}: {}", self.term, servers.join(", "))
     }
 
-    /// Whether all is as it should be: one leader, everybody with a vote follows it, nothing is being changed.
+    /// Whether it is healthy: one leader, followed by all voters, with no change in progress.
     pub fn is_whole(&self) -> bool {
         self.troubles.is_empty() && self.leader.is_some() && self.voters().all(RaftMember::is_live)
     }
 }
 
 impl RaftMember {
-    /// Its address and the first digits of its id: `172.18.0.5 (d64b)`.
+    /// Address and ID prefix: `172.18.0.5 (d64b)`.
     pub fn label(&self) -> String {
         if self.short.is_empty() { self.address.to_string() } else { format!("{} ({})", self.address, self.short) }
     }
 
-    /// Address, id, and how it stands.
+    /// Address, ID and state.
     pub fn describe(&self) -> String {
         let behind =
             self.behind.filter(|behind| *behind > 0).map(|behind| format!(", {behind} entries behind")).unwrap_or_default();
         let vote = if self.votes { "" } else { ", no vote" };
-        // Why is a trouble of the raft, with all that was said.
+        // The full reason is reported among the cluster's problems.
         let stands =
             if matches!(self.standing, RaftMemberState::Silent { .. }) { SILENT.to_owned() } else { self.standing.to_string() };
         format!("{} {stands}{behind}{vote}", self.label())
     }
 
-    /// Whether it takes part in decisions now.
+    /// Whether it currently participates in consensus.
     pub fn is_live(&self) -> bool {
         matches!(self.standing, RaftMemberState::Leader | RaftMemberState::Follower)
     }

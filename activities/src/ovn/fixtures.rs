@@ -1,4 +1,4 @@
-//! Rafts for tests: what each server would answer, from one word about each.
+//! Raft fixtures: builds each server's response from a one-word state.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use super::raft::{PodReport, StatusResponse};
 use super::status::{Membership, RaftConnection, RaftPeer, RaftStatus, Role, ServerRef};
 use super::{Database, Raft};
 
-/// How one member is.
+/// A member's state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum MemberFixture {
-    /// Leads; the first of several is followed.
+    /// If there are several leaders, the first is followed.
     Leading,
     /// Follows the leader; seeks one if there is none.
     Following,
@@ -20,13 +20,13 @@ pub(crate) enum MemberFixture {
     Lagging(u64),
     /// Stands for election in a later term.
     Seeking,
-    /// Has lost touch.
+    /// Disconnected.
     Cut,
-    /// Does not answer.
+    /// Not responding.
     Silent,
-    /// Has founded a cluster of its own.
+    /// Has bootstrapped its own cluster.
     Foreign,
-    /// Asks to be taken out.
+    /// Has requested to leave.
     Leaving,
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn pod(member: u8) -> String {
     format!("ovn-central-{member}")
 }
 
-/// What the members answer; the first is member 1.
+/// The members' responses, starting with member 1.
 pub(crate) fn answers(members: &[MemberFixture]) -> Vec<StatusResponse> {
     let each = (1..).zip(members).map(|(member, is)| StatusResponse {
         pod: pod(member),
@@ -70,7 +70,7 @@ pub(crate) fn answers(members: &[MemberFixture]) -> Vec<StatusResponse> {
     each.collect()
 }
 
-/// Changes what a member answers.
+/// Modifies a member's response.
 pub(crate) fn edit(answers: &mut [StatusResponse], member: u8, edit: impl FnOnce(&mut RaftStatus)) {
     let PodReport::Status(status, _) = &mut answers[usize::from(member) - 1].said else { panic!("member {member} says nothing") };
     edit(status);

@@ -1,7 +1,6 @@
-//! The quorum guard: whether something may be done that can cost a raft a voter. Pure, and asked right before the act.
+//! The quorum guard: decides whether an action that could lose a Raft voter is safe. Pure; called just before the action.
 //!
-//! What it knows comes from every server that answers. What is not known is no: a server that does not answer has no vote that
-//! counts, and a trouble that is not about the server that the act takes away forbids the act.
+//! It uses every responding server and fails closed: an unresponsive server's vote does not count, and any problem not limited to the server being removed forbids the action.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -10,46 +9,42 @@ use windlass_engine::ActivityError;
 
 use super::{Raft, RaftMember, RaftMemberState, RaftProblem, RaftProblemKind};
 
-/// Servers that are further behind than this many entries don't count as alive: what needs their vote would wait for them.
+/// Servers lagging by more entries do not count as alive: commits that need their vote would stall.
 pub(super) const MAX_BEHIND: u64 = 100;
 
-/// Something that can cost a raft a voter.
+/// An action that could lose a Raft voter.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DisruptiveAction {
-    /// Takes a member out of the raft for ever.
+    /// Permanently removes a member.
     Kick {
-        /// Its address.
         address: IpAddr,
     },
     /// Restarts a member's pod or node; it comes back with its files.
     RestartOne {
-        /// Its address.
         address: IpAddr,
     },
-    /// Restarts every member, one after the other, each only when the one before is back.
+    /// A rolling restart that waits for each member to return.
     RestartAll,
-    /// Deletes the pod of a server that is no member.
+    /// Deletes a non-member's pod.
     Delete {
-        /// Its address.
         address: IpAddr,
     },
-    /// Moves the files of a server that is no member.
+    /// Moves a non-member's files.
     MoveDirectory {
-        /// Its address.
         address: IpAddr,
     },
 }
 
-/// What lets an act pass.
+/// Why an action is allowed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Evidence {
-    /// What was seen, for the logbook.
+    /// The observation, for the logbook.
     pub text: String,
-    /// Whether nothing can be written to the database while the act lasts: a raft of two, or of one, has no voter to spare.
+    /// Whether the action blocks writes: a cluster of one or two has no spare voter.
     pub stops_writes: bool,
 }
 
-/// Why an act may not be done now.
+/// Why an action is currently forbidden.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QuorumRefusal {
     act: DisruptiveAction,
@@ -68,7 +63,7 @@ impl fmt::Display for QuorumRefusal {
 impl std::error::Error for QuorumRefusal {}
 
 impl From<QuorumRefusal> for ActivityError {
-    /// Nothing was done, and what stands in the way may pass; if it does not, the attempts end and a person is asked.
+    /// Nothing was done and the blocker may be transient. If it persists, retries run out and the user decides.
     fn from(refusal: QuorumRefusal) -> Self {
         Self::transient("quorum-guard", refusal.to_string())
     }
@@ -86,10 +81,10 @@ impl fmt::Display for DisruptiveAction {
     }
 }
 
-/// Whether an act may be done to a raft as it is now; to be asked for each database, on a look that is seconds old.
+/// Checks an action against the Raft state. Call it for each database, with an observation only seconds old.
 ///
 /// # Errors
-/// [`QuorumRefusal`] with everything that stands in the way.
+/// [`QuorumRefusal`] listing every blocker.
 pub fn allow(raft: &Raft, act: DisruptiveAction) -> Result<Evidence, QuorumRefusal> {
     let mut why: Vec<String> = Vec::new();
     if raft.cluster.is_none() {
@@ -111,7 +106,6 @@ pub fn allow(raft: &Raft, act: DisruptiveAction) -> Result<Evidence, QuorumRefus
     Err(QuorumRefusal { act, database: raft.database, why, seen: raft.describe() })
 }
 
-/// Voters that are enough to decide.
 pub(super) fn quorum(voters: usize) -> usize {
     voters / 2 + 1
 }
@@ -123,11 +117,10 @@ pub(super) fn counts(server: &RaftMember) -> bool {
 
 fn tolerates(raft: &Raft, act: DisruptiveAction, trouble: &RaftProblem) -> bool {
     match act {
-        // What goes away may be broken in any way, but while members change nothing else may.
+        // The server being removed may be broken in any way, but no other change may be in progress.
         DisruptiveAction::Kick { address } => trouble.kind != RaftProblemKind::Changing && trouble.is_only_about(&[address]),
         DisruptiveAction::Delete { address } | DisruptiveAction::MoveDirectory { address } => trouble.is_only_about(&[address]),
-        // A server without a vote has nothing to lose, and what restarts may be broken itself; one that founded another cluster, or
-        // is coming in, has to be seen to first.
+        // A non-voter has nothing to lose, and the restarted server may itself be broken. A foreign or joining server must be handled first.
         DisruptiveAction::RestartOne { .. } | DisruptiveAction::RestartAll => {
             let itself = |at: IpAddr| matches!(act, DisruptiveAction::RestartOne { address } if address == at);
             let voter = |at: IpAddr| raft.voters().any(|server| server.address == at);
@@ -137,7 +130,7 @@ fn tolerates(raft: &Raft, act: DisruptiveAction, trouble: &RaftProblem) -> bool 
     }
 }
 
-/// What is said where no server tells any.
+/// The message when no server reports the members.
 const UNKNOWN: &str = "its members are unknown";
 
 fn kick(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
@@ -151,7 +144,7 @@ fn kick(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
         why.push(format!("{named} members have the address {address}"));
     }
     if voters < 2 {
-        // The server takes any id for its own when it is alone, and leaves.
+        // A lone server treats any ID as its own, and leaves.
         why.push("it is the only member: it would leave its own cluster".to_owned());
     }
     let after = voters.saturating_sub(1);

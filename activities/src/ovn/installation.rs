@@ -42,12 +42,11 @@ impl std::str::FromStr for OvnNamespace {
 }
 
 impl OvnNamespace {
-    /// Its name.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// Where the Deployment ovn-central is. The default namespace is tried first, which needs no cluster-wide permission.
+    /// Finds ovn-central's namespace. Tries the default first, which needs no cluster-wide permission.
     pub(super) async fn find(cluster: &Cluster) -> Result<Self, ActivityError> {
         let denied = match cluster.get::<Deployment>(Some(NAMESPACE), CENTRAL).await {
             Ok(Some(_)) => return Ok(Self::default()),
@@ -67,7 +66,7 @@ impl OvnNamespace {
         };
         let namespaces: Vec<&str> = found.iter().map(Deployment::namespace_name).collect();
         match namespaces[..] {
-            // Reading it there reports that there is none.
+            // The subsequent read reports the missing Deployment.
             [] => Ok(Self::default()),
             [only] => Ok(Self(only.to_owned())),
             _ => {
@@ -82,7 +81,7 @@ impl OvnNamespace {
     }
 }
 
-/// What made the Deployment, and will write it again at the next upgrade.
+/// The tool that created the Deployment and will rewrite it on upgrade.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Installer {
@@ -106,10 +105,9 @@ impl Installer {
     }
 }
 
-/// What a change of members reads from the Deployment.
+/// Deployment details needed for a membership change.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Installation {
-    /// The namespace of Kube-OVN.
     pub namespace: OvnNamespace,
     /// Where the databases are on a node.
     pub directory: DatabaseDirectory,
@@ -117,7 +115,6 @@ pub struct Installation {
     pub selector: String,
     /// How this change keeps the pods on the members' nodes.
     pub placement: MemberPlacement,
-    /// What made the Deployment.
     pub installer: Installer,
 }
 
@@ -140,7 +137,7 @@ impl Installation {
         ))
     }
 
-    /// What keeps the next upgrade of Kube-OVN from undoing a change to these members.
+    /// How to keep the next Kube-OVN upgrade from undoing this membership.
     pub(super) fn upgrade_advice(&self, members: &[IpAddr], version: Option<&semver::Version>) -> String {
         let has_count = version.is_some_and(|version| (version.major, version.minor) <= (1, 12));
         let count = if has_count { format!(", replicaCount: {}", members.len()) } else { String::new() };

@@ -1,8 +1,6 @@
-//! Taking a server out of a database's raft: done once, after the quorum guard has looked, and probed when in doubt.
+//! Removes a server from a Raft cluster: once, after the quorum guard, with an outcome check if in doubt.
 //!
-//! The order goes to the leader. If the leader itself shall go, it goes to a follower, who passes it on: told in its own pod, a leader
-//! would begin to *leave*, and would try again by itself for as long as it takes, when no guard looks any more. An order that is
-//! passed on happens at once or is lost; either shows.
+//! The request goes to the leader. To remove the leader, it goes to a follower, which forwards it. Sent directly, it would make the leader start to *leave* and retry indefinitely, unguarded. A forwarded request takes effect immediately or is lost, and both are observable.
 
 use std::net::IpAddr;
 
@@ -28,22 +26,19 @@ mod reply;
 use judge::{KickOutcome, KickTracker};
 use reply::KickReply;
 
-/// Takes one server out of a database's raft.
+/// Removes one server from a database's Raft cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct KickServer {
-    /// The database.
     pub database: Database,
-    /// The cluster that it must be.
+    /// The expected cluster ID.
     pub cluster: Uuid,
-    /// The server's address.
     pub address: IpAddr,
-    /// Its full id as the plan saw it; by its exact raft address if it never told one.
+    /// The full ID at planning time. If it was never reported, the exact Raft address is used.
     pub id: Option<Uuid>,
-    /// The first digits of its id.
+    /// The ID prefix.
     pub short: String,
-    /// The addresses of all voters before, itself among them.
+    /// All voters before the removal, including this one.
     pub voters: Vec<IpAddr>,
-    /// The namespace of Kube-OVN.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub namespace: OvnNamespace,
     /// How the pods will be kept off its node afterwards.
@@ -51,10 +46,10 @@ pub struct KickServer {
     pub placement: MemberPlacement,
 }
 
-/// That a server was told to go.
+/// The removal was requested.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ServerKicked {
-    /// What the answering server said, or what was seen instead.
+    /// The server's response, or the state observed instead.
     pub evidence: String,
 }
 
@@ -91,7 +86,7 @@ impl Activity for KickServer {
         let words = self.words(&order.server);
         let ended = cx.world().exec(&exec(&self.namespace, &order.pod, &words, CommandEffect::Write)).await;
         let said = match ended {
-            // The pod was replaced since the look: nothing was sent.
+            // The pod was replaced since the check; nothing was sent.
             Err(error) if error.is_not_found() => return Err(ActivityError::transient("pod-gone", error.to_string())),
             ended => reply::read(&ended?),
         };
@@ -138,21 +133,21 @@ impl ClusterActivity for KickServer {
     }
 }
 
-/// What is to be done by what a look shows.
+/// The next action for an observation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum KickDecision {
-    /// It is out already; how that shows.
+    /// Already removed, with evidence.
     Gone(String),
-    /// The order may be given.
+    /// The request may be sent.
     Kick(KickRequest),
 }
 
-/// An order to take a server out.
+/// A removal request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct KickRequest {
-    /// The pod that it is given in.
+    /// The pod to run it in.
     pod: String,
-    /// The full id of the server that shall go, or its exact raft address if the id was never told.
+    /// The target's full ID or, if never reported, its exact Raft address.
     server: String,
 }
 
@@ -176,7 +171,7 @@ impl KickServer {
         placement::guard(&template, self.placement.switch_to(), &nodes, &rest)
     }
 
-    /// Looks until the guard agrees, or its no has stayed.
+    /// Polls until the guard allows it or the refusal persists.
     async fn next(&self, cx: &ActivityContext<Cluster>) -> Result<KickDecision, ActivityError> {
         for _ in 1..POLLS {
             match self.decide(&look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await?) {
@@ -188,7 +183,7 @@ impl KickServer {
         self.decide(&look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await?)
     }
 
-    /// What to do by what a look shows: nothing, an order, or an error that says what does not fit.
+    /// Decides between no action, a removal request, and an error describing the mismatch.
     fn decide(&self, raft: &Raft) -> Result<KickDecision, ActivityError> {
         let foreign = raft.troubles.iter().find(|trouble| trouble.kind == RaftProblemKind::Foreign);
         if let (None, Some(foreign)) = (raft.voters().next(), foreign) {
@@ -208,14 +203,14 @@ impl KickServer {
         }
         guard::allow(raft, DisruptiveAction::Kick { address: self.address })?;
         let teller = |server: &&RaftMember| server.address != self.address && counts(server) && server.pod.is_some();
-        // The leader if it may, else the follower that is furthest.
+        // Prefer the leader, then the most up-to-date follower.
         let teller = raft.voters().filter(teller).min_by_key(|server| (server.address != leader, server.behind, server.address));
         let Some(pod) = teller.and_then(|server| server.pod.clone()) else { return Err(self.refused(raft)) };
         let id = target.id.or(self.id).map(|id| id.to_string());
         Ok(KickDecision::Kick(KickRequest { pod, server: id.unwrap_or_else(|| target.raft_address.clone()) }))
     }
 
-    /// The server is listed no more: out of itself or by an earlier order.
+    /// The server is no longer listed: it left, or an earlier request removed it.
     fn without(&self, raft: &Raft) -> Result<KickDecision, ActivityError> {
         let rest: Vec<IpAddr> = sorted(&self.voters).into_iter().filter(|voter| *voter != self.address).collect();
         let voters = addresses(raft.voters());
@@ -243,7 +238,7 @@ impl KickServer {
         self.id.map_or_else(|| self.short.clone(), |id| id.to_string())
     }
 
-    /// Looks until it is clear what became of an order, for a bounded time.
+    /// Polls for a limited time until the request's outcome is clear.
     async fn settle(&self, cx: &ActivityContext<Cluster>) -> Result<KickOutcome, ActivityError> {
         let mut settling = KickTracker::begun(cx.now());
         loop {

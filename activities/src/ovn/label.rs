@@ -1,4 +1,4 @@
-//! The label that makes a node one of ovn-central's.
+//! The label that assigns a node to ovn-central.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{Permission, on};
 use crate::text::requests::patch_line;
 
-/// A label of Kube-OVN's by which ovn-central selects its nodes.
+/// A Kube-OVN label by which ovn-central selects nodes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NodeLabel {
     /// Its key, under `kube-ovn/`.
@@ -37,7 +37,7 @@ impl fmt::Display for NodeLabel {
 }
 
 impl NodeLabel {
-    /// The value that a node is given.
+    /// The value to set on a node.
     pub(super) fn value(&self) -> &str {
         self.value.as_deref().unwrap_or(ROLE.1)
     }
@@ -62,7 +62,6 @@ impl NodeLabel {
 /// Adds ovn-central's label to a node, or removes it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LabelNode {
-    /// The node.
     pub node: NodeName,
     /// Whether it has the label afterwards.
     pub central: bool,
@@ -71,10 +70,8 @@ pub struct LabelNode {
     pub label: NodeLabel,
 }
 
-/// That a node is labelled as asked.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NodeLabelled {
-    /// Whether it was so already.
     pub already: bool,
 }
 
@@ -151,7 +148,7 @@ mod tests {
 
     use super::*;
 
-    /// Seen to fail with: the patch sent without a look.
+    /// Catches: the patch is sent without reading first.
     #[tokio::test(start_paused = true)]
     async fn a_node_is_labelled_once_whatever_reply_is_lost() {
         for fault in [Fault::ResetBefore, Fault::ResetAfter, Fault::Code(504)] {
@@ -172,7 +169,7 @@ mod tests {
         }
     }
 
-    /// Seen to fail with: another value of the label taken for ours.
+    /// Catches: a different label value is mistaken for ours.
     #[tokio::test(start_paused = true)]
     async fn a_node_that_is_gone_has_no_label_and_gets_none() {
         let server = FakeApiServer::healthy();

@@ -1,4 +1,4 @@
-//! Waiting until the members of a database agree on who they are.
+//! Waits until a database's servers agree on the membership.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -16,33 +16,29 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::ovn::rbac::READ_CENTRAL;
 use crate::rbac::Permission;
 
-/// A server that is taken in is sent the whole database first, and the election after a change takes seconds.
+/// A joining server first receives the whole database, and the following election takes seconds.
 const LIMIT: Duration = Duration::from_secs(10 * 60);
 
-/// How often in a row the members must be seen to agree.
+/// Consecutive samples that must agree.
 const SAMPLES: u32 = 2;
 
-/// An election takes up to two timers; whoever has no leader for longer will not get one by waiting.
+/// An election takes up to two timeouts; waiting longer will not produce a leader.
 const TIMERS: u32 = 2;
 
-/// Waits until the members of a database are exactly these, all of them alive, caught up and of one mind.
+/// Waits until a database has exactly these members, all alive, caught up and in agreement.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitMembers {
-    /// The database.
     pub database: Database,
-    /// The cluster that it must be; a server that founded one of its own is an error.
+    /// The expected cluster ID. A server that bootstrapped its own cluster is an error.
     pub cluster: Uuid,
-    /// Their addresses.
     pub members: Vec<IpAddr>,
-    /// The namespace of Kube-OVN.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub namespace: OvnNamespace,
 }
 
-/// That the members agree.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MembersAgree {
-    /// What was seen: leader, term, how far each is.
+    /// Leader, term and each member's progress.
     pub evidence: String,
 }
 
@@ -99,7 +95,7 @@ impl ClusterActivity for AwaitMembers {
     }
 }
 
-/// The look at one moment, judged.
+/// The verdict on one observation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum MembershipVerdict {
     Met(String),
@@ -107,7 +103,7 @@ enum MembershipVerdict {
     Failed(ActivityError),
 }
 
-/// What a row of looks shows.
+/// State across observations.
 #[derive(Default)]
 struct MembershipTracker {
     met: u32,
@@ -173,7 +169,7 @@ fn judge(wait: &AwaitMembers, raft: &Raft) -> MembershipVerdict {
     if !more.is_empty() {
         why.push(format!("still a member, or again: {}", names(more)));
     }
-    // What troubles a server that is no member and shall be none is no concern of the others; nor is its pod, which restarts.
+    // Ignore problems of a server that neither is nor should be a member, and of its restarting pod.
     let elsewhere =
         |trouble: &RaftProblem| !trouble.concerns.is_empty() && !trouble.concerns.iter().any(|at| members.contains(at));
     let tolerated = |trouble: &&RaftProblem| trouble.kind != RaftProblemKind::Changing && elsewhere(trouble);

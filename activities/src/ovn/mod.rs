@@ -1,6 +1,4 @@
-//! ovn-central, where Kube-OVN runs OVN's two databases, each a raft of its own: read from every member, judged by one guard, changed
-//! one step at a time. The order of an exchange of a member: [`check`], [`directory`], [`backup`], [`kick`], [`members`], [`label`],
-//! [`central`], [`monitor`], [`clients`].
+//! ovn-central, where Kube-OVN runs OVN's two databases as separate Raft clusters. State is read from every member, checked by one guard, and changed one step at a time. In member replacement order: [`check`], [`directory`], [`backup`], [`kick`], [`members`], [`label`], [`central`], [`monitor`], [`clients`].
 
 pub mod backup;
 pub mod central;
@@ -45,7 +43,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// Addresses as `NODE_IPS` has them: `172.18.0.3,172.18.0.4`.
+/// Formats addresses for `NODE_IPS`: `172.18.0.3,172.18.0.4`.
 pub fn list(addresses: &[IpAddr]) -> String {
     addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
 }

@@ -19,13 +19,11 @@ const MONITOR: &str = "kube-ovn-monitor";
 /// Deletes the monitor's pods on nodes that are no longer eligible for them; Kubernetes leaves them there.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MoveMonitor {
-    /// The namespace of Kube-OVN.
     pub namespace: OvnNamespace,
     /// The label that ovn-central was switched to. The monitor is switched too, and its rollout moves the pod.
     pub switch_to: Option<NodeLabel>,
 }
 
-/// What was done to the monitor.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct MonitorMoved {
     /// The pods that were deleted, by name.

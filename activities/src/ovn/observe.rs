@@ -1,6 +1,6 @@
-//! One look at ovn-central: its Deployment, pods and nodes, and every server of both databases asked at once.
+//! Observes ovn-central: its Deployment, pods and nodes, and all servers of both databases, queried concurrently.
 //!
-//! The pods are found by the label of the application, not by those of the leaders: these are missing exactly when a look is needed most.
+//! Pods are found by the app label. The leader labels are missing exactly when this is needed most.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -21,19 +21,19 @@ use super::{Central, CentralNode, CentralPod, Database, OvnNamespace, Raft};
 /// The Deployment, its container, and the label of its pods.
 pub(super) const CENTRAL: &str = "ovn-central";
 
-/// A server that is stopped in its tracks never answers; one that works answers within a second.
+/// A frozen server never responds; a healthy one does within a second.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// More than any status; what is longer is something else.
+/// Larger than any valid status.
 const MAX_BYTES: u64 = 64 << 10;
 
-/// How often a guard that says no is asked again before it is believed: leaders are busy for moments.
+/// Guard checks before a refusal is final: leaders can be briefly busy.
 pub(super) const POLLS: u32 = 5;
 
-/// How long between two looks.
+/// Poll interval.
 pub(super) const PAUSE: Duration = Duration::from_secs(2);
 
-/// What one look brings.
+/// One observation.
 pub(super) struct CentralObservation {
     pub(super) central: Central,
     /// Every node of the cluster.
@@ -49,11 +49,10 @@ impl CentralObservation {
 }
 
 impl Central {
-    /// Looks at ovn-central once, with all that its pods tell.
+    /// Observes ovn-central once, including each pod's status.
     ///
     /// # Errors
-    /// If the API server does not answer, if a permission is missing, or if ovn-central is not a Deployment whose pods are told their
-    /// addresses by `NODE_IPS`. A pod that does not answer is no error but a trouble of its raft.
+    /// If the API server is unreachable, a permission is missing, or ovn-central is not a Deployment using `NODE_IPS`. An unresponsive pod is a Raft problem, not an error.
     pub async fn look(cluster: &Cluster) -> Result<Self, ActivityError> {
         Ok(look(cluster, &OvnNamespace::find(cluster).await?).await?.central)
     }
@@ -81,7 +80,7 @@ pub(super) async fn look(cluster: &Cluster, namespace: &OvnNamespace) -> Result<
     Ok(CentralObservation { central, nodes, namespace: namespace.clone(), deployment })
 }
 
-/// One database as it is now; `known` is the cluster that it must be, if that is settled.
+/// Observes one database. `known` is the expected cluster ID, if any.
 pub(super) async fn look_at(
     cluster: &Cluster,
     namespace: &OvnNamespace,
@@ -99,7 +98,7 @@ pub(super) async fn deployment(cluster: &Cluster, namespace: &OvnNamespace) -> R
     found.ok_or_else(|| other_mode("there is none (a hosted control plane has a StatefulSet)"))
 }
 
-/// What the Deployment says.
+/// Settings read from the Deployment.
 struct CentralSettings {
     image: String,
     replicas: u32,
@@ -176,14 +175,14 @@ fn central_nodes(template: &PodSpec, nodes: &[Node], pods: &[CentralPod], node_i
     found
 }
 
-/// Kube-OVN's version by the tag of its image: `kubeovn/kube-ovn:v1.13.2`, with a digest or without.
+/// The Kube-OVN version from an image tag, with or without a digest: `kubeovn/kube-ovn:v1.13.2`.
 pub(super) fn version_of(image: &str) -> Option<semver::Version> {
     let (name, _) = image.split_once('@').unwrap_or((image, ""));
     let (_, tag) = name.rsplit_once(':')?;
     semver::Version::parse(tag.strip_prefix('v').unwrap_or(tag)).ok()
 }
 
-/// Asks every pod about one database, all at once. Only what the API server itself refuses is an error.
+/// Queries all pods concurrently about one database. Only API server rejections are errors.
 async fn ask(
     cluster: &Cluster,
     namespace: &OvnNamespace,
@@ -215,10 +214,10 @@ async fn said(cluster: &Cluster, namespace: &OvnNamespace, database: Database, p
     Ok(storage.map_or_else(PodReport::Nothing, |storage| PodReport::Status(Box::new(status), storage)))
 }
 
-/// What a server says to a database's name that it does not serve.
+/// A server's response for a database it does not serve.
 pub(super) const UNKNOWN_CLUSTER: &str = "unknown cluster";
 
-/// What a command told, or why it told nothing. Warnings beside an answer make it no answer: nobody knows what they mean for it.
+/// A command's output, or why there is none. Output with warnings is rejected, as their effect is unknown.
 async fn appctl(
     cluster: &Cluster,
     namespace: &OvnNamespace,

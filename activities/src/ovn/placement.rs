@@ -11,14 +11,14 @@ use windlass_engine::ActivityError;
 
 use super::label::NodeLabel;
 
-/// Labels that say where the image can run, not which nodes are members.
+/// Labels that constrain where the image can run, not membership.
 const PLATFORM: [&str; 2] = ["kubernetes.io/os", "kubernetes.io/arch"];
 
 /// How a change makes the eligible nodes follow the members.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberPlacement {
-    /// This label of Kube-OVN's decides; it is added and removed.
+    /// This Kube-OVN label decides; it is added and removed.
     Label(NodeLabel),
     /// Other labels decide, and already select the members as they will be.
     Unchanged,
@@ -146,7 +146,7 @@ fn own_labels(pod: &PodSpec) -> impl Iterator<Item = NodeLabel> {
     selector.chain(affinity).filter(|label| label.key.starts_with("kube-ovn/"))
 }
 
-/// The label of Kube-OVN's without which no node is eligible. The terms of an affinity are alternatives.
+/// The Kube-OVN label that every eligible node needs. Affinity terms are alternatives.
 pub(super) fn required_label(pod: &PodSpec) -> Option<NodeLabel> {
     own_labels(pod).find(|label| {
         let requires = |term: &NodeSelectorTerm| term.match_expressions.iter().filter_map(label_of).any(|one| one == *label);

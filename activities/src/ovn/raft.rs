@@ -1,5 +1,4 @@
-//! One raft out of what each of its servers says. Where they differ, where one is missing, where something is under way, a trouble
-//! says so; nothing is guessed.
+//! Merges the servers' reports into one Raft state. Disagreements, missing servers and pending changes are reported as problems; nothing is guessed.
 
 mod member_state;
 mod problems;
@@ -13,31 +12,29 @@ use super::guard::quorum;
 use super::status::{self, Membership, RaftStatus, Role, ServerRef};
 use super::{Database, Raft, RaftMember, RaftMemberState, RaftProblem, RaftProblemKind};
 
-/// What came of asking one pod about one database.
+/// The result of querying one pod about one database.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct StatusResponse {
-    /// The pod.
     pub(crate) pod: String,
     /// The address of its node, if it is on one.
     pub(crate) address: Option<IpAddr>,
-    /// Whether its containers run.
+    /// Whether its containers are running.
     pub(crate) runs: bool,
-    /// What it said.
     pub(crate) said: PodReport,
 }
 
-/// What a pod said of a database.
+/// A pod's response about a database.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum PodReport {
-    /// The raft's status, and that of the storage.
+    /// The Raft status and the storage status.
     Status(Box<RaftStatus>, String),
-    /// That it does not serve the database: a server that was taken out closes it.
+    /// The database is not served: a removed server closes it.
     NotServed,
-    /// Nothing that is understood, and why.
+    /// No usable response, with the reason.
     Nothing(String),
 }
 
-/// What one server says, with where it says so.
+/// One server's status and its origin.
 #[derive(Clone, Copy)]
 struct RaftView<'a> {
     pod: &'a str,
@@ -47,25 +44,25 @@ struct RaftView<'a> {
     storage: &'a str,
 }
 
-/// The answers, sorted by what they are.
+/// The responses, by category.
 struct RaftViews<'a> {
-    /// Servers of the cluster, those that ask to be taken in among them.
+    /// This cluster's servers, including joining ones.
     own: Vec<RaftView<'a>>,
     /// Servers of other clusters.
     foreign: Vec<RaftView<'a>>,
-    /// Pods that told nothing of use, and why.
+    /// Pods without a usable response, with reasons.
     mute: Vec<(&'a StatusResponse, String)>,
     cluster: Option<Uuid>,
 }
 
 impl Raft {
-    /// Brings the answers of all pods together.
+    /// Merges the responses of all pods.
     #[cfg(test)]
     pub(crate) fn of(database: Database, answers: &[StatusResponse]) -> Self {
         Self::of_cluster(database, None, answers)
     }
 
-    /// As [`Raft::of`], with the cluster that is known to be the right one, if it is known.
+    /// Like [`Raft::of`], with the expected cluster ID if known.
     pub(crate) fn of_cluster(database: Database, known: Option<Uuid>, answers: &[StatusResponse]) -> Self {
         let views = RaftViews::sort(database, known, answers);
         let leader = views.leader();
@@ -111,7 +108,7 @@ impl<'a> RaftViews<'a> {
         Self { own, foreign, mute, cluster }
     }
 
-    /// The server that says that it leads and that a majority of its members follow; two can't both have one.
+    /// The self-declared leader that a majority of its members follow; there is at most one.
     fn leader(&self) -> Option<RaftView<'a>> {
         let mut leading = self.claimants().filter(|claimant| self.followers(claimant) >= quorum(claimant.status.servers.len()));
         leading.next().filter(|_| leading.next().is_none()).copied()
@@ -121,7 +118,7 @@ impl<'a> RaftViews<'a> {
         self.own.iter().filter(|view| view.status.role == Role::Leader && view.status.membership == Membership::Member)
     }
 
-    /// How many of a leader's members say that they follow it in its term, itself among them.
+    /// How many members, including the leader, follow it in its term.
     fn followers(&self, leader: &RaftView<'_>) -> usize {
         leader.status.servers.iter().filter(|listed| self.own.iter().any(|view| view.is(listed) && view.follows(leader))).count()
     }
@@ -132,7 +129,7 @@ impl<'a> RaftViews<'a> {
         u64::try_from(timer.as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// The members: the leader's list, or all lists together.
+    /// The leader's member list, or the union of all lists.
     fn members(&self, leader: Option<RaftView<'a>>) -> Vec<&'a status::RaftPeer> {
         let lists = match leader {
             Some(leader) => vec![leader.status],
@@ -146,7 +143,7 @@ impl<'a> RaftViews<'a> {
     fn add_voters(&self, leader: Option<RaftView<'a>>, raft: &mut Raft) {
         for listed in self.members(leader) {
             let Some(address) = address_of(&listed.address) else {
-                // Without it the voters can't be counted: nobody may act on the rest.
+                // Without it the voters cannot be counted, so no action is safe.
                 raft.leader = None;
                 raft.amiss([], format!("a member's raft address is not valid: {}", listed.address));
                 continue;
@@ -172,7 +169,7 @@ impl<'a> RaftViews<'a> {
         }
     }
 
-    /// Whoever answered and is no member.
+    /// Adds non-members that responded.
     fn add_others(&self, leader: Option<RaftView<'a>>, raft: &mut Raft) {
         let members = self.members(leader);
         let own = self.own.iter().filter(|view| !members.iter().any(|listed| view.is(listed)));
@@ -192,17 +189,17 @@ impl<'a> RaftViews<'a> {
 }
 
 impl RaftView<'_> {
-    /// Whether it is the member that a list names.
+    /// Whether it matches a member list entry.
     fn is(&self, listed: &status::RaftPeer) -> bool {
         self.status.address == listed.address && self.is_called(&listed.id)
     }
 
-    /// Whether these are the first digits of its id.
+    /// Whether `short` is a prefix of its ID.
     fn is_called(&self, short: &str) -> bool {
         self.status.server.to_string().starts_with(short)
     }
 
-    /// Whether its list of members means anything: not while it asks to be taken in, nor once it was taken out.
+    /// Whether its member list is meaningful: not while joining, nor after removal.
     fn is_bound(&self) -> bool {
         !matches!(self.status.membership, Membership::Joining { .. } | Membership::Left)
     }
@@ -233,10 +230,10 @@ impl Raft {
     }
 }
 
-/// How many digits of an id servers show.
+/// The length of the ID prefix that servers print.
 const SHORT: usize = 4;
 
-/// What is said of a pod whose server does not know the database.
+/// The message for a pod that does not serve the database.
 pub(super) const NOT_SERVED: &str = "it does not serve the database: it was removed, or can't read its file";
 
 /// `tcp:[172.18.0.5]:6643`, `tcp:172.18.0.5:6643`, `ssl:[fd00::5]:6643`.
@@ -250,7 +247,7 @@ pub(super) fn address_of(raft: &str) -> Option<IpAddr> {
     address.strip_prefix('[')?.strip_suffix(']')?.parse().ok()
 }
 
-/// The cluster that most servers tell; none if two are told equally often, because nothing says which of them has the data.
+/// The most frequently reported cluster ID; `None` on a tie, since either could hold the data.
 fn most_told(views: &[RaftView<'_>]) -> Option<Uuid> {
     let told: BTreeSet<Uuid> = views.iter().filter_map(|view| view.status.cluster).collect();
     let count = |id: Uuid| views.iter().filter(|view| view.status.cluster == Some(id)).count();

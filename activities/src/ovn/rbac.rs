@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{NAMESPACE, OvnNamespace};
 use crate::rbac::{Permission, on, within};
 
-/// A command in a container is asked for with GET where it goes over a WebSocket, and with POST elsewhere.
+/// Exec uses GET over WebSocket, and POST otherwise.
 pub(super) const READ_CENTRAL: &[Permission] = &[
     on("list", "", "nodes"),
     within(NAMESPACE, "get", "apps", "deployments").named("ovn-central"),
@@ -21,16 +21,16 @@ pub(super) const LIST_PODS: Permission = within(NAMESPACE, "list", "", "pods");
 pub(super) const READ_CLIENT: &[Permission] = &[READ_DEPLOYMENT, READ_SET, LIST_PODS, on("list", "", "nodes")];
 pub(super) const DELETE_POD: Permission = within(NAMESPACE, "delete", "", "pods");
 
-/// The pod that reaches a node's disk; commands in it need no more than the look at ovn-central does.
+/// For the disk access pod. Exec in it needs no more than observing ovn-central does.
 pub(super) const REACH_DISK: &[Permission] =
     &[on("get", "", "nodes"), within(NAMESPACE, "create", "", "pods"), within(NAMESPACE, "get", "", "pods"), DELETE_POD];
 
-/// The permissions of a role for this family, where Kube-OVN is in this namespace. A role that reads ovn-central may also find it there.
+/// Adapts a role's permissions to Kube-OVN's namespace. A role that reads ovn-central may also locate it there.
 pub fn in_namespace(permissions: BTreeSet<Permission>, namespace: &OvnNamespace) -> BTreeSet<Permission> {
     if namespace.as_str() == NAMESPACE {
         return permissions;
     }
-    // Permissions are tables of static names, and a command asks for a few roles at most.
+    // Permissions use static names, and a command builds only a few roles.
     let namespace: Option<&'static str> = Some(namespace.to_string().leak());
     let find = permissions.contains(&READ_DEPLOYMENT).then_some(on("list", "apps", "deployments").named("ovn-central"));
     let moved = |one: Permission| if one.namespace == Some(NAMESPACE) { Permission { namespace, ..one } } else { one };

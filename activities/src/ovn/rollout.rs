@@ -1,19 +1,18 @@
-//! How far a rollout is: the status of a workload as `kubectl rollout status` judges it, and what its pods say themselves.
+//! Rollout progress, as `kubectl rollout status` evaluates it, plus pod status.
 
 use windlass_cluster::views::{Condition, ContainerStatus, DaemonSet, Deployment, Pod, Status, View as _};
 
-/// How far a rollout is.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum WorkloadProgress {
-    /// Every pod is one of the newest template, and available.
+    /// Every pod is updated and available.
     Done,
     /// Not yet, and why.
     Waiting(String),
-    /// Its controller has given up to wait for it.
+    /// The controller has given up waiting.
     Stuck(String),
 }
 
-/// Judges the rollout of a Deployment.
+/// Evaluates a Deployment's rollout.
 pub(super) fn of_deployment(deployment: &Deployment) -> WorkloadProgress {
     let (status, wished) = (&deployment.status, deployment.spec.replicas.unwrap_or(1));
     if deployment.generation() > status.observed_generation {
@@ -38,7 +37,7 @@ pub(super) fn of_deployment(deployment: &Deployment) -> WorkloadProgress {
     WorkloadProgress::Done
 }
 
-/// Judges the rollout of a DaemonSet that replaces its pods itself.
+/// Evaluates the rollout of a DaemonSet that replaces its own pods.
 pub(super) fn of_daemon_set(set: &DaemonSet) -> WorkloadProgress {
     let (status, wished) = (&set.status, set.status.desired_number_scheduled);
     if !is_observed(set) {
@@ -53,12 +52,12 @@ pub(super) fn of_daemon_set(set: &DaemonSet) -> WorkloadProgress {
     WorkloadProgress::Done
 }
 
-/// Whether the controller has seen the newest wish.
+/// Whether the controller has observed the latest spec.
 pub(super) fn is_observed(set: &DaemonSet) -> bool {
     set.generation() <= set.status.observed_generation
 }
 
-/// What keeps pods from being ready, one line each, by name.
+/// Why pods are not ready: one line each, by name.
 pub(super) fn troubles(pods: &[Pod]) -> Vec<String> {
     let mut pods: Vec<&Pod> = pods.iter().filter(|pod| !pod.is_ready() && pod.metadata.deletion_timestamp.is_none()).collect();
     pods.sort_by_key(|pod| pod.name());
@@ -85,7 +84,7 @@ fn trouble(pod: &Pod) -> String {
     }
 }
 
-/// Why a container does not run, with the last that it said, because that has the cause and the back-off has not.
+/// Why a container is not running. Includes its last message, which has the cause; the back-off does not.
 fn stopped(container: &ContainerStatus) -> Option<String> {
     let waiting = container.state.waiting.as_ref();
     let ended = container.state.terminated.as_ref().or(container.last_state.terminated.as_ref());
@@ -116,7 +115,7 @@ mod tests {
         }
     }
 
-    /// Seen to fail with: the generation not looked at; old pods that end not counted; available pods compared with ready ones.
+    /// Catches: the generation is ignored; terminating old pods are not counted; available pods are compared with ready ones.
     #[test]
     fn a_deployment_is_judged_as_kubectl_does() {
         let check = |generation: i64, counts: [i32; 3], reason: &str, expect: &str| {

@@ -1,8 +1,6 @@
-//! The text that `ovn-appctl cluster/status DATABASE` prints, as types.
+//! Parses the output of `ovn-appctl cluster/status DATABASE`.
 //!
-//! Strict: a line that is not known, a line that is missing, or one that stands twice is an error and never a guess, because
-//! what is decided by it can't be undone. White space at both ends of a line and blank lines carry no meaning. The grammar is that of
-//! Open vSwitch's raft server (2.17 to 3.1 were tried); the captures beside this file are from real servers.
+//! Strict: an unknown, missing or duplicate line is an error, because irreversible decisions depend on it. Blank lines and surrounding whitespace are ignored. The grammar is that of the Open vSwitch Raft server (tested with 2.17 to 3.1); the adjacent captures are from real servers.
 
 mod line;
 
@@ -12,37 +10,34 @@ use std::time::Duration;
 use line::RaftStatusLine;
 use uuid::Uuid;
 
-/// Longer texts are no status: three servers take 900 bytes, a hundred would take ten thousand.
+/// Larger than any valid status: three servers take 900 bytes, a hundred about 10 KB.
 const MAX_BYTES: usize = 64 << 10;
 
-/// What one server of a raft says of itself and of the others.
+/// One Raft server's report on itself and its peers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RaftStatus {
     /// The database: `OVN_Northbound` or `OVN_Southbound`.
     pub database: String,
-    /// The cluster's id; none while the server has never reached one.
+    /// `None` until the server has reached a cluster.
     pub cluster: Option<Uuid>,
     /// The server's own full id.
     pub server: Uuid,
     /// Its raft address: `tcp:[172.18.0.3]:6643`.
     pub address: String,
-    /// Whether it belongs to the cluster.
     pub membership: Membership,
-    /// Servers that are being added or removed and stand in no list of members; only the leader knows.
+    /// Servers being added or removed that are in no member list. Leader only.
     pub changes: Vec<PendingMemberChange>,
-    /// Its part.
     pub role: Role,
-    /// Its term.
     pub term: u64,
-    /// Whom it takes for the leader.
+    /// The leader, as this server sees it.
     pub leader: ServerRef,
-    /// For whom it voted in this term.
+    /// Its vote in this term.
     pub vote: ServerRef,
     /// The last election that it took part in as a candidate.
     pub election: Option<Election>,
-    /// After how long without a leader it starts an election.
+    /// Time without a leader before it starts an election.
     pub election_timer: Duration,
-    /// The election timer that is being agreed on.
+    /// A pending election timer change.
     pub election_timer_next: Option<Duration>,
     /// The first entry in its log, and the one after its last.
     pub log: (u64, u64),
@@ -50,86 +45,77 @@ pub struct RaftStatus {
     pub not_committed: u64,
     /// Entries that are not in its database yet.
     pub not_applied: u64,
-    /// Its connections.
     pub connections: Vec<RaftConnection>,
     /// How many connections it has lost.
     pub disconnections: u64,
-    /// The members, itself among them.
+    /// The members, including itself.
     pub servers: Vec<RaftPeer>,
 }
 
 /// Whether a server belongs to the cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Membership {
-    /// It does.
     Member,
-    /// It asks to.
+    /// It has requested to join.
     Joining {
-        /// Whom it asks.
+        /// The servers it contacts.
         remotes: Vec<String>,
     },
-    /// It has asked to be taken out.
+    /// It has requested to leave.
     Leaving,
-    /// It was taken out; its data directory is of no use to this cluster any more.
+    /// It was removed; its data directory is now useless to this cluster.
     Left,
-    /// It can't go on, such as for a disk that failed.
+    /// It cannot continue, for example after a disk failure.
     Failed,
     /// It has seen no leader for longer than an election takes.
     Disconnected,
 }
 
-/// A change of the members that is not agreed on yet.
+/// An uncommitted membership change.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PendingMemberChange {
-    /// The first digits of the server's id.
+    /// The server's ID prefix.
     pub server: String,
     /// Its raft address.
     pub address: String,
-    /// How far the change is.
     pub phase: ChangePhase,
 }
 
-/// How far a change of the members is.
+/// The progress of a membership change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ChangePhase {
     /// A new server is being sent the log.
     CatchUp,
     /// A new server has the log.
     CaughtUp,
-    /// A new server is being agreed on.
+    /// The addition is being committed.
     Committing,
-    /// A server is being taken out.
+    /// A server is being removed.
     Removing,
 }
 
-/// A server's part in the raft.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
-    /// It decides.
     Leader,
-    /// It follows.
     Follower,
-    /// It stands for election.
     Candidate,
 }
 
-/// A server as another one names it.
+/// A reference to a server.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ServerRef {
-    /// The server that answers.
+    /// The reporting server.
     Oneself,
-    /// Nobody that it knows of.
     Unknown,
-    /// The first digits of a server's id.
+    /// A server's ID prefix.
     Other(String),
 }
 
 /// An election that a server started.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Election {
-    /// How long ago.
     pub started_ago: Duration,
-    /// Why: `timeout`, `leadership_transfer`.
+    /// For example `timeout` or `leadership_transfer`.
     pub reason: String,
     /// How long ago it was won, if it was.
     pub won_ago: Option<Duration>,
@@ -138,73 +124,67 @@ pub struct Election {
 /// A connection between two servers.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RaftConnection {
-    /// The first digits of the other server's id; `0000` while it is not known.
+    /// The peer's ID prefix; `0000` while unknown.
     pub server: String,
-    /// Whether this server made it.
+    /// Whether this server initiated it.
     pub outgoing: bool,
-    /// Whether it stands.
     pub up: bool,
 }
 
-/// A member as the answering server sees it.
+/// A member as the reporting server sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RaftPeer {
-    /// The first digits of its id.
+    /// The ID prefix.
     pub id: String,
     /// Its raft address.
     pub address: String,
-    /// Whether it is the one that answers.
+    /// Whether it is the reporting server.
     pub oneself: bool,
-    /// A change of the members that waits for another one.
+    /// A membership change queued behind another.
     pub phase: Option<ChangePhase>,
-    /// For whom it voted, if that is known.
+    /// Its vote, if known.
     pub voted_for: Option<String>,
-    /// What the leader sends it next, and the last entry that it is known to have; only the leader knows.
+    /// The next index and the match index. Leader only.
     pub indexes: Option<(u64, u64)>,
-    /// How long ago it was last heard of.
+    /// Time since its last message.
     pub heard_ago: Option<Duration>,
 }
 
-/// Why a text is not a status.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum StatusError {
-    /// It is too long.
     #[error("{bytes} bytes, above the limit of {MAX_BYTES}")]
     TooLong {
-        /// Its length.
         bytes: usize,
     },
-    /// A line is not one that a status has.
     #[error("line {line} of the raft status is not understood: {text:?}")]
     UnknownLine {
-        /// Which, from 1.
+        /// 1-based.
         line: usize,
-        /// What it says, cut short.
+        /// Truncated.
         text: String,
     },
-    /// A line does not say what such a line says.
+    /// A known line has an invalid value.
     #[error("line {line} of the raft status: {what:?} is not {wanted}")]
     BadValue {
-        /// Which, from 1.
+        /// 1-based.
         line: usize,
-        /// What stands there, cut short.
+        /// The actual value, truncated.
         what: String,
-        /// What should.
+        /// The expected form.
         wanted: &'static str,
     },
-    /// A line stands twice.
+    /// A duplicate line.
     #[error("the raft status has {0:?} twice")]
     Twice(&'static str),
-    /// A line is missing.
     #[error("the raft status does not have {0:?}")]
     Missing(&'static str),
 }
 
 impl RaftStatus {
-    /// Reads a status.
+    /// Parses a status.
     ///
     /// # Errors
-    /// [`StatusError`], for anything that is not exactly a status.
+    /// [`StatusError`] for any deviation from the format.
     pub fn parse(text: &str) -> Result<Self, StatusError> {
         if text.len() > MAX_BYTES {
             return Err(StatusError::TooLong { bytes: text.len() });
@@ -220,7 +200,7 @@ impl RaftStatus {
     }
 }
 
-/// What was read so far.
+/// The fields parsed so far.
 #[derive(Default)]
 struct PartialStatus {
     nickname: bool,
@@ -245,7 +225,7 @@ struct PartialStatus {
     servers: Option<Vec<RaftPeer>>,
 }
 
-/// The lines that begin with a key, once each.
+/// The line keys, each allowed once.
 const KEYS: [&str; 16] = [
     "Name:",
     "Cluster ID:",
@@ -273,7 +253,7 @@ impl PartialStatus {
             return Ok(());
         }
         if !self.nickname {
-            // The first line names the server in short; it says nothing that the others don't.
+            // The first line is the server's short ID, which is redundant.
             self.nickname = true;
             return if line.said.contains([':', ' ']) { Err(line.unknown()) } else { Ok(()) };
         }

@@ -1,11 +1,11 @@
-//! Addresses in the environment of a container: read from templates and pods, and changed with what they were as precondition.
+//! Reads addresses from a container's environment, and patches them with the old value as precondition.
 
 use std::net::IpAddr;
 
 use serde_json::{Value, json};
 use windlass_cluster::views::PodSpec;
 
-/// A variable of a container that lists addresses.
+/// An environment variable that lists addresses.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct AddressVariable {
     /// The addresses, in order.
@@ -16,7 +16,7 @@ pub(super) struct AddressVariable {
 }
 
 impl AddressVariable {
-    /// Reads the variable; says why if it is not there or can't be read.
+    /// Reads the variable; fails with a reason if it is missing or invalid.
     pub(super) fn read(spec: &PodSpec, container: &str, variable: &str) -> Result<Self, String> {
         let found = spec.containers.iter().enumerate().find(|(_, one)| one.name == container);
         let (at, found) = found.ok_or_else(|| format!("there is no container {container}"))?;
@@ -28,7 +28,7 @@ impl AddressVariable {
         Ok(Self { addresses, container: (at, container.to_owned()), variable: (index, variable.to_owned()), text })
     }
 
-    /// The operations of a JSON patch on the object with this template: the variable as it was read, then as it shall be.
+    /// JSON patch operations that test the old value and set the new one.
     pub(super) fn change(&self, to: &[IpAddr]) -> Vec<Value> {
         let container = format!("/spec/template/spec/containers/{}", self.container.0);
         let variable = format!("{container}/env/{}", self.variable.0);
@@ -40,13 +40,13 @@ impl AddressVariable {
     }
 }
 
-/// The same for a plan, which does not know the places.
+/// The same for a plan, which does not know the indexes.
 pub(super) fn describe_change(container: &str, variable: &str, to: &[IpAddr]) -> Value {
     let path = format!("/spec/template/spec/containers/[{container}]/env/[{variable}]/value");
     json!({"op": "replace", "path": path, "value": super::list(to)})
 }
 
-/// Addresses with commas between them; the first word that is none is the error.
+/// Parses comma-separated addresses; the error is the first invalid entry.
 fn addresses(text: &str) -> Result<Vec<IpAddr>, String> {
     let words = text.split(',').map(str::trim).filter(|word| !word.is_empty());
     words.map(|word| word.parse().map_err(|_| word.to_owned())).collect()
@@ -79,7 +79,7 @@ mod tests {
         assert_eq!(AddressVariable::read(&spec(&json!([])), "else", "IPS").unwrap_err(), "there is no container else");
     }
 
-    /// Seen to fail with: the text tested as it would be written, without the blank that it has.
+    /// Catches: the `test` uses normalized text, without the original's space.
     #[test]
     fn a_change_tests_what_was_read_letter_by_letter() {
         let told =

@@ -1,4 +1,4 @@
-//! Dates, and what stands between the first and the last of a span.
+//! Dates and range separators.
 
 use chrono::{Datelike as _, NaiveDate};
 
@@ -8,10 +8,10 @@ use super::time::weekday_ahead;
 const MONTHS: [&str; 12] =
     ["january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november", "december"];
 
-/// Signs that lead from the beginning of a span to its end: dashes, also those that don't break a line, dots, and arrows.
+/// Range separators: dashes (including non-breaking), dots and arrows.
 const RANGE_SIGNS: [char; 10] = ['-', '–', '—', '\u{2010}', '\u{2011}', '\u{2212}', '.', '…', '→', '>'];
 
-/// Words that do.
+/// Range separator words.
 const RANGE_WORDS: [&str; 6] = ["to", "until", "till", "til", "through", "thru"];
 
 /// Reads a date: `2026-12-24`, `24 Dec 2026`, `December 24, 2026`.
@@ -22,16 +22,15 @@ pub fn date(text: &str) -> Result<NaiveDate, String> {
     }
 }
 
-/// The date that a text begins with, and the rest. One that could be another date, lacks its year or does not exist is an error
-/// that names the date to type.
+/// Parses a leading date and returns the rest. An ambiguous, yearless or nonexistent date is an error that suggests what to type.
 pub(crate) fn date_ahead(text: &str) -> Option<(Result<NaiveDate, String>, &str)> {
     let (date, rest) = numeric(text).or_else(|| day_first(text)).or_else(|| month_first(text))?;
-    // `2026-12-24x` is not a date, and `2026-12-24T22:00` one with a time.
+    // `2026-12-24x` is not a date; `2026-12-24T22:00` is a date with a time.
     let ends = !rest.starts_with(|c: char| c.is_alphanumeric()) || rest.starts_with(['T', 't']);
     ends.then_some((date, rest))
 }
 
-/// As [`date_ahead`], for a date that its day of the week may stand before: `Thu 2026-12-24`.
+/// Like [`date_ahead`], with an optional weekday: `Thu 2026-12-24`.
 pub(crate) fn dated_day_ahead(text: &str) -> Option<(Result<NaiveDate, String>, &str)> {
     let Some((day, after)) = weekday_ahead(text) else { return date_ahead(text) };
     let (date, rest) = date_ahead(after.trim_start_matches([',', '.', ' ']))?;
@@ -43,7 +42,7 @@ pub(crate) fn dated_day_ahead(text: &str) -> Option<(Result<NaiveDate, String>, 
     Some((date, rest))
 }
 
-/// The rest of a text that begins with what leads to the end of a span: a dash, `..`, `to`, `until`.
+/// Strips a leading range separator: a dash, `..`, `to`, `until`.
 pub(crate) fn range_ahead(text: &str) -> Option<&str> {
     let text = text.trim_start();
     let signs = text.trim_start_matches(RANGE_SIGNS);
@@ -52,7 +51,7 @@ pub(crate) fn range_ahead(text: &str) -> Option<&str> {
 
 type Ahead<'a> = Option<(Result<NaiveDate, String>, &'a str)>;
 
-/// `2026-12-24`; of `24.12.2026` and `12/24/2026` the date that it must be.
+/// Parses `2026-12-24`. Rejects `24.12.2026` and `12/24/2026`, suggesting the year-first form.
 fn numeric(text: &str) -> Ahead<'_> {
     let (first, rest) = digits(text, 4)?;
     let sign = rest.chars().next().filter(|sign| ['-', '/', '.'].contains(sign))?;
@@ -100,7 +99,7 @@ fn with_year<'a>(text: &str, month: u32, day: u32, rest: &'a str) -> (Result<Nai
 
 fn existing(year: u32, month: u32, day: u32, written: &str) -> Result<NaiveDate, String> {
     let date = i32::try_from(year).ok().and_then(|year| NaiveDate::from_ymd_opt(year, month, day));
-    // A year with five digits can't be written down again as it was read.
+    // A five-digit year would not round-trip.
     date.filter(|date| date.year() < 10_000).ok_or_else(|| format!("there is no day {written}"))
 }
 

@@ -1,6 +1,6 @@
-//! What people type and save, read as they meant it: one parser for each kind of value, used everywhere.
+//! Lenient parsers for user input, one per kind of value.
 //!
-//! A parser takes every spelling that has one meaning. What has several, or none, is refused with the spelling to type instead.
+//! Every unambiguous spelling is accepted. Ambiguous or invalid input is rejected with a suggestion.
 
 mod date;
 mod duration;

@@ -1,12 +1,11 @@
-//! Names of nodes, as people type them and as they sort them.
+//! Lenient matching and natural sorting of node names.
 
 use crate::text::spelling::close_to;
 
-/// More names than this are counted, not read.
+/// Maximum names listed; the rest are counted.
 const MAX_LISTED: usize = 8;
 
-/// The node that a person means: by its name in any case, or with the domain left out or added if only one node fits. The error
-/// follows on the name and says which there are.
+/// Finds a node case-insensitively, with or without its domain if the match is unique. The error reads on from the name and lists the nodes.
 pub fn find_node<'a>(typed: &str, nodes: impl IntoIterator<Item = &'a str>) -> Result<&'a str, String> {
     let mut nodes: Vec<&str> = nodes.into_iter().collect();
     let host = |name: &str| name.split('.').next().unwrap_or_default().to_lowercase();
@@ -25,7 +24,7 @@ pub fn find_node<'a>(typed: &str, nodes: impl IntoIterator<Item = &'a str>) -> R
             several => return Err(format!("could be {}", several.join(" or "))),
         }
     }
-    // Another number is another node, not a slip of the finger.
+    // A different number is a different node, not a typo.
     let stem = |name: &str| name.trim_end_matches(|c: char| c.is_ascii_digit()).to_lowercase();
     let close = close_to(typed, nodes.iter().copied().filter(|name| stem(name) != stem(typed)));
     if !close.is_empty() {
@@ -41,12 +40,12 @@ pub fn find_node<'a>(typed: &str, nodes: impl IntoIterator<Item = &'a str>) -> R
     }
 }
 
-/// Sorts names as people do: `worker-9` before `worker-10`.
+/// Sorts naturally: `worker-9` before `worker-10`.
 pub fn in_natural_order<T: AsRef<str>>(names: &mut [T]) {
     names.sort_by_cached_key(|name| natural_key(name.as_ref()));
 }
 
-/// Texts and the numbers behind them, by turns.
+/// Splits a name into text and number pairs.
 fn natural_key(name: &str) -> Vec<(String, u64)> {
     let mut rest = name;
     std::iter::from_fn(|| {

@@ -4,7 +4,7 @@ use semver::Version;
 
 use crate::update::release::Minor;
 
-/// Reads a minor release; a whole version stands for its minor: `4.18`, `v4.18`, `4.18.x`, `4.18.5`.
+/// Parses a minor release; a full version yields its minor: `4.18`, `v4.18`, `4.18.x`, `4.18.5`.
 pub fn minor(text: &str) -> Result<Minor, String> {
     let wrong = || format!("{text:?} is not a minor release, as in 4.18");
     let mut parts = unprefixed(text).split('.');

@@ -1,11 +1,10 @@
-//! Days of the week, and times of a day.
+//! Weekdays and times of day.
 
 use chrono::Weekday;
 
 use super::scan::{digits, word};
 
-/// The time that a text begins with, in minutes since midnight, up to 1440: `22:00`, `10pm`, `10:30 pm`, `noon`; and the rest.
-/// A text that begins with something like a time that does not exist is an error.
+/// Parses a leading time (`22:00`, `10pm`, `10:30 pm`, `noon`) as minutes since midnight, up to 1440, and returns the rest. A nonexistent time is an error.
 pub(crate) fn time_ahead(text: &str) -> Option<(Result<u16, String>, &str)> {
     let (name, after) = word(text);
     match name.as_str() {
@@ -43,7 +42,7 @@ fn half_ahead(text: &str) -> Option<(u32, &str)> {
     }
 }
 
-/// The day of the week that a text begins with, and the rest: `sat`, `Saturday`, `saturdays`.
+/// Parses a leading weekday (`sat`, `Saturday`, `saturdays`) and returns the rest.
 pub(crate) fn weekday_ahead(text: &str) -> Option<(Weekday, &str)> {
     let (name, rest) = word(text);
     let name = name.strip_suffix("days").map_or(name.clone(), |start| format!("{start}day"));

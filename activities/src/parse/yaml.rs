@@ -1,4 +1,4 @@
-//! YAML files, with mistakes named in the words of the file.
+//! Parses YAML, with errors phrased in the file's terms.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -10,7 +10,7 @@ use serde_saphyr::{Error, Options};
 
 use crate::text::spelling::close_to;
 
-/// Reads a YAML file. The error names the line, the field, and what to write instead behind the last semicolon.
+/// Parses a YAML file. The error gives the line, the field and, after the last semicolon, a suggestion.
 pub(crate) fn read_yaml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let mut options = Options::default();
     options.with_snippet = false;
@@ -57,7 +57,7 @@ fn describe(error: &Error, place: &YamlLocation) -> String {
     }
 }
 
-/// The nearest of the known names; all of them if none is near.
+/// Suggests the closest known name, or all if none is close.
 fn instead(name: &str, known: &[&str]) -> String {
     match close_to(name, known.iter().copied()).first() {
         Some(close) => format!("did you mean `{close}`?"),
@@ -65,9 +65,9 @@ fn instead(name: &str, known: &[&str]) -> String {
     }
 }
 
-/// Where a mistake is, as a person sees it.
+/// An error location for display.
 struct YamlLocation {
-    /// "`zone`", or a word for it.
+    /// The quoted field name, or a generic term.
     field: String,
     value: String,
 }
@@ -79,12 +79,12 @@ impl YamlLocation {
         let split =
             line.char_indices().nth(usize::try_from(column).unwrap_or(1).saturating_sub(1)).map_or(line.len(), |(at, _)| at);
         let (before, at) = line.split_at(split);
-        // The mistake is at a value, and its field before it, or at the field itself.
+        // The error points at either a field or its value.
         let named = |text: &str| {
             let name = text.trim_end().strip_suffix(':')?.rsplit([' ', '{', ',', '-']).next()?.trim_matches(['"', '\'']);
             (!name.is_empty()).then(|| format!("`{name}`"))
         };
-        // A value that is not there is placed at its colon.
+        // A missing value is located at its colon.
         let own = at.find(':').and_then(|colon| named(&line[..=split + colon]));
         let field = named(before).or(own).unwrap_or_else(|| "this".to_owned());
         let value = at.split([',', '}', ']', '#']).next().unwrap_or_default().trim();
@@ -132,7 +132,7 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for Entries<T> {
     }
 }
 
-/// Reads a number, or a text that `parse` makes one of: `10%`, `45 min`.
+/// Reads a number, or a string converted by `parse`: `10%`, `45 min`.
 pub(crate) fn number<'de, D, T>(from: D, parse: fn(&str) -> Result<T, String>) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,

@@ -1,4 +1,4 @@
-//! Checks that a person accepts although they block, and the few that nobody can accept.
+//! Accepting blocking checks, and the few that cannot be accepted.
 
 use std::fmt;
 
@@ -7,14 +7,12 @@ use serde::{Deserialize, Serialize};
 use super::{Check, CheckVerdict, Facts, Preflight, judge};
 use crate::text::spelling::close_to;
 
-/// A check that a person accepts although it blocks.
+/// A blocking check that the user has accepted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AcceptedCheck {
-    /// Its id: `budgets`.
+    /// The check's ID: `budgets`.
     pub check: String,
-    /// Why.
     pub reason: String,
-    /// Who.
     pub by: String,
 }
 
@@ -41,18 +39,16 @@ fn why_firm(id: &str) -> Option<&'static str> {
 /// Why a check can't be accepted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum NotAcceptable {
-    /// There is none of that name; the nearest ones.
+    /// No check has that name.
     Unknown {
-        /// What was asked for.
         name: String,
         /// Checks with a similar id.
         close: Vec<String>,
     },
-    /// Nobody can accept it.
+    /// It can never be accepted.
     Firm {
-        /// Its id.
         check: String,
-        /// What would happen.
+        /// The consequence of ignoring it.
         why: &'static str,
     },
 }
@@ -67,9 +63,9 @@ impl fmt::Display for NotAcceptable {
     }
 }
 
-/// The ids of the checks that a person names by id or by number; a number may stand for two.
+/// Resolves a check ID or number to IDs; a number may cover two checks.
 pub fn acceptable(name: &str) -> Result<Vec<String>, NotAcceptable> {
-    // The catalogue has the ids in its functions, and these say them of a cluster without anything, too.
+    // IDs are defined in the check functions, which also return them for an empty cluster.
     let all = judge(&Facts::default(), &Preflight::new(crate::update::release::Minor::new(4, 18), 0)).checks;
     let is_it = |check: &&Check| check.id == name || check.number.eq_ignore_ascii_case(name);
     let named: Vec<String> = all.iter().filter(is_it).map(|check| check.id.clone()).collect();
@@ -84,7 +80,7 @@ pub fn acceptable(name: &str) -> Result<Vec<String>, NotAcceptable> {
 }
 
 impl Check {
-    /// A blocking check that a person accepted only warns, and says who accepted it and why.
+    /// Downgrades an accepted blocker to a warning, noting who accepted it and why.
     pub(super) fn accepted(mut self, accepted: &[AcceptedCheck]) -> Self {
         let of_this = accepted.iter().find(|one| one.check == self.id && why_firm(&self.id).is_none());
         if self.verdict == CheckVerdict::Block

@@ -1,4 +1,4 @@
-//! Checks of what happens to pods while their nodes are away.
+//! Checks the impact on pods while their nodes are down.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use windlass_cluster::views::View as _;
 use super::{Check, CheckFindings, Facts, Preflight, named};
 use crate::drain::{BlockCause, SchedulingFailure, homeless, predict};
 
-/// While as many nodes of a pool are away as may be at once, the largest of them, their pods find room on the others.
+/// With a pool's `maxUnavailable` largest nodes down, their pods fit on the others.
 pub(super) fn capacity(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     for pool in &facts.pools {
@@ -41,7 +41,7 @@ pub(super) fn capacity(facts: &Facts, _: &Preflight) -> Check {
     )
 }
 
-/// No pod is lost or down because of a drain (F15, F35): bare ones, those tied to a node, machines that can't be moved.
+/// No drain loses or takes down a pod (F15, F35): bare pods, pinned pods, non-migratable VMs.
 pub(super) fn evictable(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let mut by_cause: BTreeMap<(bool, BlockCause), Vec<String>> = BTreeMap::new();
@@ -54,7 +54,7 @@ pub(super) fn evictable(facts: &Facts, _: &Preflight) -> Check {
     for ((for_ever, cause), pods) in by_cause {
         let line = format!("{}: {cause}", named(&pods));
         match cause {
-            // Said by the checks of budgets and of capacity.
+            // Reported by the PDB and capacity checks.
             BlockCause::SeveralBudgets
             | BlockCause::BudgetForbids
             | BlockCause::BudgetFailed

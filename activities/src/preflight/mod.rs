@@ -1,5 +1,4 @@
-//! Checks before the first change: each a pure function over facts that were read once, with a verdict, its evidence
-//! and what to do about it.
+//! Checks before the first change. Each is a pure function over facts read once, and returns a verdict, evidence and a remedy.
 
 mod accept;
 mod capacity;
@@ -39,14 +38,13 @@ use crate::update::deadline::signer_permissions;
 use crate::update::health::PrometheusProbe;
 use crate::update::release::{Minor, Release};
 
-/// Reads the state of a cluster and judges whether an EUS-to-EUS update may begin.
+/// Checks whether a cluster is ready for an EUS-to-EUS update.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Preflight {
-    /// Where the update goes.
     pub target: Minor,
-    /// For how many days pools may stay paused.
+    /// How long pools may stay paused.
     pub pause_days: u32,
-    /// The minor releases on the way; all those of an EUS-to-EUS update if empty.
+    /// The minor releases on the path; empty means a full EUS-to-EUS update.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hops: Vec<Minor>,
     /// The releases that are pinned already.
@@ -58,19 +56,19 @@ pub struct Preflight {
     /// The step that needs the longest window.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub longest_step: Option<LongestStep>,
-    /// Risks of conditional updates that a person accepts, by name.
+    /// Accepted risks of conditional updates, by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepted_risks: Vec<String>,
-    /// The activities whose permissions are asked for; those of an update of a cluster if empty.
+    /// The activities whose permissions are checked; empty means those of an update.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub activities: Vec<String>,
-    /// The Prometheus that knows the cluster's alerts.
+    /// The source of the cluster's alerts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prometheus: Option<PrometheusProbe>,
-    /// The blackout of the calendar that holds now, in words.
+    /// Describes the active calendar blackout, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blackout: Option<String>,
-    /// Checks that a person accepts although they block.
+    /// Blocking checks that the user has accepted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepted_checks: Vec<AcceptedCheck>,
     /// Pools that an earlier run left paused, and that this one takes over.
@@ -81,14 +79,12 @@ pub struct Preflight {
 /// The step of a run that needs the longest window.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LongestStep {
-    /// What it does.
     pub name: String,
-    /// How long it takes in nine of ten cases.
     pub p90_seconds: u64,
 }
 
 impl Preflight {
-    /// Of an EUS-to-EUS update without windows or accepted risks.
+    /// For an EUS-to-EUS update without windows or accepted risks.
     pub fn new(target: Minor, pause_days: u32) -> Self {
         Self {
             target,
@@ -149,14 +145,14 @@ const CHECKS: [(&str, CheckFn); 35] = [
     ("P33", time::freeze),
 ];
 
-/// Judges facts by every check, and predicts every drain.
+/// Runs every check and predicts every drain.
 pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
     let numbered = |(number, check): &(&str, CheckFn)| check(facts, plan).numbered(number).knowing(&facts.unread);
     let checks = CHECKS.iter().map(numbered).map(|check| check.accepted(&plan.accepted_checks));
     PreflightReport { checks: checks.collect(), drains: predict(facts) }
 }
 
-/// How many things of one kind a line names.
+/// Maximum items of one kind listed per line.
 const MAX_LISTED: usize = 6;
 
 fn named(names: &[impl std::fmt::Display]) -> String {
@@ -178,7 +174,7 @@ impl Preflight {
         Ok(judge(&facts, &self.rest_of(&facts)))
     }
 
-    /// The minor releases on the way.
+    /// The minor releases on the path.
     pub(crate) fn ways(&self) -> Vec<Minor> {
         if !self.hops.is_empty() {
             return self.hops.clone();
@@ -186,24 +182,24 @@ impl Preflight {
         self.target.since_last_eus()
     }
 
-    /// Whether the way leads to another minor release than the cluster has.
+    /// Whether the update leaves the current minor release.
     fn leaves_minor(&self, facts: &Facts) -> bool {
         let here = facts.minor();
         self.ways().into_iter().any(|hop| Some(hop) != here)
     }
 
-    /// Of an update that was started by hand, or stopped, only the rest is judged.
+    /// For a manually started or stopped update, checks only the remainder.
     fn rest_of(mut self, facts: &Facts) -> Self {
         let Some(here) = facts.minor().filter(|_| self.hops.is_empty()) else { return self };
         self.hops = here.path_to(self.target);
         if here == self.target {
-            // Only pools are left, which is as within a minor release: no step of the control plane has to fit a window.
+            // Only pools remain, so treat it as within one minor: no control-plane step must fit a window.
             (self.hops, self.longest_step) = (vec![here], None);
         }
         self
     }
 
-    /// The minor release that the way ends at.
+    /// The final minor release.
     fn last_hop(&self) -> Minor {
         self.ways().last().copied().unwrap_or(self.target)
     }

@@ -6,8 +6,7 @@ use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, SigningR
 use super::{Check, CheckFindings, Facts, Preflight, count};
 use crate::condition::{configuring, not_ready};
 
-/// Every node is ready, without pressure, and settled on its configuration; none is in two custom pools (F12), none has
-/// a kubelet too old for where the control plane goes (F27), none is updated by hand (F10).
+/// Every node is ready, free of pressure and on its desired config. None is in two custom pools (F12), has a kubelet too old for the target (F27), or is updated manually (F10).
 pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     if facts.nodes.is_empty() {
@@ -17,7 +16,7 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> Check {
         found.blocking.extend(not_ready(node).or_else(|| configuring(node)).map(|reason| reason.to_string()));
         found.worrying.extend(pressure(node));
         found.block(torn(node, facts));
-        // Whoever brought a Windows node updates it.
+        // Windows nodes are updated separately.
         if !node.is_windows() {
             found.block(outdated(node, plan));
             found.warn(unmanaged(node));
@@ -32,7 +31,7 @@ fn pressure(node: &Node) -> Option<String> {
     Some(format!("node {} has {kind}", node.name()))
 }
 
-/// The pools stay where they are until the control plane has arrived.
+/// Pools stay on their release until the control plane reaches the target.
 fn outdated(node: &Node, plan: &Preflight) -> Option<String> {
     let (has, to) = (node.kubelet_minor()?, plan.last_hop());
     let least = to.oldest_kubelet();
@@ -53,7 +52,7 @@ fn unmanaged(node: &Node) -> Option<String> {
     plain.then(|| format!("node {} runs {system}: update it with the vendor's playbook after its pool is unpaused", node.name()))
 }
 
-/// No node is cordoned by anybody but the machine-config operator: it would eat its pool's budget (F4).
+/// Only the machine-config operator has cordoned nodes; other cordons use up a pool's `maxUnavailable` (F4).
 pub(super) fn cordons(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     for node in facts.nodes.iter().filter(|node| node.spec.unschedulable && !node.is_drained_by_operator()) {
@@ -70,7 +69,7 @@ pub(super) fn cordons(facts: &Facts, _: &Preflight) -> Check {
     )
 }
 
-/// Who wrote the cordon, as the server keeps it.
+/// The field manager that set the cordon.
 fn who_cordoned(node: &Node) -> Option<&str> {
     let entries = node.metadata.managed_fields.as_deref().unwrap_or_default();
     let cordons = |entry: &&ManagedFieldsEntry| {
@@ -79,7 +78,7 @@ fn who_cordoned(node: &Node) -> Option<&str> {
     entries.iter().filter(cordons).find_map(|entry| entry.manager.as_deref())
 }
 
-/// A pool whose nodes are away already takes no further one.
+/// A pool already at `maxUnavailable` updates no further node.
 fn eaten(pool: &MachineConfigPool, facts: &Facts) -> Option<String> {
     let members = facts.members(pool);
     let away = members.iter().filter(|node| node.spec.unschedulable && !node.is_drained_by_operator()).count();

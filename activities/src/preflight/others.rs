@@ -1,4 +1,4 @@
-//! Checks of who else has a hand in the cluster: other runs, reconcilers, people who left something behind; and of what this login may do.
+//! Checks for other actors (runs, reconcilers, leftover manual changes) and for this login's permissions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use windlass_engine::Timestamp;
 use super::{Check, CheckFindings, Facts, Preflight};
 use crate::update::release::Minor;
 
-/// The login may do everything that the run will do: asked for each permission, before the first of them is needed.
+/// The login has every permission that the run will need.
 pub(super) fn access(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     found.block(facts.denied.all().iter().map(|permission| format!("permission missing: {permission}")));
@@ -24,10 +24,10 @@ pub(super) fn access(facts: &Facts, _: &Preflight) -> Check {
     )
 }
 
-/// A holder who renewed so lately surely lives; whether one who did not is gone, a start finds out by watching.
+/// A holder that renewed this recently is alive. Otherwise a starting worker finds out by watching.
 const LEASE_MARGIN: Duration = Duration::from_secs(60);
 
-/// No other run works on this cluster. Only a look: the times in a lease are of its holder's clock, so nothing is taken because of them.
+/// No other run works on this cluster. Read-only: lease times use the holder's clock, so they never justify a takeover.
 pub(super) fn lock(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let held = facts.lock.seen().map(|lease| (LeaseRecord::of(lease), lease)).filter(|(held, _)| !held.is_free());
@@ -53,7 +53,7 @@ pub(super) fn lock(facts: &Facts, _: &Preflight) -> Check {
     )
 }
 
-/// How far two times lie apart, whichever is first: a clock that is far ahead proves no life either.
+/// The absolute difference: a clock far ahead does not prove liveness either.
 fn apart(one: Timestamp, other: Timestamp) -> Duration {
     one.since(other).max(other.since(one))
 }
@@ -62,10 +62,10 @@ fn minute(at: Timestamp) -> String {
     at.to_datetime().format("%Y-%m-%d %H:%MZ").to_string()
 }
 
-/// Annotations of ours begin so; one that is there before a run is a run's that did not end well.
+/// Our annotation prefix. One found before a run was left by a run that did not finish cleanly.
 const OURS: &str = "windlass";
 
-/// The first minor release that takes a patch release while there are overrides.
+/// The first minor release that accepts patch updates despite overrides.
 const PATCHED_DESPITE_OVERRIDES: Minor = Minor::new(4, 22);
 
 /// Nothing is left of earlier maintenance: overrides (F30), a forced update, annotations of an earlier run.
@@ -101,7 +101,7 @@ fn ours<K: View>(object: &K, kind: &str) -> Option<String> {
     Some(format!("{kind} {} still has {key}={value} from an earlier run", object.name()))
 }
 
-/// Field managers that write what a repository says, again and again.
+/// Field managers that continuously reconcile from a repository.
 const RECONCILERS: [&str; 9] = [
     "argocd",
     "config-policy-controller",
@@ -114,7 +114,7 @@ const RECONCILERS: [&str; 9] = [
     "rancher",
 ];
 
-/// Annotations and labels by which reconcilers know what is theirs.
+/// Reconcilers' ownership annotations and labels.
 const TRACKED: [&str; 5] = [
     "argocd.argoproj.io/instance",
     "argocd.argoproj.io/tracking-id",
@@ -123,7 +123,7 @@ const TRACKED: [&str; 5] = [
     "meta.helm.sh/release-name",
 ];
 
-/// Nobody reconciles what the run changes for a time: pools, the ClusterVersion, machine health checks.
+/// No reconciler manages what the run temporarily changes: pools, the ClusterVersion, machine health checks.
 pub(super) fn reconcilers(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     found.warn(reconciled::<ClusterVersion>(&facts.version, "clusterversion"));

@@ -1,4 +1,4 @@
-//! Checks of the platform as a whole: its version, its operators, what it asks of a person.
+//! Platform-wide checks: version, operators and acknowledgements.
 
 use std::time::Duration;
 
@@ -9,13 +9,13 @@ use crate::condition::operator_troubles;
 use crate::update::admin_ack::open_gates;
 use crate::update::release::Minor;
 
-/// Windows, deadlines and certificates are reckoned with our clock and the cluster's; more than this needs looking at.
+/// Windows, deadlines and certificates depend on both clocks; more skew needs attention.
 const SKEW_LIMIT: Duration = Duration::from_secs(60);
 
-/// A network plugin goes away with a release: the plugin, and the first minor release without it.
+/// Removed network plugins, each with the first minor release without it.
 const GONE_PLUGINS: [(&str, Minor); 2] = [("Kuryr", Minor::new(4, 15)), ("OpenShiftSDN", Minor::new(4, 17))];
 
-/// The cluster is one that this way is for: the hops follow its release, its control plane is its own, its network goes along.
+/// The procedure fits the cluster: the hops follow its release, it runs its own control plane, and its network plugin stays supported.
 pub(super) fn platform(facts: &Facts, plan: &Preflight) -> Check {
     let (mut found, ways) = (CheckFindings::default(), plan.ways());
     let here = facts.minor();
@@ -47,7 +47,7 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> Check {
     found.judge("platform", "this update supports this cluster", "choose another workflow, or another target with --to")
 }
 
-/// Nothing is under way, nothing failed, nothing was refused.
+/// No update is in progress, failed or rejected.
 pub(super) fn version(facts: &Facts, plan: &Preflight) -> Check {
     let version = &facts.version;
     let mut found = CheckFindings::default();
@@ -67,7 +67,7 @@ pub(super) fn version(facts: &Facts, plan: &Preflight) -> Check {
     if let Some(refused) = version.condition("ReleaseAccepted").filter(|accepted| accepted.status == Status::False) {
         let text =
             format!("the last requested update was rejected: {}; `oc adm upgrade --clear` withdraws it", refused.explanation());
-        // It would begin by itself as soon as the run has acknowledged what it waits for.
+        // It would start as soon as the run gives the pending acknowledgement.
         if plan.leaves_minor(facts) { found.block([text]) } else { found.warn([text]) }
     }
     found.judge(
@@ -78,7 +78,7 @@ pub(super) fn version(facts: &Facts, plan: &Preflight) -> Check {
     )
 }
 
-/// What a person has to attest before the next minor release.
+/// Acknowledgements required before the next minor release.
 pub(super) fn acknowledgements(facts: &Facts, plan: &Preflight) -> Check {
     let gates = open_gates(&facts.version, &facts.gates, &facts.acks);
     let mut found = CheckFindings::default();
@@ -95,7 +95,7 @@ pub(super) fn acknowledgements(facts: &Facts, plan: &Preflight) -> Check {
     )
 }
 
-/// Every operator is available, not degraded and at rest.
+/// Every operator is available, not degraded and not progressing.
 pub(super) fn operators(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     if facts.operators.is_empty() {
@@ -103,7 +103,7 @@ pub(super) fn operators(facts: &Facts, _: &Preflight) -> Check {
     }
     for operator in &facts.operators {
         let troubles = operator_troubles(operator, facts.now).into_iter().map(|trouble| trouble.to_string());
-        // The run waits for operators that are at work, before each of its steps.
+        // The run waits for progressing operators before each step.
         if operator.says("Available") == Status::True && operator.says("Degraded") == Status::False {
             found.warn(troubles);
         } else {

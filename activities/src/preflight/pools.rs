@@ -15,15 +15,14 @@ use crate::update::release::Minor;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Certificates must outlast the pause by this much: rotation itself rolls nodes.
 const MARGIN_DAYS: u64 = 7;
-/// Below this a person should know when they end.
+/// Warn about certificates that expire sooner than this.
 const NOTEWORTHY_DAYS: u64 = 60;
-/// The yearly signer of kubelets is renewed with 73 days left. Where nodes of paused pools get its successor, a longer pause
-/// does no harm.
+/// The yearly kubelet signer rotates with 73 days left. If paused pools receive the new one, a longer pause is harmless.
 const RENEWED_DAYS: u64 = 70;
-/// Lives for two months and is renewed after one.
+/// Valid for two months and rotated after one.
 const MONTHLY: &str = "csr-signer-signer";
 
-/// What becomes of a pool that was paused by hand for an EUS update that is half done.
+/// The message for a pool manually paused for a half-finished EUS update.
 const STAYS: &str = "the run keeps it paused, and asks before it unpauses it";
 
 /// Every pool is rolled out or held back on purpose, and not degraded.
@@ -64,14 +63,13 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> Check {
     found.judge("pools", "machine config pools are rolled out and not paused", advice)
 }
 
-/// Whether the nodes of a pool wait for the second half of an update: to unpause it now would reboot them once more.
+/// Whether a pool awaits the second half of an update, so unpausing now would cost an extra reboot.
 fn is_left_behind(pool: &MachineConfigPool, facts: &Facts) -> bool {
     let control_plane = facts.minor().map(Minor::kubernetes);
     facts.members(pool).iter().any(|node| node.kubelet_minor() < control_plane)
 }
 
-/// Every rendered configuration that a node or a pool names exists (F3), and a custom pool that is made of the same as
-/// `worker` renders the same (F12).
+/// Every referenced rendered config exists (F3), and a custom pool with the same sources as `worker` renders the same (F12).
 pub(super) fn rendered_configs(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     for name in facts.unrendered.seen().into_iter().flatten() {
@@ -101,7 +99,7 @@ pub(super) fn rendered_configs(facts: &Facts, _: &Preflight) -> Check {
     )
 }
 
-/// What the hash at the end of a rendered configuration's name stands for.
+/// The content hash at the end of a rendered config's name.
 fn contents(pool: &MachineConfigPool) -> &str {
     pool.spec.configuration.name.rsplit('-').next().unwrap_or_default()
 }
@@ -142,9 +140,7 @@ pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> Check {
     )
 }
 
-/// Signers outlast the time for which pools stay paused (F5, F9). Each is renewed long before its end; one that comes near its
-/// end was not. A pool's `status.certExpirys` is not judged: it lists what kubelets trust, most of it replaced every few weeks,
-/// and it exists only in releases whose nodes get the successors without a rollout.
+/// Signers outlast the pool pause (F5, F9). Each rotates long before expiry, so one near expiry failed to rotate. A pool's `status.certExpirys` is ignored: it lists what kubelets trust, mostly rotated every few weeks, and exists only in releases where nodes get new signers without a rollout.
 pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let mut needed = u64::from(plan.pause_days) + MARGIN_DAYS;

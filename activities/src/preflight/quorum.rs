@@ -1,4 +1,4 @@
-//! Checks of what keeps its state on several nodes: etcd, and storage.
+//! Checks of replicated state: etcd and storage.
 
 use std::collections::BTreeSet;
 
@@ -43,8 +43,7 @@ pub(super) fn etcd(facts: &Facts, _: &Preflight) -> Check {
     found.judge("etcd", "etcd has its quorum", "bring every member back first (`oc get etcd cluster -o yaml`)")
 }
 
-/// A person is reminded of the backup (F33): no cluster keeps a record of backups but of those that it takes itself for an
-/// update, up to 4.14.
+/// Reminds the user to take a backup (F33). A cluster only records its own pre-update backups, through 4.14.
 pub(super) fn backup(_: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     found.warn(["no etcd backup is known: the cluster keeps no record of backups".to_owned()]);
@@ -55,7 +54,7 @@ pub(super) fn backup(_: &Facts, _: &Preflight) -> Check {
     )
 }
 
-/// Storage clusters are well, and no volume in use is a disk of one node.
+/// Storage clusters are healthy, and no volume in use is node-local.
 pub(super) fn storage(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     for ceph in facts.storage.all() {
@@ -129,7 +128,7 @@ pub(super) fn out_of_band(facts: &Facts, _: &Preflight) -> Check {
     )
 }
 
-/// Nothing that pages is firing, as far as Prometheus is configured.
+/// No paging alert is firing, if Prometheus is configured.
 pub(super) fn alerts(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     match &facts.alerts {

@@ -20,7 +20,7 @@ pub(super) const REQUIRED_READS: &[Permission] = &[
     LIST_HEALTH_CHECKS,
 ];
 
-/// What the preflight reads if it may; a check without its read says so and asks for the permission.
+/// Optional preflight reads. A check without its input reports the missing permission.
 pub(super) const OPTIONAL_READS: &[Permission] = &[
     on("list", CONFIG, "imagedigestmirrorsets"),
     on("list", OPERATOR_GROUP, "imagecontentsourcepolicies"),

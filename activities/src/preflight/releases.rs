@@ -1,4 +1,4 @@
-//! Checks of the way and of the releases on it: offered, with which risks, signed and within reach; and what goes along with them.
+//! Checks of the update path: availability, risks, signatures, reachability and compatibility.
 
 use std::borrow::Cow;
 
@@ -11,9 +11,7 @@ use super::{Check, CheckFindings, Facts, Preflight};
 use crate::update::credentials::{CredentialsMode, CredentialsState, minor_in};
 use crate::update::release::Minor;
 
-/// The cluster knows the way: updates could be retrieved and a channel leads to the target (F21). While an operator objects
-/// to a minor release, a hop under way can't be turned to another release on clusters without OCPBUGS-42880 (F24), so
-/// both are asked before the first.
+/// Updates were retrieved and a channel leads to the target (F21). Without OCPBUGS-42880, a running hop cannot be retargeted while an operator blocks minor updates (F24), so both are checked before the first hop.
 pub(super) fn path(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let (version, last) = (&facts.version, plan.last_hop());
@@ -46,8 +44,7 @@ pub(super) fn path(facts: &Facts, plan: &Preflight) -> Check {
     )
 }
 
-/// Each hop has a release without risks, or with risks that a person accepts by name; one that could not be evaluated (F31)
-/// counts as a risk.
+/// Each hop's release has no risks, or only risks accepted by name. One that could not be evaluated (F31) counts as a risk.
 pub(super) fn risks(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let conditional = &facts.version.status.conditional_updates;
@@ -101,7 +98,7 @@ impl CheckFindings {
     }
 }
 
-/// The operators that the lifecycle manager installed go along to each hop (F20).
+/// OLM-installed operators are compatible with each hop (F20).
 pub(super) fn installed_operators(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let hops: Vec<Minor> = plan.ways().into_iter().filter(|hop| facts.minor().is_none_or(|here| *hop > here)).collect();
@@ -131,12 +128,12 @@ pub(super) fn installed_operators(facts: &Facts, plan: &Preflight) -> Check {
     )
 }
 
-/// Where the lifecycle manager keeps what it judges operators by, written at installation.
+/// The properties that OLM evaluates, written at installation.
 const KEPT: &str = "operatorframework.io/properties";
-/// Where authors write it; the source of the other, and all that there is for operators that were not installed from a catalogue.
+/// The author's properties: the source of the above, and the only ones for operators not installed from a catalog.
 const WRITTEN: &str = "olm.properties";
 
-/// One property of an operator; its value may be a text or a number, in which `4.20` must not become 4.2.
+/// An operator property. The value may be a string or a number, and `4.20` must not become 4.2.
 #[derive(Deserialize)]
 struct Property<'a> {
     #[serde(rename = "type", borrow)]
@@ -151,7 +148,7 @@ struct Properties<'a> {
     properties: Vec<Property<'a>>,
 }
 
-/// The release that an operator names as its last.
+/// The last release that an operator supports.
 fn most(operator: &InstalledOperator) -> Option<String> {
     let kept = operator.annotation(KEPT).and_then(|text| serde_json::from_str::<Properties<'_>>(text).ok());
     let written = operator.annotation(WRITTEN).and_then(|text| serde_json::from_str::<Vec<Property<'_>>>(text).ok());
@@ -160,8 +157,7 @@ fn most(operator: &InstalledOperator) -> Option<String> {
     Some(limit.trim_matches('"').to_owned())
 }
 
-/// Credentials that a person makes are prepared for each hop (F29): the annotation is a release, and every secret is there. The run
-/// asks before the hop, so nothing blocks before.
+/// Manual credentials are prepared for each hop (F29): the annotation is a release, and every secret exists. Never blocks, because the run prompts before the hop.
 pub(super) fn credentials(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     found.unread("cloud credentials", &facts.credentials);
@@ -201,10 +197,10 @@ impl CheckFindings {
     }
 }
 
-/// An image of a release needs so much room on a node's disk, with that of the operating system.
+/// Node disk space needed for a release image plus the OS image.
 const DISK_GIBIBYTES: i128 = 20;
 
-/// Nodes have room for the new images (F8), and without a way to the vendor signature and mirrors of each release are there (F23).
+/// Nodes have room for the new images (F8), and a disconnected cluster has each release's signature and mirrors (F23).
 pub(super) fn images(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     for node in &facts.nodes {

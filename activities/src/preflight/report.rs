@@ -1,4 +1,4 @@
-//! What the checks say: a verdict each, its evidence, and what to do about it.
+//! Check results: verdict, evidence and remedy.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,7 +9,6 @@ use windlass_engine::ActivityError;
 use super::{AcceptedCheck, OptionalRead};
 use crate::drain::PredictedDrain;
 
-/// What the checks said.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PreflightReport {
     /// Every check, by number.
@@ -19,39 +18,31 @@ pub struct PreflightReport {
     pub drains: Vec<PredictedDrain>,
 }
 
-/// What one check said.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Check {
-    /// Its place in the catalogue: `P09`; empty in reports from before there was one.
+    /// The catalog number: `P09`. Empty in older reports.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub number: String,
-    /// A stable word for programs: `budgets`.
+    /// A stable, machine-readable ID: `budgets`.
     pub id: String,
-    /// What is checked.
     pub title: String,
-    /// What it comes to.
     pub verdict: CheckVerdict,
-    /// What was seen.
     pub evidence: Vec<String>,
-    /// What to do about it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remedy: Option<String>,
-    /// Who accepted it, and why: it would block otherwise.
+    /// Set if it would block but was accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<AcceptedCheck>,
 }
 
-/// What a check comes to.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CheckVerdict {
-    /// Nothing stands in the way.
     Pass,
     /// Nothing was found, but not everything could be checked.
     NotChecked,
-    /// A person should know.
     Warn,
-    /// The update must not begin.
+    /// The update must not start.
     Block,
 }
 
@@ -67,17 +58,17 @@ impl fmt::Display for CheckVerdict {
 }
 
 impl PreflightReport {
-    /// The checks that keep the update from beginning.
+    /// The checks that block the update.
     pub fn blockers(&self) -> impl Iterator<Item = &Check> {
         self.checks.iter().filter(|check| check.verdict == CheckVerdict::Block)
     }
 
-    /// The checks that a person should know of: what warns, and what was not checked.
+    /// The checks that warned or could not run.
     pub fn warnings(&self) -> impl Iterator<Item = &Check> {
         self.checks.iter().filter(|check| matches!(check.verdict, CheckVerdict::Warn | CheckVerdict::NotChecked))
     }
 
-    /// Refuses to go on while something blocks; one line that names each and what to do.
+    /// Fails if any check blocks, with one line listing each blocker and its remedy.
     pub fn refuse_blocked(&self) -> Result<(), ActivityError> {
         let blockers: Vec<String> = self.blockers().map(ToString::to_string).collect();
         if blockers.is_empty() { Ok(()) } else { Err(ActivityError::permanent("preflight-blocked", blockers.join(" | "))) }
@@ -103,7 +94,7 @@ impl Check {
         Self { number: number.to_owned(), ..self }
     }
 
-    /// A check that could not read all it judges does not pass.
+    /// A check with unreadable inputs does not pass.
     pub(super) fn knowing(mut self, unread: &BTreeMap<&'static str, String>) -> Self {
         if let Some(why) = unread.get(self.id.as_str()) {
             if self.verdict == CheckVerdict::Pass {
@@ -118,51 +109,49 @@ impl Check {
     }
 }
 
-/// What helps a check that could not read what it judges.
+/// The remedy for a check with unreadable inputs.
 const GRANT: &str = "if a permission is missing, ask an administrator to run the preflight, or for the roles of `windlass rbac eus-update` (see its --with)";
 
-/// What a check found, before it is judged.
+/// A check's findings, before the verdict.
 #[derive(Default)]
 pub(super) struct CheckFindings {
     pub(super) blocking: Vec<String>,
     pub(super) worrying: Vec<String>,
     pub(super) unchecked: Vec<String>,
     pub(super) fine: Vec<String>,
-    /// What to do about what was not checked.
+    /// The remedy for unchecked items.
     to_check: Option<&'static str>,
 }
 
-/// How many findings of one grade a check shows; the others are counted.
+/// Maximum findings shown per severity; the rest are counted.
 const SHOWN: usize = 12;
 
 impl CheckFindings {
-    /// Findings that block.
     pub(super) fn block(&mut self, found: impl IntoIterator<Item = String>) {
         self.blocking.extend(found);
     }
 
-    /// Findings that a person should know.
     pub(super) fn warn(&mut self, found: impl IntoIterator<Item = String>) {
         self.worrying.extend(found);
     }
 
-    /// Something that could not be read, with the reason.
+    /// Records a failed read and its reason.
     pub(super) fn unread<T>(&mut self, what: &str, read: &OptionalRead<T>) {
         self.unchecked.extend(read.unreadable().map(|why| format!("{what} {why}")));
     }
 
-    /// Something that nothing on the cluster tells, and what would.
+    /// Records something the cluster cannot report, and how to check it.
     pub(super) fn unknown(&mut self, what: impl Into<String>, to_check: &'static str) {
         self.unchecked.push(what.into());
         self.to_check.get_or_insert(to_check);
     }
 
-    /// What is shown when nothing else was found.
+    /// Evidence to show if there are no other findings.
     pub(super) fn fine(&mut self, found: impl Into<String>) {
         self.fine.push(found.into());
     }
 
-    /// The gravest findings decide, and only they and the next graver ones are shown.
+    /// The most severe findings decide the verdict. Passing evidence is shown only if there are no others.
     pub(super) fn judge(self, id: &str, title: &str, remedy: &str) -> Check {
         let verdict = match (self.blocking.is_empty(), self.worrying.is_empty(), self.unchecked.is_empty()) {
             (false, _, _) => CheckVerdict::Block,

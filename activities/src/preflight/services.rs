@@ -1,4 +1,4 @@
-//! Checks of what serves the cluster itself and may be away with its only node: webhooks and single replicas.
+//! Checks for cluster services that depend on one node: webhooks and single replicas.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use windlass_cluster::views::{LabelSelector, Pod, Service, View as _};
 
 use super::{Check, CheckFindings, Facts, Preflight, count};
 
-/// Namespaces of the platform; its own webhooks come back by themselves.
+/// The platform's namespace prefix; its webhooks recover on their own.
 const PLATFORM: &str = "openshift-";
 
 /// Webhooks that fail closed have more than one pod, on more than one node.
@@ -53,7 +53,7 @@ fn on(nodes: &BTreeSet<&str>) -> String {
     nodes.first().map_or_else(|| "on no node".to_owned(), |node| format!("on {node}"))
 }
 
-/// The ready pods behind a service; none if it does not choose pods by label.
+/// The ready pods behind a service; `None` if it has no selector.
 fn behind<'a>(facts: &'a Facts, namespace: &str, name: &str) -> Option<Vec<&'a Pod>> {
     let is_it = |service: &&Service| service.namespace_name() == namespace && service.name() == name;
     let labels = match facts.services.seen()?.iter().find(is_it) {

@@ -42,7 +42,7 @@ fn budget(name: &str, allowed: i32, healthy: i32, desired: i32, expected: i32) -
     .unwrap()
 }
 
-/// Changes a healthy cluster and compares the one check that then warns or blocks, besides the reminder of a backup.
+/// Modifies a healthy cluster and compares the one check that then warns or blocks, apart from the backup reminder.
 fn check(edit: impl FnOnce(&mut Facts), expect: &[&str]) {
     let mut facts = facts();
     edit(&mut facts);

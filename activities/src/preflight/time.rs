@@ -1,4 +1,4 @@
-//! Checks of the time: what fits a window, and how long ago the last change was.
+//! Timing checks: window length, and time since the last change.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use windlass_engine::Timestamp;
 use super::{Check, CheckFindings, Facts, Preflight};
 use crate::update::estimate::span;
 
-/// What breaks after a change mostly breaks within a day.
+/// Most regressions show within a day of a change.
 const FREEZE: Duration = Duration::from_secs(24 * 3600);
 
-/// The longest step fits the longest window, in nine of ten cases.
+/// The longest step's p90 fits the longest window.
 pub(super) fn window(_: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     match (plan.window_seconds, &plan.longest_step) {
@@ -34,7 +34,7 @@ pub(super) fn window(_: &Facts, plan: &Preflight) -> Check {
     )
 }
 
-/// No blackout holds, and the last update is a day past: what it broke has shown by now.
+/// No blackout is active, and the last update is a day old, so regressions would have shown.
 pub(super) fn freeze(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     found.warn(plan.blackout.iter().map(|blackout| format!("a blackout is in effect: {blackout}; steps wait until it is over")));

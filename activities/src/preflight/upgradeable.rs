@@ -1,5 +1,4 @@
-//! Whether the cluster lets the plan leave its minor release. Its condition `Upgradeable` is a sum, whose reason changes with the
-//! number of objections and with the release; so each objection is judged on its own.
+//! Checks that the cluster may leave its minor release. `Upgradeable` is an aggregate whose reason varies with the release and the number of blockers, so each is evaluated separately.
 
 use windlass_cluster::views::{ClusterOperator, Condition, Conditions as _, Status, View as _};
 
@@ -7,24 +6,22 @@ use super::{Check, CheckFindings, Facts, Preflight};
 use crate::update::admin_ack::open_gates;
 use crate::update::credentials::OPERATOR as CREDENTIALS;
 
-/// Objections that the run deals with: a person acknowledges, and credentials that are kept by hand are prepared.
+/// Blockers that the run handles: acknowledgements and manual credentials.
 const IN_THE_RUN: [&str; 2] = ["AdminAckRequired", UNPREPARED];
 
-/// The objection of the credentials' operator until a person says that they are prepared.
+/// The credentials operator's reason until credentials are marked as prepared.
 const UNPREPARED: &str = "MissingUpgradeableAnnotation";
 
-/// Objections that go by themselves, in the words of releases before and since 4.22. The first stays for up to two minutes after
-/// an update.
+/// Transient blockers, as worded before and since 4.22. The first lasts up to two minutes after an update.
 const PASSING: [&str; 4] =
     ["UpdateInProgress", "ClusterVersionUpdating", "ResourceDeletesInProgress", "ResourceDeletionInProgress"];
 
-/// Nothing that the run can't deal with objects to a new minor release: operators that do not go along (F20), a pool that moves
-/// (F28), kubelets that are too old (F27), overrides (F30). A patch release is accepted all the same.
+/// No minor-update blocker that the run cannot handle: incompatible operators (F20), an updating pool (F28), outdated kubelets (F27), overrides (F30). Patch releases are exempt.
 pub(super) fn upgradeable(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let sum = facts.version.condition("Upgradeable").filter(|one| one.status == Status::False);
     if plan.releases.iter().any(|release| !release.is_named()) {
-        // A release that only a digest names is taken for one of the present minor; the cluster knows better.
+        // A digest-only release is assumed to be in the current minor; the cluster has the final say.
         found.warn(sum.map(|sum| format!("rejected if this is another minor release ({}): {}", sum.reason, sum.explanation())));
     } else if plan.leaves_minor(facts) {
         found.objections(facts, sum);

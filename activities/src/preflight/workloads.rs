@@ -1,4 +1,4 @@
-//! Checks of what runs on the cluster: budgets that no drain passes, APIs that the new release no longer has.
+//! Workload checks: PDBs that block drains, and removed APIs.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +8,10 @@ use super::{Check, CheckFindings, Facts, Preflight, count};
 use crate::drain::{Allowance, BudgetIndex};
 use crate::update::release::Minor;
 
-/// How many users of one API are named.
+/// Maximum users listed per API.
 const MAX_LISTED_USERS: usize = 4;
 
-/// No budget forbids every eviction (F1, F2), and no pod is under two of them: its eviction fails with a server error.
+/// No PDB forbids all evictions (F1, F2), and no pod has two PDBs, which makes eviction fail with a server error.
 pub(super) fn budgets(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     if facts.are_drained() {
@@ -53,7 +53,7 @@ fn full_name(budget: &Budget) -> String {
     format!("{}/{}", budget.namespace_name(), budget.name())
 }
 
-/// Nobody uses an API that goes away in either hop (F19).
+/// No API removed in either hop is in use (F19).
 pub(super) fn removed_apis(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let (from, to) = (facts.minor().map_or(0, Minor::kubernetes), plan.last_hop().kubernetes());

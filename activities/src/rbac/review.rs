@@ -1,4 +1,4 @@
-//! Which permissions a login lacks, in as few questions as the API allows.
+//! Finds a login's missing permissions with as few requests as possible.
 
 use std::collections::BTreeSet;
 
@@ -9,12 +9,12 @@ use windlass_cluster::{CallError, Cluster};
 
 use crate::rbac::Permission;
 
-/// No namespace can have this name, so the rules that hold in it are those that hold everywhere.
+/// An invalid namespace name, so only cluster-wide rules apply in it.
 const ANYWHERE: &str = "-";
 
-/// Those of the permissions that the login lacks.
+/// The permissions that the login lacks.
 ///
-/// The rules of a namespace come in one answer, but it may be incomplete, and it can't say no: what no rule grants is asked for by itself.
+/// One request returns a namespace's rules, but the list may be incomplete. Anything it does not grant is checked individually.
 pub async fn lacking(cluster: &Cluster, permissions: &BTreeSet<Permission>) -> Result<Vec<Permission>, CallError> {
     let everywhere = rules(cluster, ANYWHERE).await?;
     let mut open: Vec<Permission> = permissions.iter().copied().filter(|one| !grants(&everywhere, one)).collect();
@@ -54,7 +54,7 @@ struct Rule {
 async fn rules(cluster: &Cluster, namespace: &str) -> Result<Vec<Rule>, CallError> {
     match cluster.review_rules::<Review>(&json!({"namespace": namespace})).await {
         Ok(review) => Ok(review.status.resource_rules),
-        // Some logins may not ask this, and are answered one by one.
+        // Some logins cannot list their rules; fall back to individual checks.
         Err(error) if error.is_forbidden() || error.is_not_found() => Ok(Vec::new()),
         Err(error) => Err(error),
     }
@@ -68,7 +68,7 @@ async fn is_allowed(cluster: &Cluster, permission: &Permission) -> Result<bool, 
     Ok(review.status.allowed)
 }
 
-/// Whether a rule grants a permission, by the matching of RBAC.
+/// Whether a rule grants a permission under RBAC matching.
 fn grants(rules: &[Rule], permission: &Permission) -> bool {
     let has = |all: &[String], one: &str| all.iter().any(|known| known == "*" || known == one);
     let on = |rule: &Rule| match permission.resource.split_once('/') {

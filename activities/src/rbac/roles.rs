@@ -48,15 +48,11 @@ fn rules(permissions: &[&Permission]) -> Vec<Value> {
 /// Who gets the permissions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Grantee {
-    /// A user, as the cluster knows them: `oc whoami`.
+    /// A user name, as shown by `oc whoami`.
     User(String),
-    /// A group.
     Group(String),
-    /// A service account.
     ServiceAccount {
-        /// Its namespace.
         namespace: String,
-        /// Its name.
         name: String,
     },
 }

@@ -1,4 +1,4 @@
-//! Numbers of things.
+//! Pluralized counts.
 
 /// `1 node`, `2 nodes`.
 pub fn count(number: usize, thing: &str) -> String {

@@ -1,9 +1,9 @@
-//! The requests of a write in words, for plans: the same patch that is sent, without what is only known when it is.
+//! Formats write requests for plans: the real patch, minus values only known when it is sent.
 
 use windlass_cluster::Patch;
 use windlass_cluster::views::View;
 
-/// The evidence in a result that a plan or a person takes for granted.
+/// The evidence in a result assumed by a plan or a user.
 pub(crate) const ASSUMED: &str = "assumed to be done; not checked";
 
 /// `PATCH /apis/…/worker merge {"spec":{"paused":true}}`. Preconditions (`test` operations, resource versions) are left

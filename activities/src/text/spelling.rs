@@ -1,11 +1,11 @@
-//! Names that are close to one that does not exist.
+//! Suggestions for misspelled names.
 
-/// How many similar names are worth reading.
+/// Maximum suggestions.
 const SUGGESTIONS: usize = 3;
-/// More wrong letters than this is another name.
+/// Maximum edit distance for a typo.
 const TYPING_ERRORS: usize = 2;
 
-/// The names that differ from the wanted one by a typing error, the closest first.
+/// Names within a typo of `wanted`, closest first.
 pub(crate) fn close_to<'a>(wanted: &str, names: impl Iterator<Item = &'a str>) -> Vec<String> {
     let wanted = wanted.to_lowercase();
     let allowed = TYPING_ERRORS.min(wanted.chars().count() / 3);
@@ -15,7 +15,7 @@ pub(crate) fn close_to<'a>(wanted: &str, names: impl Iterator<Item = &'a str>) -
     close.into_iter().take(SUGGESTIONS).map(|(_, name)| name.to_owned()).collect()
 }
 
-/// How many letters must be put in, left out or changed to come from one text to the other.
+/// The Levenshtein distance.
 pub(crate) fn distance(from: &str, to: &str) -> usize {
     let to: Vec<char> = to.chars().collect();
     let mut row: Vec<usize> = (0..=to.len()).collect();

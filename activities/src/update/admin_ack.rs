@@ -1,4 +1,4 @@
-//! Administrator acknowledgements: what a person must have checked before the next minor release.
+//! Administrator acknowledgements required before the next minor release.
 
 use std::collections::BTreeMap;
 
@@ -13,30 +13,28 @@ use crate::rbac::{Permission, READ_GATES, READ_VERSION, within};
 use crate::text::requests::patch_line;
 use crate::update::release::Minor;
 
-/// Where the vendor asks.
+/// The ConfigMap that lists the required acknowledgements.
 const GATES: (&str, &str) = ("openshift-config-managed", "admin-gates");
-/// Where the administrator answers.
+/// The ConfigMap that records the administrator's acknowledgements.
 const ACKS: (&str, &str) = ("openshift-config", "admin-acks");
 
-/// Reads what a person must still acknowledge before the cluster may leave its minor release.
+/// Reads the acknowledgements required to leave the current minor release.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReadGates {}
 
-/// What a person must acknowledge, and has.
+/// Missing and recorded acknowledgements.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct AdminGates {
-    /// Still to be acknowledged.
     pub missing: Vec<AdminGate>,
-    /// Acknowledged already.
     pub acknowledged: Vec<String>,
 }
 
-/// One acknowledgement that the vendor asks for.
+/// An acknowledgement that the vendor requires.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AdminGate {
-    /// Its key: `ack-4.16-kube-1.30-api-removals-in-4.17`.
+    /// For example `ack-4.16-kube-1.30-api-removals-in-4.17`.
     pub key: String,
-    /// What the person says to have checked, in the vendor's words.
+    /// The vendor's description of what to check.
     pub text: String,
 }
 
@@ -75,16 +73,16 @@ impl ClusterActivity for ReadGates {
     }
 }
 
-/// Stands for an acknowledgement whose key is known only once the hop before is done.
+/// Placeholder for an acknowledgement whose key is unknown until the previous hop completes.
 pub const UNKNOWN_UNTIL_HOP: &str = "what the vendor then asks for";
 
-/// The gates of a later hop exist only once the hop before is done, so the plan names one in any case.
+/// A later hop's gates appear only after the previous hop, so the plan always lists one.
 fn unknown_gates(hops: u32) -> AdminGates {
     let key = UNKNOWN_UNTIL_HOP.to_owned();
     AdminGates { missing: vec![AdminGate { key, text: format!("Known once hop {hops} is done.") }], acknowledged: Vec::new() }
 }
 
-/// What is asked and what is answered, by key; both empty where the cluster has none.
+/// Reads gates and acknowledgements by key; both are empty if the cluster has none.
 pub(crate) async fn read(
     cluster: &Cluster,
 ) -> Result<(BTreeMap<String, String>, BTreeMap<String, String>), windlass_cluster::CallError> {
@@ -93,7 +91,7 @@ pub(crate) async fn read(
     Ok((gates.unwrap_or_default().data, acks.unwrap_or_default().data))
 }
 
-/// The gates of the release that the cluster has completed; those of other minors do not count now.
+/// The gates of the last completed release. Gates of other minor releases are ignored.
 pub(crate) fn open_gates(
     version: &ClusterVersion,
     gates: &BTreeMap<String, String>,
@@ -117,19 +115,17 @@ fn minor_of(key: &str) -> Option<Minor> {
     (!rest.is_empty() && !rest.starts_with('-')).then(|| minor.parse().ok()).flatten()
 }
 
-/// Records in the cluster that a person has checked what a gate asks for.
+/// Records a gate's acknowledgement in the cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AcknowledgeGate {
-    /// The gate, with the text that the person was shown.
+    /// Includes the text shown to the approver.
     pub gate: AdminGate,
 }
 
-/// A gate that is acknowledged.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct GateAcknowledged {
-    /// Its key.
     pub key: String,
-    /// Whether it was so already.
+    /// Whether it was already acknowledged.
     pub already: bool,
 }
 
@@ -194,7 +190,7 @@ impl AcknowledgeGate {
         Patch::Merge(json!({"data": self.data()}))
     }
 
-    /// A person attests to a text; if it has changed since, they must see the new one.
+    /// An approval covers a specific text. If that has changed, the approver must see the new one.
     fn refuse_other_text(&self, gates: &BTreeMap<String, String>) -> Result<(), ActivityError> {
         match gates.get(&self.gate.key) {
             Some(text) if *text == self.gate.text => Ok(()),

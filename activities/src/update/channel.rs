@@ -13,19 +13,17 @@ use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::release::{Minor, Release};
 use crate::wait::{WaitOptions, wait_for};
 
-/// Has the cluster follow a channel that its release is in.
+/// Switches the cluster to a channel that contains its release.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SetChannel {
-    /// The channel: `eus-4.18`.
+    /// For example `eus-4.18`.
     pub channel: Channel,
 }
 
-/// The channel as it was and is.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ChannelSet {
-    /// The channel now.
     pub channel: Channel,
-    /// The channel before; the same if it was so already.
+    /// Equal to `channel` if nothing changed.
     pub before: Channel,
 }
 
@@ -76,7 +74,7 @@ impl SetChannel {
     }
 }
 
-/// Whether the channel has to be changed; refused if the present release is not in it.
+/// Whether the channel must change; fails if it lacks the current release.
 fn is_change(version: &ClusterVersion, channel: &Channel) -> Result<bool, ActivityError> {
     if version.spec.channel == channel.as_str() {
         return Ok(false);
@@ -84,10 +82,10 @@ fn is_change(version: &ClusterVersion, channel: &Channel) -> Result<bool, Activi
     refuse_unoffered(version, channel).map(|()| true)
 }
 
-/// Refuses a channel that the present release is not in, and names those that it is in.
+/// Rejects a channel that lacks the current release, and lists the valid ones.
 pub(crate) fn refuse_unoffered(version: &ClusterVersion, channel: &Channel) -> Result<(), ActivityError> {
     let offered = &version.status.desired.channels;
-    // An empty list says that nothing is known, not that nothing is offered.
+    // An empty list means unknown, not that nothing is offered.
     if offered.is_empty() || offered.iter().any(|name| name == channel.as_str()) {
         return Ok(());
     }
@@ -96,28 +94,25 @@ pub(crate) fn refuse_unoffered(version: &ClusterVersion, channel: &Channel) -> R
     Err(ActivityError::permanent("channel-not-offered", message))
 }
 
-/// Waits until the cluster has read the updates of a channel, and of one release if it names one.
+/// Waits until the cluster has retrieved a channel's updates, including a specific release if given.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitUpdatesRetrieved {
-    /// The channel.
     pub channel: Channel,
     /// The release that must be offered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offers: Option<Release>,
-    /// The minor release of which one must be offered, while none is chosen.
+    /// If no release is chosen yet, some release of this minor must be offered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub minor: Option<Minor>,
-    /// Risks that a person accepted by name: the release counts as offered with these.
+    /// Risks accepted by name; a release with only these counts as offered.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepted_risks: Vec<String>,
 }
 
-/// What a channel offers.
+/// The updates a channel offers.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UpdatesRetrieved {
-    /// The recommended versions.
     pub recommended: Vec<String>,
-    /// What was seen.
     pub evidence: String,
 }
 

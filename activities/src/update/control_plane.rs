@@ -1,4 +1,4 @@
-//! The update of the control plane: asked for once, pinned by digest, and waited for until it is wholly there.
+//! Requests a control-plane update once, pinned by digest, and waits for it to complete.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -13,25 +13,24 @@ use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::release::Release;
 use crate::wait::{WaitOptions, wait_for};
 
-/// Reads what the cluster is asked to run and what it ran last: the facts by which a later request is recognised.
+/// Reads the desired update and latest history entry, the baseline for recognizing a later request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReadUpdateState {}
 
-/// What the cluster was asked to run and ran last, before a request of ours.
+/// The desired update and latest history entry before our request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UpdateState {
-    /// The update asked for last.
+    /// The last requested update.
     pub asked: Option<RequestedRelease>,
     /// The newest entry of the history.
     pub head: Option<HistoryHead>,
-    /// Counts the changes of the wish.
+    /// Counts spec changes.
     pub generation: i64,
 }
 
-/// An update as it was asked for; either part may be empty.
+/// A requested update; either field may be empty.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RequestedRelease {
-    /// The version.
     pub version: String,
     /// The release image.
     pub image: String,
@@ -40,11 +39,9 @@ pub struct RequestedRelease {
 /// The newest entry of a cluster's history.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HistoryHead {
-    /// The version.
     pub version: String,
     /// The release image.
     pub image: String,
-    /// When it began.
     pub started_at: Option<Timestamp>,
 }
 
@@ -77,7 +74,6 @@ impl ClusterActivity for ReadUpdateState {
 }
 
 impl UpdateState {
-    /// What a ClusterVersion says of it.
     pub fn of(version: &ClusterVersion) -> Self {
         let asked = version.spec.desired_update.as_ref();
         Self {
@@ -89,7 +85,7 @@ impl UpdateState {
 }
 
 impl UpdateState {
-    /// Whether a release is what the cluster was asked to run.
+    /// Whether `release` is the requested update.
     pub fn asks_for(&self, release: &Release) -> bool {
         self.asked.as_ref().is_some_and(|asked| asked.image == release.image)
     }
@@ -101,24 +97,21 @@ impl HistoryHead {
     }
 }
 
-/// Asks the cluster for one release, by digest, if nobody asked for anything since `seen`.
+/// Requests a release by digest, unless another update was requested since `seen`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RequestUpdate {
-    /// The release.
     pub release: Release,
-    /// What the cluster was asked to run before.
+    /// The state before the request.
     pub seen: UpdateState,
-    /// The risks of this update that a person accepted by name, for the record.
+    /// Risks accepted by name, for the record.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepted_risks: Vec<String>,
 }
 
-/// That the cluster was asked for a release.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UpdateRequested {
-    /// The release.
     pub release: Release,
-    /// What was seen afterwards.
+    /// The state observed afterwards.
     pub evidence: String,
 }
 
@@ -188,14 +181,14 @@ impl ClusterActivity for RequestUpdate {
     }
 }
 
-/// How the cluster's wish stands to a request.
+/// How the cluster's spec relates to our request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum UpdateRequestState {
-    /// It has the request.
+    /// It contains our request.
     Ours(String),
-    /// It is as it was before.
+    /// Unchanged.
     Untouched(String),
-    /// Somebody changed it otherwise.
+    /// Changed externally.
     Foreign(String),
 }
 
@@ -226,13 +219,12 @@ impl RequestUpdate {
         ))
     }
 
-    /// What the cluster began since `seen`: an older entry with the same image is an older update.
+    /// Updates started since `seen`. An older entry with the same image is an earlier update.
     fn entries_since<'a>(&'a self, version: &'a ClusterVersion) -> impl Iterator<Item = &'a HistoryEntry> {
         version.status.history.iter().take_while(|entry| self.seen.head.as_ref() != Some(&HistoryHead::of(entry)))
     }
 
-    /// The smallest patch, with the wish that was read as its precondition: a repeat after somebody else's change
-    /// fails instead of taking that change back.
+    /// A minimal patch, conditional on the spec that was read, so a retry fails rather than undoing an external change.
     fn request(&self, version: &ClusterVersion) -> Value {
         let mut operations = vec![json!({
             "op": "test", "path": "/metadata/generation", "value": version.metadata.generation,
@@ -244,7 +236,7 @@ impl RequestUpdate {
         };
         if let Some(asked) = version.spec.desired_update.as_ref() {
             let (field, value) = if asked.image.is_empty() { ("version", &asked.version) } else { ("image", &asked.image) };
-            // What holds accepted risks alone names no update.
+            // A `desiredUpdate` with only accepted risks names no update.
             if !value.is_empty() {
                 operations.push(json!({"op": "test", "path": format!("/spec/desiredUpdate/{field}"), "value": value}));
             }
@@ -257,24 +249,17 @@ impl RequestUpdate {
     }
 }
 
-/// Waits until the control plane has wholly arrived at a release; explains what is slow or stuck, and fails when the
-/// cluster refuses it or somebody else takes over.
+/// Waits until the control plane is fully at a release, explaining delays. Fails if the update is rejected or superseded.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitControlPlane {
-    /// The release.
     pub release: Release,
 }
 
-/// That the control plane is at a release.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ControlPlaneUpdated {
-    /// The release.
     pub release: Release,
-    /// When the cluster began with it.
     pub started_at: Option<Timestamp>,
-    /// When the cluster called it completed.
     pub completed_at: Option<Timestamp>,
-    /// What was seen.
     pub evidence: String,
 }
 
@@ -304,7 +289,7 @@ impl Activity for AwaitControlPlane {
         };
         let seen = wait_for(&cx, WaitOptions::default(), judge).await?;
         let entry = seen.snapshot.version().and_then(|version| version.status.history.first());
-        // Now the cluster knows the version of an image that was asked for by digest alone.
+        // The cluster now knows the version of an image requested by digest only.
         let told = entry.and_then(|entry| entry.version.parse().ok()).filter(|_| !self.release.is_named());
         let version = told.unwrap_or(self.release.version);
         Ok(ControlPlaneUpdated {
@@ -329,7 +314,7 @@ impl ClusterActivity for AwaitControlPlane {
     }
 }
 
-/// Measures how long a request is left lying; by our own clock, since nothing in the cluster dates the request.
+/// Times how long a request stays unaccepted. Uses our clock, since the cluster does not timestamp requests.
 #[derive(Default)]
 struct UpdateAcceptance {
     since: Option<Timestamp>,

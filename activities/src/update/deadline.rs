@@ -1,11 +1,8 @@
-//! Deadlines that come from the cluster: certificates, pause ages, the vendor's limit on paused pools.
+//! Cluster deadlines: certificates, pause ages, and the vendor's limit on paused pools.
 //!
-//! The API server proves itself to kubelets with a certificate of `kube-apiserver-to-kubelet-signer`. That signer is replaced
-//! after four fifths of its life (day 292 of 365). Until 4.12 nodes learn of the new one with their pool's configuration, so
-//! those of a paused pool do not; since 4.13 they do, paused or not.
+//! The API server authenticates to kubelets with a certificate from `kube-apiserver-to-kubelet-signer`, which rotates at 80% of its lifetime (day 292 of 365). Through 4.12, nodes get the new signer with their pool's config, so paused pools miss it. Since 4.13 they get it even when paused.
 //!
-//! A pool's `status.certExpirys` sets no deadline: it lists the signers that kubelets trust, most of which are replaced every
-//! few weeks, and it exists only since 4.14, where nodes get the successors without a rollout.
+//! A pool's `status.certExpirys` sets no deadline. It lists the signers that kubelets trust, most of which rotate every few weeks. It exists only since 4.14, where nodes get new signers without a rollout.
 
 use std::time::Duration;
 
@@ -18,47 +15,42 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{LIST_POOLS, Permission, READ_VERSION, within};
 use crate::update::release::Minor;
 
-/// A moment by which something must be done, and what happens otherwise.
+/// A deadline and the consequence of missing it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Deadline {
-    /// What comes to pass: `signer kube-apiserver-to-kubelet-signer ends`.
+    /// The event: `signer kube-apiserver-to-kubelet-signer ends`.
     pub what: String,
-    /// When.
     pub at: Timestamp,
-    /// Where that is from.
     pub source: String,
-    /// What happens then.
     pub consequence: String,
 }
 
 /// A pool that is paused, and since when.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PausedPool {
-    /// The pool.
     pub pool: PoolName,
-    /// When it was paused.
     pub since: Timestamp,
 }
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// Two weekends are left to place a window in. Certificates that renew themselves half-way through a month never come so near.
+/// Leaves two weekends for a maintenance window. Monthly certificates that renew at half-life never get this close.
 const WARNING: Duration = DAY.saturating_mul(14);
-/// One weekend is left, and a large pool takes all of it.
+/// Leaves one weekend, which a large pool needs in full.
 const ESCALATION: Duration = DAY.saturating_mul(7);
-/// The vendor supports pools that are paused for the length of an EUS update, and no longer than this.
+/// The longest pause the vendor supports during an EUS update.
 const PAUSE_LIMIT: Duration = DAY.saturating_mul(60);
-/// The life of the kubelet signer where the secret does not say when it began.
+/// The kubelet signer's assumed lifetime if the secret has no start date.
 const SIGNER_LIFE: Duration = DAY.saturating_mul(365);
 /// The first minor release that gives nodes of paused pools the new signer.
 const SYNCED_SINCE: Minor = Minor::new(4, 13);
 
 impl Deadline {
-    /// When a person should know: two weeks before.
+    /// Two weeks before the deadline.
     pub fn warn_at(&self) -> Timestamp {
         before(self.at, WARNING)
     }
 
-    /// When a person must act: a week before.
+    /// One week before the deadline, when action is required.
     pub fn escalate_at(&self) -> Timestamp {
         before(self.at, ESCALATION)
     }
@@ -71,7 +63,7 @@ fn before(at: Timestamp, margin: Duration) -> Timestamp {
 /// Reads the deadlines that the cluster sets, the earliest first.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReadDeadlines {
-    /// The pools that are paused, or will be; others that the cluster has paused are found.
+    /// Pools that are or will be paused. Other paused pools are discovered.
     pub paused: Vec<PausedPool>,
 }
 
@@ -91,7 +83,7 @@ impl Activity for ReadDeadlines {
         let mut signers = Vec::new();
         for (namespace, name, _) in SIGNERS {
             match cx.world().get_metadata::<TlsSecret>(Some(namespace), name).await {
-                // Most logins should not have the signers' keys; preflight and plan say that their dates were not checked.
+                // Most logins should not have access to signer keys; preflight and plan report the dates as unchecked.
                 Err(error) if error.is_forbidden() => {}
                 signer => signers.extend(signer?),
             }
@@ -117,7 +109,7 @@ pub(crate) fn signer_permissions() -> [Permission; 3] {
     SIGNERS.map(|(namespace, name, _)| within(namespace, "get", "", "secrets").named(name))
 }
 
-/// What deadlines are reckoned from.
+/// Inputs for computing deadlines.
 struct DeadlineFacts {
     version: ClusterVersion,
     pools: Vec<MachineConfigPool>,
@@ -127,7 +119,7 @@ struct DeadlineFacts {
 
 const KUBELET_SIGNER: &str = "kube-apiserver-to-kubelet-signer";
 
-/// Signers whose end cuts nodes off from the API server or the API server from nodes: where, which, and what then happens.
+/// Signers whose expiry breaks traffic between nodes and the API server: namespace, name, consequence.
 pub(crate) const SIGNERS: [(&str, &str, &str); 3] = [
     ("openshift-kube-apiserver-operator", KUBELET_SIGNER, "kubelets reject the API server: no logs, exec, debug or attach"),
     (
@@ -158,7 +150,7 @@ fn deadlines(facts: &DeadlineFacts) -> Vec<Deadline> {
     deadlines
 }
 
-/// Whether nodes of paused pools learn of a new kubelet signer: by the release that is wholly applied. Unknown is no.
+/// Whether paused pools receive a new kubelet signer, based on the fully applied release. False if unknown.
 pub(crate) fn synced(version: &ClusterVersion) -> bool {
     let applied = version.completed().and_then(|entry| entry.version.parse::<semver::Version>().ok());
     applied.is_some_and(|version| Minor::of(&version) >= SYNCED_SINCE)
@@ -174,7 +166,7 @@ fn end_of_signer(signer: &TlsSecret) -> Option<Deadline> {
     })
 }
 
-/// The kubelet signer's replacement, as paused pools up to 4.12 meet it: the next, and the last one for those that missed it.
+/// Kubelet signer rotations that affect paused pools through 4.12: the next one, and the last for pools that missed it.
 fn rotations(signer: &TlsSecret, paused: &[PausedPool]) -> Vec<Deadline> {
     let Some(ends) = signer.not_after().map(Timestamp::from) else { return Vec::new() };
     let begun = signer.not_before().map_or_else(|| before(ends, SIGNER_LIFE), Timestamp::from);
@@ -204,7 +196,7 @@ fn pause_limit(paused: &PausedPool) -> Deadline {
     }
 }
 
-/// A pool that somebody else paused: at the latest when the owner of the field last wrote.
+/// An externally paused pool. The field manager's last write is the latest possible pause time.
 fn paused_by_others(pool: &MachineConfigPool) -> Option<PausedPool> {
     let (_, since) = pool.paused_by()?;
     Some(PausedPool { pool: pool.name().into(), since })

@@ -1,4 +1,4 @@
-//! How long steps take: from the cluster's own history where there is one, else from measured clusters.
+//! Estimates step durations from the cluster's history, or else from measured clusters.
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
@@ -15,15 +15,14 @@ pub struct Estimates {
     pub hop: Spread,
     /// One node: drained, written, rebooted, ready.
     pub node: Spread,
-    /// Where the numbers are from, for people.
+    /// Human-readable sources of the numbers.
     pub source: Vec<String>,
 }
 
-/// 74 completed updates of one build cluster over years. The slow quarter was stuck until somebody looked, hence the distance
-/// between the two.
+/// From 74 completed updates of one build cluster over several years. The slowest quarter was stuck until manual intervention, hence the gap.
 const MODEL_HOP: Spread = Spread::minutes(81, 887);
 
-/// Fewer updates than this say nothing of the slow case.
+/// Fewer updates than this give no meaningful p90.
 const ENOUGH: usize = 5;
 
 impl Default for Estimates {
@@ -56,7 +55,7 @@ fn at_once(nodes: u32, max_unavailable: &str) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX).max(1)
 }
 
-/// The control plane's time, and where it is from.
+/// The control-plane estimate and its source.
 fn hop(history: &[HistoryEntry]) -> (Spread, String) {
     // The oldest entry is the installation.
     let updates = history.split_last().map_or(&[][..], |(_, updates)| updates);
@@ -75,27 +74,26 @@ fn hop(history: &[HistoryEntry]) -> (Spread, String) {
     (spread, format!("control plane: {}, from {} past updates of this cluster", described(spread), seconds.len()))
 }
 
-/// How long a completed update took. One that was given up for another says nothing.
+/// The duration of a completed update; `None` for a superseded one.
 fn seconds_of(entry: &HistoryEntry) -> Option<u64> {
     let took = entry.completion_time? - entry.started_time?;
     let completed = entry.state == HistoryState::Completed;
     u64::try_from(took.num_seconds()).ok().filter(|seconds| completed && *seconds > 0)
 }
 
-/// The smallest of the sorted values that so many of a hundred do not exceed; zero if there are none.
+/// The nearest-rank percentile of sorted values; zero if empty.
 fn rank(sorted: &[u64], of_hundred: usize) -> u64 {
     let index = (sorted.len() * of_hundred).div_ceil(100).saturating_sub(1);
     sorted.get(index).copied().unwrap_or_default()
 }
 
-/// A node's time, and on what hardware. A slow one is half-way from the median to where each part is at its slowest: drain
-/// 10 min, image 5, reboot 2 (virtual), 3 (cloud) or 20 (metal), kubelet 1.5.
+/// The per-node estimate and its hardware. The p90 is halfway between the median and the sum of worst cases: drain 10 min, image 5, reboot 2 (virtual), 3 (cloud) or 20 (metal), kubelet 1.5.
 fn node(platform: Option<&str>) -> (Spread, String) {
     let (spread, hardware) = match platform {
         Some("AWS" | "Azure" | "GCP" | "IBMCloud" | "PowerVS" | "AlibabaCloud") => (Spread::minutes(5, 12), "cloud machines"),
         Some("VSphere" | "OpenStack" | "oVirt" | "Nutanix" | "KubeVirt") => (Spread::minutes(6, 12), "virtual machines"),
         Some("BareMetal" | "EquinixMetal") => (Spread::minutes(18, 27), "bare metal"),
-        // Without an integration the machines may be anything: count with the slowest.
+        // Without a platform integration the hardware is unknown; assume the slowest.
         Some(_) | None => (Spread::minutes(18, 27), "unknown hardware, assumed to be bare metal"),
     };
     (spread, platform.map_or_else(|| hardware.to_owned(), |platform| format!("{hardware} ({platform})")))
@@ -172,7 +170,7 @@ mod tests {
     #[test]
     fn a_hop_takes_what_it_took_here_if_there_are_enough_of_them() {
         let check = |minutes: &[u64], expect: (u64, u64)| {
-            // The installation, which is no update, took a minute.
+            // The installation, which is not an update, took a minute.
             let entries = minutes.iter().chain([&1]).map(|minutes| entry(*minutes, "Completed")).collect();
             assert_eq!(hop(&history(entries)).0, Spread::minutes(expect.0, expect.1), "{minutes:?}");
         };

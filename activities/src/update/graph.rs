@@ -12,7 +12,7 @@ use windlass_cluster::views::ConditionalRisk;
 
 use crate::update::release::{Minor, Release};
 
-/// The codes of refusals that say nothing of an update but that nobody here could look it up.
+/// Error codes meaning that the update could not be looked up, not that it is invalid.
 pub const UNREAD: [&str; 3] = ["no-graph", "no-list", "saved-graph"];
 
 /// Releases and the edges between them.
@@ -43,50 +43,44 @@ struct NamedEdge {
     to: String,
 }
 
-/// Which edges that carry risks may be used.
+/// Which conditional edges may be used.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Allowed<'a> {
-    /// Versions that the cluster itself recommends from where it is.
+    /// Versions that the cluster recommends from its current release.
     pub judged: &'a [Version],
-    /// Risks that a person accepted by name; they count on every hop.
+    /// Risks accepted by name; they apply to every hop.
     pub accepted: &'a [String],
 }
 
 /// A release that another one may be updated to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Successor {
-    /// The release.
     pub release: Release,
-    /// What may go wrong; empty for a plain edge.
+    /// Empty for an unconditional edge.
     pub risks: Vec<ConditionalRisk>,
 }
 
-/// A way through the graph.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Path {
-    /// The releases in order, without the one that it begins at.
+    /// In order, excluding the starting release.
     pub releases: Vec<Release>,
-    /// What was passed over, and why.
+    /// Skipped releases, with reasons.
     pub notes: Vec<String>,
 }
 
-/// That there is no way, and what would help.
+/// Why no path exists, with advice.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NoPath {
     /// The cluster's release is not in the graph.
     #[error("{from} is not in the channel's update graph; choose a channel that has it, or wait until this one does")]
     UnknownStart {
-        /// The release.
         from: Version,
     },
-    /// No edges lead there.
+    /// No edges lead to the target.
     #[error("there is no update path from {from} to {target}{advice}", advice = advice_text(.advice))]
     NoEdges {
-        /// Where it would begin.
         from: Version,
-        /// Where it should lead.
         target: Minor,
-        /// What would help.
         advice: Vec<String>,
     },
 }
@@ -99,8 +93,7 @@ fn advice_text(advice: &[String]) -> String {
 }
 
 impl UpdateGraph {
-    /// The path through each minor release on the way: the newest release of each from which the path leads on.
-    /// What the cluster judged counts only for the first hop.
+    /// Finds a path through each intermediate minor, choosing the newest release that leads on. The cluster's recommendations apply only to the first hop.
     pub fn path(&self, from: &Version, target: Minor, allowed: Allowed<'_>) -> Result<Path, NoPath> {
         let start = self.index_of(from).ok_or_else(|| NoPath::UnknownStart { from: from.clone() })?;
         let minors = Minor::of(from).path_to(target);
@@ -133,17 +126,16 @@ impl UpdateGraph {
         (0..self.nodes.len()).map(|index| self.release(index))
     }
 
-    /// Whether the graph has a release with this very payload.
+    /// Whether the graph has a release with exactly this payload.
     pub(crate) fn has(&self, release: &Release) -> bool {
         self.releases().any(|node| node.version == release.version && node.digest() == release.digest())
     }
 
-    /// The names of all risks.
     pub fn risk_names(&self) -> BTreeSet<&str> {
         self.conditional_edges.iter().flat_map(|group| &group.risks).map(|risk| risk.name.as_str()).collect()
     }
 
-    /// One release of each minor in order, each with an edge from the one before; none without any minor.
+    /// One release per minor, each reachable from the previous one; `None` if `minors` is empty.
     fn way(&self, start: usize, minors: &[Minor], allowed: Allowed<'_>) -> Option<Vec<usize>> {
         let (first, rest) = minors.split_first()?;
         let later = Allowed { judged: &[], ..allowed };
@@ -164,8 +156,7 @@ impl UpdateGraph {
         next
     }
 
-    /// What the cluster-version operator makes of the edges from a release: the releases that it offers there, with their risks.
-    /// An edge that is both plain and conditional counts as conditional; one that stands in several groups is dropped.
+    /// The releases and risks that the cluster-version operator offers from a release. An edge that is both plain and conditional counts as conditional; one in several groups is dropped.
     fn offers_from(&self, from: usize) -> BTreeMap<usize, Vec<&ConditionalRisk>> {
         let plain = self.edges.iter().filter(|(begin, end)| *begin == from && *end < self.nodes.len());
         let mut offers: BTreeMap<usize, Vec<&ConditionalRisk>> = plain.map(|(_, end)| (*end, Vec::new())).collect();
@@ -206,7 +197,7 @@ impl UpdateGraph {
         risky.into_iter().map(note).collect()
     }
 
-    /// That an edge is used only because its risks were accepted.
+    /// A note if an edge is used only because its risks were accepted.
     fn overruled(&self, from: usize, to: usize, judged: &[Version]) -> Option<String> {
         let version = &self.nodes.get(to)?.version;
         let risks = self.offers_from(from).remove(&to).filter(|risks| !risks.is_empty() && !judged.contains(version))?;
@@ -214,7 +205,7 @@ impl UpdateGraph {
         Some(format!("{version} is used, with its risks accepted by name ({})", names.join(", ")))
     }
 
-    /// A later release of the minor that the cluster is at may have the way that the present one lacks.
+    /// A later patch release of the current minor may have the missing path.
     fn advice(&self, start: usize, minors: &[Minor], allowed: Allowed<'_>) -> Vec<String> {
         let Some(here) = self.minor(start) else { return Vec::new() };
         let later = Allowed { judged: &[], ..allowed };
@@ -237,16 +228,15 @@ impl UpdateGraph {
     }
 }
 
-/// Which part of the graph is asked for.
 pub(crate) struct GraphQuery<'a> {
     pub(crate) channel: &'a Channel,
-    /// What the cluster says of its payload's architecture, or that of its nodes.
+    /// The payload architecture that the cluster reports, or else its nodes'.
     pub(crate) architecture: String,
     pub(crate) from: &'a Release,
 }
 
 impl GraphQuery<'_> {
-    /// Channel names, versions and architectures hold no characters that a query would have to escape but `+`.
+    /// In channel names, versions and architectures, only `+` needs escaping.
     fn text(&self, architecture: &str) -> String {
         let version = self.from.version.to_string().replace('+', "%2B");
         format!("channel={}&arch={architecture}&version={version}", self.channel)

@@ -14,7 +14,7 @@ pub(crate) struct ImageMode {
 }
 
 impl ImageMode {
-    /// Reads them. Most clusters have none, and an account that may not list them is answered by the nodes' own annotations.
+    /// Most clusters have no images. Without permission to list them, node annotations are used instead.
     pub(crate) async fn read(cluster: &Cluster) -> Result<Self, CallError> {
         match cluster.list_if_served(&Query::default()).await {
             Err(error) if error.is_forbidden() => Ok(Self::default()),
@@ -38,7 +38,7 @@ impl ImageMode {
         })
     }
 
-    /// Which image the nodes of a pool would reboot into if it were unpaused, though their configuration stays.
+    /// The image that unpausing would reboot a pool's nodes into, despite an unchanged config.
     pub(crate) fn pending<'a>(&self, pool: &MachineConfigPool, mut nodes: impl Iterator<Item = &'a Node>) -> Option<String> {
         let Some(config) = self.of_pool(pool.name()) else {
             let node = nodes.find(|node| node.desired_image().is_some())?;

@@ -1,4 +1,4 @@
-//! What a plan is pinned to besides releases: the nodes of each pool, what the cluster objects to, what stands on it.
+//! State that a plan pins besides releases: each pool's nodes, upgrade blockers and layered products.
 
 use std::collections::BTreeMap;
 
@@ -14,16 +14,16 @@ use crate::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReadInventory {}
 
-/// A cluster as a plan pins it.
+/// The cluster state that a plan pins.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Inventory {
     /// The nodes, by pool.
     pub nodes: BTreeMap<String, Vec<String>>,
-    /// Why the cluster refuses a new minor release, if it does.
+    /// Why the cluster blocks a new minor release, if it does.
     pub objection: Option<String>,
     /// The updates that are offered with risks, each with the risks' names and whether the cluster recommends it.
     pub conditional: Vec<String>,
-    /// Products on top of the platform that follow each of its minor releases.
+    /// Layered products that track each minor release of the platform.
     pub layered: Vec<String>,
 }
 
@@ -52,7 +52,7 @@ impl Activity for ReadInventory {
         let pools: Vec<MachineConfigPool> = cluster.list(&all).await?;
         let nodes: Vec<Node> = cluster.list(&all).await?;
         let installed = match cluster.list_metadata::<InstalledOperator>(&all).await {
-            // Clusters without OLM do not serve these, and a person without the right to read them may still update.
+            // Clusters without OLM do not serve these, and updating does not require permission to read them.
             Err(error) if error.is_not_found() || error.is_forbidden() => Vec::new(),
             outcome => outcome?,
         };

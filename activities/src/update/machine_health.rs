@@ -10,23 +10,20 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{LIST_HEALTH_CHECKS, MACHINE, MACHINES, Permission, within};
 use crate::text::requests::{ASSUMED, patch_line};
 
-/// Where machine health checks live.
 pub(crate) const NAMESPACE: &str = "openshift-machine-api";
 /// Pauses a health check, whatever its value; ours names the run.
 const PAUSED: &str = "cluster.x-k8s.io/paused";
-/// The platform's own check for machines that the cloud takes away; it must go on.
+/// The platform's check for machines that the cloud terminates; it must stay active.
 const TERMINATION_HANDLER: &str = "machine-api-termination-handler";
 
-/// Lists the machine health checks that a rolling reboot would upset.
+/// Lists the machine health checks that a rolling reboot could trigger.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ListHealthChecks {}
 
-/// One machine health check.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HealthCheck {
-    /// Its name.
     pub name: HealthCheckName,
-    /// The value of its pausing annotation, if it is paused.
+    /// The value of the pause annotation, if set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<String>,
 }
@@ -75,34 +72,30 @@ pub(crate) fn described(check: &MachineHealthCheck) -> HealthCheck {
     HealthCheck { name: HealthCheckName::new(check.name()), paused: check.annotation(PAUSED).map(str::to_owned) }
 }
 
-/// The value by which a pause is known as a run's own.
+/// The annotation value that identifies a run's pause.
 pub(crate) fn owner_of(run: RunId) -> String {
     format!("windlass/{run}")
 }
 
-/// Whether a pause was set by some run of ours.
+/// Whether any windlass run set the pause.
 pub fn is_ours(paused: &str) -> bool {
     paused.starts_with("windlass/")
 }
 
-/// Pauses a machine health check in the name of the run.
+/// Pauses a machine health check and marks the run as the owner.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PauseHealthCheck {
-    /// Which.
     pub name: HealthCheckName,
-    /// The pause of a run that ended, to be taken over: the value of its annotation.
+    /// The annotation value of an ended run whose pause is taken over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_by: Option<String>,
 }
 
-/// A machine health check that is paused.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HealthCheckPaused {
-    /// Which.
     pub name: HealthCheckName,
-    /// Whether the pause is the run's own: only such a one is to be given back.
+    /// Whether this run owns the pause; only then is it reverted.
     pub ours: bool,
-    /// Who paused it.
     pub paused_by: String,
 }
 
@@ -153,29 +146,24 @@ impl ClusterActivity for PauseHealthCheck {
     }
 }
 
-/// Two who pause at the same moment must not both believe that it was them, hence the resource version.
+/// The resource version keeps two concurrent callers from both claiming the pause.
 fn pause(owner: &str, resource_version: Option<&str>) -> Patch {
     Patch::Merge(json!({"metadata": {"annotations": {PAUSED: owner}, "resourceVersion": resource_version}}))
 }
 
-/// Lets a machine health check go on, if it was this run that paused it.
+/// Resumes a machine health check if this run paused it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ResumeHealthCheck {
-    /// Which.
     pub name: HealthCheckName,
 }
 
-/// What became of a pause.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HealthCheckResumed {
-    /// The check goes on.
     Resumed,
-    /// It went on already.
     AlreadyActive,
-    /// Somebody else paused it, it stays paused.
+    /// Paused by another owner, and left paused.
     PausedByOther {
-        /// Who.
         paused_by: String,
     },
     /// The check no longer exists.

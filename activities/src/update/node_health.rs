@@ -1,6 +1,6 @@
-//! medik8s' NodeHealthChecks: paused while nodes reboot, or they reset nodes that boot slowly.
+//! Pauses medik8s NodeHealthChecks during reboots, so they do not reset slow-booting nodes.
 //!
-//! Anybody may ask for a pause with an entry in `spec.pauseRequests`; ours names the run, and only ours is taken out again.
+//! Any client can add an entry to `spec.pauseRequests`. Ours names the run, and only ours is removed.
 
 use semver::Version;
 use serde::{Deserialize, Serialize};
@@ -14,19 +14,16 @@ use crate::rbac::{Permission, on};
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::machine_health::{HealthCheckResumed, is_ours, owner_of};
 
-/// Lists the node health checks that a rolling reboot would upset.
+/// Lists the node health checks that a rolling reboot could trigger.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ListNodeHealthChecks {}
 
-/// One node health check.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NodeHealthCheckState {
-    /// Its name.
     pub name: HealthCheckName,
-    /// Who asks for a pause.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pause_requests: Vec<String>,
-    /// Whether it leaves nodes alone by itself while they take a new configuration.
+    /// Whether it already skips nodes that are being updated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub spares_updates: bool,
 }
@@ -40,7 +37,7 @@ impl NodeHealthCheckState {
         }
     }
 
-    /// Whether a run of ours asks for a pause.
+    /// Whether a windlass run has requested a pause.
     pub fn is_paused_by_us(&self) -> bool {
         self.pause_requests.iter().any(|request| is_ours(request))
     }
@@ -58,7 +55,7 @@ impl Activity for ListNodeHealthChecks {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<NodeHealthCheckState>, ActivityError> {
         let checks = match cx.world().list_if_served::<NodeHealthCheck>(&Query::default()).await {
-            // A role that was granted before this was asked for; without it the checks stay as they are.
+            // An older role lacks this permission; the checks are then left alone.
             Err(error) if error.is_forbidden() => Vec::new(),
             outcome => outcome?,
         };
@@ -82,11 +79,10 @@ impl ClusterActivity for ListNodeHealthChecks {
     }
 }
 
-/// The first version of the operator that spares nodes whose configuration is not the one they are to have. Earlier ones only
-/// look whether the control plane is being updated.
+/// The first operator version that skips nodes not on their desired config. Earlier ones only check for a control-plane update.
 const SPARES_UPDATES_SINCE: Version = Version::new(0, 10, 0);
 
-/// The version of the operator; none if it can't be told, and then it is taken for an early one.
+/// The operator's version. `None` if unknown, which is treated as an early version.
 async fn operator_version(cluster: &Cluster) -> Result<Option<Version>, ActivityError> {
     let originals = Query { labels: Some("!olm.copiedFrom".to_owned()), ..Query::default() };
     match cluster.list_metadata::<InstalledOperator>(&originals).await {
@@ -100,19 +96,16 @@ pub(crate) fn version_among(installed: &[InstalledOperator]) -> Option<Version> 
     installed.iter().find_map(|operator| operator.name().strip_prefix("node-healthcheck-operator.v")?.parse().ok())
 }
 
-/// Asks a node health check, in the name of the run, to start no remediation.
+/// Adds the run's pause request to a node health check, so it starts no remediation.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PauseNodeHealthCheck {
-    /// Which.
     pub name: HealthCheckName,
 }
 
-/// A node health check that is paused.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NodeHealthCheckPaused {
-    /// Which.
     pub name: HealthCheckName,
-    /// Everybody who asks for the pause.
+    /// All current pause requests.
     pub pause_requests: Vec<String>,
 }
 
@@ -139,7 +132,7 @@ impl Activity for PauseNodeHealthCheck {
         let check: NodeHealthCheck = cx.world().must_get(None, self.name.as_str()).await?;
         let mut requests = check.spec.pause_requests.clone();
         if !requests.contains(&owner) {
-            // What an ended run of ours left goes on as this run's.
+            // Take over requests left by ended runs.
             requests.retain(|request| !is_ours(request));
             requests.push(owner);
             write(cx.world(), &check, &requests).await?;
@@ -166,16 +159,15 @@ async fn write(cluster: &Cluster, check: &NodeHealthCheck, requests: &[String]) 
     cluster.patch::<NodeHealthCheck>(None, check.name(), &patch).await.map(drop)
 }
 
-/// A list is written as a whole, hence the version: what another one asks for meanwhile must not be lost.
+/// The list is replaced as a whole, so the resource version protects concurrent requests.
 fn requesting(requests: &[String], resource_version: Option<&str>) -> Patch {
     let requests = if requests.is_empty() { json!(null) } else { json!(requests) };
     Patch::Merge(json!({"metadata": {"resourceVersion": resource_version}, "spec": {"pauseRequests": requests}}))
 }
 
-/// Takes back the run's own request for a pause.
+/// Removes the run's own pause request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ResumeNodeHealthCheck {
-    /// Which.
     pub name: HealthCheckName,
 }
 

@@ -16,42 +16,39 @@ use crate::update::target::follows;
 /// Finds the hops from the cluster's release to the next EUS release, by digest, along edges that exist.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ResolvePath {
-    /// The channel whose graph counts: `eus-4.18`.
+    /// The channel whose graph is used: `eus-4.18`.
     pub channel: Channel,
-    /// Where to go.
     pub target: Minor,
-    /// Risks that a person accepted by name: edges that carry only such risks may be used.
+    /// Risks accepted by name; edges with only these may be used.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accept_risks: Vec<String>,
-    /// Another update service to ask; the cluster's own if absent.
+    /// Overrides the cluster's update service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upstream: Option<String>,
-    /// Files with saved graphs, read instead of asking.
+    /// Saved graph files to use instead of the service.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub graphs: Vec<String>,
 }
 
-/// The way of an EUS-to-EUS update.
+/// The path of an EUS-to-EUS update.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UpdatePath {
-    /// The channel.
     pub channel: Channel,
-    /// The release that the cluster has.
+    /// The cluster's current release.
     pub from: Release,
     /// The hops, in order.
     pub hops: Vec<Hop>,
     /// Where the edges were read: the graph's address, or the cluster's own list.
     pub source: String,
-    /// What a person should know about the choice.
+    /// Notes on the choice, for the user.
     pub notes: Vec<String>,
 }
 
-/// One hop of the way.
+/// One hop of the path.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Hop {
-    /// Its minor release.
     pub minor: Minor,
-    /// Its release; none if it can only be pinned once the hop before it is done.
+    /// `None` if it can only be pinned after the previous hop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<Release>,
 }
@@ -106,13 +103,13 @@ impl ClusterActivity for ResolvePath {
 }
 
 impl ResolvePath {
-    /// The control plane is there, and nodes are not: no release is left to go through.
+    /// The control plane is at the target and only nodes remain, so there are no hops.
     fn only_pools(self, from: Release) -> UpdatePath {
         let note = format!("the control plane is at {} already: only the pools that are still paused are updated", from.version);
         UpdatePath { channel: self.channel, from, hops: Vec::new(), source: OWN_LIST.to_owned(), notes: vec![note] }
     }
 
-    /// A misspelt risk would otherwise be accepted for ever and never used.
+    /// A misspelled risk would otherwise be silently accepted and never match.
     fn refuse_unknown_risks(&self, graph: &UpdateGraph) -> Result<(), ActivityError> {
         let known = graph.risk_names();
         let unknown = self.accept_risks.iter().find(|name| !known.contains(name.as_str()));
@@ -124,14 +121,14 @@ impl ResolvePath {
     }
 
     fn along(self, version: &ClusterVersion, from: Release, graph: &UpdateGraph, source: String) -> Result<UpdatePath, NoPath> {
-        // A conditional edge from here was judged by the cluster itself; the graph alone can't.
+        // The cluster has evaluated the conditional edges from its release; the graph alone cannot.
         let judged: Vec<Version> = version.recommended().filter_map(|release| release.version.parse().ok()).collect();
         let path = graph.path(&from.version, self.target, Allowed { judged: &judged, accepted: &self.accept_risks })?;
         let hops = path.releases.into_iter().map(|release| Hop { minor: Minor::of(&release.version), release: Some(release) });
         Ok(UpdatePath { channel: self.channel, from, hops: hops.collect(), source, notes: path.notes })
     }
 
-    /// The cluster lists only edges from where it is; a later hop is pinned when the one before it is done.
+    /// The cluster only lists edges from its current release, so later hops are pinned as earlier ones finish.
     fn without_graph(self, version: &ClusterVersion, from: Release, why: &str) -> Result<UpdatePath, ActivityError> {
         if !follows(version, Some(&self.channel), self.upstream.as_deref()) {
             return Err(ActivityError::permanent("no-graph", list_unread(version, &self.channel, why)));
@@ -153,10 +150,10 @@ impl ResolvePath {
     }
 }
 
-/// Where the edges were read if no graph could be.
+/// The source name used when no graph is available.
 pub(crate) const OWN_LIST: &str = "the cluster's own list of updates";
 
-/// Why neither the update service nor the cluster's own list tells the releases of a channel, and what to do.
+/// Explains why neither the update service nor the cluster lists a channel's releases, and what to do.
 pub(crate) fn list_unread(version: &ClusterVersion, channel: &Channel, why: &str) -> String {
     let save = "save the graph where the service can be reached, and pass it with --graph FILE";
     if version.spec.channel != channel.as_str() {
@@ -177,18 +174,17 @@ fn none_recommended(version: &ClusterVersion, minor: Minor) -> String {
     )
 }
 
-/// Whether an EUS-to-EUS update may go there. One that was started by hand, with the control plane a release before the target
-/// and nodes still behind it, has its last hop left; one that was stopped at the target has its pools left.
+/// Validates an EUS-to-EUS target. A manually started update, one release short with nodes still behind, has its last hop left. One stopped at the target has its pools left.
 fn check_target(from: &Version, target: Minor, nodes: &[Node]) -> Result<(), ActivityError> {
     let here = Minor::of(from);
     if !target.is_eus() {
         let message = format!("{target} has no extended update support; choose an EUS release such as {}", here.next_eus());
         return Err(ActivityError::permanent("odd-target", message));
     }
-    // The kubelets of Windows nodes follow with their own operator.
+    // Windows kubelets are updated by their own operator.
     let is_behind = |node: &Node| !node.is_windows() && node.kubelet_minor().is_some_and(|kubelet| kubelet < here.kubernetes());
     let message = match here.hops_to(target) {
-        // The pools stay where they are, and their kubelets must get along with the control plane at the target.
+        // Pools stay behind, so their kubelets must be compatible with the target control plane.
         Some(2..) if here.hops_to(target) <= Some(target.kubelet_lag()) => return Ok(()),
         Some(1) if nodes.iter().any(is_behind) => return Ok(()),
         Some(1) => format!(
@@ -218,7 +214,7 @@ pub(crate) fn architecture(version: &ClusterVersion, nodes: &[Node]) -> String {
     multi.map(|architecture| architecture.to_lowercase()).or_else(node).unwrap_or_else(|| "amd64".to_owned())
 }
 
-/// The newest release of a minor that the cluster recommends from where it is, or whose risks are all accepted.
+/// The newest release of a minor that the cluster recommends, or whose risks are all accepted.
 fn newest_acceptable(version: &ClusterVersion, minor: Minor, accepted: &[String]) -> Option<Release> {
     let parsed = version
         .acceptable(accepted)
@@ -229,9 +225,8 @@ fn newest_acceptable(version: &ClusterVersion, minor: Minor, accepted: &[String]
 /// Pins the newest release of a minor that the cluster recommends now, for a hop that could not be pinned before.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ResolveHop {
-    /// The minor release.
     pub minor: Minor,
-    /// Risks that a person accepted by name.
+    /// Risks accepted by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accept_risks: Vec<String>,
 }
@@ -283,7 +278,7 @@ mod tests {
     /// upstream: `releases-after-4.22`
     #[test]
     fn only_the_next_eus_release_is_a_target() {
-        // The release of the control plane, the Kubernetes of the oldest node, and where to go.
+        // Control-plane release, the oldest node's Kubernetes minor, and the target.
         let check = |from: &str, kubelet: u64, target: &str, expect: Option<&str>| {
             let mut node = Node::default();
             node.status.node_info.kubelet_version = format!("v1.{kubelet}.3");

@@ -1,4 +1,4 @@
-//! Machine config pools: held still, let go one by one, and waited for until every node is back.
+//! Pauses machine config pools, unpauses them one by one, and waits for their rollouts.
 
 use std::time::Duration;
 
@@ -15,28 +15,25 @@ use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::image_mode::ImageMode;
 use crate::wait::{WaitOptions, wait_for};
 
-/// The operator renders the configurations of all pools before it calls itself updated, so a pool whose target is
-/// still the old one after this long has nothing to roll out.
+/// The operator renders all pools before it reports itself updated, so a target still unchanged after this long means nothing to roll out.
 const RENDER_LIMIT: Duration = Duration::from_secs(10 * 60);
 
-/// Lists the machine config pools as they are.
+/// Lists the machine config pools.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ListPools {}
 
-/// One machine config pool as it is.
+/// The observed state of a machine config pool.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PoolState {
-    /// Its name.
     pub name: PoolName,
-    /// Whether it is paused.
     pub paused: bool,
     /// The configuration that its nodes should have.
     pub target: RenderedConfig,
     /// The configuration that all of its nodes have.
     pub rolled_out: RenderedConfig,
-    /// Its nodes.
+    /// The node count.
     pub nodes: u32,
-    /// How many of them may be down at once, as written in the pool: `1`, `10%`.
+    /// As written in the pool: `1`, `10%`.
     pub max_unavailable: String,
     /// Whether the control plane's update includes it, so that it must not be paused.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -46,17 +43,17 @@ pub struct PoolState {
     pub pause: Option<PoolPause>,
 }
 
-/// A pause as the server keeps it.
+/// A pause as recorded by the server.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PoolPause {
     /// The program that wrote it: `kubectl-patch`.
     pub by: String,
-    /// When that was, or later.
+    /// The time of the pause, or later.
     pub since: Timestamp,
 }
 
 impl PoolState {
-    /// A pool of which only the name and the pause are known, for results that nobody has looked up.
+    /// A placeholder with only name and pause state, for assumed results.
     pub(crate) fn unseen(name: &PoolName, paused: bool) -> Self {
         let unknown = RenderedConfig::new(String::new());
         Self {
@@ -71,12 +68,11 @@ impl PoolState {
         }
     }
 
-    /// Whether its nodes have an update ahead of them that only the pause keeps back.
+    /// Whether the pause is holding back a pending update.
     pub fn waits_for_update(&self) -> bool {
         self.paused && self.target != self.rolled_out
     }
 
-    /// What a pool says of itself.
     pub fn of(pool: &MachineConfigPool) -> Self {
         use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
         let max_unavailable = match &pool.spec.max_unavailable {
@@ -130,22 +126,19 @@ impl ClusterActivity for ListPools {
     }
 }
 
-/// Keeps a pool's nodes where they are while the control plane moves on.
+/// Holds a pool's nodes on their config while the control plane updates.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PausePool {
-    /// Which.
     pub pool: PoolName,
-    /// Whether it may be one that the control plane's update includes; never for an update.
+    /// Also allows pools included in the control-plane update. Never set for updates.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub even_required: bool,
 }
 
-/// A pool that is paused.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PoolPaused {
-    /// The pool as it then was.
+    /// The pool's state at that time.
     pub pool: PoolState,
-    /// Whether it was paused already.
     pub already: bool,
 }
 
@@ -206,19 +199,17 @@ fn paused_line(pool: &PoolName, paused: bool) -> String {
     patch_line::<MachineConfigPool>(None, pool.as_str(), &paused_patch(paused))
 }
 
-/// Lets a pool go: its nodes begin to drain and reboot.
+/// Unpauses a pool, so its nodes start to drain and reboot.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReleasePool {
-    /// Which.
     pub pool: PoolName,
     /// The configuration that its nodes had when it was paused.
     pub was: RenderedConfig,
 }
 
-/// A pool that was let go.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PoolReleased {
-    /// The pool as it then was.
+    /// The pool's state at that time.
     pub pool: PoolState,
 }
 
@@ -276,14 +267,13 @@ fn target(pool: &MachineConfigPool) -> &str {
     &pool.spec.configuration.name
 }
 
-/// Gives a pause back without starting anything: only if the pool has nothing to roll out.
+/// Reverts a pause, but only if the pool has nothing to roll out.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReturnPool {
-    /// Which.
     pub pool: PoolName,
 }
 
-/// What became of a pause that was to be given back.
+/// The result of reverting a pause.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PoolReturned {
@@ -291,9 +281,9 @@ pub enum PoolReturned {
     Returned,
     /// It was not paused.
     AlreadyReturned,
-    /// It stays paused, since unpausing would reboot its nodes; a person decides when.
+    /// Left paused, since unpausing would reboot nodes; the user decides when.
     Owed {
-        /// What unpausing would do, and how.
+        /// The effect of unpausing, and how to do it.
         why: String,
     },
     /// The pool no longer exists.
@@ -342,7 +332,7 @@ impl ClusterActivity for ReturnPool {
     }
 }
 
-/// Which image the nodes of a pool wait for, though their configuration stays.
+/// The image pending for a pool's nodes despite an unchanged config.
 async fn pending_image(cluster: &Cluster, pool: &MachineConfigPool) -> Result<Option<String>, ActivityError> {
     let images = ImageMode::read(cluster).await?;
     let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
@@ -367,24 +357,21 @@ fn returnable(pool: &MachineConfigPool, image: Option<String>) -> PoolReturned {
     PoolReturned::Owed { why }
 }
 
-/// Waits until every node of a pool has the pool's target and is back; follows the target if it moves.
+/// Waits until all of a pool's nodes have its target config and are back up. Follows target changes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitPool {
-    /// Which.
     pub pool: PoolName,
     /// The configuration from before the rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub was: Option<RenderedConfig>,
 }
 
-/// A pool that is rolled out.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PoolRolledOut {
-    /// The pool as it then was.
+    /// The pool's state at that time.
     pub pool: PoolState,
-    /// Every target that was waited for, in order; more than one means that somebody changed a configuration.
+    /// Every awaited target, in order. More than one means a config changed mid-rollout.
     pub targets: Vec<RenderedConfig>,
-    /// What was seen.
     pub evidence: String,
 }
 
@@ -425,7 +412,7 @@ impl ClusterActivity for AwaitPool {
     }
 }
 
-/// A pool on its way, with the targets it had.
+/// A rollout in progress and its targets so far.
 struct RolloutTracker {
     input: AwaitPool,
     began: Timestamp,

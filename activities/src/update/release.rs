@@ -9,10 +9,9 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::views::ClusterVersion;
 use windlass_engine::ActivityError;
 
-/// A release, pinned: the version is for people, the image is what counts.
+/// A pinned release. The image is authoritative; the version is for display.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Release {
-    /// The version.
     pub version: Version,
     /// The release image by digest.
     pub image: String,
@@ -21,11 +20,11 @@ pub struct Release {
 /// The algorithm and twelve digits.
 const SHORT_DIGEST: usize = "sha256:".len() + 12;
 
-/// Stands for a version that nobody could tell: no release has it.
+/// Placeholder for an unknown version; no release has it.
 const UNNAMED: Version = Version::new(0, 0, 0);
 
 impl Release {
-    /// A release of which only the image is known; its version reads `0.0.0` until the cluster tells it.
+    /// A release known only by image. Its version is `0.0.0` until the cluster reports it.
     pub fn unnamed(image: impl Into<String>) -> Self {
         Self { version: UNNAMED, image: image.into() }
     }
@@ -35,12 +34,12 @@ impl Release {
         self.version != UNNAMED
     }
 
-    /// What people call it: the version, or the digest while no version is known.
+    /// The display name: the version, or the digest if that is unknown.
     pub fn title(&self) -> String {
         if self.is_named() { self.version.to_string() } else { self.digest().to_owned() }
     }
 
-    /// The beginning of the digest, enough to tell two releases apart: plans and histories have it in full.
+    /// A digest prefix long enough to distinguish releases. Plans and histories have the full digest.
     pub fn short_digest(&self) -> &str {
         let digest = self.digest();
         digest.get(..SHORT_DIGEST).unwrap_or(digest)
@@ -52,7 +51,7 @@ impl Release {
     }
 }
 
-/// The release that the cluster has, wholly applied.
+/// The cluster's fully applied release.
 pub(crate) fn present(version: &ClusterVersion) -> Result<Release, ActivityError> {
     let Some(entry) = version.completed() else {
         let message = "the cluster has not completed any release yet; wait until its installation is done";

@@ -1,4 +1,4 @@
-//! Every activity that writes, with its reply lost before and after the effect: never twice, never silently.
+//! Tests each writing activity with its response lost before and after the effect: no duplicate or silent writes.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -39,7 +39,7 @@ fn request(server: &FakeApiServer) -> RequestUpdate {
     RequestUpdate { release: release("4.17.9"), seen: UpdateState::of(&version), accepted_risks: Vec::new() }
 }
 
-/// Runs an activity whose goal may simply be stated again, with its first write failing, until it ends well.
+/// Fails an idempotent activity's first write, then retries until it succeeds.
 async fn declared<A: Activity<World = Cluster>>(activity: A, server: &FakeApiServer, fault: Fault) -> A::Output {
     let cluster = server.cluster().await;
     server.fail_next(&Method::PATCH, fault);
@@ -151,16 +151,16 @@ async fn an_update_is_not_asked_for_over_somebody_elses_change() {
     let cluster = server.cluster().await;
     let request = request(&server);
     let (cx, _) = attempt(&cluster);
-    // The change comes between our look and our act: the patch's own test finds it.
+    // The change lands between our read and write; the patch's `test` detects it.
     server.edit(VERSIONS, "version", |version| version["metadata"]["generation"] = json!(4));
     let stale: Value = json!([{"op": "test", "path": "/metadata/generation", "value": 3}]);
     let error =
         cluster.patch::<windlass_cluster::views::ClusterVersion>(None, "version", &windlass_cluster::Patch::Json(stale)).await;
     assert!(error.unwrap_err().is_precondition());
-    // The next attempt looks again and finds its own wish still free.
+    // The next attempt rereads and finds no conflicting request.
     request.clone().run(cx.clone()).await.unwrap();
     assert_eq!(server.read(VERSIONS, "version")["spec"]["desiredUpdate"]["version"], "4.17.9");
-    // A repeat is a look, no write.
+    // A repeat only reads.
     let writes = server.writes().len();
     request.run(cx).await.unwrap();
     assert_eq!(server.writes().len(), writes);

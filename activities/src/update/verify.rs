@@ -1,4 +1,4 @@
-//! Health between the hops, and the proof at the end.
+//! Health checks between hops, and the final verification.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::update::machine_health::{described, health_checks, is_ours};
 use crate::update::release::{Minor, Release};
 use crate::wait::{WaitOptions, wait_for};
 
-/// Operators flap after a rollout; three good samples half a minute apart are what the vendor's own playbooks ask for.
+/// Operators flap after a rollout; the vendor's playbooks require three good samples 30 seconds apart.
 pub(crate) const SETTLED: WaitOptions = WaitOptions {
     samples: 3,
     spacing: Duration::from_secs(30),
@@ -33,12 +33,11 @@ pub struct CheckHealth {
     pub before_hop: bool,
 }
 
-/// That the cluster is healthy.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Healthy {
-    /// What was seen in the last sample.
+    /// Describes the last sample.
     pub evidence: String,
-    /// How many samples in a row were good.
+    /// Consecutive good samples.
     pub samples: u32,
 }
 
@@ -76,14 +75,14 @@ impl ClusterActivity for CheckHealth {
     }
 }
 
-/// Operators, nodes, pools that are not held still, and the ClusterVersion.
+/// Checks operators, nodes, unpaused pools and the ClusterVersion.
 pub(crate) fn healthy(snapshot: &Snapshot, before_hop: bool) -> Verdict {
     let mut reasons = Vec::new();
     for verdict in [operators_healthy(snapshot), nodes_healthy(snapshot)] {
         reasons.extend_from_slice(verdict.reasons());
     }
     for pool in snapshot.pools.values() {
-        // A paused pool is behind on purpose, and broken all the same if it says so.
+        // A paused pool is behind on purpose, but can still be degraded.
         let verdict = pool_rolled_out(snapshot, &PoolName::new(pool.name()), None);
         if pool.spec.paused { reasons.extend(pool_troubles(pool)) } else { reasons.extend_from_slice(verdict.reasons()) }
     }
@@ -112,7 +111,7 @@ fn version_troubles(version: &ClusterVersion, before_hop: bool) -> Vec<Reason> {
     reasons
 }
 
-/// Why the cluster accepts no new minor release. For two minutes after an update it only repeats what held during it.
+/// Why the cluster blocks a new minor release. The reason is stale for two minutes after an update.
 fn refusal(objection: &Condition) -> Reason {
     const SUBJECT: &str = "the cluster version";
     if objection.reason == "UpdateInProgress" {
@@ -125,16 +124,13 @@ fn refusal(objection: &Condition) -> Reason {
 /// Proves that the update is done: the release, every pool and node, and nothing of ours left behind.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FinalVerification {
-    /// The release.
     pub release: Release,
 }
 
-/// The proof.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Verified {
-    /// The release.
     pub release: Release,
-    /// What was seen, one line each.
+    /// One line per observation.
     pub evidence: Vec<String>,
 }
 
@@ -196,7 +192,7 @@ fn arrived(snapshot: &Snapshot, release: &Release) -> Verdict {
     }
     reasons.extend_from_slice(nodes_healthy(snapshot).reasons());
     let wanted = Minor::of(&release.version).kubernetes();
-    // The kubelets of Windows nodes follow with the operator that brought them, which a person updates later.
+    // Windows kubelets follow their own operator, which the user updates later.
     let managed = snapshot.nodes.values().filter(|node| !node.is_windows());
     for node in managed.filter(|node| node.kubelet_minor() != Some(wanted)) {
         let what = format!("runs kubelet {}, not 1.{wanted}", node.status.node_info.kubelet_version);

@@ -1,4 +1,4 @@
-//! Looks at the nodes that are being drained: soon, then at growing distance, and never at many at once.
+//! Inspects draining nodes: early, then with backoff, and only a few at a time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,16 +9,16 @@ use windlass_engine::Timestamp;
 
 use crate::condition::{BlockedEvictions, Concern, Evictions, Reason, evictions, held_together, namespaces_left};
 
-/// When a drain is looked into for the first time: most pods need up to half a minute to end.
+/// Delay before the first inspection: most pods terminate within 30 seconds.
 const FIRST_POLL: Duration = Duration::from_secs(30);
-/// The distance of later looks at most.
+/// Maximum interval between inspections.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5 * 60);
-/// How many nodes are looked at in one go; a look is a handful of calls.
+/// Maximum nodes per batch; each takes a handful of calls.
 const CONCURRENT_READS: usize = 3;
-/// With pods in more namespaces than these, the budgets of all namespaces are listed in one go.
+/// With more namespaces than this, PDBs are listed cluster-wide.
 const FEW_NAMESPACES: usize = 3;
 
-/// What is known of each drain that goes on.
+/// The state of each active drain.
 #[derive(Default)]
 pub(super) struct DrainTracker {
     looks: BTreeMap<NodeName, DrainObservation>,
@@ -37,7 +37,7 @@ impl DrainObservation {
         Self { since, next: since.plus(FIRST_POLL).max(now), pause: FIRST_POLL, found: Vec::new(), held: None }
     }
 
-    /// Takes in what was found; the next look is twice as far, or when a pod is about to be stuck.
+    /// Records findings. The next check is after twice the interval, or when a pod would count as stuck.
     fn note(&mut self, found: Evictions, now: Timestamp) {
         self.next = now.plus(self.pause);
         if let Some(again) = found.look_again_at {
@@ -49,7 +49,7 @@ impl DrainObservation {
 }
 
 impl DrainTracker {
-    /// Looks at those of the drains named in `reasons` that are due, and says what holds them up.
+    /// Inspects the due drains in `reasons` and returns their blockers.
     pub(super) async fn look(&mut self, cluster: &Cluster, snapshot: &Snapshot, reasons: &[Reason]) -> Vec<Reason> {
         let now = snapshot.now;
         self.follow(snapshot, reasons);
@@ -58,7 +58,7 @@ impl DrainTracker {
             match read(cluster, &node).await {
                 Ok((pods, budgets)) => look.note(evictions(&node, look.since, &pods, &budgets, now), now),
                 Err(error) => {
-                    // The wait goes on without the explanation; the next look may bring it.
+                    // Keep waiting; the next check may succeed.
                     let what = format!("is being drained; its pods could not be read: {error}");
                     let found = Reason::waiting(format!("node {node}"), what).since(Some(look.since));
                     let reasons = vec![found.graded(Concern::Draining(node.clone()))];
@@ -69,7 +69,7 @@ impl DrainTracker {
         self.looks.values().flat_map(|look| look.found.clone()).collect()
     }
 
-    /// Says once what several drains wait for, if it is the same.
+    /// Merges drains that share a blocker.
     pub(super) fn gathered(&self, reasons: &[Reason]) -> Vec<Reason> {
         let held = |reason: &Reason| {
             let Concern::BlockedDrain(node) = &reason.concern else { return None };
@@ -94,7 +94,7 @@ impl DrainTracker {
         gathered
     }
 
-    /// How long until the next look is due.
+    /// Time until the next check.
     pub(super) fn pause(&self, now: Timestamp) -> Option<Duration> {
         self.looks.values().map(|look| look.next.since(now)).min()
     }
@@ -110,7 +110,7 @@ impl DrainTracker {
         }
     }
 
-    /// The nodes to look at now, those that wait the longest first.
+    /// The nodes due for a check, longest-waiting first.
     fn due(&self, now: Timestamp) -> Vec<NodeName> {
         let mut due: Vec<(&NodeName, &DrainObservation)> = self.looks.iter().filter(|(_, look)| look.next <= now).collect();
         due.sort_by_key(|(_, look)| look.next);
@@ -118,7 +118,7 @@ impl DrainTracker {
     }
 }
 
-/// The pods of one node, and the budgets where it still has pods to evict.
+/// A node's pods, and the PDBs of namespaces with pods left to evict.
 async fn read(cluster: &Cluster, node: &NodeName) -> Result<(Vec<Pod>, Vec<Budget>), CallError> {
     let pods: Vec<Pod> = cluster.list(&Query { fields: Some(format!("spec.nodeName={node}")), ..Query::default() }).await?;
     let namespaces = namespaces_left(node, &pods);
@@ -150,9 +150,9 @@ mod tests {
             look.note(Evictions::default(), now);
         }
         assert_eq!(seconds, [30, 60, 120, 240, 480, 780, 1080]);
-        // A drain that went on before the wait began is looked into at once.
+        // A drain that predates the wait is checked immediately.
         assert_eq!(DrainObservation::new(at(-20), at(0)).next, at(0));
-        // A pod that is about to be stuck is not waited for longer than that.
+        // Check again as soon as a pod would count as stuck.
         let mut late = DrainObservation { pause: LONGEST_PAUSE, ..DrainObservation::new(at(-20), at(0)) };
         late.note(Evictions { look_again_at: Some(at(2)), ..Evictions::default() }, at(0));
         assert_eq!(late.next, at(2));

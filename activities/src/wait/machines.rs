@@ -1,4 +1,4 @@
-//! Machines that are being deleted while their nodes only reboot: looked for while a node is away.
+//! While a node is down, detects machines being deleted although their nodes are only rebooting.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,28 +9,27 @@ use windlass_engine::Timestamp;
 
 use crate::condition::{Concern, Reason};
 
-/// Where machines are kept.
 const NAMESPACE: &str = "openshift-machine-api";
 /// Names the machine of a node.
 const MACHINE: &str = "machine.openshift.io/machine";
-/// How often they are asked for, metadata only, while a node is away.
+/// Metadata poll interval while a node is down.
 const PAUSE: Duration = Duration::from_secs(45);
-/// Up to so many are asked for by name; a large cluster has hundreds, and few nodes are away at once.
+/// Up to this many are fetched by name: a large cluster has hundreds, but few are down at once.
 const FEW: usize = 3;
 
-/// What is known of machines.
+/// Machine state carried between checks.
 #[derive(Default)]
 pub(super) struct MachineTracker {
     next: Option<Timestamp>,
     off: bool,
     wanted: bool,
     found: Vec<Reason>,
-    /// The machines that `found` tells of.
+    /// The machines reported in `found`.
     deleted: BTreeSet<String>,
 }
 
 impl MachineTracker {
-    /// Looks for machines that are being deleted, if a node is away.
+    /// Checks for machines being deleted, if a node is down.
     pub(super) async fn look(&mut self, cluster: &Cluster, snapshot: &Snapshot) -> Vec<Reason> {
         let away = away(snapshot);
         self.wanted = !(self.off || away.is_empty() && self.found.is_empty());
@@ -52,13 +51,13 @@ impl MachineTracker {
                 let what = format!("cannot be seen, so a deletion would go unnoticed: {error}");
                 self.found = vec![Reason::waiting("machines", what).graded(Concern::Odd)];
             }
-            // The next look may succeed; what was seen last is still the best there is.
+            // Keep the last result; the next check may succeed.
             Err(_) => {}
         }
         self.found.clone()
     }
 
-    /// How long until the next look is due, if one is wanted.
+    /// Time until the next check, if one is needed.
     pub(super) fn pause(&self, now: Timestamp) -> Option<Duration> {
         self.next.filter(|_| self.wanted && !self.off).map(|next| next.since(now))
     }
@@ -73,7 +72,7 @@ fn machine_of(node: &Node) -> Option<&str> {
     node.annotation(MACHINE)?.strip_prefix(NAMESPACE)?.strip_prefix('/')
 }
 
-/// These machines, or all of them where the names are many.
+/// Fetches the named machines, or lists all if there are many.
 async fn read(cluster: &Cluster, names: &BTreeSet<&str>) -> Result<Vec<Machine>, CallError> {
     let query = |fields| Query { namespace: Some(NAMESPACE.to_owned()), fields, ..Query::default() };
     if names.len() > FEW {
@@ -135,7 +134,7 @@ mod tests {
         let expect = "!! machine m-0 is being deleted (node worker-0); the usual cause is a machine health check that is not \
                       paused: `oc -n openshift-machine-api get machinehealthchecks` (since 2026-03-01 11:58:00Z)";
         assert_eq!(told, [expect]);
-        // Not asked again before the pause is over.
+        // No new request before the interval has elapsed.
         let asked = server.requests().len();
         machines.look(&cluster, &away()).await;
         assert_eq!(server.requests().len(), asked);

@@ -1,4 +1,4 @@
-//! Waiting for a condition: woken by changes, never by a clock alone, and always able to say why not yet.
+//! Waits for a condition: driven by changes rather than polling alone, and always able to report why it is not met.
 
 mod drains;
 mod machines;
@@ -13,29 +13,28 @@ use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 use crate::condition::{Concern, Reason, Verdict};
 use reporter::Reporter;
 
-/// How long nothing may change before the condition is judged again all the same: thresholds pass in silence.
+/// Reevaluation interval when nothing changes: time thresholds pass without events.
 const SAFETY_CHECK: Duration = Duration::from_secs(60);
 
-/// How soon at the earliest the condition is judged again though nothing changed.
+/// Minimum reevaluation interval when nothing changes.
 const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 
-/// How a wait is to be done.
+/// Options for a wait.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct WaitOptions {
-    /// How often in a row the condition must hold.
+    /// Consecutive samples required.
     pub samples: u32,
-    /// How far apart these samples are.
+    /// The interval between samples.
     pub spacing: Duration,
-    /// How long the API server may be away before the wait gives up for this attempt.
+    /// The longest API outage before this attempt fails.
     pub outage_budget: Duration,
-    /// Whether only the condition is told of, and nothing that is noticed beside it: where everything else is expected to be down.
+    /// Report only the condition, without diagnostics. For when everything else is expected to be down.
     pub alone: bool,
-    /// Whether somebody else says that the API server is away, with what else is seen meanwhile.
+    /// The caller reports API outages itself, with more detail.
     pub outage_reported_elsewhere: bool,
 }
 
-/// Outside a declared outage an API server is back within a few minutes; half an hour covers the reboot of a
-/// control-plane node that answers for the address.
+/// Outside a declared outage, an API server returns within minutes. Half an hour covers a reboot of the control-plane node serving the address.
 pub const OUTAGE_BUDGET: Duration = Duration::from_secs(30 * 60);
 
 impl Default for WaitOptions {
@@ -44,16 +43,15 @@ impl Default for WaitOptions {
     }
 }
 
-/// What a wait saw when its condition was met.
+/// The state when a wait's condition was met.
 #[derive(Clone, Debug)]
 pub struct WaitOutcome {
-    /// What the condition said.
     pub evidence: String,
-    /// The picture it judged.
+    /// The snapshot that met the condition.
     pub snapshot: Snapshot,
 }
 
-/// Waits until `judge` says met; its failures end the attempt for good.
+/// Waits until `judge` returns met. Its failures are permanent.
 pub async fn wait_for(
     cx: &ActivityContext<Cluster>,
     wait: WaitOptions,
@@ -129,10 +127,10 @@ async fn wait_loop(
     }
 }
 
-/// An API server that is away for longer does not only reboot with its host.
+/// A longer API outage is more than a host reboot.
 const LONGEST_REBOOT: Duration = Duration::from_secs(15 * 60);
 
-/// Whether a picture may be judged.
+/// Whether a snapshot may be evaluated.
 enum SnapshotReadiness {
     Yes,
     Reading,
@@ -145,7 +143,7 @@ fn followed(snapshot: &Snapshot, current: bool, budget: Duration, now: Timestamp
         ApiState::Reachable if current => SnapshotReadiness::Yes,
         ApiState::Reachable | ApiState::Reading => SnapshotReadiness::Reading,
         ApiState::Forbidden { error } => SnapshotReadiness::GiveUp(ActivityError::permanent("forbidden", error)),
-        // A person has to act; however long that takes, nothing is lost.
+        // The user must act; waiting indefinitely loses nothing.
         ApiState::LoginEnded { since, error } => {
             let what = error.strip_prefix("the login ").unwrap_or(&error);
             SnapshotReadiness::No(Reason::waiting("the login", what).since(Some(since)).graded(Concern::Broken))
@@ -172,7 +170,7 @@ struct Samples {
 }
 
 impl Samples {
-    /// Takes a good sample if it is time for one; true when it was the last that is needed.
+    /// Counts a good sample if one is due; returns true once there are enough.
     fn count(&mut self, wait: &WaitOptions, now: Timestamp) -> bool {
         if self.last.is_none_or(|last| now.since(last) >= wait.spacing) {
             self.taken += 1;

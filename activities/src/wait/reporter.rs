@@ -1,4 +1,4 @@
-//! Reports what is waited for, and everything that a person who waits should know.
+//! Reports a wait's progress and diagnostics.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use super::machines::MachineTracker;
 use crate::condition::{Diagnostics, HELD_UP, Reason, Severity, Verdict, WaitReport, merged, rollouts, summarize_reasons};
 use crate::update::estimate::span;
 
-/// Reports what is waited for when that changes, and now and then all the same, so that the attempt counts as alive.
+/// Reports progress on change, and periodically as the attempt's heartbeat.
 pub(super) struct Reporter<'a> {
     cx: &'a ActivityContext<Cluster>,
     said: String,
@@ -20,18 +20,18 @@ pub(super) struct Reporter<'a> {
     drains: DrainTracker,
     machines: MachineTracker,
     began: Timestamp,
-    /// Problems that there were, by their subject.
+    /// Problems seen so far, by subject.
     troubles: BTreeMap<String, WaitProblem>,
 }
 
-/// A problem that held a wait up, whether or not it still does.
+/// A past or current problem that delayed the wait.
 struct WaitProblem {
     text: String,
     since: Timestamp,
     until: Timestamp,
 }
 
-/// What lasted for less is not worth a line in the history.
+/// Shorter problems are left out of the history.
 const WORTH_A_LINE: Duration = Duration::from_secs(10 * 60);
 
 impl<'a> Reporter<'a> {
@@ -48,7 +48,7 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// The evidence of a wait that has ended, with what held it up: in the morning people ask why it took so long.
+    /// Adds the delays to a finished wait's evidence, to explain later why it took so long.
     pub(super) fn with_troubles(&self, evidence: String) -> String {
         let lasting = self.troubles.values().filter(|trouble| trouble.until.since(trouble.since) >= WORTH_A_LINE);
         let line =
@@ -67,12 +67,12 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// Reports something that no reason stands for.
+    /// Reports free-form text.
     pub(super) fn report_progress(&mut self, text: String) {
         self.send(text, WaitReport::default());
     }
 
-    /// Reports reasons, the gravest first.
+    /// Reports reasons, most severe first.
     pub(super) fn give(&mut self, reasons: &[Reason]) {
         self.send(summarize_reasons(reasons).join(";\n"), WaitReport::of(reasons));
     }
@@ -85,7 +85,7 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// Says nothing until there is something new: somebody else speaks.
+    /// Stays silent until something changes, while another reporter is active.
     pub(super) fn clear_report(&mut self) {
         self.said.clear();
     }
@@ -96,12 +96,12 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// Compares the picture with those before it; every picture must pass here, or a change goes unseen.
+    /// Compares a snapshot with earlier ones. Must see every snapshot, or changes are missed.
     pub(super) fn compare(&mut self, snapshot: &Snapshot) -> Vec<Reason> {
         self.diagnostics.look(snapshot)
     }
 
-    /// Says why the condition does not hold yet, with what was noticed beside it.
+    /// Reports why the condition is not met, with diagnostics.
     pub(super) async fn explain(&mut self, verdict: &Verdict, mut noticed: Vec<Reason>, snapshot: &Snapshot) {
         noticed.extend(self.drains.look(self.cx.world(), snapshot, verdict.reasons()).await);
         noticed.extend(self.machines.look(self.cx.world(), snapshot).await);
@@ -111,7 +111,7 @@ impl<'a> Reporter<'a> {
         self.send(summarize_reasons(&reasons).join(";\n"), report);
     }
 
-    /// How long until something is to be looked at, if anything is.
+    /// Time until the next check, if any.
     pub(super) fn pause(&self, snapshot: &Snapshot) -> Option<Duration> {
         [self.drains.pause(snapshot.now), self.machines.pause(snapshot.now)].into_iter().flatten().min()
     }

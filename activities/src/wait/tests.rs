@@ -8,7 +8,7 @@ use windlass_engine::{Activity as _, FailureKind};
 use super::*;
 use crate::condition::{operators_healthy, pool_paused};
 
-/// Waits for healthy operators on a server whose `dns` is degraded, while `script` happens to it.
+/// Waits for healthy operators while `script` runs against a server whose `dns` is degraded.
 async fn check(
     wait: WaitOptions,
     script: impl AsyncFnOnce(&FakeApiServer),
@@ -21,7 +21,7 @@ async fn check(
     let (cx, said) = attempt(&cluster);
     let began = tokio::time::Instant::now();
     let (outcome, ()) = tokio::join!(wait_for(&cx, wait, operators_healthy), async {
-        // The watches are up and the wait has judged once.
+        // The watches are up and the condition was evaluated once.
         tokio::time::sleep(Duration::from_secs(1)).await;
         script(&server).await;
     });
@@ -31,7 +31,7 @@ async fn check(
 }
 
 fn texts(said: &ProgressLog) -> Vec<String> {
-    // How long the lists take is not ours to say, and with a quick server they are there before the wait looks.
+    // List timing varies; with a fast server they finish before the first evaluation.
     said.lock().unwrap().iter().filter(|text| *text != READING).cloned().collect()
 }
 
@@ -122,7 +122,7 @@ async fn a_missing_permission_ends_the_wait_and_is_named() {
     script(&server).await;
     let error = wait_for(&cx, WaitOptions::default(), operators_healthy).await.unwrap_err();
     assert_eq!((error.code.as_str(), error.kind), ("forbidden", windlass_engine::FailureKind::Permanent));
-    // Which of the four watches is refused first is not ours to say.
+    // Any of the four watches may be denied first.
     assert!(
         error.message.starts_with("permission missing: list ") && error.message.len() > missing.len() / 2,
         "{}",
@@ -134,7 +134,7 @@ async fn a_missing_permission_ends_the_wait_and_is_named() {
 async fn a_watch_that_fell_silent_is_begun_anew_by_the_safety_check() {
     let script = async |server: &FakeApiServer| {
         recover_unseen(server);
-        // A later change that is not seen either, of the object that the safety check reads.
+        // Another unwatched change, to the object that the safety check reads.
         server.edit_unseen(windlass_cluster::testing::VERSIONS, "version", |version| {
             version["metadata"]["labels"] = json!({"a": "b"})
         });
@@ -164,7 +164,7 @@ async fn the_picture_before_our_own_write_is_not_judged() {
     let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
-    // The watches are up and know the pool as it was; what comes next reaches them only by the safety check.
+    // The watches have the old pool; only the safety check will reveal the next change.
     wait_for(&cx, WaitOptions::default(), operators_healthy).await.unwrap();
     server.stall_watches();
     crate::update::pool::PausePool { pool: "worker".into(), even_required: false }.run(cx.clone()).await.unwrap();
@@ -190,7 +190,7 @@ async fn what_blocks_a_drain_is_told_within_a_minute_and_looked_at_politely() {
         "status": {"disruptionsAllowed": 0, "currentHealthy": 1, "desiredHealthy": 1, "expectedPods": 1},
     });
     server.put(&serde_json::from_value::<windlass_cluster::views::Budget>(budget).unwrap());
-    // The server of these tests has one path for all pods, as a list over namespaces has.
+    // The test server keeps all pods under one path, like a cluster-wide list.
     pod.metadata.namespace = None;
     server.put(&pod);
     server.edit("/api/v1/pods", "cart-1", |pod| pod["metadata"]["namespace"] = json!("shop"));
@@ -222,7 +222,7 @@ async fn what_blocks_a_drain_is_told_within_a_minute_and_looked_at_politely() {
     assert!((10..=18).contains(&looks), "{looks} looks in an hour");
 }
 
-/// Catches: a wait, a step or a command that starts takes the refusals after an outage for missing permissions.
+/// Catches: a wait, step or starting command mistakes 403s after an outage for missing permissions.
 ///
 /// upstream: api-server-starting-403
 #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-//! A calendar: read, checked, and asked.
+//! Parses, validates and queries calendars.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,29 +14,29 @@ use crate::parse::{one_or_many, read_yaml};
 pub struct Calendar {
     /// The zone by its IANA name: `Europe/Berlin`.
     pub zone: String,
-    /// Windows that come again.
+    /// Recurring windows.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub slots: Vec<RecurringWindow>,
-    /// Single windows.
+    /// One-off windows.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub once: Vec<Once>,
-    /// Days without windows, whatever the slots say.
+    /// Days without windows; these override the slots.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub blackouts: Vec<Blackout>,
 }
 
-/// Nobody keeps more than this in mind, and two years of that many hourly ones are still looked through in a second.
+/// More would be unmanageable. Searching two years of this many hourly slots takes a second.
 const SLOTS: usize = 30;
-/// One a day for two years, and some.
+/// One per day for two years, with a margin.
 const SINGLE: usize = 1000;
 
-/// More single windows than this are counted.
+/// Maximum one-off windows listed; more are counted.
 const MAX_LISTED: usize = 5;
 
 impl Calendar {
     /// Reads a calendar file and checks it.
     pub fn parse(yaml: &str) -> Result<Self, CalendarError> {
-        // People paste these from pages and mails.
+        // Non-breaking spaces get pasted from web pages and email.
         let calendar = read_yaml::<Self>(&yaml.replace('\u{a0}', " ")).map_err(CalendarError::Unreadable)?;
         for blackout in &calendar.blackouts {
             refuse_more_days(&blackout.reason)
@@ -52,7 +52,7 @@ impl Calendar {
         Self { zone: zone.to_owned(), slots, ..Self::default() }
     }
 
-    /// The calendar with more days without windows, as `--blackout` gives them: `2026-12-24..2027-01-02 year end`.
+    /// Adds blackouts in `--blackout` syntax: `2026-12-24..2027-01-02 year end`.
     pub fn with_blackouts(mut self, blackouts: &[String]) -> Result<Self, CalendarError> {
         for text in blackouts {
             self.blackouts.push(super::flags::blackout(text)?);
@@ -70,12 +70,12 @@ impl Calendar {
         windows.join("; ")
     }
 
-    /// What a person should know who reads it, besides the windows.
+    /// A warning to show with the calendar, if any.
     pub fn caution(&self) -> Option<String> {
         caution(&self.zone)
     }
 
-    /// The calendar if it can be used at all; whether anything is ahead depends on when one asks.
+    /// Validates the calendar. Upcoming windows are not checked, since they depend on the current time.
     pub(super) fn checked(mut self) -> Result<Self, CalendarError> {
         zone_meant(&self.zone)?.name().clone_into(&mut self.zone);
         if self.slots.is_empty() && self.once.is_empty() {

@@ -1,22 +1,22 @@
-//! Why a calendar is no good, or has no window for a step.
+//! Errors for invalid calendars and steps that fit no window.
 
 use std::time::Duration;
 
 use super::Window;
 use super::text::length_text;
 
-/// A calendar that can't be used, or that has no window for what is asked.
+/// The calendar is invalid, or has no suitable window.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CalendarError {
     /// The file is not a calendar.
     #[error("{0}")]
     Unreadable(String),
-    /// One part of it can't be.
+    /// An entry is invalid.
     #[error("{what}: {cause}")]
     Malformed {
         /// The window or blackout, as it was written.
         what: String,
-        /// What is wrong, and how it should be written.
+        /// The problem and the expected form.
         cause: String,
     },
     /// The time zone does not exist.
@@ -33,37 +33,33 @@ pub enum CalendarError {
     /// There is no window in it.
     #[error("the calendar has no window; give it slots or once, or leave it out")]
     Empty,
-    /// There is more in it than anybody can keep in mind.
+    /// The calendar has too many entries.
     #[error("the calendar has {count} {what}, at most {limit} are allowed; write them as weekly slots or spans of days")]
     TooMany {
-        /// What there is too much of.
         what: &'static str,
-        /// How many there are.
         count: usize,
-        /// How many may be.
         limit: usize,
     },
-    /// No window opens any more.
+    /// There is no upcoming window.
     #[error("no window opens in the two years from {from}: {why}; add a window")]
     NothingAhead {
-        /// Counted from here, in the calendar's zone.
+        /// The start of the search, in the calendar's zone.
         from: String,
-        /// What became of those that the calendar has.
+        /// Why the calendar's windows do not qualify.
         why: String,
     },
-    /// No window is as long as needed.
+    /// No window is long enough.
     #[error(
         "no window is long enough: {} are needed, the longest has {}, from {}; lengthen it, or make the step shorter",
         length_text(*.needed), length_text(*.longest), .opens
     )]
     NeverFits {
-        /// What the step needs.
         needed: Duration,
-        /// What is left of the longest window.
+        /// The time remaining in the longest window.
         longest: Duration,
         /// When that window opens, in the calendar's zone.
         opens: String,
-        /// That window.
+        /// The longest window.
         window: Window,
     },
 }
@@ -76,7 +72,7 @@ fn advice(close: &[String]) -> String {
 }
 
 impl CalendarError {
-    /// A short name for programs.
+    /// A machine-readable code.
     pub const fn code(&self) -> &'static str {
         match self {
             Self::NothingAhead { .. } => "no-window-ahead",

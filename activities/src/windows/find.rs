@@ -1,4 +1,4 @@
-//! The window of a step, decided once and kept.
+//! Chooses a step's window once and records it.
 
 use std::time::Duration;
 
@@ -11,8 +11,7 @@ use super::{Calendar, CalendarError, Placement};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::Permission;
 
-/// Finds the window of a step. The finding stands in the journal, so that a later database of time zones can't change the
-/// course of a run that has taken it.
+/// Finds a step's window. The result is journaled, so a time zone database update cannot change the run.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FindWindow {
     /// When work is allowed.
@@ -35,7 +34,7 @@ impl Activity for FindWindow {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Placement, ActivityError> {
-        // By the clock that waits for the window, not by the cluster's.
+        // Use the clock that waits for the window, not the cluster's.
         let placed = self.calendar.place(cx.now(), Duration::from_secs(self.need_seconds));
         placed.map_err(|error| self.refusal(&error))
     }

@@ -27,7 +27,7 @@ impl Calendar {
     }
 }
 
-/// The zone that holds for all windows.
+/// The zone shared by all windows.
 fn one_zone(known: String, named: &str) -> Result<String, CalendarError> {
     if named.is_empty() {
         return Ok(known);
@@ -70,7 +70,7 @@ fn days_and_reason(text: &str) -> Result<Blackout, String> {
 /// Lengths of time that a reason may begin with.
 const UNITS: [&str; 10] = ["day", "days", "week", "weeks", "weekend", "weekends", "month", "months", "night", "nights"];
 
-/// Words that stand before such a length: `two weeks`, `the whole week`.
+/// Words that precede such a length: `two weeks`, `the whole week`.
 const COUNTS: [&str; 21] = [
     "a",
     "the",
@@ -95,8 +95,7 @@ const COUNTS: [&str; 21] = [
     "fourteen",
 ];
 
-/// What stands behind the days is their reason, and must not be a part of them that was not understood. In brackets it may begin with
-/// any word.
+/// Text after the dates is the reason, and must not be an unparsed part of the range. In brackets it may start with any word.
 pub(super) fn refuse_more_days(reason: &str) -> Result<(), String> {
     if time_ahead(reason.trim_start_matches(['T', 't'])).is_some() {
         return Err("a blackout covers whole days; leave the times out".to_owned());

@@ -1,9 +1,6 @@
-//! Maintenance windows: when a step may begin so that it ends inside one.
+//! Maintenance windows: when a step may start so that it ends inside one.
 //!
-//! A [`Calendar`] says when work is allowed, in the wall-clock time of one zone. Times on the wall are turned into instants
-//! so that a window is never open at a time that its text doesn't cover: an opening that exists twice (the night the clock is
-//! set back) counts the second time, a closing the first time after the opening; one that does not exist (the night it is set
-//! forward) counts at the jump.
+//! A [`Calendar`] defines when work is allowed, in one zone's local time. Across DST changes, a window is never open outside its stated hours. An ambiguous opening time uses the second occurrence, and an ambiguous closing time the first after the opening. A skipped time maps to the transition.
 
 mod calendar;
 mod error;

@@ -1,4 +1,4 @@
-//! Where a step fits.
+//! Fits a step into a window.
 
 use std::time::Duration;
 
@@ -12,24 +12,22 @@ use super::{Calendar, CalendarError, Window};
 /// A window in which a step fits, and when it may begin there.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Placement {
-    /// The first moment at which it may begin.
+    /// The earliest start.
     pub begin_at: Timestamp,
-    /// The window.
     pub window: Window,
-    /// The last moment at which it may begin and still end in the window.
+    /// The latest start that still ends in the window.
     pub latest_start: Timestamp,
 }
 
 impl Placement {
-    /// Whether the step may begin now: the window is open and the step still ends in it. If not, another window must be found;
-    /// the machine may have been off when this one came.
+    /// Whether the step can start now and end in the window. If not, find another: the machine may have been off when this one opened.
     pub fn holds_at(&self, now: Timestamp) -> bool {
         self.begin_at <= now && now <= self.latest_start
     }
 }
 
 impl Calendar {
-    /// The first moment from `at` on from which `need` fits inside one window.
+    /// The earliest start at or after `at` where `need` fits in one window.
     pub fn place(&self, at: Timestamp, need: Duration) -> Result<Placement, CalendarError> {
         self.first_from(at)?;
         let fits = |window: Window| {
@@ -58,7 +56,7 @@ impl Calendar {
         })
     }
 
-    /// How long a step may be at most that begins at `at` or later; zero if no window is ahead.
+    /// The longest step that fits at or after `at`; zero if there is no upcoming window.
     pub fn longest(&self, at: Timestamp) -> Duration {
         self.windows_from(at).map(|window| usable(window, at)).max().unwrap_or_default()
     }
@@ -70,13 +68,13 @@ impl Calendar {
         CalendarError::NeverFits { needed, longest: usable(window, at), opens, window }
     }
 
-    /// A moment as the wall clock of the calendar's zone shows it; in UTC if the zone is unknown.
+    /// Converts to the calendar's zone, or UTC if the zone is unknown.
     pub fn local(&self, at: Timestamp) -> DateTime<FixedOffset> {
         let at = at.to_datetime();
         zone(&self.zone).map_or_else(|_| at.fixed_offset(), |zone| at.with_timezone(&zone).fixed_offset())
     }
 
-    /// A moment on the wall clock of the calendar's zone, with the zone.
+    /// Formats a time in the calendar's zone, with the zone name.
     pub fn local_text(&self, at: Timestamp) -> String {
         format!("{} {}", self.local(at).format("%a %Y-%m-%d %H:%M"), self.zone)
     }

@@ -1,4 +1,4 @@
-//! What a calendar is made of: slots that come again, single windows, and days without any.
+//! Calendar entries: recurring slots, one-off windows and blackouts.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,29 +10,27 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::text::{Day, LocalTime, TimeOfDay, days, length, length_text};
 use crate::parse::{date, one_or_many};
 
-/// A window that opens again and again.
+/// A recurring window.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(try_from = "SlotText", into = "SlotText")]
 pub enum RecurringWindow {
     /// On days of the week.
     Weekly {
-        /// The days it opens on, in the week's order.
+        /// The days it opens, in week order.
         days: Vec<Day>,
-        /// When it opens.
         from: TimeOfDay,
-        /// When it closes; on the next day if that is not later than it opens.
+        /// On the next day if not later than `from`.
         until: TimeOfDay,
     },
-    /// Whenever a cron expression says.
+    /// On a cron schedule.
     Cron {
-        /// When it opens.
         cron: Cron,
-        /// For how long, on the wall clock.
+        /// In wall-clock time.
         length: Duration,
     },
 }
 
-/// A cron expression of five fields, checked.
+/// A validated five-field cron expression.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Cron {
     text: String,
@@ -59,11 +57,11 @@ fn names<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Vec<String>>, D::E
     one_or_many(from).map(Some)
 }
 
-/// A cron slot may not be longer: what is open for more than a week is written as days.
+/// Maximum cron slot length; anything longer is written as days.
 const LONGEST_SLOT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 impl RecurringWindow {
-    /// A window on days of the week; refused where it may be none or a whole day.
+    /// A weekly window. Equal times are rejected: they could mean no time or a full day.
     pub(super) fn weekly(days: Vec<Day>, from: TimeOfDay, until: TimeOfDay) -> Result<Self, String> {
         if from.is_end_of_day() {
             return Err("a window can't open at 24:00; write 00:00 of the next day".to_owned());
@@ -154,13 +152,11 @@ impl Cron {
     }
 }
 
-/// One window.
+/// A one-off window.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(try_from = "OnceText", into = "OnceText")]
 pub struct Once {
-    /// When it opens.
     pub from: LocalTime,
-    /// When it closes.
     pub until: LocalTime,
 }
 
@@ -207,15 +203,14 @@ impl From<Once> for OnceText {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(try_from = "BlackoutText", into = "BlackoutText")]
 pub struct Blackout {
-    /// The first day.
     pub first: NaiveDate,
-    /// The last day; it is without windows, too.
+    /// Inclusive.
     pub last: NaiveDate,
-    /// Why; may be empty.
+    /// May be empty.
     pub reason: String,
 }
 
-/// Days without windows as they are written.
+/// A blackout as written.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct BlackoutText {
@@ -230,7 +225,7 @@ struct BlackoutText {
 }
 
 impl Blackout {
-    /// The days from the first to the last; refused if that is the wrong order.
+    /// An inclusive date range; rejected if reversed.
     pub fn new(first: NaiveDate, last: NaiveDate, reason: &str) -> Result<Self, String> {
         if last < first {
             return Err(format!("its last day, {last}, is before its first, {first}; swap them"));

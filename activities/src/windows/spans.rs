@@ -1,4 +1,4 @@
-//! From a calendar's text to the windows it means.
+//! Expands a calendar into concrete windows.
 
 use std::iter::Peekable;
 
@@ -11,40 +11,38 @@ use windlass_engine::Timestamp;
 use super::zone::{instants, zone};
 use super::{Blackout, Calendar, RecurringWindow};
 
-/// A time in which work is allowed.
+/// An interval in which work is allowed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct Window {
-    /// Its first moment.
+    /// Inclusive.
     pub begins: Timestamp,
-    /// The first moment after it.
+    /// Exclusive.
     pub ends: Timestamp,
 }
 
-/// A window, or a part of one that a blackout takes away.
+/// A window, or a part of one removed by a blackout.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AgendaEntry<'a> {
-    /// From when to when.
     pub window: Window,
-    /// What closes it.
+    /// The blackout that removes it, if any.
     pub blackout: Option<&'a Blackout>,
 }
 
-/// Windows are looked for so many days ahead; a plan for later than that is none.
+/// How far ahead to search; planning further is unrealistic.
 const HORIZON: Days = Days::new(2 * 366);
-/// Windows may have begun so many days ago: longer than any chain of weekly slots but the endless one.
+/// How far back a window may have started: longer than any finite chain of weekly slots.
 const LOOK_BACK: Days = Days::new(15);
 
 type Span<T> = (T, T);
 type Spans<'a> = Box<dyn Iterator<Item = Span<NaiveDateTime>> + 'a>;
 
 impl Calendar {
-    /// The windows that are open at `at` or open later, in order: merged where they touch, without what blackouts take away,
-    /// for two years. The first may have begun already. None if the zone is unknown, which [`Calendar::place`] says.
+    /// The windows open at or after `at`, in order, for two years: merged where adjacent, minus blackouts. The first may have started. Empty if the zone is unknown, which [`Calendar::place`] reports.
     pub fn windows_from(&self, at: Timestamp) -> impl Iterator<Item = Window> {
         self.agenda(at).filter(|entry| entry.blackout.is_none()).map(|entry| entry.window)
     }
 
-    /// As [`Calendar::windows_from`], with the parts that blackouts take away in their places.
+    /// Like [`Calendar::windows_from`], including the parts removed by blackouts.
     pub fn agenda(&self, at: Timestamp) -> impl Iterator<Item = AgendaEntry<'_>> {
         let zone = zone(&self.zone).ok();
         let closed = zone.map(|zone| self.closed(zone)).unwrap_or_default();
@@ -52,7 +50,7 @@ impl Calendar {
         open.flat_map(move |window| cut(window, &closed)).filter(move |entry| entry.window.ends > at)
     }
 
-    /// The blackout that holds at `at`.
+    /// The blackout in effect at `at`.
     pub fn blackout_at(&self, at: Timestamp) -> Option<&Blackout> {
         let closed = self.closed(zone(&self.zone).ok()?);
         closed.into_iter().find(|(window, _)| window.begins <= at && at < window.ends).map(|(_, blackout)| blackout)
@@ -68,13 +66,13 @@ impl Calendar {
         once.sort_unstable();
         once.retain(|(from, _)| from.date() <= last);
         let sources: Vec<Spans> = slots.chain(std::iter::once(Box::new(once.into_iter()) as Spans)).collect();
-        // Merged on the wall clock first: what touches there must not come apart where an hour exists twice.
+        // Merge in local time first, so a repeated hour does not split adjacent windows.
         let local = merged(in_order(sources));
         let windows = merged(local.filter_map(move |span| to_instants(zone, span)));
         windows.map(|(begins, ends)| Window { begins, ends }).filter(move |window| window.ends > at)
     }
 
-    /// The blackouts in order. A day whose midnight exists twice is without windows from the first until the last of them.
+    /// The blackouts in order. With ambiguous midnights, they run from the first occurrence to the last.
     fn closed(&self, zone: Tz) -> Vec<(Window, &Blackout)> {
         let midnight = |day: NaiveDate| instants(zone, day.and_time(NaiveTime::MIN));
         let span = |blackout: &Blackout| {
@@ -97,7 +95,7 @@ fn slot_spans(slot: &RecurringWindow, first: NaiveDate, last: NaiveDate) -> Span
         }
         RecurringWindow::Cron { cron, length } => {
             let length = TimeDelta::from_std(*length).unwrap_or_default();
-            // The expression is about the wall clock, so it is asked in a zone without changes.
+            // The expression uses wall-clock time, so evaluate it in a zone without DST.
             let opens = cron.pattern.iter_from(first.and_time(NaiveTime::MIN).and_utc(), Direction::Forward);
             let opens = opens.map(|at| at.naive_utc()).take_while(move |at| at.date() <= last);
             Box::new(opens.filter_map(move |from| Some((from, from.checked_add_signed(length)?))))
@@ -114,7 +112,7 @@ fn in_order(sources: Vec<Spans<'_>>) -> impl Iterator<Item = Span<NaiveDateTime>
     })
 }
 
-/// Sorted spans, those that touch or overlap as one.
+/// Merges adjacent or overlapping sorted spans.
 fn merged<T: Ord + Copy>(spans: impl Iterator<Item = Span<T>>) -> impl Iterator<Item = Span<T>> {
     let mut spans = spans.peekable();
     std::iter::from_fn(move || {
@@ -126,7 +124,7 @@ fn merged<T: Ord + Copy>(spans: impl Iterator<Item = Span<T>>) -> impl Iterator<
     })
 }
 
-/// Opens the last time the clock shows its beginning, closes the first time after that at which it shows its end.
+/// Opens at the last occurrence of the start time, and closes at the next occurrence of the end time.
 fn to_instants(zone: Tz, (from, until): Span<NaiveDateTime>) -> Option<Span<Timestamp>> {
     let (_, begins) = instants(zone, from);
     let (first, second) = instants(zone, until);

@@ -1,4 +1,4 @@
-//! Days, times and lengths as people write them.
+//! Parses user-written days, times and durations.
 
 use std::fmt;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use crate::parse::{after_word, date_ahead, duration, range_ahead, time_ahead, we
 #[serde(try_from = "String", into = "String")]
 pub struct Day(pub Weekday);
 
-/// A time on the wall, from `00:00` to `24:00`, in minutes.
+/// A local time from `00:00` to `24:00`, in minutes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct TimeOfDay(u16);
 
-/// A day and a time on the wall: `2026-12-05T22:00`.
+/// A local date and time: `2026-12-05T22:00`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct LocalTime(pub NaiveDateTime);
@@ -26,22 +26,20 @@ pub struct LocalTime(pub NaiveDateTime);
 const DAY_MINUTES: u16 = 24 * 60;
 
 impl TimeOfDay {
-    /// When a day begins.
     pub(super) const START: Self = Self(0);
-    /// When it ends.
     pub(super) const END: Self = Self(DAY_MINUTES);
 
-    /// A time by its minutes since midnight, of which a day has no more than 1440.
+    /// From minutes since midnight, at most 1440.
     pub(super) fn at(minutes: u16) -> Self {
         Self(minutes.min(DAY_MINUTES))
     }
 
-    /// This time of a day; `24:00` is the next day's midnight.
+    /// This time on `day`; `24:00` is the next day's midnight.
     pub(super) fn on(self, day: NaiveDate) -> NaiveDateTime {
         day.and_time(NaiveTime::MIN) + TimeDelta::minutes(self.0.into())
     }
 
-    /// Whether a day ends with this time.
+    /// Whether this is `24:00`.
     pub(super) fn is_end_of_day(self) -> bool {
         self.0 == DAY_MINUTES
     }
@@ -136,7 +134,7 @@ const GROUPS: [(&str, Weekday, Weekday); 6] = [
     ("weekends", Weekday::Sat, Weekday::Sun),
 ];
 
-/// The days that a text begins with, in the week's order, and the rest: `sat,sun`, `Sat and Sun`, `mon-fri`, `weekdays`.
+/// Parses leading days into week order and returns the rest: `sat,sun`, `Sat and Sun`, `mon-fri`, `weekdays`.
 pub(super) fn days_ahead(text: &str) -> Option<(Vec<Day>, &str)> {
     let mut week = [false; 7];
     let mut rest = text.trim_start();
@@ -194,7 +192,7 @@ pub(super) fn length(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// A length as [`length`] reads it, to the minute begun.
+/// Formats a duration in [`length`] syntax, rounded up to a minute.
 pub(super) fn length_text(length: Duration) -> String {
     let minutes = length.as_secs().div_ceil(60);
     match (minutes / 60, minutes % 60) {

@@ -9,11 +9,11 @@ use crate::parse::{after_word, date_ahead, duration, range_ahead, time_ahead};
 const FORMS: &str = "write \"Sat,Sun 22:00-06:00 Europe/Berlin\", \"2026-12-05 22:00-06:00 Europe/Berlin\" or \
                      \"cron 0 22 * * 6 8h Europe/Berlin\"";
 
-/// What a window's text says.
+/// A parsed window.
 pub(super) enum ParsedWindow {
-    /// Windows that come again; several where one is longer than a day.
+    /// Recurring; several slots if longer than a day.
     Slots(Vec<RecurringWindow>),
-    /// One that does not.
+    /// One-off.
     Once(Once),
 }
 
@@ -25,14 +25,14 @@ struct End {
     clock: ClockFormat,
 }
 
-/// Which clock a time is on.
+/// 12-hour or 24-hour notation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum ClockFormat {
     /// `10pm`.
     Twelve,
     /// `22:00`, `06:00`.
     TwentyFour,
-    /// `6:00`, which is on both.
+    /// `6:00`, valid in both.
     Either,
 }
 
@@ -47,7 +47,7 @@ impl ClockFormat {
     }
 }
 
-/// A window, and the zone named behind it, which may be empty.
+/// Parses a window and its trailing zone, which may be empty.
 pub(super) fn written(text: &str) -> Result<(ParsedWindow, &str), String> {
     if let Some(rest) = after_word(text.trim(), &["cron"]) {
         let (slot, zone) = cron(rest)?;
@@ -70,7 +70,7 @@ pub(super) fn written(text: &str) -> Result<(ParsedWindow, &str), String> {
     Ok((between(from, &until)?, zone))
 }
 
-/// Words that say nothing more before a day or a time.
+/// Ignored words before a day or time.
 const FILLERS: [&str; 6] = ["on", "at", "from", "every", "each", "between"];
 
 fn filled(text: &str) -> &str {
@@ -128,8 +128,7 @@ fn once(first: NaiveDate, from: TimeOfDay, last: NaiveDate, until: TimeOfDay) ->
     Once::new(LocalTime(from.on(first)), LocalTime(until.on(last))).map(ParsedWindow::Once)
 }
 
-/// From a time on one day of the week to a time on another: the first day's evening, whole days, and the last day's morning.
-/// Windows that touch are one.
+/// Splits a multi-day window into the first evening, full days and the last morning. Adjacent slots merge.
 fn across(first: Weekday, from: TimeOfDay, last: Weekday, until: TimeOfDay) -> Result<Vec<RecurringWindow>, String> {
     if first == last && until <= from {
         return Err(format!("it closes before it opens on {}; write {}-{} for a night", Day(first), from, until));
@@ -163,7 +162,7 @@ fn cron(text: &str) -> Result<(RecurringWindow, &str), String> {
         rest = after.trim_start();
     }
     rest = after_word(rest, &["for"]).unwrap_or(rest);
-    // The longest beginning that is a length: `8h`, `8 hours`.
+    // The longest prefix that is a duration: `8h`, `8 hours`.
     let mut ends = rest.char_indices().filter(|(_, c)| c.is_whitespace()).map(|(at, _)| at).chain([rest.len()]);
     let length = ends.rfind(|end| duration(&rest[..*end]).is_ok()).filter(|_| fields.len() == 5);
     let (length, zone) =

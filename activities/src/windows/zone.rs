@@ -1,4 +1,4 @@
-//! Time zones: by name, and from the time on the wall to instants.
+//! Time zone lookup, and conversion from local time to instants.
 
 use chrono::{DateTime, LocalResult, NaiveDateTime, Offset as _, TimeDelta, TimeZone as _, Utc};
 use chrono_tz::{TZ_VARIANTS, Tz};
@@ -6,12 +6,11 @@ use chrono_tz::{TZ_VARIANTS, Tz};
 use super::CalendarError;
 use crate::text::spelling::distance;
 
-/// The zone of that name.
 pub(super) fn zone(name: &str) -> Result<Tz, CalendarError> {
     name.parse().map_err(|_| CalendarError::UnknownZone { zone: name.to_owned(), close: close_to(name) })
 }
 
-/// The zone that a person means: its name in any case, or the city alone where only one zone has it.
+/// Finds a zone case-insensitively, or by city if that is unique.
 pub(super) fn zone_meant(name: &str) -> Result<Tz, CalendarError> {
     if let Ok(exact) = name.parse() {
         return Ok(exact);
@@ -28,7 +27,7 @@ pub(super) fn zone_meant(name: &str) -> Result<Tz, CalendarError> {
     }
 }
 
-/// Abbreviations as people in the United States and elsewhere use them, with a place that keeps their time.
+/// Common US and other abbreviations, each with a matching zone.
 const ABBREVIATIONS: [(&str, &str); 20] = [
     ("pst", "America/Los_Angeles"),
     ("pdt", "America/Los_Angeles"),
@@ -52,7 +51,7 @@ const ABBREVIATIONS: [(&str, &str); 20] = [
     ("nzst", "Pacific/Auckland"),
 ];
 
-/// What a person should know of a zone that is taken at its word: EST and MST are names of zones without summer time.
+/// Warns about zones that are taken literally: EST and MST have no DST.
 pub(super) fn caution(name: &str) -> Option<String> {
     let place = ["EST", "MST"].contains(&name).then(|| meant_by(name)).flatten()?;
     Some(format!("{name} has no daylight saving time, and is an hour off from March to November; for {place} time write {place}"))
@@ -63,9 +62,9 @@ fn meant_by(abbreviation: &str) -> Option<&'static str> {
     ABBREVIATIONS.iter().find(|(short, _)| *short == wanted).map(|(_, place)| *place)
 }
 
-/// How many similar names are worth reading.
+/// Maximum suggestions.
 const SUGGESTIONS: usize = 3;
-/// More wrong letters than this is another name.
+/// Maximum edit distance for a typo.
 const TYPING_ERRORS: usize = 2;
 
 /// Zones with a similar name, or what an abbreviation stands for.
@@ -74,7 +73,7 @@ fn close_to(name: &str) -> Vec<String> {
         return vec![place.to_owned()];
     }
     if name.contains(|c: char| c.is_ascii_digit()) {
-        // An offset is near to many names, and none of them is it.
+        // An offset resembles many names but means none of them.
         return Vec::new();
     }
     let wanted = name.to_lowercase().replace(' ', "_");
@@ -89,7 +88,7 @@ fn close_to(name: &str) -> Vec<String> {
     close.into_iter().take(SUGGESTIONS).map(|(_, name)| name.to_owned()).collect()
 }
 
-/// The first and the last instant at which the wall clock shows a time; both the instant of the jump if it leaves it out.
+/// The first and last instants of a local time. For a skipped time, both are the transition.
 pub(super) fn instants(zone: Tz, local: NaiveDateTime) -> (DateTime<Utc>, DateTime<Utc>) {
     match zone.from_local_datetime(&local) {
         LocalResult::Single(at) => (at.to_utc(), at.to_utc()),
@@ -101,14 +100,13 @@ pub(super) fn instants(zone: Tz, local: NaiveDateTime) -> (DateTime<Utc>, DateTi
     }
 }
 
-/// The instant at which the clock jumps over a time: with the offset from before, the time lies after the jump by as much as
-/// the clock shows too much.
+/// Finds the transition that skips a local time. With the earlier offset, that time falls after the transition.
 fn jump_over(zone: Tz, local: NaiveDateTime) -> DateTime<Utc> {
-    // Offsets are less than a day, so a day and more before the jump is certainly before it.
+    // Offsets are under a day, so this is safely before the transition.
     let before = zone.offset_from_utc_datetime(&(local - TimeDelta::days(2))).fix().local_minus_utc();
     let mut low = local - TimeDelta::days(2);
     let mut high = local - TimeDelta::seconds(before.into());
-    // The clock shows less than `local` at `low`, and at least as much at `high`: halve until they meet.
+    // Bisect: local time is below `local` at `low`, and at least `local` at `high`.
     while high - low > TimeDelta::seconds(1) {
         let middle = low + (high - low) / 2;
         let middle = middle - TimeDelta::nanoseconds(middle.and_utc().timestamp_subsec_nanos().into());
@@ -177,7 +175,7 @@ mod tests {
         // Half an hour: +10:30 to +11:00 on 2026-10-04, back on 2026-04-05.
         check("Australia/Lord_Howe", "2026-10-04 02:15", "2026-10-03 15:30", "2026-10-03 15:30");
         check("Australia/Lord_Howe", "2026-04-05 01:45", "2026-04-04 14:45", "2026-04-04 15:15");
-        // Clocks there are changed at midnight, and one day was left out altogether.
+        // Transitions at midnight, and an entirely skipped day.
         check("America/Havana", "2026-03-08 00:30", "2026-03-08 05:00", "2026-03-08 05:00");
         check("Pacific/Apia", "2011-12-30 12:00", "2011-12-30 10:00", "2011-12-30 10:00");
     }

@@ -1,4 +1,4 @@
-//! The calendar of a run, as the command line gives it.
+//! Command-line options for a run's calendar.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! What a shell completes: commands and options, and the runs, gates, steps and contexts that there are. Only reads, and asks no cluster.
+//! Shell completion for commands, options, runs, gates, steps and contexts. Read-only; never contacts a cluster.
 
 use std::ffi::OsStr;
 use std::path::PathBuf;
@@ -13,28 +13,28 @@ use windlass_runner::{JournalView, LATEST, local_time};
 use crate::args::global::journal_dir;
 use crate::args::help;
 
-/// The variable by which a shell's script asks.
+/// Set by the shell script to request completions.
 const VARIABLE: &str = "WINDLASS_COMPLETE";
 
-/// Commands that are about any run; the others need an open one.
+/// Commands that accept any run; the others need an open one.
 const ABOUT_ANY_RUN: [&str; 4] = ["status", "history", "explain", "export"];
 
-/// Answers a shell and ends the program, if one asks.
+/// Prints completions and exits, if a shell requested them.
 pub(crate) fn answer() {
     if std::env::var_os(VARIABLE).is_some() {
         CompleteEnv::with_factory(command).var(VARIABLE).complete();
     }
 }
 
-/// The shells that there are scripts for.
+/// The supported shells.
 pub(crate) fn shells() -> Vec<&'static str> {
     Shells::builtins().names().collect()
 }
 
-/// The script that makes a shell ask.
+/// The shell's completion script.
 pub(crate) fn script(shell: &str) -> Option<String> {
     let shells = Shells::builtins();
-    // A program that was called by its path is asked by its path.
+    // If invoked by path, use that path for completion too.
     let called = std::env::args().next().filter(|name| name.contains('/')).map(PathBuf::from);
     let called = called.and_then(|path| std::path::absolute(path).ok());
     let program = called.map_or_else(|| "windlass".to_owned(), |path| path.display().to_string());
@@ -59,7 +59,7 @@ fn with_values(arg: Arg) -> Arg {
     if arg.get_id() == "context" { arg.add(ArgValueCompleter::new(contexts)) } else { arg }
 }
 
-/// What was typed so far, as the script passes it on.
+/// The words typed so far, as passed by the script.
 fn typed() -> Vec<String> {
     std::env::args().skip_while(|word| word != "--").skip(1).collect()
 }
@@ -84,7 +84,7 @@ fn journal(typed: &[String]) -> Option<JournalView> {
     JournalView::open(&journal_dir(named)?).ok()
 }
 
-/// Those that begin as what was typed.
+/// The candidates that match the typed prefix.
 fn fitting(started: &OsStr, all: impl Iterator<Item = (String, String)>) -> Vec<CompletionCandidate> {
     let started = started.to_string_lossy();
     let fitting = all.filter(|(value, _)| value.starts_with(&*started));

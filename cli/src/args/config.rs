@@ -1,7 +1,6 @@
-//! The config file: options that need not be typed each time.
+//! The config file: default values for options.
 //!
-//! A setting stands for an option of the same meaning and is put on the command line behind what was typed, unless that has the option
-//! already. So commands know nothing of the file.
+//! Each setting maps to an option, which is appended to the command line unless already present. Commands are unaware of the file.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -18,24 +17,23 @@ use crate::live::notify;
 use crate::output::format;
 use crate::output::ui::Format;
 
-/// The variable that names another file; empty for none.
+/// Overrides the file's path; an empty value disables the file.
 const VARIABLE: &str = "WINDLASS_CONFIG";
 
-/// One thing that can be set.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) struct Setting {
-    /// The key, with a dot for what stands under another one.
+    /// Dotted for nested keys.
     pub(crate) key: &'static str,
-    /// The option that it stands for.
+    /// The equivalent command-line option.
     option: Option<&'static str>,
-    /// Options that take its place when they are typed.
+    /// Command-line options that override it.
     unless: &'static [&'static str],
-    /// What it is for, and a value, for a new file.
+    /// Description and example value for the template.
     about: &'static str,
     example: &'static str,
 }
 
-/// The key under which notifications stand.
+/// Parent key of the notification settings.
 const NOTIFY: &str = "notify";
 pub(crate) const NOTIFY_COMMAND: &str = "notify.command";
 const BELL: &str = "notify.bell";
@@ -51,7 +49,7 @@ pub(crate) static SETTINGS: [Setting; 10] = [
     Setting {
         key: "blackout",
         option: Some("blackout"),
-        // A freeze holds besides those that are typed: the command line adds to it.
+        // Freezes on the command line add to the configured ones.
         unless: &[],
         about: "Days without work, and why; several as a list. They apply in addition to --blackout.",
         example: "2026-12-24..2027-01-02 year end",
@@ -108,25 +106,24 @@ pub(crate) static SETTINGS: [Setting; 10] = [
     Setting { key: BELL, option: None, unless: &[], about: "Whether to ring the terminal bell then, too.", example: "true" },
 ];
 
-/// A setting that the file has.
+/// A setting present in the file.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ConfigEntry {
     pub(crate) setting: &'static Setting,
     pub(crate) values: Vec<String>,
-    /// Its line in the file.
     pub(crate) line: usize,
 }
 
-/// The file, as far as there is one.
+/// The config file, which may not exist.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Config {
-    /// Where it is, or would be.
+    /// Its actual or expected location.
     pub(crate) path: Option<PathBuf>,
     pub(crate) entries: Vec<ConfigEntry>,
 }
 
 impl Config {
-    /// Reads the file. One that is not there says nothing, unless the environment names it.
+    /// A missing file counts as empty, unless the environment names it.
     pub(crate) fn load() -> Result<Self, Failure> {
         let named = std::env::var_os(VARIABLE).map(PathBuf::from);
         let Some(path) = named.clone().or_else(usual_path).filter(|path| !path.as_os_str().is_empty()) else {
@@ -179,7 +176,7 @@ impl Config {
         self.entry(key).map(|entry| entry.values.as_slice()).unwrap_or_default()
     }
 
-    /// Looks at every value now, not in the night in which it is needed: the line, the mistake, and how to write it.
+    /// Validates every value now, not mid-maintenance. The error holds the line, the mistake and the correct form.
     fn check(&self) -> Result<(), (usize, String, String)> {
         if let Err(error) = Calendar::from_flags(self.values("window"), self.values("blackout"), local_time::zone_name()) {
             let entry = self.entry("window").or(self.entry("blackout"));
@@ -209,17 +206,17 @@ impl Config {
         Ok(())
     }
 
-    /// A path in the file, seen from the file's folder.
+    /// Resolves a path relative to the config file's directory.
     fn beside(&self, path: &str) -> PathBuf {
         self.path.as_deref().and_then(Path::parent).map_or_else(|| PathBuf::from(path), |folder| folder.join(path))
     }
 
-    /// Whether the terminal rings when a person is needed.
+    /// Whether to ring the terminal bell when a run needs attention.
     pub(crate) fn bell(&self) -> bool {
         self.values(BELL).first().is_none_or(|value| value == "true")
     }
 
-    /// What takes part in a command: its options that were not typed. `has_mirror` says whether the journal knows its mirror already.
+    /// The entries that apply to a command and are not on its command line. `has_mirror` returns whether the journal already has a replica.
     pub(crate) fn applicable(&self, matches: &ArgMatches, has_replica: impl Fn() -> bool) -> Vec<&ConfigEntry> {
         if self.entries.is_empty() {
             return Vec::new();
@@ -245,12 +242,12 @@ impl Config {
         self.entries.iter().filter(applies).collect()
     }
 
-    /// Where the file is, for people.
+    /// The file's path for display.
     pub(crate) fn place(&self) -> String {
         self.path.as_ref().map(|path| path.display().to_string()).unwrap_or_default()
     }
 
-    /// The options that these settings stand for.
+    /// Converts entries to command-line options.
     pub(crate) fn options(&self, entries: &[&ConfigEntry]) -> Vec<OsString> {
         let mut options = Vec::new();
         for entry in entries {
@@ -264,18 +261,18 @@ impl Config {
 }
 
 impl Setting {
-    /// Whether it decides what a run does, and so is named beside its plan.
+    /// Whether it affects the run, and so is shown with the plan.
     pub(crate) fn is_about_the_run(&self) -> bool {
         !matches!(self.key, "allow-http" | "output" | NOTIFY_COMMAND)
     }
 
-    /// A line as it may stand in the file.
+    /// An example line for the file.
     fn sample(&self) -> String {
         format!("{}: {}", self.key.rsplit('.').next().unwrap_or(self.key), self.example)
     }
 }
 
-/// A file to begin with: every setting, commented out.
+/// A starter file with every setting commented out.
 pub(crate) fn template() -> String {
     let mut text = "# Defaults for windlass. Command-line options and environment variables override them.\n".to_owned();
     let mut section = "";
@@ -291,14 +288,14 @@ pub(crate) fn template() -> String {
     text
 }
 
-/// In the XDG folder for settings.
+/// In the XDG config directory.
 fn usual_path() -> Option<PathBuf> {
     let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let folder = absolute("XDG_CONFIG_HOME").or_else(|| absolute("HOME").map(|home| home.join(".config")))?;
     Some(folder.join("windlass/config.yaml"))
 }
 
-/// The options of the command that is carried out.
+/// The options of the subcommand being run.
 pub(crate) fn innermost(mut matches: &ArgMatches) -> &ArgMatches {
     while let Some((_, inner)) = matches.subcommand() {
         matches = inner;
@@ -306,7 +303,7 @@ pub(crate) fn innermost(mut matches: &ArgMatches) -> &ArgMatches {
     matches
 }
 
-/// Keys under `notify` get its name and a dot before their own.
+/// Prefixes keys under `notify` with `notify.`.
 fn flattened(file: Map<String, Value>) -> Vec<(String, Value)> {
     let mut flat = Vec::new();
     for (key, value) in file {
@@ -318,7 +315,7 @@ fn flattened(file: Map<String, Value>) -> Vec<(String, Value)> {
     flat
 }
 
-/// The line in which a key stands.
+/// The line number of a key.
 fn line_of(text: &str, key: &str) -> usize {
     let (parent, name) = key.split_once('.').map_or((None, key), |(parent, name)| (Some(parent), name));
     let is_key = |line: &str, name: &str| {
@@ -375,7 +372,7 @@ mod tests {
     #[test]
     fn a_new_file_changes_nothing_and_its_lines_are_good() {
         assert_eq!(parsed(&template()).unwrap().entries, []);
-        // A comment has one space behind its mark, a setting none or the two of its indentation.
+        // After the `#`, a comment has one space; a setting has none, or two if nested.
         let is_setting = |line: &&str| !line.starts_with(' ') || line.starts_with("  ");
         let template = template();
         let lines = template.lines().filter_map(|line| line.strip_prefix('#')).filter(is_setting);
@@ -383,7 +380,7 @@ mod tests {
         assert_eq!(parsed(&text).unwrap().entries.len(), SETTINGS.len() - 1, "{text}");
     }
 
-    /// Catches: the file wins over what was typed, or a freeze is lost because another one is typed.
+    /// Catches: the file overrides the command line, or a typed freeze replaces a configured one.
     #[test]
     fn what_is_typed_wins_and_a_freeze_stays() {
         let config = parsed("window: Sat 22:00-06:00 UTC\nblackout: 2026-12-24 year end\noutput: json\nmirror: /mnt").unwrap();

@@ -49,7 +49,7 @@ impl Global {
     }
 }
 
-/// The journal's directory: as named, else under the XDG state directory.
+/// The journal directory; defaults to one under the XDG state directory.
 pub(crate) fn journal_dir(named: Option<PathBuf>) -> Option<PathBuf> {
     let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let state = || absolute("XDG_STATE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".local/state")));

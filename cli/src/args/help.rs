@@ -1,11 +1,11 @@
-//! The help pages: commands grouped by what a person wants to do, an example for each, and options under headings.
+//! Help pages: commands grouped by task, each with an example, and options under headings.
 
 use clap::builder::styling::Style;
 use clap::{Arg, Command, CommandFactory as _};
 
 use crate::args::root::Cli;
 
-/// The first page, in the order in which a maintenance meets the commands.
+/// The top-level page, in the order a maintenance uses the commands.
 const GROUPS: [(&str, &[&str]); 8] = [
     ("Prepare", &["preflight", "plan", "rbac"]),
     ("Start and resume", &["start", "resume", "adopt", "adopt-procedure"]),
@@ -17,14 +17,14 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("This program", &["config", "completion", "man", "version", HELP]),
 ];
 
-/// Where a command goes that no group names.
+/// Heading for ungrouped commands.
 const OTHERS: &str = "More";
 
-/// clap makes this command itself, later than the page.
+/// clap adds this command after the page is built.
 const HELP: &str = "help";
 const HELP_ABOUT: &str = "Show the help of a command: windlass help plan eus-update";
 
-/// What stands at the end of a command's page.
+/// Shown at the end of each command's page.
 const EXAMPLES: &[(&str, &str)] = &[
     ("preflight", "windlass preflight eus-update --to 4.18"),
     ("plan", "windlass plan eus-update --to 4.18 --out plan.json"),
@@ -64,7 +64,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("man", "windlass man ~/.local/share/man/man1"),
 ];
 
-/// What a workflow needs at least, for the examples.
+/// Each workflow's required arguments, for the examples.
 const NEEDED: [(&str, &str); 5] = [
     ("eus-update", " --to 4.18"),
     ("cluster-update", " --to latest"),
@@ -83,7 +83,7 @@ const HEADINGS: [(&str, &[&str]); 6] = [
     ("Approval and records", &["digest", "yes", "approve", "reason", "mirror", "mirror-required", "notify"]),
 ];
 
-/// The commands that drive runs, and so call a person.
+/// The commands that drive runs, and so send notifications.
 const DRIVING: [&str; 4] = ["start", "resume", "adopt", "adopt-procedure"];
 
 /// The whole command line, with its pages.
@@ -125,7 +125,7 @@ fn page(command: Command) -> Command {
         headed(&heading, if lines.lines().count() == 1 { "Example" } else { "Examples" }) + lines.trim_end()
     };
     let command = if DRIVING.contains(&name.as_str()) { command.arg(notify()) } else { command };
-    // What they take of plan files and exports is all that they are about.
+    // Plan file and export options are central to these commands, so they get no heading.
     let command =
         if ["verify", "import", "approve"].contains(&name.as_str()) { command } else { command.mut_args(under_heading) };
     let mut command = command.mut_subcommands(|workflow| {
@@ -145,7 +145,7 @@ fn page(command: Command) -> Command {
     command
 }
 
-/// Whether a workflow is named behind a command.
+/// Whether the command takes a workflow subcommand.
 pub(crate) fn takes_workflow(command: &Command) -> bool {
     let is_workflow = |name: &str| name.contains("-to-") || NEEDED.iter().any(|(workflow, _)| *workflow == name);
     command.get_subcommands().any(|workflow| is_workflow(workflow.get_name()))
@@ -164,7 +164,7 @@ fn under_heading(arg: Arg) -> Arg {
     }
 }
 
-/// The option that names the command which calls a person.
+/// The option that sets the notification command.
 fn notify() -> Arg {
     Arg::new(crate::live::notify::OPTION)
         .long(crate::live::notify::OPTION)
@@ -188,7 +188,7 @@ mod tests {
         }
     }
 
-    /// Catches: a page that tells people to type what does not exist.
+    /// Catches: the manual shows a command that does not exist.
     #[test]
     fn every_command_in_the_manual_can_be_typed() {
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
@@ -197,7 +197,7 @@ mod tests {
         let mut wrong = Vec::new();
         for page in pages {
             let text = std::fs::read_to_string(&page).unwrap();
-            // Every other part stands between fences.
+            // Every second part is a fenced code block.
             let typed = text
                 .split("\n```")
                 .skip(1)

@@ -1,4 +1,4 @@
-//! Trusting a plan for the cluster is not letting its author run programs here: that is asked for separately, before anything is used.
+//! Trusting a plan for the cluster does not let its author run programs locally. That needs separate consent up front.
 
 use windlass_runner::{Failure, FailureClass, LocalUseApprover, RunnerFuture};
 

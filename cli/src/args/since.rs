@@ -1,11 +1,11 @@
-//! A moment in the past, as people name it: `2h`, `22:00`, `2026-12-22`, `2026-12-22 22:00`.
+//! Parses a past time: `2h`, `22:00`, `2026-12-22`, `2026-12-22 22:00`.
 
 use chrono::{DateTime, Days, Local, NaiveDate, NaiveDateTime, NaiveTime, TimeZone as _};
 use windlass_engine::Timestamp;
 
 use crate::output::format;
 
-/// Reads a moment before `now`: so long ago, a time of today or yesterday, a day, or both; in this machine's zone.
+/// Parses a local time before `now`: an age, a time today or yesterday, a date, or a date and time.
 pub(crate) fn parse(text: &str, now: Timestamp) -> Result<Timestamp, String> {
     let text = text.trim().trim_end_matches("ago").trim();
     if let Ok(length) = format::parse_duration(text) {

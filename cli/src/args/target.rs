@@ -1,9 +1,9 @@
-//! The run that a command steers, and the gate or step of it. Where one run is open, it need not be named.
+//! The run, gate or step that a command targets. The run may be omitted if only one is open.
 
 use windlass_engine::RunId;
 use windlass_runner::{Failure, FailureClass, JournalView};
 
-/// What `RUN GATE`, `RUN STEP`, or either word alone means.
+/// The resolved form of `RUN GATE`, `RUN STEP`, or either word alone.
 #[derive(PartialEq, Eq, Debug)]
 pub(crate) struct RequestTarget {
     pub(crate) run: RunId,
@@ -11,7 +11,7 @@ pub(crate) struct RequestTarget {
 }
 
 impl RequestTarget {
-    /// Reads one or two words. One that names no run is a part of the only open run.
+    /// Parses one or two words. A word that names no run is a gate or step of the only open run.
     pub(crate) fn of(journal: &JournalView, first: Option<&str>, second: Option<&str>) -> Result<Self, Failure> {
         let Some(word) = first.filter(|_| second.is_none()) else {
             return Ok(Self { run: journal.resolve_or_open(first)?, part: second.map(str::to_owned) });

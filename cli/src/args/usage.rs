@@ -1,6 +1,6 @@
-//! Understanding a command line, and what is said to one that can't be: the slip, and a command that shows more.
+//! Parses the command line. Usage errors name the mistake and suggest a command.
 //!
-//! A suggestion never changes a cluster: for a slip in the name of a command that does, its help is named.
+//! A suggestion never changes a cluster: for a mistyped mutating command, it points to the help.
 
 use std::ffi::OsString;
 
@@ -11,7 +11,7 @@ use windlass_runner::Failure;
 
 use crate::args::help;
 
-/// The commands that may be proposed as they are: they change no cluster and no run.
+/// Read-only commands, which are safe to suggest directly.
 const READING: [&str; 17] = [
     "check",
     "completion",
@@ -32,7 +32,7 @@ const READING: [&str; 17] = [
     "version",
 ];
 
-/// What people type who come from other tools, and what shows them the way here.
+/// Commands familiar from other tools, and what to suggest instead.
 const MEANT: [(&[&str], &str); 9] = [
     (&["upgrade", "update", "eus-update"], "plan eus-update --help"),
     (&["apply", "run", "begin", "launch"], "start --help"),
@@ -45,11 +45,11 @@ const MEANT: [(&[&str], &str); 9] = [
     (&["doctor", "precheck", "validate"], "preflight --help"),
 ];
 
-/// Options of the same kind.
+/// The same for options.
 const MEANT_OPTIONS: [(&str, &str); 4] =
     [("--version", "--to"), ("--target", "--to"), ("--release", "--to"), ("--watch", "--follow")];
 
-/// Reads a command line. Options that stand before the workflow they belong to are put behind it.
+/// Parses a command line, moving workflow options after their workflow.
 pub(crate) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
     let error = match help::command().try_get_matches_from(words) {
         Err(error) if error.kind() == ErrorKind::UnknownArgument => error,
@@ -60,7 +60,7 @@ pub(crate) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
     moved.and_then(|words| help::command().try_get_matches_from(words).ok()).ok_or(error)
 }
 
-/// The places of the words, with each workflow before the options that only it knows.
+/// Word indices, reordered so that each workflow precedes its own options.
 fn reordered(words: &[String]) -> Option<Vec<usize>> {
     let mut root = help::command();
     root.build();
@@ -105,7 +105,7 @@ fn takes_next(option: &Arg, word: &str) -> bool {
     apart && option.get_action().takes_values() && option.get_num_args().is_none_or(|count| count.min_values() > 0)
 }
 
-/// What to say to a command line that can't be understood.
+/// The error for an invalid command line.
 pub(crate) fn failure(error: &clap::Error, words: &[String]) -> Failure {
     let mut root = help::command();
     root.build();
@@ -150,7 +150,7 @@ fn path<'a>(root: &'a Command, words: &[String]) -> Vec<&'a Command> {
     path
 }
 
-/// A command line as far as it was understood.
+/// A partially parsed command line.
 struct PartialCommand<'a> {
     path: Vec<&'a Command>,
     words: &'a [String],
@@ -170,7 +170,7 @@ impl<'a> PartialCommand<'a> {
         format!("{} --help", self.name())
     }
 
-    /// Whether what is typed here only reads.
+    /// Whether the command is read-only.
     fn reads(&self, name: &str) -> bool {
         let top = self.path.get(1).map_or(name, |command| command.get_name());
         READING.contains(&top)
@@ -228,7 +228,7 @@ impl<'a> PartialCommand<'a> {
     }
 }
 
-/// The name that was probably meant: the fewest slips, and among equals one that only reads.
+/// The closest name by edit distance. Ties prefer a read-only command.
 fn closest<'a>(word: &str, names: &[&'a str]) -> Option<&'a str> {
     let word = word.to_lowercase();
     let slips = |name: &str| {
@@ -239,7 +239,7 @@ fn closest<'a>(word: &str, names: &[&'a str]) -> Option<&'a str> {
     ranked.min().filter(|(slips, ..)| slips * 3 <= word.len()).map(|(.., name)| name)
 }
 
-/// The words as a shell takes them, if they are a command line that works.
+/// The words quoted for a shell, if they form a valid command line.
 fn typeable<'a>(words: impl Iterator<Item = &'a str>) -> Option<String> {
     let words: Vec<&str> = std::iter::once("windlass").chain(words.skip(1)).collect();
     help::command().try_get_matches_from(&words).ok()?;

@@ -54,7 +54,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     Ok(drive(app, session).await?.conclude(app))
 }
 
-/// What was taken over and not driven, and what to type next.
+/// Reports runs that were adopted but not driven, and the next command.
 fn print_next(app: &App, runs: &[RunId], paused: usize) -> Exit {
     for run in runs {
         let unpause = if paused > 0 { format!("`windlass unpause {run:#} --reason '…'`, then ") } else { String::new() };

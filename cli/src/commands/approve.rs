@@ -43,7 +43,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         Some(gate) => gate.clone(),
         None => only_gate(run, view.open_gates(), "approve")?.name.clone(),
     };
-    // The engine refuses a gate that is not open, and says which are.
+    // The engine rejects a gate that is not open, and lists the open ones.
     let text = view.open_gates().find(|open| open.name == gate).map(|open| open.text.clone());
     let shown = text.as_deref().map(text_digest);
     if let (Some(text), Some(digest)) = (&text, &shown) {
@@ -53,7 +53,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         app.ui.info(&format!("digest {digest}"));
     }
     if part.is_none() && args.digest.is_none() {
-        // Nobody has read what was not named.
+        // The user did not name the gate, so may not have read it.
         let command = format!("windlass approve {run:#} {} --digest {}", quote(&gate), shown.as_deref().unwrap_or_default());
         if !confirms(app, &format!("Approve gate {gate} of run {run:#}? [y/N]"), command).await? {
             return Ok(Exit::NeedsPerson);
@@ -67,7 +67,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     Ok(Exit::Done)
 }
 
-/// The gate that is meant where none is named.
+/// The default gate when none is named.
 pub(super) fn only_gate<'a>(run: RunId, open: impl Iterator<Item = &'a GateView>, verb: &str) -> Result<&'a GateView, Failure> {
     let open: Vec<&GateView> = open.collect();
     match open.as_slice() {
@@ -84,7 +84,7 @@ pub(super) fn only_gate<'a>(run: RunId, open: impl Iterator<Item = &'a GateView>
     }
 }
 
-/// Asks before something that was not named in full. Without a terminal only the full command does it.
+/// Asks for confirmation of an abbreviated command. Without a terminal, the full command is required.
 pub(super) async fn confirms(app: &App, question: &str, command: String) -> Result<bool, Failure> {
     if !app.ui.asks {
         return Err(Failure::new(FailureClass::NeedsPerson, "nothing was changed: there is no terminal to confirm on", command));

@@ -26,7 +26,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let wanted = |run: &OpenRun| only.map_or(run.ended.is_none(), |only| only == run.run);
     let mut verdicts = Vec::new();
     for run in read.runs.iter().filter(|run| wanted(run)) {
-        // What stands behind damage can't be judged; that there is some is said at the end.
+        // Records after corruption cannot be checked; the corruption is reported at the end.
         let history: Vec<Record> = journal.records_of(run.run).map_while(Result::ok).collect();
         verdicts.extend(ReplayCheck::of(history, &registry));
     }

@@ -42,7 +42,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let dir = app.journal()?;
     let journal = JournalView::open(&dir)?;
     let run = journal.resolve(&args.run)?;
-    // What begins behind damage is not there for us.
+    // A run that starts after the damage is unreadable.
     journal.records_of(run).next().ok_or_else(|| no_such_run(&args.run))??;
     let listed = args.redact_file.as_deref().map(|path| text_file::read(path, "the values to redact")).transpose()?;
     let listed = listed.iter().flat_map(|text| text.lines()).map(str::trim).filter(|line| !line.is_empty());
@@ -70,7 +70,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     conclude(exported)
 }
 
-/// The key beside the journal. None is made in the journal of a newer windlass, in which nothing may change.
+/// The journal's signing key. Never created in a newer version's journal, which must not change.
 fn key_of(dir: &Path) -> Result<SigningKey, Failure> {
     if let Some(key) = SigningKey::known(dir)? {
         return Ok(key);
@@ -79,7 +79,7 @@ fn key_of(dir: &Path) -> Result<SigningKey, Failure> {
     SigningKey::of(dir)
 }
 
-/// A run in its journal, and the key that vouches for what is written of it.
+/// A run in its journal, and the key that signs its export.
 struct ExportSource {
     reader: JournalReader,
     run: RunId,
@@ -94,7 +94,7 @@ impl ExportSource {
     }
 }
 
-/// A file that only its owner can read, in the folder in which it shall have its name.
+/// Creates an owner-only temporary file in the directory of `path`.
 fn temp_file_beside(path: &Path) -> Result<NamedTempFile, Failure> {
     if path.exists() {
         return Err(exists(path));
@@ -103,7 +103,7 @@ fn temp_file_beside(path: &Path) -> Result<NamedTempFile, Failure> {
     NamedTempFile::new_in(folder).map_err(|e| Failure::io("creating", path, &e))
 }
 
-/// Gives the file its name once all of it is on disk; never takes the name of another.
+/// Syncs the file and renames it into place. Never overwrites.
 fn publish(file: NamedTempFile, path: &Path) -> Result<(), Failure> {
     file.as_file().sync_all().map_err(|e| Failure::io("writing", path, &e))?;
     match file.persist_noclobber(path) {
@@ -117,7 +117,7 @@ fn exists(path: &Path) -> Failure {
     Failure::usage(format!("{} already exists", path.display()), "choose another file, or remove this one first")
 }
 
-/// What could not be read is not in the file, and that is an error.
+/// Fails if unreadable records are missing from the export.
 fn conclude(exported: Exported) -> Outcome {
     exported.damage.map_or(Ok(Exit::Done), |damage| Err(damage.into()))
 }
@@ -134,7 +134,6 @@ fn refused(error: ExportError, path: Option<&Path>) -> Failure {
     }
 }
 
-/// Stdout as a place to write lines to.
 struct Stdout<'a>(&'a Ui);
 
 impl Write for Stdout<'_> {

@@ -38,7 +38,7 @@ pub(crate) struct Args {
     all: bool,
 }
 
-/// How soon a record of a worker that does not answer is seen.
+/// Poll interval for new records when the worker does not respond.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
@@ -54,14 +54,14 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let mut records = journal.records_of(run);
     let mut ended = None;
     let mut news = WorkerWatch::default();
-    // What a worker recorded before it stopped is read before that is said.
+    // Read the worker's last records before reporting that it stopped.
     let mut is_driven = true;
     loop {
         for record in records.by_ref() {
             let record = record?;
             printer.print(&app.ui, &record)?;
             ended = Some(record.event.ends_run());
-            // What stands behind the end, perhaps damaged, is of other runs.
+            // Later records, possibly damaged, belong to other runs.
             if ended == Some(true) {
                 break;
             }
@@ -83,7 +83,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     }
 }
 
-/// An exported history has no more to it than what stands there.
+/// Prints an exported history, which never grows.
 fn print_file(app: &App, file: &Path, mut printer: Printer) -> Outcome {
     let (archive, records) = archive_file::read_all(file)?;
     for record in &records {
@@ -99,14 +99,14 @@ fn print_file(app: &App, file: &Path, mut printer: Printer) -> Outcome {
     Ok(Exit::Done)
 }
 
-/// Wakes when a worker has done something.
+/// Wakes on worker updates.
 #[derive(Default)]
 struct WorkerWatch {
     watch: Option<Watch>,
 }
 
 impl WorkerWatch {
-    /// Waits for news; `false` if there is no worker that could have any.
+    /// Waits for an update; `false` if there is no worker.
     async fn wait(&mut self, journal: &JournalView) -> bool {
         if let Some(watch) = &mut self.watch {
             match tokio::time::timeout(POLL_INTERVAL, watch.next()).await {
@@ -124,11 +124,11 @@ impl WorkerWatch {
     }
 }
 
-/// Prints one record after the other, from the first one that was asked for.
+/// Prints records in order, from the first one requested.
 struct Printer {
     form: Form,
     since: Option<Timestamp>,
-    /// The last ones, while it is not known yet which are the last.
+    /// Buffers the last N records until the end is known.
     kept: Option<(usize, VecDeque<RenderedRecord>)>,
 }
 
@@ -137,7 +137,7 @@ enum Form {
     Objects(Flattener),
 }
 
-/// What a record says, in the form that was asked for.
+/// A record rendered in the requested format.
 enum RenderedRecord {
     LogEntry(LogEntry),
     Object(Value),
@@ -153,7 +153,7 @@ impl Printer {
     }
 
     fn print(&mut self, ui: &Ui, record: &Record) -> Result<(), Failure> {
-        // What is not printed is needed, too, to name what follows.
+        // Skipped records are still needed to label later ones.
         let said = match &mut self.form {
             Form::Logbook(logbook) => logbook.entry(record).map(RenderedRecord::LogEntry),
             Form::Objects(flattener) => Some(RenderedRecord::Object(flattener.object(record))),
@@ -167,7 +167,7 @@ impl Printer {
         Ok(())
     }
 
-    /// Prints what was kept back: everything that there is by now was read.
+    /// Flushes the buffer once all existing records are read.
     fn catch_up(&mut self, ui: &Ui) -> Result<(), Failure> {
         let kept = self.kept.take().map(|(_, kept)| kept).unwrap_or_default();
         kept.into_iter().try_for_each(|said| self.write(ui, said))

@@ -34,7 +34,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     Ok(Exit::Done)
 }
 
-/// Only what is proven, whole and over may become part of a journal.
+/// Only verified, complete histories of ended runs may be imported.
 fn refuse(app: &App, args: &Args, archive: &Archive) -> Result<(), Failure> {
     let name = args.file.display();
     ExportTrust::of(app, archive, &args.signer)?.demand(&args.file, archive, "import")?;

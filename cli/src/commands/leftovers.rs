@@ -38,7 +38,7 @@ pub(crate) fn run(app: &App, _: &Args) -> Outcome {
     }
 }
 
-/// What an ended run left and a later one took over is that one's to revert.
+/// Drops an ended run's changes that a later run took over and must revert.
 fn forget_taken_over(journal: &JournalView, runs: &mut [OpenRun]) {
     let holders = journal.last_holders(runs);
     for run in runs.iter_mut().filter(|run| run.ended.is_some()) {

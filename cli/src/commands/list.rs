@@ -28,10 +28,10 @@ pub(crate) struct Args {
     watch: bool,
 }
 
-/// So many of the runs that have ended are shown on a terminal.
+/// Number of ended runs shown on a terminal.
 const RECENT: usize = 10;
 
-/// How often a list that is watched is read again.
+/// Refresh interval in watch mode.
 const REFRESH: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
@@ -95,7 +95,6 @@ async fn watch(app: &App, args: &Args, journal: &JournalView) -> Outcome {
     }
 }
 
-/// The runs that are shown.
 struct RunList {
     read: ReadRuns,
     worker: Option<LockOwner>,
@@ -137,7 +136,7 @@ impl RunList {
     }
 }
 
-/// Leaves out the older runs that have ended; how many.
+/// Drops older ended runs and returns how many were dropped.
 fn fold(runs: &mut Vec<OpenRun>, recent: usize) -> usize {
     let ended: Vec<RunId> = runs.iter().filter(|run| run.ended.is_some()).map(|run| run.run).collect();
     let old: BTreeSet<RunId> = ended[..ended.len().saturating_sub(recent)].iter().copied().collect();

@@ -1,4 +1,4 @@
-//! The commands, one per file. Each has its arguments, whose comments are the help, and one function that carries it out.
+//! One command per file: its arguments, whose doc comments are the help text, and a function that runs it.
 
 mod adopt;
 mod adopt_procedure;
@@ -118,12 +118,11 @@ pub(crate) enum CliCommand {
 }
 
 impl CliCommand {
-    /// Whether it makes a plan, which defaults of the config file are part of.
+    /// Whether the command makes a plan, which depends on config file defaults.
     pub(crate) const fn plans(&self) -> bool {
         matches!(self, Self::Preflight(_) | Self::Plan(_) | Self::Start(_) | Self::AdoptProcedure(_) | Self::Rehearse(_))
     }
 
-    /// Carries the command out.
     pub(crate) async fn run(self, app: &App) -> Outcome {
         match self {
             Self::Rehearse(args) => Box::pin(rehearse::run(app, args)).await,

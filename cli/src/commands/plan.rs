@@ -37,11 +37,11 @@ pub(crate) struct Args {
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let valid = format::parse_duration(&args.valid).map_err(|e| Failure::usage(e, "write it as in: --valid 7d"))?;
     if args.out.is_some() {
-        // The key that signs the file lies beside the journal.
+        // The signing key is stored with the journal.
         refuse_newer(&app.journal()?)?;
     }
     let (planner, open) = app.planner().await?;
-    // What is wrong with the command line is not because of an open run.
+    // Do not blame usage errors on an open run.
     args.workflow.input()?;
     let explained = |failure| match &open {
         Some(open) => open.with_next_step(failure),

@@ -98,10 +98,10 @@ impl Args {
     }
 }
 
-/// What asks for the permissions of `windlass snapshot`.
+/// Selects the permissions of `windlass snapshot`.
 const SNAPSHOT: &str = "snapshot";
 
-/// The annotation that says what a role gives, where a comment can't go.
+/// Annotation describing what a role grants, where a comment is not possible.
 const DESCRIPTION: &str = "kubernetes.io/description";
 
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
@@ -146,7 +146,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     Ok(Exit::Done)
 }
 
-/// What `oc apply -f -` reads.
+/// Prints input for `oc apply -f -`.
 fn print(app: &App, objects: &[Value]) -> Result<(), Failure> {
     if app.ui.format == Format::Json {
         return app.ui.value(&objects);
@@ -161,7 +161,7 @@ fn print(app: &App, objects: &[Value]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What a snapshot needs for one kind of object.
+/// The permissions to snapshot one kind of object.
 fn reads(kept: &CapturedKind) -> Vec<Permission> {
     let group = kept.api_version.split_once('/').map_or("", |(group, _)| group);
     match kept.scope {

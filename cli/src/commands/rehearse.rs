@@ -81,8 +81,7 @@ async fn rehearse(app: &App, args: &Args, session: Session, dir: &Path) -> Resul
     show(live, session.drive(gates)?).await
 }
 
-/// A scratch folder that stays, so that the rehearsal can be looked at afterwards, unless a journal was named on the command line: the
-/// one of the environment has the runs of real clusters.
+/// The journal given on the command line, or a scratch directory kept for later inspection. The environment's journal is ignored because it holds real runs.
 fn journal_dir(app: &App) -> Result<PathBuf, Failure> {
     let named = std::env::args().any(|word| word == "--journal" || word.starts_with("--journal="));
     if let Some(dir) = app.global.journal.as_ref().filter(|_| named) {

@@ -68,7 +68,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     Ok(Exit::Done)
 }
 
-/// What a person weighs before the repair.
+/// Describes the loss for review before the repair.
 fn describe(loss: &Loss) -> String {
     let Loss { damage, kept, readable, accounted, runs, .. } = loss;
     let mut text = format!("{}\n", verify::describe(damage));

@@ -41,7 +41,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     }
 }
 
-/// The mismatch itself is data; this says what it means for whoever asked.
+/// Explains to the user what the mismatch means. The mismatch itself is data output.
 fn deviates(name: &str, archive: &Archive) -> Failure {
     let perhaps = match archive.redacted.len() {
         0 => String::new(),
@@ -55,7 +55,6 @@ fn deviates(name: &str, archive: &Archive) -> Failure {
     Failure::new(FailureClass::NeedsPerson, format!("{name} can't be replayed with this version of windlass{perhaps}"), next)
 }
 
-/// What came of it.
 struct ReplayReport<'a> {
     archive: &'a Archive,
     view: &'a RunView,
@@ -127,7 +126,7 @@ fn describe(step: &StepView) -> String {
     format!("{} {}", step.command, step.summary)
 }
 
-/// What the code would ask for, in one line.
+/// One-line summary of the command the code would issue.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others need no more than their names")]
 fn asked(event: &Event) -> String {
     match event {

@@ -49,7 +49,7 @@ enum RaftMode {
     Real,
 }
 
-/// No client waits longer for an answer.
+/// No client waits longer for a response.
 const LONGEST_LATENCY: Duration = Duration::from_secs(60);
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
@@ -60,7 +60,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if args.frozen {
         return serve_frozen(app, args, SimClock::new(chrono::Utc::now(), speed)).await;
     }
-    // The kubeconfig tells clients how fast its time passes; they begin together.
+    // Clients get the clock speed from the kubeconfig; their clocks start together.
     let planned = args.shape.plan_served()?;
     let _claim = claim(&args.dir)?;
     planned.print_notes(&app.ui);
@@ -98,7 +98,7 @@ fn claim(dir: &Path) -> Result<File, Failure> {
     }
 }
 
-/// Serves objects that nothing changes but clients.
+/// Serves objects that only clients modify.
 async fn serve_frozen(app: &App, args: &Args, clock: SimClock) -> Outcome {
     let cluster = args.shape.from.as_deref().map(load).transpose()?.unwrap_or_default();
     for (kind, count) in cluster.left_out() {
@@ -118,9 +118,9 @@ fn load(path: &Path) -> Result<FrozenCluster, Failure> {
     FrozenCluster::load(path).map_err(|error| Failure::usage(error.to_string(), error.advice()))
 }
 
-/// Prints where the kubeconfig is, and what another terminal needs to work on the cluster, with a journal that has no real runs.
+/// Prints the kubeconfig path and the setup for another terminal, using a journal without real runs.
 fn introduce(app: &App, server: &SimServer, what: &str) -> Result<(), Failure> {
-    // The other terminal may be elsewhere.
+    // The other terminal may be in another directory.
     let kubeconfig = std::path::absolute(server.kubeconfig()).map_err(|e| Failure::io("using", server.kubeconfig(), &e))?;
     let journal = kubeconfig.with_file_name("journal");
     let quoted = |path: &Path| quote(path.display());
@@ -137,7 +137,7 @@ fn introduce(app: &App, server: &SimServer, what: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Reads `20ms` or `1s`.
+/// Parses `20ms` or `1s`.
 fn latency(text: &str) -> Result<Duration, String> {
     let number =
         |text: &str| text.parse().ok().filter(|number| *number <= LONGEST_LATENCY.as_millis().try_into().unwrap_or(u64::MAX));

@@ -43,7 +43,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         }
         tracing::debug!(kind = kept.kind, objects = snapshot.objects.len() - before, "read");
     }
-    // Named objects carry the time only when an answer came.
+    // The cluster's time is only known after a response.
     snapshot.taken = cluster.time().to_datetime();
     snapshot.check().map_err(|what| Failure::new(FailureClass::Failed, format!("the snapshot is unusable: {what}"), "retry"))?;
     write(app, &snapshot)?;
@@ -68,14 +68,13 @@ fn write(app: &App, snapshot: &SnapshotFile) -> Result<(), Failure> {
     app.ui.yaml(snapshot)
 }
 
-/// How often a read is tried: an API server that restarts is back within half a minute.
+/// Attempts per read. A restarting API server is back within 30 s.
 const LOOKS: u32 = 7;
 
 /// Why a kind of object was not read.
 enum SnapshotReadError {
-    /// The login may not read it; what to ask for.
+    /// Access denied; holds the permission to request.
     Forbidden(String),
-    /// Something else.
     Failed(ActivityError),
 }
 
@@ -124,7 +123,7 @@ async fn read(cluster: &Cluster, kept: &CapturedKind) -> Result<Vec<Value>, Call
     Ok(objects)
 }
 
-/// The entries of a list lack their kind, and metadata comes under another.
+/// Sets the kind: list items lack it, and metadata-only responses use another.
 fn named(mut object: Value, kept: &CapturedKind) -> Value {
     object["apiVersion"] = kept.api_version.into();
     object["kind"] = kept.kind.into();

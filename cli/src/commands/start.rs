@@ -55,7 +55,7 @@ pub(crate) struct Consent {
 }
 
 impl Args {
-    /// As if this workflow had been named that goes on with what was begun by hand.
+    /// Arguments for the workflow that continues a manually started procedure.
     pub(crate) fn adopting(workflow: &ManualProcedure, consent: &Consent) -> Self {
         Self {
             workflow: Some(workflow.procedure()),
@@ -96,7 +96,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     Ok(driven.conclude_one(app, run))
 }
 
-/// What is to be carried out, and what is otherwise than when its plan was made.
+/// The work to run, and any drift since it was planned.
 struct ProposedRun {
     prepared: PreparedRun,
     drift: Vec<String>,
@@ -142,7 +142,7 @@ fn refuse_other_digest(args: &Args, plan: &Plan) -> Result<(), Failure> {
     }
 }
 
-/// Whether a person agrees to exactly this plan. Without a terminal to ask on, only `--yes` or `--digest` says so.
+/// Whether the user approves exactly this plan. Without a terminal, requires `--yes` or `--digest`.
 async fn consents(app: &App, args: &Args, prepared: &PreparedRun, drift: &[String]) -> Result<bool, Failure> {
     let plan = &prepared.plan;
     let agreed = args.consent.digest.is_some() || (args.consent.yes && drift.is_empty());
@@ -157,7 +157,7 @@ async fn consents(app: &App, args: &Args, prepared: &PreparedRun, drift: &[Strin
     if drift.is_empty() { Err(needs_confirmation(plan, std::env::args())) } else { Err(drifted(args, drift, plan)) }
 }
 
-/// Nothing starts without a yes: not behind a pipe, in a script or in CI.
+/// Nothing starts without consent, even in a pipe, a script or CI.
 fn needs_confirmation(plan: &Plan, command: impl Iterator<Item = String>) -> Failure {
     let gates = match plan.gates().len() {
         0 => String::new(),
@@ -168,13 +168,13 @@ fn needs_confirmation(plan: &Plan, command: impl Iterator<Item = String>) -> Fai
     Failure::new(FailureClass::NeedsPerson, message, typed(command.chain(consent)))
 }
 
-/// The columns of the terminal behind stderr, where the plan is shown.
+/// Terminal width of stderr, where the plan is shown.
 fn width_of_stderr() -> Option<usize> {
     let term = console::Term::stderr();
     term.is_term().then(|| usize::from(term.size().1))
 }
 
-/// A cluster that is no longer as planned needs a person.
+/// Drift from the plan needs a human decision.
 fn drifted(args: &Args, drift: &[String], plan: &Plan) -> Failure {
     let file = args.plan.as_deref().unwrap_or(Path::new("the plan")).display();
     let changes = format::count(drift.len(), "difference");

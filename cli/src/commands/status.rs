@@ -33,7 +33,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     print(app, &args.run).await
 }
 
-/// Prints where a run stands.
+/// Prints a run's status.
 pub(crate) async fn print(app: &App, run: &str) -> Outcome {
     let found = StatusSources::load(app, run).await?;
     let details = found.details();
@@ -48,7 +48,7 @@ pub(crate) async fn print(app: &App, run: &str) -> Outcome {
     found.done()
 }
 
-/// A run and everything that can be known of it without a lock.
+/// Everything readable about a run without the lock.
 pub(crate) struct StatusSources {
     read: ReadRun,
     worker: Option<LockOwner>,
@@ -60,7 +60,7 @@ pub(crate) struct StatusSources {
 }
 
 impl StatusSources {
-    /// Reads the run, and asks its worker if there is one.
+    /// Reads the run and queries its worker, if any.
     pub(crate) async fn load(app: &App, run: &str) -> Result<Self, Failure> {
         let journal = app.runner.view()?;
         let run = journal.resolve(run)?;
@@ -72,7 +72,6 @@ impl StatusSources {
         Ok(Self { read, worker, progress, planned, registry, replica, now: app.clock().now() })
     }
 
-    /// What is drawn.
     pub(crate) fn details(&self) -> RunDetails<'_> {
         RunDetails {
             view: &self.read.view,
@@ -85,7 +84,7 @@ impl StatusSources {
         }
     }
 
-    /// Done, unless the journal is damaged behind what was shown.
+    /// Succeeds unless the journal is damaged after the part shown.
     pub(crate) fn done(self) -> Outcome {
         match self.read.damage {
             Some(damage) => Err(damage.into()),
@@ -94,7 +93,7 @@ impl StatusSources {
     }
 }
 
-/// A worker that goes in this very moment has nothing more to say.
+/// Empty if the worker has just exited.
 async fn progress_of(dir: &Path, run: RunId) -> Vec<Progress> {
     let Ok(mut remote) = Remote::connect(dir).await else { return Vec::new() };
     let mut progress = remote.progress().await.unwrap_or_default();

@@ -54,7 +54,7 @@ fn verify_file(app: &App, path: &Path, named: &[String]) -> Outcome {
     trust.demand(path, &archive, "verify").map(|()| Exit::Done)
 }
 
-/// What is proven, and what is not.
+/// Describes what was and was not verified.
 fn proof(archive: &Archive, trust: ExportTrust) -> String {
     let events = usize::try_from(archive.events).unwrap_or(usize::MAX);
     let end = if archive.ended { "to its end" } else { "still open" };
@@ -129,7 +129,7 @@ pub(crate) fn describe(damage: &Damage) -> String {
     format!("the journal is damaged at record {record} ({segment}, byte {offset}): {detail}")
 }
 
-/// Where the log is damaged, for programs.
+/// The damage location as JSON.
 pub(crate) fn object(damage: &Damage) -> Value {
     let Damage { record, segment, offset, detail, at_tail } = damage;
     json!({"record": record, "segment": segment, "offset": offset, "detail": detail, "at_tail": at_tail})

@@ -1,4 +1,4 @@
-//! Exported histories as commands meet them: opened, read to the end, and who vouches for them.
+//! Reads exported histories and checks who signed them.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -12,21 +12,21 @@ use windlass_runner::{Failure, FailureClass};
 use crate::app::App;
 use crate::files::plan_file::SigningKey;
 
-/// Who vouches for an export.
+/// Who signed an export.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ExportTrust {
-    /// The key beside this journal signed it.
+    /// This journal's key.
     Ours,
-    /// A key that was named on the command line signed it.
+    /// A key named on the command line.
     Named,
-    /// Some other key signed it.
+    /// An unknown key.
     UnknownKey,
-    /// Nobody: it has a format that proves nothing.
+    /// The format carries no proof.
     Unsigned,
 }
 
 impl ExportTrust {
-    /// What is known of the key that signed an export.
+    /// Classifies the key that signed an export.
     pub(crate) fn of(app: &App, archive: &Archive, named: &[String]) -> Result<Self, Failure> {
         let Some(signer) = &archive.signer else { return Ok(Self::Unsigned) };
         if named.contains(signer) {
@@ -36,7 +36,7 @@ impl ExportTrust {
         Ok(if ours { Self::Ours } else { Self::UnknownKey })
     }
 
-    /// Refuses an export that nobody vouches for who is trusted here.
+    /// Rejects an export without a trusted signature.
     pub(crate) fn demand(self, path: &Path, archive: &Archive, command: &str) -> Result<(), Failure> {
         let name = quote(path.display());
         match self {
@@ -56,10 +56,10 @@ impl ExportTrust {
     }
 }
 
-/// What helps against a file that is no export.
+/// The hint for a file that is not an export.
 const NO_EXPORT: &str = "name a file that `windlass export RUN FILE` has written";
 
-/// Reads an export to its end and hands over its events, which hold only if all of it is good.
+/// Streams an export's events. They are valid only if the whole read succeeds.
 pub(crate) fn read(path: &Path, each: &mut dyn FnMut(Record)) -> Result<Archive, Failure> {
     let file = File::open(path).map_err(|e| {
         if e.kind() == std::io::ErrorKind::NotFound {

@@ -1,4 +1,4 @@
-//! Plan files on disk, and the key that signs them. What a plan file is: `workflows/src/plan/file.rs`.
+//! Plan files on disk and their signing key. For the format, see `workflows/src/plan/file.rs`.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read as _, Write as _};
@@ -18,13 +18,13 @@ use windlass_workflows::{PlanFile, PlanFileError};
 
 use crate::files::text_file;
 
-/// A plan file larger than this is none.
+/// Maximum size of a plan file.
 const MOST_BYTES: u64 = 16 * 1024 * 1024;
 
-/// The file that holds the key with which plans are signed, beside the journal.
+/// The plan signing key, in the journal directory.
 const KEY_FILE: &str = "signing.key";
 
-/// What helps against every plan that is refused.
+/// Advice for any refused plan.
 const NEXT: &str = "make a new one with `windlass plan WORKFLOW … --out FILE`";
 
 /// Signs a plan and writes it to a file that only its owner can read.
@@ -34,17 +34,17 @@ pub(crate) fn write(plan: PlanFile, path: &Path, key: &SigningKey) -> Result<(),
         Failure::new(FailureClass::Failed, message, "plan again")
     })?;
     let failed = |e| Failure::io("writing the plan to", path, &e);
-    // A pipe or a terminal, as behind /dev/stdout, has no mode of ours.
+    // Leave the mode of a pipe or terminal, such as /dev/stdout, alone.
     let is_stream = path.metadata().is_ok_and(|found| found.file_type().is_fifo() || found.file_type().is_char_device());
     let mut file = if is_stream { OpenOptions::new().write(true).open(path) } else { private::create(path) }.map_err(failed)?;
     file.write_all(text.as_bytes()).map_err(failed)
 }
 
-/// Reads a plan file and refuses it unless somebody who is trusted signed exactly this, and it has not expired.
+/// Reads a plan file. It must be unmodified, signed by a trusted key, and not expired.
 pub(crate) fn read(path: &Path, now: Timestamp, trusted: &[String]) -> Result<PlanFile, Failure> {
     let failed = |e| Failure::io("reading the plan in", path, &e);
     let mut text = Vec::new();
-    // What is no regular file says nothing of its length, and may have no end.
+    // A special file reports no length and may be endless.
     File::open(path).map_err(failed)?.take(MOST_BYTES + 1).read_to_end(&mut text).map_err(failed)?;
     if text.len() as u64 > MOST_BYTES {
         return Err(Failure::usage(format!("{} is not a plan file: it has more than {MOST_BYTES} bytes", path.display()), NEXT));
@@ -53,7 +53,7 @@ pub(crate) fn read(path: &Path, now: Timestamp, trusted: &[String]) -> Result<Pl
     PlanFile::read(text.as_bytes(), now, trusted).map_err(|error| refused(path, &error))
 }
 
-/// The input of a plan's run as a run takes it.
+/// The plan's workflow input as JSON.
 pub(crate) fn input(plan: &PlanFile) -> Result<Json, Failure> {
     Json::of(&plan.input).map_err(|e| Failure::usage(format!("the plan's input can't be read: {e}"), "plan again"))
 }
@@ -83,7 +83,7 @@ fn refused(path: &Path, error: &PlanFileError) -> Failure {
 pub(crate) struct SigningKey(Ed25519KeyPair);
 
 impl SigningKey {
-    /// Reads the key beside the journal; makes one if there is none.
+    /// Reads the journal's key, creating it if missing.
     pub(crate) fn of(journal: &Path) -> Result<Self, Failure> {
         match Self::known(journal)? {
             Some(key) => Ok(key),
@@ -91,7 +91,7 @@ impl SigningKey {
         }
     }
 
-    /// Reads the key beside the journal, if there is one.
+    /// Reads the journal's key, if any.
     pub(crate) fn known(journal: &Path) -> Result<Option<Self>, Failure> {
         let path = journal.join(KEY_FILE);
         let mut bytes = Vec::new();
@@ -143,7 +143,7 @@ impl SigningKey {
         BASE64.encode(self.0.sign(bytes).as_ref())
     }
 
-    /// The public half, as it is named on the command line.
+    /// The public key, as given on the command line.
     pub(crate) fn public(&self) -> String {
         BASE64.encode(self.0.public_key().as_ref())
     }

@@ -1,4 +1,4 @@
-//! Text files that people wrote, in the encodings that their editors save.
+//! Reads hand-written text files in the encodings that editors use.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -7,14 +7,14 @@ use std::path::Path;
 use windlass_cluster::encoding::decode;
 use windlass_runner::{Failure, FailureClass};
 
-/// What people write by hand has some hundred lines; this is another sort of file.
+/// Hand-written files have a few hundred lines; anything larger is the wrong file.
 const LARGEST: u64 = 256 * 1024;
 
-/// Reads a file with what it holds, for messages: `the probes`.
+/// Reads a file. `what` describes it in messages: `the probes`.
 pub(crate) fn read(path: &Path, what: &str) -> Result<String, Failure> {
     let failed = |error: std::io::Error| Failure::io(&format!("reading {what} in"), path, &error);
     let mut bytes = Vec::new();
-    // What is no regular file says nothing of its length, and may have no end.
+    // A special file reports no length and may be endless.
     File::open(path).map_err(failed)?.take(LARGEST + 1).read_to_end(&mut bytes).map_err(failed)?;
     if bytes.len() as u64 > LARGEST {
         let message = format!("{} is too large for {what}: it has more than {} KiB", path.display(), LARGEST / 1024);

@@ -1,4 +1,4 @@
-//! What is known of one run while it is watched.
+//! The state of one watched run.
 
 use windlass_engine::view::{RunView, StepState, StepView};
 use windlass_engine::{Progress, Record, Timestamp};
@@ -7,22 +7,21 @@ use windlass_workflows::PlannedStep;
 
 use crate::render::cause::Situation;
 
-/// One run, what its attempts reported last, and what its plan expects.
+/// One run, with its latest progress and its planned steps.
 pub(crate) struct WatchedRun {
     pub(crate) view: RunView,
-    /// What the workflow says it is doing.
+    /// The workflow's status line.
     pub(crate) status: Option<String>,
     progress: Vec<Progress>,
     planned: Vec<PlannedStep>,
 }
 
 impl WatchedRun {
-    /// A run as far as it has come.
     pub(crate) fn new(view: RunView) -> Self {
         Self { view, status: None, progress: Vec::new(), planned: Vec::new() }
     }
 
-    /// Takes in the next record; one that is known already changes nothing.
+    /// Applies the next record; ignores duplicates.
     pub(crate) fn apply(&mut self, record: &Record) -> bool {
         if record.seq < self.view.state.next_seq {
             return false;
@@ -32,24 +31,22 @@ impl WatchedRun {
             self.planned = plan.steps;
         }
         let Self { view, progress, .. } = self;
-        // An attempt that failed or was interrupted waits for nothing any more.
+        // A failed or interrupted attempt is no longer waiting.
         let runs = |step: &StepView| matches!(step.state, StepState::Running | StepState::InDoubt);
         progress.retain(|progress| view.step(progress.command).is_some_and(runs));
         true
     }
 
-    /// Takes in what an attempt reports.
     pub(crate) fn on_progress(&mut self, progress: &Progress) {
         self.progress.retain(|known| known.command != progress.command);
         self.progress.push(progress.clone());
     }
 
-    /// The run at a moment.
     pub(crate) fn at(&self, now: Timestamp) -> Situation<'_> {
         Situation { view: &self.view, progress: &self.progress, planned: &self.planned, now }
     }
 
-    /// Why the run needs a person now, with its name; the words stay the same for as long as it does. Nothing while it goes on by itself.
+    /// The run's name and why it needs attention, if it does. The text is stable while the cause lasts.
     pub(crate) fn needs_person(&self, now: Timestamp) -> Option<String> {
         let state = &self.view.state;
         self.at(now).needs_person().map(|why| format!("{} {:#}: {why}", state.workflow, state.run))

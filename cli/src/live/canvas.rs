@@ -1,4 +1,4 @@
-//! The room and the colours that a frame has.
+//! The size and colours of a frame.
 
 use console::Style;
 
@@ -6,10 +6,9 @@ use crate::output::printable::visible;
 use crate::output::ui::Ui;
 use crate::render::wrap::fit;
 
-/// A longer line is hard to read, and a duration at its end is far from what it belongs to.
+/// Longer lines are hard to read, and put durations far from their steps.
 const READABLE: usize = 110;
 
-/// The room and the colours that a frame has.
 pub(crate) struct Canvas {
     pub(crate) width: usize,
     pub(crate) height: usize,
@@ -21,7 +20,7 @@ pub(crate) struct Canvas {
 }
 
 impl Canvas {
-    /// A canvas for a terminal of a size, in the colours that stderr can show.
+    /// A canvas of the given size, in the colours stderr supports.
     pub(crate) fn new(ui: &Ui, width: usize, height: usize) -> Self {
         let on = |style: Style| ui.on_err(style);
         Self {
@@ -35,21 +34,21 @@ impl Canvas {
         }
     }
 
-    /// `left … right` on one line; what does not fit of the left is cut.
+    /// `left … right` on one line, truncating `left`.
     pub(super) fn row(&self, left: &str, right: &str, style: &Style) -> String {
         let left = visible(&left.replace('\n', " "));
         let left = console::truncate_str(&left, self.room(right), "…");
         self.spread(&left, right, style)
     }
 
-    /// `left … right`; what does not fit of the left goes on below it.
+    /// `left … right`, wrapping `left`.
     pub(super) fn rows(&self, left: &str, right: &str, style: &Style) -> Vec<String> {
         let mut lines = fit(left, self.room(right), 2).into_iter();
         let first = self.spread(&lines.next().unwrap_or_default(), right, style);
         std::iter::once(first).chain(lines.map(|line| style.apply_to(line).to_string())).collect()
     }
 
-    /// A text over as many lines as it takes.
+    /// Wraps text to the canvas.
     pub(super) fn text(&self, text: &str, style: &Style) -> Vec<String> {
         fit(text, self.width, 3).into_iter().map(|line| style.apply_to(line).to_string()).collect()
     }

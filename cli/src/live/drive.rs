@@ -34,7 +34,7 @@ impl DriveOutcome {
     }
 }
 
-/// Drives until every run has ended, is parked, or waits for a person who is not here.
+/// Drives until every run has ended, is parked, or waits for input that is not available here.
 pub(crate) async fn drive(app: &App, session: Session) -> Result<DriveOutcome, Failure> {
     let dir = app.journal()?;
     let live = LiveView::new(&app.ui, &dir, session.clock().clone(), session.only_run()).notifying(Notifier::driving(
@@ -63,7 +63,7 @@ pub(crate) async fn follow(app: &App, dir: &Path, run: RunId) -> Outcome {
     Ok(conclude_watched(app, dir, run, ending).await)
 }
 
-/// Says how a run stands that another process drives. To stop watching stops nothing.
+/// Reports the status of a run driven by another process. Detaching does not stop it.
 async fn conclude_watched(app: &App, dir: &Path, run: Option<OpenRun>, ending: WatchEnd) -> Exit {
     let Some(run) = run else { return Exit::NeedsPerson };
     if ending == WatchEnd::Interrupted && run.ended.is_none() && find_worker(dir).await.is_some() {
@@ -84,14 +84,14 @@ pub(crate) async fn watch(app: &App, run: &str) -> Result<bool, Failure> {
     follow(app, &journal.dir, run).await.map(|_| true)
 }
 
-/// Says how the runs stand and what to type next; the exit code is that of the worst.
+/// Prints each run's status and next command. The worst status sets the exit code.
 pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
     let mut exit = Exit::Done;
     for run in runs {
         let (line, next, one) = conclusion(run, ending);
         app.ui.prose(&line);
         for held in run.held.iter().filter(|_| run.ended.is_some()) {
-            // Where a run can finish what is left, that is the advice; `windlass leftovers` has the commands for doing it by hand.
+            // Prefer suggesting a run that finishes the rest; `windlass leftovers` lists the manual commands.
             let lines = if next.iter().any(|command| command.starts_with("windlass start")) { 1 } else { usize::MAX };
             for line in change::not_reverted(held.1).iter().take(lines) {
                 app.ui.notice(line);

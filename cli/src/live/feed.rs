@@ -1,4 +1,4 @@
-//! Where news of runs comes from, and how a person's answers reach them.
+//! Receives run updates and delivers the user's answers.
 
 use std::sync::Arc;
 
@@ -9,7 +9,6 @@ use windlass_engine::remote::{Watch, WorkerEvent};
 use windlass_engine::{Clock, Update, WorkerHandle};
 use windlass_runner::{Failure, Runner};
 
-/// Where news comes from.
 pub(crate) enum Feed {
     /// The worker of this process.
     Local(Receiver<Update>),
@@ -18,7 +17,7 @@ pub(crate) enum Feed {
 }
 
 impl Feed {
-    /// The next news; `None` when the worker has gone.
+    /// The next update; `None` once the worker has exited.
     pub(super) async fn next(&mut self) -> Option<WorkerEvent> {
         match self {
             Self::Local(updates) => match updates.recv().await {
@@ -35,11 +34,11 @@ impl Feed {
 pub(crate) enum RequestSink {
     /// The worker of this process.
     Local(WorkerHandle),
-    /// Whoever holds the journal.
+    /// The process that holds the journal.
     Remote(Runner, Arc<dyn Clock>),
 }
 
-/// Stops a worker of this process, which then ends by itself; `true` if there is none to wait for.
+/// Signals the local worker to stop; `true` if there is none to wait for.
 pub(super) fn stop(sink: &RequestSink) -> bool {
     match sink {
         RequestSink::Local(handle) => {
@@ -50,11 +49,11 @@ pub(super) fn stop(sink: &RequestSink) -> bool {
     }
 }
 
-/// Passes a request on.
+/// Forwards a request.
 pub(super) async fn deliver(sink: &RequestSink, request: Request) -> Result<(), Failure> {
     match sink {
         RequestSink::Local(handle) => match handle.send(request).await {
-            // Decided by somebody else in this very moment.
+            // Another user just decided the gate.
             Ok(Ok(()) | Err(_)) | Err(_) => Ok(()),
         },
         RequestSink::Remote(runner, clock) => runner.send(request, clock).await.map(drop),

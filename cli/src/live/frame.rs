@@ -1,4 +1,4 @@
-//! From a board to the lines of a frame; pure, so that it can be looked at in a test.
+//! Renders a board as a frame. Pure, for testability.
 
 use std::time::Duration;
 
@@ -13,16 +13,16 @@ use crate::output::format;
 use crate::render::cause::{self, Situation, TimeRemaining, rough};
 use crate::render::{logbook, rollout};
 
-/// The finished steps that are named.
+/// Number of finished steps listed.
 const DONE: usize = 2;
 
-/// The planned steps that are shown ahead of the current one.
+/// Number of upcoming steps listed.
 const AHEAD: usize = 3;
 
-/// What merely takes its time is told in so many lines; `windlass status` has it all.
+/// Line limit for ordinary waits; `windlass status` shows them all.
 const WAITS: usize = 3;
 
-/// Lines of a table that say something: its title, its header and two nodes.
+/// Minimum useful table height: title, header and two nodes.
 const TABLE: usize = 4;
 
 /// Draws one run.
@@ -31,7 +31,7 @@ pub(crate) fn frame(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<
     let mut lines = header(board, &situation, canvas);
     let (mut done, mut ahead) = (done(board, canvas), ahead(&situation, canvas));
     let under_way = under_way(&situation, canvas);
-    // One line stays free for the cursor. What is short of room are first the steps ahead, then those that are done, then the nodes.
+    // Keep one line for the cursor. When space is short, drop upcoming steps first, then finished steps, then nodes.
     let mut room = canvas.height.saturating_sub(lines.len() + under_way.len() + 1);
     let table = rollouts(&situation, canvas, usize::MAX).len().min(TABLE);
     if done.len() + table + ahead.len() > room {
@@ -49,7 +49,7 @@ pub(crate) fn frame(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<
     lines
 }
 
-/// Draws one run among several: its head and what it is at.
+/// Draws one of several runs: its header and current step.
 pub(crate) fn brief(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<String> {
     let situation = board.at(now);
     let mut lines = header(board, &situation, canvas);
@@ -82,7 +82,7 @@ fn header(board: &WatchedRun, situation: &Situation<'_>, canvas: &Canvas) -> Vec
     lines
 }
 
-/// `eus-update to 4.18  run 3f2a91cc  cluster 5a2c0f6e`; the cluster as far as there is room.
+/// `eus-update to 4.18  run 3f2a91cc  cluster 5a2c0f6e`; the cluster as space allows.
 fn title(run: &OpenRun, room: usize) -> String {
     let input = run.input.to_value();
     let release = input["target"].as_str().or_else(|| input["planned"]["release"]["version"].as_str());
@@ -123,7 +123,7 @@ fn under_way(situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
     situation.steps().into_iter().flat_map(|step| current(situation, step, canvas)).collect()
 }
 
-/// A step that is not over, with what holds it up: problems in full, the rest as far as it helps.
+/// An open step and its blockers: problems in full, the rest abridged.
 fn current(situation: &Situation<'_>, step: &StepView, canvas: &Canvas) -> Vec<String> {
     let mark = match (&step.kind, step.state) {
         (StepKind::Gate { .. }, _) => "?",
@@ -157,12 +157,12 @@ fn current(situation: &Situation<'_>, step: &StepView, canvas: &Canvas) -> Vec<S
     lines
 }
 
-/// The nodes of the pools that roll out, on so many lines at most.
+/// The nodes of updating pools, in at most `room` lines.
 fn rollouts(situation: &Situation<'_>, canvas: &Canvas, room: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for pool in situation.rollouts() {
         let room = room.saturating_sub(lines.len());
-        // The title, the header and what is left out take a line each.
+        // The title, header and omitted count take a line each.
         let table = |rows: usize| rollout::table(&pool, situation.now, Some(canvas.width.saturating_sub(3)), rows);
         let whole = table(usize::MAX);
         let table = if whole.len() <= room { whole } else { table(room.saturating_sub(3)) };

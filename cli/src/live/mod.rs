@@ -1,4 +1,4 @@
-//! The live view: what a run is at, drawn in place on a terminal and told line by line elsewhere.
+//! The live view of a run: redrawn in place on a terminal, printed line by line elsewhere.
 
 mod board;
 mod canvas;

@@ -1,7 +1,6 @@
-//! Calls a person who is not looking: the terminal's bell, and a command of the user's own.
+//! Notifications: the terminal bell and a user-supplied command.
 //!
-//! Each thing that needs a person calls once, also when another process goes on with the run. What the command does never holds up the
-//! run, and its failure is only reported.
+//! Each event notifies once, even if another process resumes the run. The command never blocks the run, and its failure is only reported.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -27,33 +26,30 @@ use crate::output::printable::visible;
 use crate::output::ui::Ui;
 use crate::render::logbook;
 
-/// The option that names the command.
 pub(crate) const OPTION: &str = "notify";
 
-/// How long the command may take: a message is sent within seconds.
+/// Command timeout; sending a message takes seconds.
 const LIMIT: Duration = Duration::from_secs(15);
 
-/// The file beside the journal with what was called for.
+/// Records sent notifications, in the journal directory.
 const FILE: &str = "notified.json";
 
-/// A message is read on a phone.
+/// Messages are read on a phone.
 const LONGEST_TEXT: usize = 300;
 
-/// How much is kept of what the command prints on stderr.
+/// Bytes kept from the command's stderr.
 const LONGEST_COMPLAINT: u64 = 4096;
 
-/// How a person is called.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Channels {
     /// A command line for the shell.
     pub(crate) command: Option<String>,
-    /// Whether it was typed, and not in the config file.
+    /// Whether it came from the command line rather than the config file.
     pub(crate) is_typed: bool,
-    /// Whether the terminal rings.
     pub(crate) bell: bool,
 }
 
-/// What a person is told. The command gets it as JSON and as variables.
+/// A notification, passed to the command as JSON and as environment variables.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub(crate) struct Notice {
     /// `gate`, `parked`, `stuck` or `ended`.
@@ -63,20 +59,20 @@ pub(crate) struct Notice {
     cluster: String,
     /// The gate that waits for approval.
     gate: String,
-    /// What happened, in one line.
+    /// A one-line summary.
     text: String,
-    /// What to type next.
+    /// The suggested command.
     next: String,
 }
 
-/// A notice, and what tells it from others.
+/// A notice and its deduplication key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Need {
     key: String,
     notice: Notice,
 }
 
-/// Remembers what it called for.
+/// Tracks which notifications were sent.
 pub(crate) struct Notifier {
     ui: Ui,
     channels: Channels,
@@ -91,7 +87,7 @@ impl Notifier {
         Self::new(ui.clone(), channels.clone(), Some(dir.join(FILE)))
     }
 
-    /// For a process that looks on: its own terminal rings. The command in the config file is called by the worker.
+    /// For a watching process: rings its own terminal. The worker runs the config file's command.
     pub(crate) fn following(ui: &Ui, channels: &Channels) -> Self {
         let mut channels = channels.clone();
         channels.command = channels.command.filter(|_| channels.is_typed);
@@ -99,17 +95,17 @@ impl Notifier {
     }
 
     fn new(ui: Ui, channels: Channels, store: Option<PathBuf>) -> Self {
-        // Without the file a person is called once more, which does no harm.
+        // Without the file a notification is repeated, which is harmless.
         let read = |path: &PathBuf| serde_json::from_slice(&fs::read(path).ok()?).ok();
         let called = store.as_ref().and_then(read).unwrap_or_default();
         Self { ui, channels, store, called, calls: JoinSet::new() }
     }
 
-    /// Calls for whatever is new in a run. Returns what went wrong with earlier calls.
+    /// Notifies about new events in a run. Returns errors from earlier notifications.
     pub(crate) fn poll(&mut self, board: &WatchedRun, now: Timestamp) -> Vec<String> {
         let needs = needs(board, now);
         let run = board.view.state.run.to_string();
-        // The reasons of a wait come and go: what is stuck has called until its step is over.
+        // A wait's reasons can flap, so a stuck step counts as notified until it ends.
         let is_live = |key: &str| board.view.current().any(|step| key.starts_with(&stuck_key(&run, step.command)));
         let before = self.called.len();
         self.called.retain(|key| !key.starts_with(&run) || needs.iter().any(|need| need.key == *key) || is_live(key));
@@ -126,7 +122,7 @@ impl Notifier {
         std::iter::from_fn(|| self.calls.try_join_next()).filter_map(trouble).collect()
     }
 
-    /// Waits for the calls that are under way; each has its limit.
+    /// Waits for pending notifications; each has a timeout.
     pub(crate) async fn finish(&mut self) -> Vec<String> {
         let mut lines = Vec::new();
         while let Some(ended) = self.calls.join_next().await {
@@ -157,7 +153,7 @@ fn stuck_key(run: &str, step: CommandId) -> String {
     format!("{run}/stuck/{}/", step.0)
 }
 
-/// What needs a person in a run now, and its end.
+/// Notices for anything that needs attention now, and for the run's end.
 fn needs(board: &WatchedRun, now: Timestamp) -> Vec<Need> {
     let state = &board.view.state;
     let (run, short) = (state.run.to_string(), format!("{:#}", state.run));
@@ -194,7 +190,7 @@ fn needs(board: &WatchedRun, now: Timestamp) -> Vec<Need> {
         needs.push(need("gate", format!("{run}/gate/{}/{opened}", gate.name), &gate.name, &text, next));
     }
     if let Some((step, why)) = board.at(now).trouble() {
-        // What follows the second colon changes while it lasts.
+        // The text after the second colon varies over time.
         let subject = why.split('(').next().unwrap_or(&why).splitn(3, ':').take(2).collect::<Vec<_>>().join(":");
         let key = format!("{}{}", stuck_key(&run, step.command), subject.trim());
         needs.push(need("stuck", key, "", &why, format!("windlass explain {short}")));
@@ -202,7 +198,7 @@ fn needs(board: &WatchedRun, now: Timestamp) -> Vec<Need> {
     needs
 }
 
-/// Others may read a message than read the journal.
+/// Notifications may reach people who can't read the journal.
 fn without_secrets(notice: Notice) -> Notice {
     Notice { text: visible(&scrub(&notice.text)), ..notice }
 }
@@ -216,7 +212,7 @@ fn trouble(ended: Result<Result<(), String>, tokio::task::JoinError>) -> Option<
     Some(format!("the notify command {cause}; the run continues"))
 }
 
-/// Runs the command; the error says how it failed.
+/// Runs the notification command.
 async fn deliver(command: String, notice: Notice) -> Result<(), String> {
     let run = notice.run[notice.run.len().saturating_sub(8)..].to_owned();
     let variables = [
@@ -230,14 +226,14 @@ async fn deliver(command: String, notice: Notice) -> Result<(), String> {
     ];
     let mut shell = Command::new("/bin/sh");
     shell.args(["-c", &command]).envs(variables.map(|(name, value)| (format!("WINDLASS_{name}"), value)));
-    // In a group of its own it outlives a Ctrl-C, and can be ended with all that it started.
+    // In its own process group it survives Ctrl-C and can be killed with its children.
     shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).process_group(0);
     let mut child = shell.spawn().map_err(|error| format!("could not be started: {error}"))?;
     let group = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
     let text = serde_json::to_vec(&notice).unwrap_or_default();
     let Ok(ended) = tokio::time::timeout(LIMIT, ended(&mut child, &text)).await else {
         if let Some(group) = group {
-            // It may have ended in this very moment.
+            // It may have just exited.
             let _ = kill_process_group(group, Signal::KILL);
         }
         return Err(format!("did not end within {} s and was stopped", LIMIT.as_secs()));
@@ -247,12 +243,12 @@ async fn deliver(command: String, notice: Notice) -> Result<(), String> {
 
 async fn ended(child: &mut Child, text: &[u8]) -> Result<(), String> {
     if let Some(mut stdin) = child.stdin.take() {
-        // Whoever takes the variables need not read.
+        // A command that uses the variables need not read stdin.
         let _ = stdin.write_all(text).await;
     }
     let mut said = Vec::new();
     if let Some(mut stderr) = child.stderr.take() {
-        // Only read for the message; the rest is read so that the command can end.
+        // Keep only enough for the message; drain the rest so the command can exit.
         let _ = (&mut stderr).take(LONGEST_COMPLAINT).read_to_end(&mut said).await;
         let _ = tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await;
     }

@@ -1,4 +1,4 @@
-//! What of a wait is printed, line by line, where nothing can be drawn.
+//! Line-by-line wait progress, for output that can't be redrawn.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use windlass_engine::{Progress, Timestamp};
 
 use crate::render::cause;
 
-/// A wait that changes its words all the time is printed so often at the most.
+/// Minimum interval between prints of a wait whose text keeps changing.
 const AGAIN: Duration = Duration::from_secs(60);
 
-/// What was printed of a wait, and when.
+/// The last output for a wait, and its time.
 pub(super) struct Printed {
     at: Timestamp,
     /// All problems; the first finding if there are none.
@@ -19,7 +19,6 @@ pub(super) struct Printed {
 }
 
 impl Printed {
-    /// What would be printed now.
     pub(super) fn new(progress: &Progress, at: Timestamp) -> Self {
         let findings = cause::report(progress).findings;
         let is_grave = findings.first().is_some_and(|finding| finding.severity <= Severity::Slow);
@@ -28,7 +27,7 @@ impl Printed {
         Self { at, lines: findings.iter().take(told).map(|finding| line(cause::marked(finding))).collect(), is_grave }
     }
 
-    /// Whether it is printed after what was printed before: a new problem at once, other words after a while.
+    /// Whether to print this after `known`: a new problem at once, other changes after a delay.
     pub(super) fn is_news_after(&self, known: &Self) -> bool {
         let is_new_problem =
             self.is_grave && !self.lines.iter().all(|line| known.lines.iter().any(|other| is_alike(line, other)));
@@ -36,7 +35,7 @@ impl Printed {
     }
 }
 
-/// Whether two lines have the same words, and other numbers at most.
+/// Whether two lines are equal apart from numbers.
 fn is_alike(one: &str, other: &str) -> bool {
     let words = |text: &str| -> Vec<String> {
         let is_number = |word: &&str| word.trim_matches(|c: char| !c.is_alphanumeric()).chars().all(|c| c.is_ascii_digit());

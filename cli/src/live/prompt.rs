@@ -1,36 +1,33 @@
-//! Asking a person at a gate, without holding up the run.
+//! Prompts at a gate without blocking the run.
 
 use tokio::task::JoinHandle;
 use windlass_engine::RunId;
 
-/// Reads answers from the terminal beside the event loop. While a person thinks, a paused clock stands still.
+/// Reads answers from the terminal off the event loop. A paused clock does not advance during a prompt.
 #[derive(Default)]
 pub(crate) struct GatePrompt {
-    /// A read that is under way; it cannot be broken off, so the next question takes it over.
+    /// A pending read. It can't be cancelled, so the next prompt reuses it.
     reading: Option<JoinHandle<Option<String>>>,
     question: Option<(RunId, String)>,
 }
 
-/// What a person said.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum GateReply {
-    /// The gate is approved, for a reason.
+    /// With an optional reason.
     Approve(Option<String>),
-    /// The gate is rejected, for a reason.
+    /// With an optional reason.
     Reject(Option<String>),
     /// Nothing is decided now.
     Later,
-    /// It was not understood.
     Unclear,
 }
 
 impl GatePrompt {
-    /// The gate that a person is being asked about.
+    /// The gate being prompted for.
     pub(crate) fn question(&self) -> Option<&(RunId, String)> {
         self.question.as_ref()
     }
 
-    /// Begins to wait for an answer.
     pub(crate) fn ask(&mut self, run: RunId, gate: &str) {
         self.question = Some((run, gate.to_owned()));
         self.reading.get_or_insert_with(|| tokio::task::spawn_blocking(read_line));
@@ -46,7 +43,7 @@ impl GatePrompt {
         let (Some(reading), true) = (&mut self.reading, self.question.is_some()) else { return std::future::pending().await };
         let line = reading.await.ok().flatten();
         self.reading = None;
-        // A terminal that has gone decides nothing.
+        // A closed terminal is not a decision.
         line.map_or(GateReply::Later, |line| understand(&line))
     }
 }
@@ -59,7 +56,7 @@ fn read_line() -> Option<String> {
     }
 }
 
-/// `y`, `n` or `l`, and perhaps a reason after it.
+/// Parses `y`, `n` or `l`, with an optional reason.
 fn understand(line: &str) -> GateReply {
     let (word, reason) = line.trim().split_once(char::is_whitespace).unwrap_or((line.trim(), ""));
     let reason = Some(reason.trim()).filter(|reason| !reason.is_empty()).map(str::to_owned);

@@ -11,15 +11,14 @@ use crate::live::feed::{Feed, RequestSink};
 use crate::live::notify::Notifier;
 use crate::live::view::{LiveView, WatchEnd};
 
-/// Shows a run until it needs nothing more from its worker, the worker stops, or the person leaves. Returns how the run then stands; nothing
-/// if the journal has no such run.
+/// Shows a run until it no longer needs its worker, the worker stops, or the user detaches. Returns its last state, or `None` if the journal has no such run.
 ///
 /// # Errors
 /// When no worker holds the journal in `dir`.
 pub(crate) async fn watch_remote(app: &App, dir: &Path, run: RunId) -> Result<(WatchEnd, Option<OpenRun>), Failure> {
     let clock = app.clock();
     let watch = Remote::connect(dir).await?.watch().await?;
-    // Asked for once the stream is open: a wait that has nothing new to report would stay blank.
+    // Fetched after the stream opens; otherwise a wait with no new progress would stay blank.
     let progress = Remote::connect(dir).await?.progress().await?;
     let mut live = LiveView::new(&app.ui, dir, clock.clone(), Some(run))
         .with_progress(progress)

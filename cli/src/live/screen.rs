@@ -7,7 +7,7 @@ use console::Term;
 use crate::live::canvas::Canvas;
 use crate::output::ui::Ui;
 
-/// The region and the lines that it has now.
+/// The region and its current lines.
 pub(crate) struct Screen {
     term: Term,
     drawn: Vec<String>,
@@ -20,12 +20,12 @@ impl Screen {
         Self { term: Term::stderr(), drawn: Vec::new(), columns: 0 }
     }
 
-    /// The columns that there are now; the window may have changed.
+    /// The current width; the window may have been resized.
     pub(crate) fn columns(&self) -> usize {
         usize::from(self.term.size().1).max(20)
     }
 
-    /// The room that there is now.
+    /// A canvas of the current size.
     pub(crate) fn canvas(&self, ui: &Ui) -> Canvas {
         Canvas::new(ui, self.columns() - 1, usize::from(self.term.size().0).max(6))
     }
@@ -36,7 +36,7 @@ impl Screen {
         if lines == self.drawn && columns == self.columns {
             return;
         }
-        // The cursor is hidden within the write alone: a process that is stopped or killed leaves it visible.
+        // Hide the cursor only within this write, so a stopped or killed process leaves it visible.
         let mut text = format!("\x1b[?25l{}", self.top(columns));
         for line in &lines {
             text.push_str(line);
@@ -47,26 +47,26 @@ impl Screen {
         (self.drawn, self.columns) = (lines, columns);
     }
 
-    /// Takes the region away, for something that stays.
+    /// Erases the region to make way for permanent output.
     pub(crate) fn clear(&mut self) {
         let text = format!("{}\x1b[J", self.top(self.columns()));
         self.write(&text);
         self.drawn.clear();
     }
 
-    /// Leaves the region as it stands; the next one begins below it.
+    /// Leaves the region on screen; the next one starts below it.
     pub(crate) fn leave(&mut self) {
         self.drawn.clear();
     }
 
-    /// Moves to the top of the region. A window that was made narrower has broken its lines.
+    /// Moves to the top of the region, allowing for lines wrapped by a narrowed window.
     fn top(&self, columns: usize) -> String {
         let rows: usize = self.drawn.iter().map(|line| rows(line, columns)).sum();
         if rows == 0 { String::new() } else { format!("\x1b[{rows}A\r") }
     }
 
     fn write(&mut self, text: &str) {
-        // A terminal that has gone shows nothing; the run goes on.
+        // The run continues if the terminal is gone.
         let _ = self.term.write_all(text.as_bytes());
         let _ = self.term.flush();
     }

@@ -1,10 +1,9 @@
-//! What the terminal and the system tell a process that shows a run.
+//! Signal handling for the live view.
 
 use rustix::process::Signal as Number;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use windlass_runner::{Failure, FailureClass};
 
-/// What arrived.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ProcessSignal {
     /// Ctrl-C or SIGTERM.
@@ -21,7 +20,6 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// Begins to listen.
     pub(crate) fn new() -> Result<Self, Failure> {
         let listen = |kind: SignalKind| {
             signal(kind).map_err(|e| Failure::new(FailureClass::Failed, format!("can't listen for signals: {e}"), "retry"))
@@ -30,7 +28,6 @@ impl Signals {
         Ok(Self { int: listen(SignalKind::interrupt())?, term: listen(SignalKind::terminate())?, cont: listen(cont)? })
     }
 
-    /// The next one.
     pub(crate) async fn next(&mut self) -> ProcessSignal {
         tokio::select! {
             _ = self.int.recv() => ProcessSignal::Stop,

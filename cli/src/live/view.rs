@@ -1,4 +1,4 @@
-//! Watching runs: news in, frames or lines out, and a person's answers back.
+//! Watches runs: turns updates into frames or lines, and sends the user's answers back.
 
 mod gates;
 
@@ -30,26 +30,25 @@ use crate::render::logbook::Logbook;
 pub(crate) enum WatchEnd {
     /// The worker is done, or the watched run needs nothing more from it.
     Settled,
-    /// A person broke it off.
+    /// The user interrupted it.
     Interrupted,
 }
 
-/// A no that is not confirmed yet, with its reason.
+/// An unconfirmed rejection and its reason.
 struct Rejection(Option<String>);
 
-/// A frame is drawn so often at the most: faster is not seen.
+/// Minimum interval between frames; faster is imperceptible.
 const FRAME: Duration = Duration::from_millis(66);
 
-/// How often the pace of a run is printed.
+/// Interval between progress lines.
 const PACE: Duration = Duration::from_secs(5);
 
-/// Where lines are printed, a run that needs a person says so again after this long.
+/// In line mode, the reminder interval for a run that needs attention.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(3600);
 
-/// A window is looked at this often, for durations that grow and a size that changed.
+/// Redraw interval, for growing durations and window resizes.
 const TICK: Duration = Duration::from_secs(1);
 
-/// The view of what is going on.
 pub(crate) struct LiveView<'a> {
     ui: &'a Ui,
     journal: Option<JournalView>,
@@ -60,26 +59,25 @@ pub(crate) struct LiveView<'a> {
     screen: Option<Screen>,
     logbooks: BTreeMap<RunId, Logbook>,
     printed: BTreeMap<(RunId, CommandId), Printed>,
-    /// Why runs need a person, and when that was said last.
+    /// Why each run needs attention, and when that was last reported.
     called: BTreeMap<RunId, (String, Timestamp)>,
-    /// What attempts reported before the watching began.
+    /// Progress reported before the watch started.
     earlier: Vec<Progress>,
     prompt: GatePrompt,
-    /// A person said no at the gate in question, for this reason, and is asked whether the run shall end.
+    /// A rejection of the current gate, awaiting confirmation that the run should end.
     rejecting: Option<Rejection>,
     drawn_at: Option<Instant>,
-    /// Whether time passes by itself between two news, so that a frame grows old.
+    /// Whether time passes between updates, so that frames go stale.
     ticks: bool,
-    /// While the past is read: it is not told again.
+    /// Suppresses output while reading past records.
     quiet: bool,
-    /// When the pace of a run was printed last, if that stands for its log.
+    /// When progress was last printed, if progress lines replace the log.
     paced_at: Option<Instant>,
-    /// Calls a person who is not looking.
     notifier: Option<Notifier>,
 }
 
 impl<'a> LiveView<'a> {
-    /// An empty stage. `dir` is the journal, to read what was missed.
+    /// `dir` is the journal, for reading missed records.
     pub(crate) fn new(ui: &'a Ui, dir: &std::path::Path, clock: Arc<dyn Clock>, focus: Option<RunId>) -> Self {
         Self {
             ui,
@@ -102,7 +100,7 @@ impl<'a> LiveView<'a> {
         }
     }
 
-    /// A person who is not looking is called when one is needed.
+    /// Sends notifications when a run needs attention.
     #[must_use]
     pub(crate) fn notifying(mut self, notifier: Notifier) -> Self {
         self.notifier = Some(notifier);
@@ -118,7 +116,7 @@ impl<'a> LiveView<'a> {
         }
     }
 
-    /// Lets the commands end that call a person, within their limit.
+    /// Waits for notification commands, up to their timeout.
     pub(crate) async fn notified(&mut self) {
         if let Some(notifier) = &mut self.notifier {
             for line in notifier.finish().await {
@@ -127,14 +125,14 @@ impl<'a> LiveView<'a> {
         }
     }
 
-    /// Knows from the start what attempts reported last.
+    /// Seeds the view with the latest progress.
     #[must_use]
     pub(crate) fn with_progress(mut self, progress: Vec<Progress>) -> Self {
         self.earlier = progress;
         self
     }
 
-    /// Time jumps from news to news: nothing to redraw in between, and a log of months would pass in seconds.
+    /// Virtual time: nothing to redraw between updates, and months of log would scroll by in seconds.
     #[must_use]
     pub(crate) fn virtual_time(mut self) -> Self {
         self.ticks = false;
@@ -142,7 +140,7 @@ impl<'a> LiveView<'a> {
         self
     }
 
-    /// Prints how far a run has come, now and then, where neither a frame nor a log shows it.
+    /// Prints progress periodically when neither a frame nor a log shows it.
     fn pace(&mut self) {
         let is_due = self.paced_at.is_some_and(|at| at.elapsed() >= PACE);
         if !is_due || self.screen.is_some() {
@@ -225,12 +223,12 @@ impl<'a> LiveView<'a> {
         Ok(ending)
     }
 
-    /// A run as the stage saw it last.
+    /// The last known state of a run.
     pub(crate) fn view(&self, run: RunId) -> Option<&RunView> {
         self.boards.get(&run).map(|board| &board.view)
     }
 
-    /// Prints a line that stays, above what is drawn.
+    /// Prints a permanent line above the frame.
     pub(crate) fn print(&mut self, line: &str) {
         if let Some(screen) = &mut self.screen {
             screen.clear();
@@ -239,7 +237,7 @@ impl<'a> LiveView<'a> {
         self.ui.info(line);
     }
 
-    /// Reads what happened before, or what was missed, from the journal.
+    /// Reads earlier or missed records from the journal.
     fn catch_up(&mut self) {
         let Some(journal) = &self.journal else { return };
         let runs: Vec<RunId> = match self.focus {
@@ -308,7 +306,7 @@ impl<'a> LiveView<'a> {
         self.screen.is_none() && self.paced_at.is_none()
     }
 
-    /// Notices when a run begins to need a person. A frame shows it; where lines are printed, it is said now and every hour.
+    /// Detects when a run needs attention. A frame shows this; line mode prints it at once and then hourly.
     fn flag_needed_input(&mut self) {
         let now = self.clock.now();
         for (run, board) in &self.boards {
@@ -346,7 +344,7 @@ impl<'a> LiveView<'a> {
         self.drawn_at = Some(Instant::now());
     }
 
-    /// After Ctrl-Z and `fg` other things stand where the frame was, or the question.
+    /// After Ctrl-Z and `fg`, other output has displaced the frame or prompt.
     fn continued(&mut self) {
         if let Some(screen) = &mut self.screen {
             screen.leave();
@@ -383,7 +381,7 @@ impl<'a> LiveView<'a> {
                 self.on_event(WorkerEvent::Update(update));
             }
         }
-        // What was recorded while winding down was told to nobody.
+        // Records written during shutdown were not broadcast.
         self.catch_up();
     }
 

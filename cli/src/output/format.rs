@@ -1,4 +1,4 @@
-//! Times and durations in words.
+//! Formats times and durations.
 
 use std::time::Duration;
 
@@ -6,12 +6,12 @@ use windlass_engine::{Effect, Timestamp};
 
 use crate::output::printable::visible;
 
-/// Reads a duration: `90m`, `4 hours`, `1d12h`.
+/// Parses a duration: `90m`, `4 hours`, `1d12h`.
 pub(crate) use windlass_activities::parse::duration as parse_duration;
 
 /// Text that grows line by line.
 pub(crate) trait PushLine {
-    /// Adds a line and its end.
+    /// Appends a line and a newline.
     fn line(&mut self, line: impl AsRef<str>);
 }
 
@@ -44,12 +44,12 @@ pub(crate) fn elapsed(length: Duration) -> String {
     if hours == 0 { format!("{minutes}:{seconds:02}") } else { format!("{hours}:{minutes:02}:{seconds:02}") }
 }
 
-/// What was there before a temporary change: ` (was 3)`; nothing where that goes without saying.
+/// The value before a temporary change: ` (was 3)`. Empty if obvious.
 pub(crate) fn was(prior: &windlass_engine::Json) -> String {
     if ["null", "false"].contains(&prior.as_str()) { String::new() } else { format!(" (was {prior})") }
 }
 
-/// What an unknown end of a step means for its repetition.
+/// Describes whether a step with an unknown outcome can be repeated.
 pub(crate) const fn effect(effect: Effect) -> &'static str {
     match effect {
         Effect::Observe => "read-only",
@@ -60,7 +60,7 @@ pub(crate) const fn effect(effect: Effect) -> &'static str {
     }
 }
 
-/// A time for programs: RFC 3339, UTC.
+/// Always in UTC.
 pub(crate) fn rfc3339(at: Timestamp) -> String {
     at.to_string()
 }

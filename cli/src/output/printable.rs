@@ -1,17 +1,16 @@
-//! Text on its way to a terminal. Any part of it may come from a cluster, a file or another person, so all of it stays text.
+//! Escapes terminal output, since any of it may come from a cluster, a file or another user.
 
 use std::fmt::{self, Write as _};
 
 use console::Style;
 
-/// A text with more characters is cut to half of this, so that it is not cut again once it is indented.
+/// Longer text is truncated to half this many characters, so that indenting does not truncate it again.
 pub(crate) const LONGEST: usize = 16_000;
 
 /// Marks a line that continues the text above it, or is quoted.
 pub(crate) const GUTTER: &str = "| ";
 
-/// One item of output: control characters and invisible marks are spelled out, the length is bounded, and what follows a line break is
-/// indented behind a [`GUTTER`], where it can't pass for a line of ours.
+/// Escapes control and invisible characters and bounds the length. Continuation lines are indented after a [`GUTTER`], so they can't pass for our own output.
 pub(crate) fn visible(text: &str) -> String {
     let length = text.chars().count();
     let kept = if length > LONGEST { LONGEST / 2 } else { length };
@@ -32,12 +31,12 @@ pub(crate) fn visible(text: &str) -> String {
     shown
 }
 
-/// Direction marks, characters without width, line separators and tags.
+/// Direction marks, zero-width characters, line separators and tags.
 fn is_invisible(letter: char) -> bool {
     matches!(u32::from(letter), 0x061c | 0x200b..=0x200f | 0x2028..=0x202e | 0x2060..=0x206f | 0xfeff | 0xe_0000..=0xe_007f)
 }
 
-/// The lines of a recorded text, such as a gate's, each behind a [`GUTTER`].
+/// Prefixes each line of a recorded text, such as a gate's, with a [`GUTTER`].
 pub(crate) fn quoted(text: &str) -> Vec<String> {
     visible(&format!("\n{text}")).lines().skip(1).map(|line| line.trim().to_owned()).collect()
 }
@@ -47,17 +46,16 @@ pub(crate) fn quoted(text: &str) -> Vec<String> {
 pub(crate) struct Printable(String);
 
 impl Printable {
-    /// Lines that were laid out by us.
+    /// Wraps lines that we formatted.
     pub(crate) fn of(lines: &str) -> Self {
         Self(lines.split('\n').map(visible).collect::<Vec<_>>().join("\n"))
     }
 
-    /// Adds lines that were laid out by us.
+    /// Appends lines that we formatted.
     pub(crate) fn plain(self, lines: &str) -> Self {
         self.then(&Self::of(lines))
     }
 
-    /// Adds a text in a style.
     pub(crate) fn styled(self, text: &str, style: &Style) -> Self {
         Self(self.0 + &style.apply_to(visible(text)).to_string())
     }

@@ -1,4 +1,4 @@
-//! One line on the terminal that says what is being read, and goes away.
+//! A transient terminal line that shows the current read.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -7,7 +7,7 @@ use windlass_cluster::Cluster;
 
 use crate::output::ui::Ui;
 
-/// Shows each read of a cluster until it is dropped. Nothing of it when stderr is no terminal.
+/// Shows each cluster read until dropped. Silent unless stderr is a terminal.
 #[must_use]
 pub(crate) struct ReadProgress {
     line: Arc<Mutex<Option<Term>>>,
@@ -21,7 +21,7 @@ impl ReadProgress {
             if let Some(term) = &*shown.lock().unwrap_or_else(PoisonError::into_inner) {
                 let text = format!("reading {}", call.resource);
                 let width = usize::from(term.size().1).saturating_sub(1);
-                // A terminal that has gone away misses nothing.
+                // Ignore a closed terminal.
                 let _ = term.clear_line().and_then(|()| term.write_str(&truncate_str(&text, width, "…")));
             }
         });

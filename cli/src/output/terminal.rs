@@ -1,10 +1,9 @@
-//! The terminal that the program was started from, whatever its streams are.
+//! The controlling terminal, regardless of redirection.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};
 
-/// Writes a line to a stream, or to the terminal if nothing reads the stream any more: Ctrl-C ends the `tee` behind a pipe first, and what
-/// to type next is said after that.
+/// Writes a line to a stream, or to the terminal on a broken pipe. Ctrl-C kills a downstream `tee` before the next command is printed.
 pub(crate) fn print(line: &str, stream: &mut dyn Write) {
     print_or(line, stream, || OpenOptions::new().write(true).open("/dev/tty"));
 }

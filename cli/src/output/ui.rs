@@ -1,4 +1,4 @@
-//! Where words go: stdout is data, stderr is talk; no colour and no drawing when not a terminal.
+//! Output: data on stdout, messages on stderr. No colour or drawing without a terminal.
 
 use std::io::{IsTerminal, Write};
 
@@ -24,7 +24,7 @@ pub(crate) enum Format {
     Yaml,
 }
 
-/// How much is said besides data and errors.
+/// Verbosity, apart from data and errors.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) enum Detail {
     /// `--quiet`: results, questions and errors.
@@ -35,20 +35,19 @@ pub(crate) enum Detail {
     Verbose,
 }
 
-/// The two streams, and what may be done with them.
+/// Stdout and stderr, and their capabilities.
 #[derive(Clone, Debug)]
 pub(crate) struct Ui {
     pub(crate) format: Format,
     detail: Detail,
     /// Whether stderr is a terminal that may be drawn on.
     pub(crate) draws: bool,
-    /// Whether a person can be asked.
+    /// Whether the user can be prompted.
     pub(crate) asks: bool,
     out: Stream,
     err: Stream,
 }
 
-/// One of the two streams.
 #[derive(Clone, Debug)]
 struct Stream {
     term: Term,
@@ -56,7 +55,7 @@ struct Stream {
 }
 
 impl Ui {
-    /// Looks at the streams and the environment.
+    /// Detects capabilities from the streams and the environment.
     pub(crate) fn new(format: Format, detail: Detail, colour: bool) -> Self {
         let colour = colour && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
         let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
@@ -67,7 +66,6 @@ impl Ui {
         Self { format, detail, draws, asks: attended && std::io::stdin().is_terminal(), out, err }
     }
 
-    /// Whether details were asked for (`--verbose`).
     pub(crate) fn verbose(&self) -> bool {
         self.detail == Detail::Verbose
     }
@@ -77,7 +75,7 @@ impl Ui {
         self.detail == Detail::Quiet
     }
 
-    /// Writes lines for people to stdout.
+    /// Writes human-readable lines to stdout.
     pub(crate) fn data(&self, lines: &str) -> Result<(), Failure> {
         self.styled(&Printable::of(lines))
     }
@@ -91,12 +89,12 @@ impl Ui {
         self.data(&format!("\n{}\n", wrap(headline, usize::from(columns), 2).join("\n")))
     }
 
-    /// Writes lines in colours to stdout.
+    /// Writes coloured lines to stdout.
     pub(crate) fn styled(&self, lines: &Printable) -> Result<(), Failure> {
         self.exact(&lines.to_string())
     }
 
-    /// Writes what programs read to stdout, unchanged. A reader that has gone (`| head`) ends the program quietly.
+    /// Writes machine-readable output to stdout unchanged. Exits quietly on a broken pipe (`| head`).
     pub(crate) fn exact(&self, text: &str) -> Result<(), Failure> {
         let mut out = &self.out.term;
         match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -110,7 +108,7 @@ impl Ui {
         }
     }
 
-    /// Writes a value to stdout in the structured format that was asked for; as JSON if it was a table.
+    /// Writes a value to stdout in the requested format; the table format falls back to JSON.
     pub(crate) fn value<T: Serialize>(&self, value: &T) -> Result<(), Failure> {
         match self.format {
             Format::Yaml => self.yaml(value),
@@ -133,12 +131,12 @@ impl Ui {
         }
     }
 
-    /// Writes a line to stderr, with `--quiet` too: a result, a question and what it is about, an error.
+    /// Writes a line to stderr even with `--quiet`: a result, a prompt and its context, or an error.
     pub(crate) fn notice(&self, line: &str) {
         self.page(&visible(line));
     }
 
-    /// Writes lines that were laid out by us to stderr, with `--quiet` too.
+    /// Writes preformatted lines to stderr, even with `--quiet`.
     pub(crate) fn page(&self, lines: &str) {
         self.print(&Printable::of(lines));
     }
@@ -147,7 +145,7 @@ impl Ui {
         terminal::print(&lines.to_string(), &mut &self.err.term);
     }
 
-    /// Writes sentences to stderr as [`notice`](Self::notice) does, broken between words where a terminal would break them anywhere.
+    /// Writes prose to stderr even with `--quiet`, word-wrapped on a terminal.
     pub(crate) fn prose(&self, text: &str) {
         let width = self.err.term.is_term().then(|| usize::from(self.err.term.size().1));
         for line in &wrap(text, width.unwrap_or(usize::MAX), 2) {
@@ -155,9 +153,9 @@ impl Ui {
         }
     }
 
-    /// Writes what an answer is typed behind.
+    /// Writes an input prompt.
     pub(crate) fn prompt(&self, text: &'static str) {
-        // Without a terminal nobody is asked.
+        // There are no prompts without a terminal.
         let _ = self.err.term.write_str(text).and_then(|()| self.err.term.flush());
     }
 
@@ -168,7 +166,7 @@ impl Ui {
         }
     }
 
-    /// Asks the person at the terminal; only a clear yes is one. Reads beside the event loop, so that Ctrl-C works.
+    /// Prompts for confirmation; only an explicit yes counts. Reads off the event loop, so Ctrl-C works.
     pub(crate) async fn confirm(&self, question: &str) -> bool {
         self.notice(question);
         let read = tokio::task::spawn_blocking(|| {
@@ -179,7 +177,7 @@ impl Ui {
         read.await.unwrap_or(false)
     }
 
-    /// Prints an error and the way out of it.
+    /// Prints an error and its suggested fix.
     pub(crate) fn fail(&self, failure: &Failure) {
         let red = self.on_err(Style::new().red().bold());
         let width = self.err.term.is_term().then(|| usize::from(self.err.term.size().1));
@@ -188,17 +186,17 @@ impl Ui {
         self.notice(&format!("next: {}", scrub(&failure.next)));
     }
 
-    /// A style that holds on stdout only if that shows colours.
+    /// Applies the style only if stdout supports colour.
     pub(crate) fn on_out(&self, style: Style) -> Style {
         style.force_styling(self.out.coloured)
     }
 
-    /// A style that holds on stderr only if that shows colours.
+    /// Applies the style only if stderr supports colour.
     pub(crate) fn on_err(&self, style: Style) -> Style {
         style.for_stderr().force_styling(self.err.coloured)
     }
 
-    /// The columns of the terminal behind stdout; `None` when it is none, so that nothing is cut.
+    /// Terminal width of stdout; `None` without a terminal, so nothing is truncated.
     pub(crate) fn out_width(&self) -> Option<usize> {
         self.out.term.is_term().then(|| usize::from(self.out.term.size().1))
     }

@@ -1,4 +1,4 @@
-//! The arguments of the changes of ovn-central's members.
+//! Arguments for ovn-central membership changes.
 
 use windlass_cluster::NodeName;
 use windlass_cluster::hosts::HostAccess;
@@ -60,7 +60,7 @@ impl CentralTermsArgs {
     }
 }
 
-/// Whether a text is a login name, and nothing that `ssh` would take for an option or a host.
+/// Whether this is a login name that `ssh` can't mistake for an option or a host.
 pub(super) fn is_login(user: &str) -> bool {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
     user.chars().next().is_some_and(|first| first.is_ascii_alphabetic() || first == '_') && user.chars().all(plain)

@@ -1,4 +1,4 @@
-//! The workflows as the command line knows them: their arguments, and the way from arguments to a plan and an input.
+//! Workflow arguments, and their conversion to a plan and an input.
 
 mod central;
 mod network;
@@ -56,7 +56,7 @@ pub(crate) enum ManualProcedure {
 }
 
 impl ManualProcedure {
-    /// The workflow that goes on with it.
+    /// The workflow that continues it.
     pub(crate) fn procedure(&self) -> Procedure {
         match self {
             Self::SdnToOvn(args) => Procedure::SdnToOvn(args.map(ManualArgs::to_ovn)),
@@ -116,7 +116,7 @@ impl Procedure {
         }
     }
 
-    /// Fills in what a rehearsal need not be told, and keeps it from asking anything outside of the simulated cluster.
+    /// Fills in rehearsal defaults and prevents requests outside the simulated cluster.
     pub(crate) fn for_cluster_at(&mut self, version: &str) {
         match self {
             Self::EusUpdate(args) => {
@@ -141,7 +141,7 @@ impl Procedure {
         }
     }
 
-    /// The run's input as far as the arguments tell it.
+    /// The part of the input that the arguments determine.
     pub(crate) fn input(&self) -> Result<WorkflowInput, Failure> {
         let input = match self {
             Self::EusUpdate(args) => args.input().map(WorkflowInput::Eus),
@@ -157,7 +157,7 @@ impl Procedure {
         Ok(input)
     }
 
-    /// Which products on top of the platform a person wants to be asked about, if they said so.
+    /// Whether the user listed the layered products to be prompted about.
     pub(crate) fn names_layered(&self) -> bool {
         match self {
             Self::EusUpdate(args) => args.terms.names_layered(),
@@ -171,7 +171,7 @@ impl Procedure {
         }
     }
 
-    /// Makes a simulated cluster one that it is for.
+    /// Adapts a simulated cluster to this workflow.
     pub(crate) fn suit(&self, shape: &mut ClusterShape) {
         match self {
             Self::OvnCentralRemove(_) | Self::OvnCentralAdd(_) | Self::OvnCentralReplace(_) => {
@@ -191,7 +191,7 @@ impl Procedure {
     }
 }
 
-/// The networks that can have something leave the cluster have it in a rehearsal.
+/// Rehearsals include egress on networks that support it.
 fn suit_network(shape: &mut ClusterShape, needs_openstack: bool) {
     shape.egress = true;
     if needs_openstack {
@@ -206,7 +206,7 @@ impl Procedure {
         Ok(prepared)
     }
 
-    /// An EUS update goes to the newest release of its channel: another one that was typed in full is not replaced silently.
+    /// An EUS update targets its channel's newest release. Refuses a different explicit version rather than silently replacing it.
     fn refuse_other_release(&self, outline: &Outline) -> Result<(), Failure> {
         let Self::EusUpdate(args) = self else { return Ok(()) };
         let typed = args.to.as_deref().and_then(|to| parse::version(to).ok()).map(|version| version.to_string());
@@ -226,13 +226,13 @@ const LEAVES: &str = "control-plane-2";
 /// The node that joins in a rehearsal.
 const JOINS: &str = "worker-0";
 
-/// Reads a number of days: `60`, `60d`, `8 weeks`.
+/// Parses a number of days: `60`, `60d`, `8 weeks`.
 fn days(text: &str) -> Result<u32, String> {
     let days = text.trim().parse().ok().or_else(|| u32::try_from(parse::duration(text).ok()?.as_secs() / 86_400).ok());
     days.filter(|days| *days > 0).ok_or_else(|| format!("{text:?} is not a number of days, as in 60"))
 }
 
-/// What stands for the newest release.
+/// Keyword for the newest release.
 const LATEST: &str = "latest";
 
 impl EusUpdateArgs {

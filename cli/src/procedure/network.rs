@@ -1,4 +1,4 @@
-//! The arguments of the migrations from one network plugin to another.
+//! Arguments for network plugin migrations.
 
 use std::str::FromStr;
 
@@ -13,10 +13,10 @@ use windlass_workflows::network_migration::NetworkMigration;
 use super::central::is_login;
 use crate::args::calendar::CalendarArgs;
 
-/// The vendor's own variable for how long the operators may take to be well.
+/// The vendor's variable for how long operators may take to become healthy.
 const TIMEOUT: &str = "OVN_SDN_MIGRATION_TIMEOUT";
 
-/// The variable by which OpenStack's own tools are told a cloud's name, and the name without it.
+/// The cloud name variable of the OpenStack tools, and the default name.
 const CLOUD: &str = "OS_CLOUD";
 const DEFAULT_CLOUD: &str = "openstack";
 
@@ -280,7 +280,7 @@ impl CommonArgs {
         matches!(self.reboot_by(), Ok(RebootMethod::OpenStack { .. }))
     }
 
-    /// Like the vendor's script, which takes `1200s` and does not take `0s` at its word.
+    /// Like the vendor's script, accepts `1200s` and treats `0s` as unset.
     fn health_seconds(&self) -> Result<Option<u64>, Failure> {
         let Some(text) = self.health_timeout.as_deref().filter(|text| !text.is_empty()) else { return Ok(None) };
         let bad = |error| {
@@ -295,7 +295,7 @@ impl CommonArgs {
     }
 }
 
-/// The cloud that OpenStack's own tools would take.
+/// The cloud that the OpenStack tools would use.
 fn usual_cloud() -> String {
     std::env::var(CLOUD).ok().filter(|name| !name.is_empty()).unwrap_or_else(|| DEFAULT_CLOUD.to_owned())
 }

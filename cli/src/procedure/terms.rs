@@ -1,4 +1,4 @@
-//! What is settled for an update on the command line, besides where it goes.
+//! Command-line settings of an update, other than its target.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -20,7 +20,6 @@ use crate::args::calendar::CalendarArgs;
 use crate::files::text_file;
 use crate::output::format;
 
-/// The heading of these options.
 const TERMS: &str = "When and how";
 
 /// The terms of an update.
@@ -73,12 +72,12 @@ pub(crate) struct TermsArgs {
 }
 
 impl TermsArgs {
-    /// Whether the person said which products they want to be asked about.
+    /// Whether the user listed the layered products to be prompted about.
     pub(crate) fn names_layered(&self) -> bool {
         !self.pause_for.is_empty()
     }
 
-    /// The terms as far as the command line tells them.
+    /// The terms given on the command line.
     pub(crate) fn terms(&self) -> Result<Terms, Failure> {
         let probes = self.asked(self.probes.as_deref().map(read_probes).transpose()?.unwrap_or_default());
         refuse_missing_programs(&probes)?;
@@ -105,7 +104,7 @@ impl TermsArgs {
         })
     }
 
-    /// Each in the name of who is at the keyboard.
+    /// Each is attributed to the current user.
     fn accepted_checks(&self) -> Result<Vec<AcceptedCheck>, Failure> {
         let mut accepted: Vec<AcceptedCheck> = Vec::new();
         for name in &listed(&self.accept_check) {
@@ -131,7 +130,7 @@ impl TermsArgs {
         if self.simulated { rehearsal_probes(probes) } else { probes }
     }
 
-    /// What a person expects; zero stands for what they left open.
+    /// The user's estimates; zero means unspecified.
     fn expectations(&self) -> Result<Option<Estimates>, Failure> {
         if self.expect_hop.is_none() && self.expect_node.is_none() {
             return Ok(None);
@@ -175,7 +174,7 @@ fn whole(path: &Path) -> String {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string()
 }
 
-/// Who names a bound is taken to see half of it in one of two cases.
+/// Treats the user's bound as P90, and half of it as P50.
 fn half_of(most: Duration) -> Spread {
     Spread { p50_seconds: most.as_secs().div_ceil(2), p90_seconds: most.as_secs() }
 }

@@ -1,4 +1,4 @@
-//! A calendar as it was understood: the windows ahead, in the time of their own zone with UTC beside, and every blackout.
+//! Renders a parsed calendar: upcoming windows in their own zone and in UTC, and every blackout.
 
 use chrono::TimeDelta;
 use serde_json::{Value, json};
@@ -7,12 +7,11 @@ use windlass_engine::Timestamp;
 
 use crate::output::format::{self, PushLine as _};
 
-/// What a calendar has ahead.
 #[derive(PartialEq, Debug)]
 enum CalendarRow<'a> {
     /// Work is allowed.
     Open(Window),
-    /// A blackout, which takes away so many of the windows that are shown, or parts of them.
+    /// A blackout, and how many of the shown windows it removes or shortens.
     Closed(&'a Blackout, usize),
 }
 
@@ -25,8 +24,7 @@ pub(crate) struct Planned {
     pub(crate) placement: Placement,
 }
 
-/// The calendar in a line, the next windows with the steps that fall into them, every blackout that is not over, and a word if
-/// no window is ahead. There are as many windows as asked for, and more if a step falls into a later one.
+/// A summary line, upcoming windows with their steps, all remaining blackouts, and a note if there is no window. Shows more than `windows` if a step falls into a later one.
 pub(crate) fn text(calendar: &Calendar, now: Timestamp, windows: usize, steps: &[Planned]) -> String {
     let mut text = format!("maintenance windows, in {} time: {}\n", calendar.zone, calendar.summary());
     let rows = rows(calendar, now, windows, steps);
@@ -60,7 +58,7 @@ impl CalendarRow<'_> {
     }
 }
 
-/// The next windows with their steps, and the blackouts, for programs.
+/// The next windows with their steps, and the blackouts, as JSON.
 pub(crate) fn value(calendar: &Calendar, now: Timestamp, windows: usize, steps: &[Planned]) -> Value {
     let rows = rows(calendar, now, windows, steps);
     let open = rows.iter().filter_map(|row| match row {
@@ -107,7 +105,7 @@ fn rows<'a>(calendar: &'a Calendar, now: Timestamp, windows: usize, steps: &[Pla
             }
         }
     }
-    // All of them, so that a person sees the days that were understood.
+    // Show all, so the user can verify the parsed dates.
     let today = calendar.local(now).date_naive();
     let is_shown = |rows: &[CalendarRow], blackout: &Blackout| {
         rows.iter().any(|row| matches!(row, CalendarRow::Closed(shown, _) if *shown == blackout))
@@ -129,7 +127,7 @@ fn columns(calendar: &Calendar, now: Timestamp, row: &CalendarRow) -> [String; 4
     match row {
         CalendarRow::Open(window) => {
             let (begins, ends) = (calendar.local(window.begins), calendar.local(window.ends));
-            // After six days the name of a day is that of another one.
+            // After six days a weekday name is ambiguous.
             let end = if ends - begins < TimeDelta::days(6) { "%a %H:%M" } else { "%a %Y-%m-%d %H:%M" };
             let local = format!("{} to {}", begins.format("%a %Y-%m-%d %H:%M"), ends.format(end));
             let [begins_utc, ends_utc] = [window.begins, window.ends].map(|at| at.to_datetime().format("%m-%d %H:%M"));
@@ -192,7 +190,7 @@ mod tests {
         [("infra", 3), ("canary", 4), ("worker", 5)].map(place).into()
     }
 
-    /// Catches: a freeze that was read as its first day is shown nowhere.
+    /// Catches: a freeze misparsed as only its first day is never shown.
     #[test]
     fn every_blackout_ahead_is_shown() {
         let blackouts = ["2026-12-24 - 2027-01-02 year end", "2026-12-09 audit", "2026-11-27 over", "2027-03-01"];

@@ -1,4 +1,4 @@
-//! What holds a run up: one idea for `explain`, `status` and the live view.
+//! Finds what blocks a run. Shared by `explain`, `status` and the live view.
 
 use std::time::Duration;
 
@@ -11,65 +11,64 @@ use windlass_workflows::{PlannedStep, WINDOW_SIGNAL};
 
 use crate::output::format;
 
-/// What is known of a run at one moment.
+/// A run's state at one moment.
 #[derive(Clone, Copy)]
 pub(crate) struct Situation<'a> {
     pub(crate) view: &'a RunView,
-    /// What the attempts in flight reported last.
+    /// The latest progress of in-flight attempts.
     pub(crate) progress: &'a [Progress],
-    /// What the plan expects.
     pub(crate) planned: &'a [PlannedStep],
     pub(crate) now: Timestamp,
 }
 
-/// When a run is done, as far as its plan tells.
+/// A run's estimated completion, based on its plan.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum TimeRemaining {
-    /// The plan says nothing.
+    /// No estimate is available.
     Unknown,
-    /// After so long, in one of two cases.
+    /// Median time remaining.
     Left(Duration),
-    /// A step takes longer than planned by so much, and nothing tells when it ends.
+    /// A step is overdue by this much, so its end is unknown.
     Overdue(Duration),
 }
 
-/// A step is late once it takes longer than planned by a quarter, and by this much.
+/// A step is late once it exceeds its estimate by both 25% and this much.
 const TOLERANCE: Duration = Duration::from_secs(2 * 60);
 
-/// Shorter steps have no pace.
+/// Shorter steps are not compared with the plan.
 const SHORT: u64 = 60;
 
-/// A problem that lasts this long does not pass by itself: a pod that ends slowly has ended by then.
+/// A problem this old is not transient: even a slow pod has terminated by then.
 const LASTING: Duration = Duration::from_secs(10 * 60);
 
-/// A wait that has reported the same for so long deserves a remark.
+/// A wait whose report is unchanged for this long gets a note.
 const QUIET: Duration = Duration::from_secs(5 * 60);
 
 impl<'a> Situation<'a> {
-    /// The open steps that a person cares about: what only watches deadlines beside the others is left out.
+    /// The open steps worth showing; omits the background deadline watch.
     pub(crate) fn steps(&self) -> Vec<&'a StepView> {
         let (watches, steps): (Vec<_>, Vec<_>) =
             self.view.current().filter(|step| is_shown(step)).partition(|step| is_watch(step));
         if steps.is_empty() { watches } else { steps }
     }
 
-    /// When the deadlines are read again, if something else goes on.
+    /// The next deadline check, if other work is in progress.
     pub(crate) fn next_check(&self) -> Option<String> {
         let timer = self.view.current().find(|step| is_watch(step) && matches!(step.kind, StepKind::Timer { .. }))?;
         Some(format!("{} {}, {}", timer.command, timer.summary, self.pace(timer)))
     }
 
-    /// What a step reported last.
+    /// A step's latest progress.
     pub(crate) fn progress_of(&self, step: &StepView) -> Option<&'a Progress> {
         self.progress.iter().find(|progress| progress.command == step.command)
     }
 
-    /// What a step reported last, finding by finding.
+    /// A step's latest progress, as findings.
     pub(crate) fn report(&self, step: &StepView) -> WaitReport {
         self.progress_of(step).map(report).unwrap_or_default()
     }
 
-    /// The gravest finding of all that holds the run up; none if it goes on as it should.
+    /// The most severe finding that blocks the run; `None` if progress is normal.
     pub(crate) fn cause(&self) -> Option<Finding> {
         let findings = self.steps().into_iter().flat_map(|step| self.report(step).findings);
         findings.filter(|finding| finding.severity <= Severity::Slow).min_by_key(|finding| finding.severity)
@@ -83,7 +82,7 @@ impl<'a> Situation<'a> {
         Some(format!("{how}{lasted}: {}", cause.text))
     }
 
-    /// Everything else that is known of what is waited for, one finding a line, the gravest first.
+    /// The remaining findings, one per line, most severe first.
     pub(crate) fn others(&self) -> Vec<String> {
         let cause = self.cause();
         let reports = self.steps().into_iter().map(|step| self.report(step));
@@ -97,18 +96,18 @@ impl<'a> Situation<'a> {
         reports.flat_map(lines).collect()
     }
 
-    /// The pools that roll out.
+    /// The pools that are rolling out.
     pub(crate) fn rollouts(&self) -> Vec<PoolRollout> {
         self.steps().into_iter().flat_map(|step| self.report(step).rollouts).collect()
     }
 
-    /// For how long a step has reported nothing new, if that is worth a remark.
+    /// How long a step has reported nothing new, if notable.
     pub(crate) fn quiet_for(&self, step: &StepView) -> Option<Duration> {
         let quiet = self.now.since(self.progress_of(step)?.at);
         (quiet >= QUIET).then_some(quiet)
     }
 
-    /// What the plan expects of a step; nothing of one that takes a moment.
+    /// The step's plan entry; `None` for very short steps.
     fn expected(&self, step: &StepView) -> Option<&'a PlannedStep> {
         self.planned.iter().find(|planned| matches_planned(planned, &step.summary)).filter(|planned| planned.p50_seconds > SHORT)
     }
@@ -134,7 +133,7 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// The planned steps behind the last one that has started.
+    /// The planned steps after the last one started.
     pub(crate) fn ahead(&self) -> &'a [PlannedStep] {
         let mut rest = self.planned;
         for step in &self.view.steps {
@@ -145,7 +144,6 @@ impl<'a> Situation<'a> {
         rest
     }
 
-    /// When the run is done.
     pub(crate) fn time_remaining(&self) -> TimeRemaining {
         if self.planned.is_empty() || self.view.status().is_end() {
             return TimeRemaining::Unknown;
@@ -153,7 +151,7 @@ impl<'a> Situation<'a> {
         if let Some(late) = self.steps().into_iter().filter_map(|step| self.overdue(step)).max() {
             return TimeRemaining::Overdue(late);
         }
-        // Until the problem is solved, nothing tells when the run is done.
+        // There is no estimate until the problem is fixed.
         if self.cause().is_some_and(|cause| cause.severity == Severity::Problem) {
             return TimeRemaining::Unknown;
         }
@@ -163,8 +161,7 @@ impl<'a> Situation<'a> {
         TimeRemaining::Left(under_way.sum::<Duration>() + ahead.sum::<Duration>())
     }
 
-    /// Why the run needs a person now, in words that stay the same while it does: a gate, a parked run, a lasting problem, or a step that
-    /// takes longer than nine of ten do.
+    /// Why the run needs attention: a gate, parking, a persistent problem, or a step past its P90. The text is stable while the cause lasts.
     pub(crate) fn needs_person(&self) -> Option<String> {
         let state = &self.view.state;
         if state.ended.is_some() || state.paused.is_some() {
@@ -179,7 +176,7 @@ impl<'a> Situation<'a> {
         self.trouble().map(|(_, why)| why)
     }
 
-    /// The step that does not go on by itself, and why.
+    /// The stuck step, and why.
     pub(crate) fn trouble(&self) -> Option<(&'a StepView, String)> {
         let lasting = |finding: &Finding| {
             finding.severity == Severity::Problem && finding.since.is_some_and(|since| self.now.since(since) >= LASTING)
@@ -197,7 +194,7 @@ impl<'a> Situation<'a> {
     }
 }
 
-/// Whether a person needs to see what is waited for: an override of a window is only listened for.
+/// Whether to show the step. The listener for a window override is hidden.
 pub(crate) fn is_shown(step: &StepView) -> bool {
     !matches!(&step.kind, StepKind::Signal { name } if name == WINDOW_SIGNAL)
 }
@@ -211,16 +208,16 @@ fn is_watch(step: &StepView) -> bool {
     }
 }
 
-/// What a person acknowledges before a later hop is known only once the hop before is done.
+/// A later hop's acknowledgements are only known after the previous hop.
 const ACKNOWLEDGE: &str = "acknowledge ";
 
-/// Whether a planned step is the step of a run: a plan is made by the workflow itself, so the words are the same.
+/// Whether a planned step matches a run's step. The workflow makes its own plan, so the summaries are equal.
 pub(crate) fn matches_planned(planned: &PlannedStep, started: &str) -> bool {
     let unknown_then = planned.summary.ends_with(UNKNOWN_UNTIL_HOP) && started.starts_with(ACKNOWLEDGE);
     planned.summary == started || unknown_then
 }
 
-/// What was reported, as it is or read off the text: an older worker, and most activities, report only that.
+/// The structured report, or one parsed from the text. Older workers and most activities report only text.
 pub(crate) fn report(progress: &Progress) -> WaitReport {
     let details: Option<WaitReport> = progress.details.as_ref().and_then(|details| details.to().ok());
     let lines = || progress.text.lines().map(|line| line.trim().trim_end_matches(';')).filter(|line| !line.is_empty());
@@ -229,7 +226,7 @@ pub(crate) fn report(progress: &Progress) -> WaitReport {
         .unwrap_or_else(|| WaitReport { findings: lines().map(finding).collect(), ..WaitReport::default() })
 }
 
-/// The marks of findings in a text.
+/// Severity prefixes in progress text.
 const MARKS: [(Severity, &str); 3] = [(Severity::Problem, "!! "), (Severity::Slow, "slow: "), (Severity::Note, "note: ")];
 
 fn finding(line: &str) -> Finding {
@@ -250,7 +247,7 @@ pub(crate) fn line(finding: &Finding, now: Timestamp) -> String {
     format!("{}{lasted}", marked(finding))
 }
 
-/// Whether the table of nodes says the same.
+/// Whether the node table already shows the finding.
 pub(crate) fn is_in_table(finding: &Finding, rollouts: &[PoolRollout]) -> bool {
     let text = &finding.text;
     let of_nodes =
@@ -258,7 +255,7 @@ pub(crate) fn is_in_table(finding: &Finding, rollouts: &[PoolRollout]) -> bool {
     finding.severity == Severity::Waiting && !rollouts.is_empty() && of_nodes
 }
 
-/// A duration as far as it matters: seconds only below two minutes.
+/// Formats a duration, with seconds only below two minutes.
 pub(crate) fn rough(length: Duration) -> String {
     let seconds = length.as_secs();
     format::duration(Duration::from_secs(if seconds < 120 { seconds } else { seconds - seconds % 60 }))
@@ -291,7 +288,7 @@ mod tests {
             (Severity::Waiting, "pool worker is moving"),
         ];
         assert_eq!(seen, expect);
-        // An activity that reports words alone has empty details.
+        // An activity that reports only text has empty details.
         assert_eq!(report(&progress("reading", Some(&WaitReport::default()))).findings[0].text, "reading");
         assert_eq!(report(&progress("words", Some(&found))), found);
     }

@@ -1,15 +1,15 @@
-//! A temporary change in words: what is changed, and how to revert it by hand.
+//! Describes a temporary change and how to revert it by hand.
 
 use windlass_engine::PendingRevert;
 
 use crate::output::format;
 
-/// What is changed: `pool infra is paused`.
+/// Describes the change: `pool infra is paused`.
 pub(crate) fn describe(change: &PendingRevert) -> String {
     format!("{}{}", split(&change.text).0, format::was(&change.prior))
 }
 
-/// The same with the way to revert it; the command has a line of its own, so that it can be copied.
+/// The same with the revert command, on its own line for copying.
 pub(crate) fn with_revert_command(change: &PendingRevert) -> Vec<String> {
     let mut lines = vec![describe(change)];
     if let Some((how, command)) = split(&change.text).1 {
@@ -25,7 +25,7 @@ pub(crate) fn not_reverted(change: &PendingRevert) -> Vec<String> {
     lines
 }
 
-/// The texts of workflows say `X is so. To revert it by hand, …: COMMAND`; those of earlier builds `X is so; by hand: COMMAND`.
+/// Workflows write `X is so. To revert it by hand, …: COMMAND`; earlier builds wrote `X is so; by hand: COMMAND`.
 fn split(text: &str) -> (&str, Option<(&str, &str)>) {
     let parted = text
         .split_once(". To ")

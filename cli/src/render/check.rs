@@ -1,4 +1,4 @@
-//! Whether this build replays a run, and what it would say if not.
+//! Whether this build can replay a run, and if not, why.
 
 use serde::Serialize;
 use windlass_engine::{DeterminismCheck, Event, OpenCommand, OpenRun, Record, Registry, RunId, replay_with};
@@ -19,13 +19,12 @@ pub(crate) struct ReplayCheck {
     build: String,
     events: usize,
     verdict: ReplayVerdict,
-    /// What the run needs and this build does not have.
     lacks: Vec<String>,
-    /// What the run would be parked with.
+    /// The message the run would be parked with.
     message: Option<String>,
 }
 
-/// Whether the run would go on.
+/// Whether the run would continue.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum ReplayVerdict {
@@ -34,7 +33,7 @@ enum ReplayVerdict {
 }
 
 impl ReplayCheck {
-    /// Replays a history, as closely as it can be done; `None` if it is none.
+    /// Replays a history as strictly as possible; `None` if the records are not a history.
     pub(crate) fn of(history: Vec<Record>, registry: &Registry) -> Option<Self> {
         let state = OpenRun::fold(&history)?;
         let build = history.iter().rev().find_map(built_by)?.to_owned();
@@ -62,7 +61,6 @@ impl ReplayCheck {
         })
     }
 
-    /// Whether the run would go on.
     pub(crate) fn is_good(&self) -> bool {
         self.verdict == ReplayVerdict::Replays
     }
@@ -72,7 +70,7 @@ fn built_by(record: &Record) -> Option<&str> {
     if let Event::RunStarted { build, .. } | Event::RunResumed { build, .. } = &record.event { Some(build) } else { None }
 }
 
-/// What a run needs next: its workflow, and the activities that are open.
+/// The run's workflow and open activities that the registry lacks.
 fn lacks(state: &OpenRun, registry: &Registry) -> Vec<String> {
     let workflow = registry.revision(&state.workflow).is_none().then(|| format!("workflow {}", state.workflow));
     let activities = state.open.values().filter_map(|open| match open {
@@ -85,7 +83,7 @@ fn lacks(state: &OpenRun, registry: &Registry) -> Vec<String> {
     workflow.into_iter().chain(missing.into_iter().map(|name| format!("activity {name}"))).collect()
 }
 
-/// One line a run, and below it what it would be parked with.
+/// One line per run, followed by its park message.
 pub(crate) fn table(verdicts: &[ReplayCheck], width: Option<usize>) -> String {
     let header = ["RUN", "WORKFLOW", "REVISION", "HERE", "BUILD", "EVENTS", "RESULT"].map(str::to_owned);
     let rows: Vec<[String; 7]> = std::iter::once(header).chain(verdicts.iter().map(cells)).collect();

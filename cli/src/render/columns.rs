@@ -1,8 +1,8 @@
-//! Rows of cells under one another.
+//! Aligned columns.
 
 use crate::output::printable::visible;
 
-/// Each column as wide as its widest cell. On a terminal no line is longer than it is wide.
+/// Sizes each column to its widest cell. Lines never exceed the terminal width.
 pub(crate) fn columns<const N: usize>(rows: &[[String; N]], width: Option<usize>) -> String {
     let flat = |cell: &String| visible(&cell.replace('\n', " "));
     let rows: Vec<[String; N]> = rows.iter().map(|row| row.each_ref().map(flat)).collect();

@@ -1,4 +1,4 @@
-//! What a plan expected of each step against what the step then took.
+//! Planned versus actual step durations.
 
 use std::time::Duration;
 
@@ -9,37 +9,35 @@ use windlass_workflows::{Plan, PlannedStep};
 use crate::live::matches_planned;
 use crate::output::format::{self, PushLine as _};
 
-/// A plan beside the run that carried it out.
+/// A plan compared with its run.
 #[derive(Serialize)]
 #[serde(transparent)]
 pub(crate) struct Comparison(Vec<StepComparison>);
 
-/// One planned step and what became of it.
+/// One planned step and its outcome.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 struct StepComparison {
     step: String,
     p50_seconds: u64,
     p90_seconds: u64,
-    /// What it took; none if no step of the run was it.
+    /// `None` if no step of the run matches.
     actual_seconds: Option<u64>,
     verdict: TimingVerdict,
 }
 
-/// How a step went, as its plan saw it.
+/// A step's duration relative to its estimate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum TimingVerdict {
-    /// As in one of two cases.
     WithinP50,
-    /// As in nine of ten cases.
     WithinP90,
-    /// Longer than in nine of ten cases.
+    /// Longer than P90.
     Over,
-    /// The run did not come to it, or did not need it.
+    /// The run did not reach or need it.
     NotRun,
 }
 
-/// A step that takes no longer than this is a moment, of which a table for people only says how many there were.
+/// The table only counts steps this short instead of listing them.
 const MOMENT_SECONDS: u64 = 10;
 
 /// The table must fit beside four columns of figures.
@@ -47,7 +45,7 @@ const STEP_WIDTH: usize = 44;
 const FIGURES_WIDTH: usize = 56;
 
 impl Comparison {
-    /// Puts each planned step beside the step of the run that it foresaw; both are in order.
+    /// Pairs planned steps with the run's steps; both are in order.
     pub(crate) fn of(plan: &Plan, view: &RunView) -> Self {
         // A plan names the waits for windows, which are timers.
         let is_act = |step: &&StepView| matches!(step.kind, StepKind::Activity { .. } | StepKind::Timer { .. });
@@ -64,7 +62,7 @@ impl Comparison {
         Self(matched(&acts, &started))
     }
 
-    /// The table for people; empty when the plan has no steps.
+    /// The table; empty if the plan has no steps.
     pub(crate) fn text(&self, columns: usize) -> String {
         let mut text = String::new();
         if self.0.is_empty() {
@@ -73,7 +71,7 @@ impl Comparison {
         let (moments, rows): (Vec<&StepComparison>, Vec<&StepComparison>) = self.0.iter().partition(|line| line.is_a_moment());
         let names: Vec<String> = rows.iter().map(|line| format::one_line(&line.step, STEP_WIDTH)).collect();
         let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
-        // Where they don't fit beside their step, the figures stand below it.
+        // Figures that don't fit next to their step go below it.
         let is_narrow = width + FIGURES_WIDTH > columns;
         let width = if is_narrow { "STEP".len() } else { width };
         text.push_str("\nplanned and actual\n");
@@ -113,14 +111,14 @@ impl StepComparison {
     }
 }
 
-/// Each planned step with the next step of the run that it foresaw.
+/// Pairs each planned step with the next matching step of the run.
 fn matched(planned: &[&PlannedStep], started: &[(&str, u64)]) -> Vec<StepComparison> {
     let mut next = 0;
     let mut lines = Vec::with_capacity(planned.len());
     for (number, step) in planned.iter().enumerate() {
         let found = started[next..].iter().position(|(summary, _)| matches_planned(step, summary)).map(|at| next + at);
         let actual_seconds = found.map(|at| {
-            // What was begun anew before the next planned step took all of these times.
+            // Sum all restarts of the step up to the next planned step.
             let rest = &started[at + 1..];
             let following = planned[number + 1..].first();
             let until = following.and_then(|following| rest.iter().position(|(summary, _)| matches_planned(following, summary)));

@@ -1,4 +1,4 @@
-//! What a person needs to know before they say yes: which cluster, where it goes, what it takes, and when.
+//! The summary shown before approval: cluster, target, impact and schedule.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ pub(crate) fn summary(outline: &Outline) -> String {
     updates.into_iter().chain([nodes, approvals, time]).collect::<Vec<_>>().join(", ")
 }
 
-/// The calendar as it was understood: its windows, and the days without any.
+/// The parsed calendar: its windows and blackouts.
 pub(crate) fn calendar(calendar: &Calendar) -> Vec<(&'static str, String)> {
     let weekly = calendar.slots.iter().map(slot);
     let once = calendar.once.iter().map(|once| {
@@ -59,7 +59,7 @@ fn blackout(closed: &Blackout) -> String {
     if closed.reason.is_empty() { days } else { format!("{days} ({})", closed.reason) }
 }
 
-/// What stands right above the question, when the plan has scrolled away.
+/// Shown just above the prompt, since the plan may have scrolled away.
 pub(crate) fn text(plan: &Plan, outline: &Outline) -> String {
     let mut text = String::new();
     text.line(title(plan, outline));
@@ -74,12 +74,12 @@ pub(crate) fn text(plan: &Plan, outline: &Outline) -> String {
     text
 }
 
-/// What a run does on this machine. Never cut: the end of a long command could hide anything.
+/// A run's local effects. Never truncated: the end of a long command could hide anything.
 pub(crate) fn local(uses: &[String]) -> String {
     let mut text = String::new();
     for line in uses {
         let letters: Vec<char> = line.chars().collect();
-        // A character that is spelled out takes up to ten.
+        // An escaped character expands to at most ten.
         for (number, part) in letters.chunks(LONGEST / 16).enumerate() {
             let part = String::from_iter(part).replace('\n', "\\n");
             text.line(format!("  {}{part}", if number == 0 { "" } else { GUTTER }));

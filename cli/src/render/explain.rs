@@ -1,4 +1,4 @@
-//! Why a run does not move: the cause first, then the evidence and the ways on.
+//! Explains why a run is not progressing: the cause, the evidence, then the options.
 
 use windlass_cluster::shell::quote;
 use windlass_engine::view::{GateView, RunStatus, StepKind, StepState};
@@ -15,7 +15,7 @@ use crate::render::status::decided;
 use crate::render::wrap::wrap;
 use crate::render::{change, options, parked};
 
-/// The answer: what holds the run up, what is known of it, and what can be done.
+/// The cause, the evidence and the options.
 pub(crate) struct Explanation {
     pub(crate) headline: String,
     pub(crate) evidence: Vec<String>,
@@ -41,7 +41,7 @@ impl Explanation {
     }
 }
 
-/// Explains a run. What needs a person comes first, then what needs a worker, then what needs time.
+/// Explains a run. Order: waiting for a user, for a worker, then for time to pass.
 pub(crate) fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
     let view = details.view;
     if let Some(end) = &view.state.ended {
@@ -130,7 +130,7 @@ fn at_gates(details: &RunDetails<'_>) -> Explanation {
     Explanation { headline, evidence, options }
 }
 
-/// Who let the run come so far.
+/// The gate decisions so far, and who made them.
 fn decisions(details: &RunDetails<'_>) -> impl Iterator<Item = String> {
     let decision = |gate: &GateView| gate.decision.as_ref().map(|decision| format!("gate {}", decided(gate, decision)));
     details.view.gates.iter().filter_map(decision)

@@ -1,4 +1,4 @@
-//! A history for programs: one flat JSON object a record.
+//! Machine-readable history: one flat JSON object per record.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ impl Flattener {
             object.insert(key, value);
         }
         if matches!(record.event, Event::ActivityScheduled { .. }) {
-            // The first attempt is implied by the asking.
+            // Scheduling implies the first attempt.
             object.insert("attempt".to_owned(), json!(1));
         }
         Value::Object(object)

@@ -8,7 +8,7 @@ use windlass_runner::local_time;
 use crate::output::format::{self, PushLine as _};
 use crate::render::change;
 
-/// A temporary change that has not been reverted, for programs; a public contract.
+/// The JSON form of an unreverted temporary change; a public contract.
 #[derive(Serialize)]
 pub(crate) struct Leftover {
     run: RunId,
@@ -21,13 +21,13 @@ pub(crate) struct Leftover {
     since: String,
     #[serde(skip)]
     since_in_words: String,
-    /// What is changed, and how to revert it by hand once the run has ended.
+    /// The change, and how to revert it by hand once the run has ended.
     #[serde(skip)]
     lines: Vec<String>,
 }
 
 impl Leftover {
-    /// What a run has changed for a while.
+    /// A run's temporary changes.
     pub(crate) fn of_run(run: &OpenRun) -> Vec<Self> {
         let of = |(key, held): (&String, &windlass_engine::PendingRevert)| Self {
             run: run.run,

@@ -10,7 +10,7 @@ use windlass_workflows::WINDOW_SIGNAL;
 use crate::output::format;
 use crate::render::columns::columns;
 
-/// A run for programs; a public contract.
+/// The JSON form of a run; a public contract.
 #[derive(Serialize)]
 pub(crate) struct ListedRun {
     run: String,
@@ -22,7 +22,6 @@ pub(crate) struct ListedRun {
 }
 
 impl ListedRun {
-    /// Sums a run up.
     pub(crate) fn of(run: &OpenRun) -> Self {
         Self {
             run: run.run.to_string(),
@@ -40,23 +39,23 @@ impl ListedRun {
 pub(crate) struct Item {
     #[serde(flatten)]
     row: ListedRun,
-    /// Whether it should be under way and no worker drives it.
+    /// Whether it should be running but has no worker.
     interrupted: bool,
 }
 
 impl Item {
-    /// Sums a run up, beside the worker that the journal has.
+    /// Summarizes a run, given the journal's current worker.
     pub(crate) fn of(run: &OpenRun, worker: Option<&LockOwner>) -> Self {
         Self { row: ListedRun::of(run), interrupted: is_interrupted(run, worker) }
     }
 }
 
-/// What the run is at, in words.
+/// Describes the run's current step.
 pub(crate) fn step(run: &OpenRun) -> Option<String> {
     if let Some(ParkReason::RetriesExhausted { summary, .. } | ParkReason::InDoubt { summary, .. }) = &run.parked {
         return Some(summary.clone());
     }
-    // What a person must decide comes first, then what is done, then what is waited for; the nearest of several.
+    // Rank gates first, then activities, then waits; the soonest wins a tie.
     let rank = |open: &&OpenCommand| match open {
         OpenCommand::Gate { opened_at, .. } => (0, *opened_at),
         OpenCommand::Activity(activity) => (1, activity.scheduled_at),
@@ -72,7 +71,7 @@ pub(crate) fn step(run: &OpenRun) -> Option<String> {
     })
 }
 
-/// How a run stands, in one word for people: also whether a worker drives it.
+/// A one-word status that also reflects whether a worker drives the run.
 pub(crate) fn state(run: &OpenRun, worker: Option<&LockOwner>) -> &'static str {
     let status = RunStatus::of(run);
     let special = [
@@ -83,14 +82,14 @@ pub(crate) fn state(run: &OpenRun, worker: Option<&LockOwner>) -> &'static str {
     special.into_iter().find(|(applies, _)| *applies && !status.is_end()).map_or(status.as_str(), |(_, word)| word)
 }
 
-/// A step column wider than this makes lines that nobody reads.
+/// A wider step column makes lines unreadable.
 const STEP_WIDTH: usize = 60;
 
-/// The runs as a table, the newest last. On a terminal no line is longer than it is wide.
+/// The runs as a table, newest last. Lines never exceed the terminal width.
 pub(crate) fn table(runs: &[OpenRun], worker: Option<&LockOwner>, width: Option<usize>) -> String {
     let ids: Vec<RunId> = runs.iter().map(|run| run.run).collect();
     let zones: Vec<String> = runs.iter().map(|run| local_time::zone(run.started_at)).collect();
-    // Said once, unless the clocks were changed in between.
+    // Show the zone once, unless the clocks changed in between.
     let zone = zones.first().filter(|first| zones.iter().all(|zone| zone == *first));
     let started = zone.map_or_else(|| "STARTED".to_owned(), |zone| format!("STARTED ({zone})"));
     let header = ["RUN".to_owned(), "WORKFLOW".to_owned(), "STATE".to_owned(), started, "STEP".to_owned()];
@@ -103,7 +102,7 @@ pub(crate) fn table(runs: &[OpenRun], worker: Option<&LockOwner>, width: Option<
     columns(&rows, width)
 }
 
-/// How long ago something was, in words.
+/// Formats the time since `at`.
 pub(crate) fn ago(at: Timestamp, now: Timestamp) -> String {
     format!("{} ago", format::duration(now.since(at)))
 }

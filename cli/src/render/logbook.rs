@@ -1,4 +1,4 @@
-//! A history as a logbook: one line a fact, in plain words.
+//! A history as a readable log, one line per event.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,17 +20,17 @@ use crate::render::change;
 use crate::render::result::result;
 use crate::render::wrap::wrap;
 
-/// Turns records into lines, in order. Remembers only what is open.
+/// Turns records into lines, in order. Tracks only open steps.
 pub(crate) struct Logbook {
     styles: Styles,
-    /// The columns that the terminal has right of the times.
+    /// Terminal width to the right of the timestamps.
     room: usize,
     began: Option<Timestamp>,
     day: Option<String>,
     open: BTreeMap<u32, OpenLogStep>,
-    /// Whether everything is told, also what only developers want to know.
+    /// Whether to include developer details.
     detailed: bool,
-    /// Whether a worker's first look at a new run is still to come.
+    /// Whether the run is new and no worker has picked it up yet.
     fresh: bool,
 }
 
@@ -44,18 +44,17 @@ struct Styles {
 struct OpenLogStep {
     summary: String,
     since: Timestamp,
-    /// Its good end is not worth a line.
+    /// Its success is not logged.
     quiet: bool,
 }
 
-/// What a record says to people.
+/// A record in readable form.
 pub(crate) struct LogEntry {
     /// The day and its zone.
     day: String,
     text: Printable,
 }
 
-/// How a line is coloured.
 #[derive(Clone, Copy)]
 enum Tone {
     Plain,
@@ -65,7 +64,7 @@ enum Tone {
     Person,
 }
 
-/// Where the words of a line begin: time, elapsed time and their gaps.
+/// The column where the message starts, after time and elapsed time.
 const INDENT: usize = 22;
 
 impl Logbook {
@@ -90,19 +89,18 @@ impl Logbook {
         Self { styles, room: usize::MAX, began: None, day: None, open: BTreeMap::new(), detailed: false, fresh: true }
     }
 
-    /// Tells everything.
     #[must_use]
     pub(crate) fn detailed(mut self, detailed: bool) -> Self {
         self.detailed = detailed;
         self
     }
 
-    /// The lines of a record, each ended; a new day gets a line of its own. Nothing if it says nothing to people.
+    /// A record's newline-terminated lines, with a date line on each new day. Empty for hidden records.
     pub(crate) fn lines(&mut self, record: &Record) -> String {
         self.entry(record).map(|entry| self.dated(entry).to_string()).unwrap_or_default()
     }
 
-    /// An entry as it is printed behind the ones before it.
+    /// Formats an entry, with the date if the day changed.
     pub(crate) fn dated(&mut self, LogEntry { day, text }: LogEntry) -> Printable {
         if self.day.as_ref() == Some(&day) {
             return text;
@@ -112,7 +110,7 @@ impl Logbook {
         heading
     }
 
-    /// What a record says, to be printed now or later.
+    /// Renders a record, to be printed now or later.
     pub(crate) fn entry(&mut self, record: &Record) -> Option<LogEntry> {
         let began = *self.began.get_or_insert(record.at);
         let (tone, said) = self.describe(record)?;
@@ -286,7 +284,7 @@ impl Logbook {
                 let what = why.as_ref().map(|why| format!(" for {why}")).unwrap_or_default();
                 let until = format!("wait{what} until {}", local_time::moment_near(*due_at, record.at));
                 let summary = self.opened(*command, &until, record.at);
-                // The watch over the deadlines sleeps beside the work; a gate opens when one comes near.
+                // The deadline watch sleeps in the background; a gate opens when a deadline is near.
                 if why.as_ref().is_some_and(|why| why.contains("deadline")) {
                     self.suppress(*command)?;
                 }
@@ -316,7 +314,7 @@ impl Logbook {
         match &record.event {
             Event::SignalAwaited { command, signal, .. } if signal == WINDOW_SIGNAL => {
                 let summary = self.opened(*command, "waiting for the window (or `windlass resume --now`)", record.at);
-                // The window's own timer says how it ended.
+                // The window's own timer reports the outcome.
                 let _ = self.suppress(*command);
                 (Tone::Plain, summary)
             }
@@ -349,14 +347,14 @@ impl Logbook {
         }
     }
 
-    /// Remembers a step that begins; it is called by its number and its summary from then on.
+    /// Tracks a started step, labelled from then on by number and summary.
     fn opened(&mut self, command: CommandId, summary: &str, since: Timestamp) -> String {
         let summary = format!("{command} {summary}");
         self.open.insert(command.0, OpenLogStep { summary: summary.clone(), since, quiet: false });
         summary
     }
 
-    /// Leaves out the good end of a step, and with `?` its beginning; not where everything is told.
+    /// Hides a step's success, and with `?` its start, except in detailed mode.
     fn suppress(&mut self, command: CommandId) -> Option<()> {
         if let Some(open) = self.open.get_mut(&command.0) {
             open.quiet = !self.detailed;
@@ -391,21 +389,21 @@ fn because(reason: Option<&String>) -> String {
     reason.map(|why| format!(": {why}")).unwrap_or_default()
 }
 
-/// What an approval holds for: ` (text 0123456789abcdef, plan …)`.
+/// An approval's scope: ` (text 0123456789abcdef, plan …)`.
 pub(crate) fn bound_to(seen: Option<&str>, plan: Option<&str>) -> String {
     let bound = [("text", seen), ("plan", plan)];
     let bound: Vec<String> = bound.iter().filter_map(|(what, digest)| digest.map(|digest| format!("{what} {digest}"))).collect();
     if bound.is_empty() { String::new() } else { format!(" ({})", bound.join(", ")) }
 }
 
-/// Why nothing new begins in a run, in one line, if so.
+/// One line on why a run starts no new steps, if so.
 pub(crate) fn suspension_reason(run: &OpenRun) -> Option<String> {
     let paused = run.paused.as_ref().map(|pause| format!("paused by {}: {}", pause.by, pause.reason));
     let reasons: Vec<String> = paused.into_iter().chain(run.parked.as_ref().map(park_reason)).collect();
     (!reasons.is_empty()).then(|| reasons.join("; "))
 }
 
-/// What held a wait up, as it stands in its evidence.
+/// The causes of a wait's delay, from its evidence.
 fn held_up(output: &Json) -> Vec<String> {
     let evidence = output.to_value()["evidence"].as_str().map(str::to_owned).unwrap_or_default();
     evidence.lines().filter(|line| line.starts_with(HELD_UP)).map(str::to_owned).collect()

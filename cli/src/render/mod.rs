@@ -1,4 +1,4 @@
-//! How runs are shown: for people as a logbook and tables, for programs as JSON.
+//! Renders runs as logs, tables and JSON.
 
 pub(crate) mod calendar;
 pub(crate) mod cause;

@@ -1,4 +1,4 @@
-//! What a person can do about a run right now: look at the cause and remove it, then commands. What the engine would refuse is not offered.
+//! The user's options for a run: inspecting and fixing the cause, then commands. Omits anything the engine would refuse.
 
 use windlass_engine::control::{Action, DecisionContext, Refusal, Request, decide};
 use windlass_engine::view::{StepKind, StepState, StepView};
@@ -8,12 +8,12 @@ use crate::render::run_details::RunDetails;
 use crate::render::schedule::RunSchedule;
 use crate::render::wrap::wrap;
 
-/// A command, and what it does where that needs saying.
+/// A command and, unless obvious, its effect.
 fn option(command: &str, effect: &str) -> String {
     if effect.is_empty() { command.to_owned() } else { format!("{command}    {effect}") }
 }
 
-/// An option on lines of a width: what does not fit beside the command stands below it.
+/// Lays out an option. Text that does not fit next to the command goes below it.
 pub(crate) fn lay_out(option: &str, width: usize) -> Vec<String> {
     match option.split_once("    ") {
         Some((command, effect)) if console::measure_text_width(option) > width => {
@@ -25,7 +25,7 @@ pub(crate) fn lay_out(option: &str, width: usize) -> Vec<String> {
     }
 }
 
-/// What shows the cause and what removes it.
+/// Ways to inspect and fix the cause.
 fn remedies(details: &RunDetails<'_>) -> Vec<String> {
     let Some(cause) = details.situation().cause() else { return Vec::new() };
     let look = cause.look.map(|command| option(&command, "shows what is wrong; changes nothing"));
@@ -33,8 +33,7 @@ fn remedies(details: &RunDetails<'_>) -> Vec<String> {
     look.into_iter().chain(remedy).collect()
 }
 
-/// Everything that applies to a run that is not over: what removes the cause first, then what moves the run, then the overrides of its
-/// steps, then its end.
+/// All options for an open run, in order: fix the cause, continue, override a step, cancel.
 pub(crate) fn of_run(details: &RunDetails<'_>) -> Vec<String> {
     let state = &details.view.state;
     let run = state.run;
@@ -57,7 +56,7 @@ pub(crate) fn of_run(details: &RunDetails<'_>) -> Vec<String> {
     options
 }
 
-/// What lets the run go on as it stands.
+/// The command that continues the run from its current state.
 fn moving(details: &RunDetails<'_>) -> Option<String> {
     let run = details.view.state.run;
     let command = format!("windlass resume {run:#}");
@@ -78,13 +77,13 @@ fn moving(details: &RunDetails<'_>) -> Option<String> {
     Some(option(&command, effect))
 }
 
-/// The overrides that fit a step as it stands.
+/// The overrides valid in a step's current state.
 fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<String> {
     let (run, number) = (details.view.state.run, step.command.0);
     let named = |verb: &str, rest: &str| format!("windlass {verb} {run:#} {number}{rest} --reason '…'");
     let name = || step.command.to_string();
     let mut options = Vec::new();
-    // A wait without a worker starts again with the next one.
+    // An interrupted wait restarts with the next worker.
     let cut_off = step.state == StepState::Running && details.worker.is_none();
     if !cut_off && fits(details, Action::Retry { step: name() }).is_ok() {
         let effect = match step.state {
@@ -120,13 +119,13 @@ fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<String> {
     options
 }
 
-/// A timer beside something else is the end of that: skipping it would end the wait, not the thing.
+/// A timer alongside another step is its deadline: skipping it would end the wait, not the work.
 fn may_be_skipped(details: &RunDetails<'_>, step: &StepView) -> bool {
     let beside = matches!(step.kind, StepKind::Timer { .. }) && details.view.current().count() > 1;
     !beside && fits(details, Action::Skip { step: step.command.to_string() }).is_ok()
 }
 
-/// Asks the engine, as the command would.
+/// Validates the action with the engine, as the command would.
 fn fits(details: &RunDetails<'_>, what: Action) -> Result<Vec<Event>, Refusal> {
     let state = &details.view.state;
     let driven = details.worker.is_some();

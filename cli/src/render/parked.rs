@@ -1,9 +1,9 @@
-//! Why a run stands still, in full. What can be done about it is said in `options`.
+//! The full explanation of why a run is halted. Remedies are in `options`.
 
 use windlass_engine::{OpenRun, ParkReason};
 use windlass_runner::local_time;
 
-/// What happened, for a run that is paused, parked, or both.
+/// Explains a run that is paused, parked, or both.
 pub(crate) fn explain(run: &OpenRun) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(pause) = &run.paused {

@@ -1,4 +1,4 @@
-//! A plan, for people: what it is, what it takes, the steps, and what stands in the way.
+//! Renders a plan: overview, impact, steps and blockers.
 
 use std::fmt::Write as _;
 
@@ -16,29 +16,28 @@ use crate::render::{calendar, essentials};
 /// A longer summary pushes the class of every step off the screen.
 const SUMMARY_WIDTH: usize = 110;
 
-/// A screen narrower than this is written past its edge.
+/// Output overflows on narrower screens.
 const NARROWEST: usize = 60;
 
-/// More nodes of a pool than this are counted, not named.
+/// Larger pools show a node count instead of names.
 const NODES_NAMED: usize = 6;
 
-/// A step that takes no longer is a moment.
+/// Steps this short count as instant.
 const MOMENT_SECONDS: u64 = 60;
 
-/// How a plan is laid out.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Layout {
-    /// The columns of the terminal; none if it is not one, so that nothing is cut or wrapped.
+    /// Terminal width; `None` without a terminal, so nothing is truncated or wrapped.
     pub(crate) width: Option<usize>,
     /// With every step, its class and number, and everything that was resolved.
     pub(crate) in_full: bool,
     /// With the exact requests of each step, too.
     pub(crate) requests: bool,
-    /// The run that is open on the cluster, because of which the checks fail.
+    /// The open run that causes the checks to fail.
     pub(crate) open_run: Option<RunId>,
 }
 
-/// The plan as it is read before a yes.
+/// The plan as shown for approval.
 pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
     let width = layout.width.map_or(usize::MAX, |width| width.max(NARROWEST));
     let mut text = format!("plan: {}\n{}\n\n", visible(&essentials::title(plan, outline)), essentials::summary(outline));
@@ -78,7 +77,7 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
     if notes > 0 {
         text.push('\n');
     }
-    // What another worker does comes first: it explains most of the rest. What the open run itself changed needs no advice.
+    // Another worker's lock comes first, since it explains most of the rest. The open run's own changes need no advice.
     let is_lock = |warning: &&String| warning.starts_with("lock: ");
     let is_of_run = |warning: &&String| layout.open_run.is_some_and(|run| warning.contains(&run.to_string()));
     let (locks, others): (Vec<&String>, Vec<&String>) =
@@ -103,7 +102,7 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
     text
 }
 
-/// The plan for programs: its times in RFC 3339 beside the microseconds, and the outline.
+/// The plan and outline as JSON, with times in both microseconds and RFC 3339.
 pub(crate) fn value(plan: &Plan, outline: &Outline) -> Result<Value, serde_json::Error> {
     let mut value = serde_json::to_value(plan)?;
     add_times(&mut value);
@@ -129,7 +128,7 @@ fn add_times(value: &mut Value) {
     }
 }
 
-/// What was resolved, each kind under one label.
+/// The resolved facts, one label per kind.
 fn draw_facts(text: &mut String, plan: &Plan, outline: &Outline, width: usize) {
     let canaries =
         outline.canaries.iter().map(|canary| ("goes first", format!("{}: {}", canary.wave, sorted(&canary.nodes).join(", "))));
@@ -147,7 +146,7 @@ fn draw_facts(text: &mut String, plan: &Plan, outline: &Outline, width: usize) {
     }
 }
 
-/// What the digest stands for, in its own words.
+/// The facts covered by the digest, verbatim.
 fn draw_resolved(text: &mut String, plan: &Plan) {
     text.push_str("\nresolved\n");
     for fact in &plan.facts {
@@ -176,7 +175,7 @@ fn sorted(nodes: &[String]) -> Vec<String> {
     nodes
 }
 
-/// What changes something, takes long or needs a person; one line a step.
+/// One line per step that changes something, takes long or needs approval.
 fn draw_steps(text: &mut String, plan: &Plan, outline: &Outline, width: Option<usize>) {
     let is_shown = |step: &PlannedStep| step.class != Effect::Observe || step.is_gate() || step.p50_seconds > MOMENT_SECONDS;
     let indent = if outline.parts.is_empty() { 2 } else { 4 };
@@ -209,7 +208,7 @@ fn draw_steps(text: &mut String, plan: &Plan, outline: &Outline, width: Option<u
     }
 }
 
-/// What a person should know of a step: that it can't be undone, that they decide, or how long it takes.
+/// Notes that a step is irreversible, needs approval, or how long it takes.
 fn remark(step: &PlannedStep) -> String {
     let class = match step.class {
         _ if step.is_gate() => Some("approval".to_owned()),
@@ -245,20 +244,20 @@ fn draw_every_step(text: &mut String, plan: &Plan, requests: bool) {
     }
 }
 
-/// `ask the cluster to update to 4.17.11 (sha256:…)`, without what nobody compares by eye.
+/// Strips the digest from `ask the cluster to update to 4.17.11 (sha256:…)`.
 fn without_digest(summary: &str) -> String {
     let Some((before, rest)) = summary.split_once(" (sha256:") else { return summary.to_owned() };
     let after = rest.split_once(')').map_or("", |(_, after)| after);
     format!("{before}{after}")
 }
 
-/// A temporary change without the way to undo it by hand, which `windlass leftovers` has when it is needed.
+/// Strips the manual revert command, which `windlass leftovers` shows when needed.
 fn without_command(change: &str) -> &str {
     let ends = ["; by hand", ". To "].iter().filter_map(|mark| change.find(mark)).min();
     ends.map_or(change, |end| &change[..end])
 }
 
-/// Words behind a mark; later lines stand below the first word.
+/// Wraps a paragraph after `mark`, with a hanging indent.
 fn add_wrapped(text: &mut String, mark: &str, paragraph: &str, width: usize) {
     let hang = mark.chars().count();
     let (mut line, mut used) = (mark.to_owned(), hang);

@@ -1,4 +1,4 @@
-//! A preflight, for people: what blocks or warns with its evidence, how many checks passed, then what the drains will meet.
+//! Renders a preflight: blockers and warnings with evidence, the pass count, then predicted drain problems.
 
 use std::time::Duration;
 
@@ -9,14 +9,14 @@ use windlass_runner::local_time;
 use crate::output::format::{self, PushLine as _};
 use crate::output::printable::{quoted, visible};
 
-/// Where nothing says how wide the reader's screen is.
+/// Used when the terminal width is unknown.
 const WIDTH: usize = 110;
-/// Below the head of a check.
+/// Indent below a check's heading.
 const INDENT: usize = 7;
-/// A screen narrower than this is written past its edge.
+/// Output overflows on narrower screens.
 const NARROWEST: usize = 40;
 
-/// What keeps the run from starting first, then what a person should know. What passes is only counted unless all is asked for.
+/// Blockers first, then warnings. Passed checks are only counted unless `verbose`.
 pub(crate) fn text(report: &PreflightReport, width: Option<usize>, verbose: bool) -> String {
     let width = width.unwrap_or(WIDTH).max(NARROWEST);
     let mut text = String::new();
@@ -45,7 +45,7 @@ fn add_count(text: &mut String, passed: usize, all: usize, verbose: bool) {
     text.line(format!("{passed}{of} {} passed{hint}", if all == 1 { "check" } else { "checks" }));
 }
 
-/// A check with what was seen, and what to do.
+/// A check with its evidence and advice.
 fn add_check(text: &mut String, check: &Check, width: usize) {
     let verdict = match check.verdict {
         CheckVerdict::Pass => "pass",
@@ -65,7 +65,7 @@ fn add_check(text: &mut String, check: &Check, width: usize) {
     text.line("");
 }
 
-/// A check that passed, in one line as long as the screen has room.
+/// A passed check, on one line if it fits.
 fn add_passed(text: &mut String, check: &Check, width: usize) {
     let evidence = if check.evidence.is_empty() { String::new() } else { format!(" ({})", check.evidence.join("; ")) };
     let mark = format!("pass   {:<4} ", check.number);
@@ -86,7 +86,7 @@ fn add_wrapped(text: &mut String, paragraph: &str, mark: &str, width: usize) {
     text.push_str(&wrapped(paragraph, INDENT, mark, width));
 }
 
-/// Words of a paragraph under each other, the first line behind a mark.
+/// Wraps a paragraph after `mark`, with a hanging indent.
 fn wrapped(paragraph: &str, indent: usize, mark: &str, width: usize) -> String {
     let hang = indent + mark.chars().count();
     let mut text = String::new();
@@ -109,7 +109,7 @@ fn wrapped(paragraph: &str, indent: usize, mark: &str, width: usize) -> String {
     text
 }
 
-/// One row a pod that a drain has trouble with; `!` where it waits until a person does something.
+/// One row per pod that hinders a drain; `!` marks those that need manual action.
 fn add_drains(text: &mut String, drains: &[PredictedDrain], width: usize) {
     if drains.is_empty() {
         return;

@@ -1,4 +1,4 @@
-//! What a rehearsal showed: steps and how long they took, reboots, writes, and whether everything was kept.
+//! The rehearsal report: steps and durations, reboots, writes, and invariants.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ use crate::render::comparison::Comparison;
 /// How many nodes are named in a line.
 const NAMED: usize = 12;
 
-/// A report, for programs as it stands and for people as text.
+/// The report, serialized as is or rendered as text.
 #[derive(Serialize)]
 pub(crate) struct Rehearsal {
     run: String,
@@ -59,12 +59,11 @@ pub(crate) struct RehearsalBaseline {
 }
 
 impl RehearsalBaseline {
-    /// Remembers it as it is now.
     pub(crate) fn of(sim: &Sim) -> Self {
         Self { cluster: ClusterBaseline::of(sim), cloud: sim.openstack().map(CloudBaseline::of) }
     }
 
-    /// What was touched in the cloud although it is somebody else's, and what of Kuryr's is left.
+    /// Unrelated cloud resources that were modified, and leftover Kuryr resources.
     fn of_cloud(&self, sim: &Sim) -> Vec<String> {
         let (Some(cloud), Some(then)) = (sim.openstack(), &self.cloud) else { return Vec::new() };
         let left = CloudBaseline::left_of_kuryr(cloud).into_iter().map(|object| format!("{object} is left in the cloud"));
@@ -72,10 +71,10 @@ impl RehearsalBaseline {
     }
 }
 
-/// More objects of one kind than this are told as one line.
+/// Above this count, objects of one kind share a line.
 const MOST_OF_A_KIND: usize = 10;
 
-/// Writes of one sort to many objects of one kind, put together.
+/// Groups similar writes to many objects of one kind.
 fn grouped(writes: BTreeMap<String, usize>) -> BTreeMap<String, usize> {
     let mut kinds: BTreeMap<String, Vec<(String, usize)>> = BTreeMap::new();
     for (write, times) in writes {
@@ -91,7 +90,7 @@ fn grouped(writes: BTreeMap<String, usize>) -> BTreeMap<String, usize> {
     lines.collect()
 }
 
-/// `patch /api/v1/namespaces/shop/pods/web-1` without whose it is: `patch /api/v1/pods`.
+/// Reduces `patch /api/v1/namespaces/shop/pods/web-1` to `patch /api/v1/pods`.
 fn kind_of(write: &str) -> String {
     let parts: Vec<&str> = write.split('/').collect();
     match parts.iter().position(|part| *part == "namespaces") {
@@ -101,7 +100,7 @@ fn kind_of(write: &str) -> String {
 }
 
 impl Rehearsal {
-    /// Puts a report together from the history and from what the cluster really went through.
+    /// Builds the report from the history and from what actually happened on the cluster.
     pub(crate) async fn of(view: &RunView, plan: &Plan, sim: &Sim, before: &RehearsalBaseline, journal: PathBuf) -> Self {
         let baseline = &before.cluster;
         let end = view.ended_at.unwrap_or(view.state.last_at);
@@ -157,7 +156,6 @@ impl Rehearsal {
         self.violations.is_empty()
     }
 
-    /// The report for people.
     pub(crate) fn text(&self, columns: usize) -> String {
         let time = |seconds: u64| format::duration(Duration::from_secs(seconds));
         let mut text = format!(
@@ -242,13 +240,13 @@ impl Rehearsal {
     }
 }
 
-/// What an update has broken.
+/// The invariants that an update violated.
 fn of_update(view: &RunView, state: RunStatus, sim: &Sim, baseline: &ClusterBaseline) -> Vec<String> {
     let through = versions_visited(view);
     let hops: Vec<&str> = through.iter().map(String::as_str).collect();
     let violations = match state {
         RunStatus::Completed => baseline.check_update(sim, &hops),
-        // What is named as owed is not given back on purpose: that would reboot nodes.
+        // Pending reverts are left on purpose: applying them would reboot nodes.
         RunStatus::Failed | RunStatus::Cancelled if view.state.held.is_empty() => baseline.check_reverted(sim),
         RunStatus::Failed | RunStatus::Cancelled | RunStatus::Running | RunStatus::Waiting | RunStatus::Parked => Vec::new(),
     };
@@ -259,7 +257,7 @@ fn describe(violations: &[Violation]) -> Vec<String> {
     violations.iter().map(ToString::to_string).collect()
 }
 
-/// The plugin that a migration of the network leads to; none for other workflows.
+/// A network migration's target plugin; `None` for other workflows.
 fn destination(workflow: &str) -> Option<CniPlugin> {
     match workflow {
         KURYR_TO_OVN | SDN_TO_OVN => Some(CniPlugin::Ovn),
@@ -268,7 +266,7 @@ fn destination(workflow: &str) -> Option<CniPlugin> {
     }
 }
 
-/// The versions that the workflow says it went through.
+/// The versions that the workflow reports passing through.
 fn versions_visited(view: &RunView) -> Vec<String> {
     let Some(RunEnd::Completed(output)) = &view.state.ended else { return Vec::new() };
     let output = output.to_value();

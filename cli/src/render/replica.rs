@@ -1,4 +1,4 @@
-//! How a mirror stands, with and without a worker.
+//! Replica status, with or without a worker.
 
 use serde_json::{Value, json};
 use windlass_engine::Timestamp;
@@ -6,7 +6,7 @@ use windlass_runner::ReplicaStatus;
 
 use crate::output::format;
 
-/// In one line, for people.
+/// A one-line summary.
 pub(crate) fn text(status: &ReplicaStatus, now: Timestamp) -> String {
     let ReplicaStatus { target, required, state, .. } = status;
     let required = if *required { ", required" } else { "" };
@@ -21,7 +21,6 @@ pub(crate) fn text(status: &ReplicaStatus, now: Timestamp) -> String {
     format!("{target}{required}: {lag}{error}")
 }
 
-/// For programs.
 pub(crate) fn object(status: &ReplicaStatus) -> Value {
     let ReplicaStatus { target, required, state, .. } = status;
     json!({

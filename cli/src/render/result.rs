@@ -1,10 +1,10 @@
-//! What a run came to, as a sentence: the reports of workflows are made for programs.
+//! Turns a workflow's machine-readable result into a sentence.
 
 use serde_json::Value;
 use windlass_cluster::shell::quote;
 use windlass_engine::{Json, OpenRun, RunEnd};
 
-/// `4.16.11 to 4.18.5`, from a report or from what a workflow of an earlier build returned; `None` if there is nothing to say.
+/// `4.16.11 to 4.18.5`, from a report or an earlier build's output; `None` if there is nothing to show.
 pub(crate) fn result(output: &Json) -> Option<String> {
     let report = output.to_value();
     if let Value::String(text) = &report {
@@ -18,7 +18,7 @@ pub(crate) fn result(output: &Json) -> Option<String> {
     Some(format!("{from} to {to}"))
 }
 
-/// What a completed run leaves for a person to do, line by line.
+/// Manual follow-up tasks of a completed run, line by line.
 pub(crate) fn follow_up(run: &OpenRun) -> Vec<String> {
     let Some(RunEnd::Completed(output)) = &run.ended else { return Vec::new() };
     let report = output.to_value();
@@ -27,9 +27,9 @@ pub(crate) fn follow_up(run: &OpenRun) -> Vec<String> {
     lines.map(|line| line.replace('\n', " ")).collect()
 }
 
-/// What ended a run, and the command that continues with what is left, which workflows put on a line of its own.
+/// Splits a run's error from the follow-up command, which workflows put on its own line.
 pub(crate) fn split_next_command(error: &str) -> (String, Option<&str>) {
-    // The error may quote the cluster: only a command that shows a plan and asks is passed on as advice.
+    // The error may quote the cluster, so only suggest a command that shows a plan and prompts.
     let is_start = |command: &&str| match command.split(' ').collect::<Vec<_>>()[..] {
         ["windlass", "start", "eus-update" | "cluster-update", "--to" | "--to-image", target] => quote(target) == target,
         _ => false,
@@ -45,7 +45,7 @@ pub(crate) fn split_next_command(error: &str) -> (String, Option<&str>) {
     (lines.join("\n"), found.map(|(_, command)| command))
 }
 
-/// A release by its version, members by their addresses, anything else as it is called.
+/// Names a release by version, members by address, and anything else by name.
 fn name(value: &Value) -> Option<String> {
     match value {
         Value::String(name) => Some(name.clone()),

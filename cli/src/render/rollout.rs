@@ -6,7 +6,7 @@ use windlass_engine::Timestamp;
 use crate::render::cause::rough;
 use crate::render::columns::columns;
 
-/// A title, and so many nodes at most, those in trouble first; the rest is counted.
+/// A title and up to `rows` nodes, problem nodes first. The rest are counted.
 pub(crate) fn table(rollout: &PoolRollout, now: Timestamp, width: Option<usize>, rows: usize) -> Vec<String> {
     let mut lines = vec![format!("pool {}: {} of {} nodes updated", rollout.pool, rollout.updated, rollout.total)];
     let shown = &rollout.nodes[..rollout.nodes.len().min(rows)];

@@ -6,17 +6,14 @@ use windlass_engine::{Progress, Registry, Timestamp};
 use windlass_runner::ReplicaStatus;
 use windlass_workflows::PlannedStep;
 
-/// Everything that a status is drawn from.
+/// The inputs for rendering a status.
 pub(crate) struct RunDetails<'a> {
     pub(crate) view: &'a RunView,
     pub(crate) worker: Option<&'a LockOwner>,
-    /// What the attempts in flight last said.
+    /// The latest progress of in-flight attempts.
     pub(crate) progress: &'a [Progress],
-    /// What the plan expects of the steps.
     pub(crate) planned: &'a [PlannedStep],
-    /// What this binary knows of activities.
     pub(crate) registry: &'a Registry,
-    /// The second place for the records, if there is one.
     pub(crate) replica: Option<&'a ReplicaStatus>,
     pub(crate) now: Timestamp,
 }

@@ -1,4 +1,4 @@
-//! When a run goes on: the maintenance windows ahead, the one that is waited for, and the deadlines that the cluster sets.
+//! A run's schedule: upcoming maintenance windows, the awaited one, and the cluster's deadlines.
 
 use serde_json::{Value, json};
 use windlass_activities::update::deadline::{Deadline, ReadDeadlines};
@@ -17,7 +17,7 @@ const DEADLINES_SHOWN: usize = 3;
 /// How many windows are shown.
 const SHOWN: usize = 4;
 
-/// What a run's history says about when it goes on.
+/// The schedule recorded in a run's history.
 pub(crate) struct RunSchedule {
     calendar: Option<Calendar>,
     awaited: Option<(FindWindow, Placement)>,
@@ -25,7 +25,6 @@ pub(crate) struct RunSchedule {
 }
 
 impl RunSchedule {
-    /// Reads it off the history.
     pub(crate) fn of(view: &RunView) -> Self {
         let input = view.state.input.to_value();
         let places = ["/terms/windows", "/windows", "/migration/windows"];
@@ -38,7 +37,7 @@ impl RunSchedule {
         Self { calendar, awaited, deadlines: deadlines.map(|(_, found)| found).unwrap_or_default() }
     }
 
-    /// What is waited for, in one line; none if nothing is.
+    /// One line on the current wait, if any.
     pub(crate) fn awaited(&self) -> Option<String> {
         let (asked, found) = self.awaited.as_ref()?;
         let (begins, latest) = (asked.calendar.local_text(found.begin_at), asked.calendar.local_text(found.latest_start));
@@ -52,7 +51,6 @@ impl RunSchedule {
         self.awaited.iter().map(planned).collect()
     }
 
-    /// The windows for people.
     pub(crate) fn windows(&self, now: Timestamp) -> Vec<String> {
         let mut lines: Vec<String> = self.awaited().into_iter().collect();
         let Some(calendar) = &self.calendar else { return lines };
@@ -60,14 +58,14 @@ impl RunSchedule {
         lines
     }
 
-    /// The windows for programs, with the step that waits for one.
+    /// The windows as JSON, with the step that waits for one.
     pub(crate) fn window_objects(&self, now: Timestamp) -> Vec<Value> {
         let Some(calendar) = &self.calendar else { return Vec::new() };
         let objects = calendar::value(calendar, now, SHOWN, &self.planned())["windows"].as_array().cloned();
         objects.unwrap_or_default()
     }
 
-    /// The deadlines for people, those that press marked.
+    /// The deadlines as text, with urgent ones marked.
     pub(crate) fn deadlines(&self, now: Timestamp, in_full: bool) -> Vec<String> {
         if let Some(first) = self.deadlines.first().filter(|first| now < first.warn_at() && !in_full) {
             return vec![format!("none before {}; -v lists them", local_time::moment(first.at))];
@@ -98,7 +96,6 @@ impl RunSchedule {
         lines
     }
 
-    /// The deadlines for programs.
     pub(crate) fn deadline_objects(&self, now: Timestamp) -> Vec<Value> {
         let object = |deadline: &Deadline| {
             json!({
@@ -113,7 +110,7 @@ impl RunSchedule {
     }
 }
 
-/// The last time that an activity ended well: what was asked and what was found.
+/// The input and output of an activity's last success.
 fn last<A: Activity>(view: &RunView) -> Option<(A, A::Output)> {
     let done = view.steps.iter().rev().filter(|step| step.state == StepState::Done);
     let mut found = done.filter_map(|step| match &step.kind {

@@ -1,4 +1,4 @@
-//! Where one run stands: what it does, what it waits for and why, what a person can do.
+//! One run's status: current work, waits and their causes, and the user's options.
 
 use console::Style;
 use serde::Serialize;
@@ -19,10 +19,10 @@ use crate::render::schedule::RunSchedule;
 use crate::render::wrap::wrap;
 use crate::render::{change, logbook, options, parked, replica, rollout};
 
-/// Where the values of the first lines begin.
+/// The column where header values start.
 const HEAD: usize = 13;
 
-/// A run for programs; a public contract.
+/// The JSON form of a run; a public contract.
 #[derive(Serialize)]
 pub(crate) struct Object {
     #[serde(flatten)]
@@ -50,7 +50,6 @@ struct LockOwnerObject {
 }
 
 impl RunDetails<'_> {
-    /// The run for programs.
     pub(crate) fn object(&self) -> Object {
         let view = self.view;
         let (output, error) = match &view.state.ended {
@@ -111,12 +110,11 @@ impl RunDetails<'_> {
         object
     }
 
-    /// What holds the run up is read off this.
     pub(crate) fn situation(&self) -> Situation<'_> {
         Situation { view: self.view, progress: self.progress, planned: self.planned, now: self.now }
     }
 
-    /// The run for people; no line is wider than a terminal.
+    /// The status as text, within the terminal width.
     pub(crate) fn text(&self, ui: &Ui) -> Printable {
         let bold = ui.on_out(Style::new().bold());
         let width = ui.out_width().unwrap_or(usize::MAX);
@@ -170,7 +168,7 @@ impl RunDetails<'_> {
         let done = self.view.steps_done();
         let open = self.situation().steps().len();
         let time_remaining = match self.situation().time_remaining() {
-            // The time without a worker is nobody's delay.
+            // Time without a worker does not count as delay.
             TimeRemaining::Left(_) | TimeRemaining::Overdue(_) if self.worker.is_none() => String::new(),
             TimeRemaining::Unknown => String::new(),
             TimeRemaining::Left(left) => format!("; about {} left", rough(left)),
@@ -221,7 +219,7 @@ impl RunDetails<'_> {
         }
     }
 
-    /// What is done, what holds it up first.
+    /// The current work, blockers first.
     fn under_way(&self, width: usize) -> Vec<String> {
         let situation = self.situation();
         let mut lines: Vec<String> = situation.headline().into_iter().collect();
@@ -230,7 +228,7 @@ impl RunDetails<'_> {
         lines
     }
 
-    /// Everything that is known besides the headline: findings, the nodes that roll out, and the steps themselves.
+    /// The details below the headline: findings, updating nodes and steps.
     pub(crate) fn evidence(&self, width: usize) -> Vec<String> {
         let situation = self.situation();
         let mut lines = situation.others();
@@ -242,7 +240,7 @@ impl RunDetails<'_> {
         lines
     }
 
-    /// A step that is not over.
+    /// Renders an open step.
     pub(crate) fn step(&self, step: &StepView) -> Vec<String> {
         let attempt = if step.attempts > 1 { format!(", attempt {}", step.attempts) } else { String::new() };
         let mut lines = vec![match &step.kind {
@@ -312,7 +310,7 @@ impl RunDetails<'_> {
         let is_over = self.view.state.ended.is_some();
         let lines = |held: &windlass_engine::PendingRevert| {
             let since = format!("{}, since {}", change::describe(held), local_time::moment(held.since));
-            // An open run reverts it; by hand that would only be in its way.
+            // An open run reverts it; a manual revert would interfere.
             let way_back = change::with_revert_command(held).into_iter().skip(1).filter(move |_| is_over);
             std::iter::once(since).chain(way_back).collect::<Vec<_>>()
         };
@@ -320,7 +318,7 @@ impl RunDetails<'_> {
     }
 }
 
-/// What a person decided at a gate, who it was, and what the decision holds for.
+/// A gate decision, its author and its scope.
 pub(crate) fn decided(gate: &GateView, decision: &Decision) -> String {
     let verb = if decision.approved { "approved" } else { "rejected" };
     let why = decision.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();

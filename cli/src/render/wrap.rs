@@ -1,14 +1,13 @@
-//! Text on lines of a width, broken between words.
+//! Word wrapping.
 
 use crate::output::printable::{GUTTER, visible};
 
-/// Breaks each line of a text between words. Later parts are indented like the first one and `hang` columns more. A word that is wider than
-/// the line keeps one of its own, so that an address can be copied.
+/// Word-wraps each line. Continuations keep its indent plus `hang` columns. Overlong words stay whole on their own line, so addresses can be copied.
 pub(crate) fn wrap(text: &str, width: usize, hang: usize) -> Vec<String> {
     visible(text).lines().flat_map(|line| wrap_line(line.trim_end(), width, hang)).collect()
 }
 
-/// As [`wrap`], for a terminal that is drawn on: there nothing may be wider than the line.
+/// Like `wrap`, but never exceeds `width`, as redrawing requires.
 pub(crate) fn fit(text: &str, width: usize, hang: usize) -> Vec<String> {
     let broken = |line: String| {
         let mut lines = Vec::new();
@@ -29,7 +28,7 @@ pub(crate) fn fit(text: &str, width: usize, hang: usize) -> Vec<String> {
 }
 
 fn wrap_line(line: &str, width: usize, hang: usize) -> Vec<String> {
-    // As it is, with the gaps between its columns.
+    // Keep it as is, to preserve column spacing.
     if console::measure_text_width(line) <= width {
         return vec![line.to_owned()];
     }

@@ -1,4 +1,4 @@
-//! Exported histories: proven, replayed and imported on another machine; refused in words when they are not what they should be.
+//! Exports are verified, replayed and imported on another machine. Invalid ones are refused with an explanation.
 
 use std::ops::ControlFlow;
 use std::os::unix::fs::PermissionsExt;
@@ -11,7 +11,7 @@ use windlass_engine::{Effect, Event, Json, NewEvent, Record, RunId};
 
 use crate::support::{CliHarness, CommandOutput, append, crafted, id, open, resumed, scheduled, started};
 
-/// A place with a journal of crafted runs and an export of one of them.
+/// A journal of crafted runs, and an export of one of them.
 struct Exported {
     cli: CliHarness,
     file: PathBuf,
@@ -34,7 +34,7 @@ impl Exported {
         Self::of(cli, id(number), &[])
     }
 
-    /// What a command says of the file, at another place.
+    /// Runs a command on the export from another home.
     fn run_on_copy(&self, at: &CliHarness, command: &str, flags: &[&str]) -> CommandOutput {
         let mut reported = at.windlass(&[&[command, &self.file.display().to_string()], flags].concat());
         for text in [&mut reported.out, &mut reported.err] {
@@ -44,7 +44,7 @@ impl Exported {
         reported
     }
 
-    /// The same with the file changed.
+    /// Modifies the export.
     fn changed(&self, change: impl FnOnce(String) -> String) {
         let text = std::fs::read_to_string(&self.file).expect("it is there");
         std::fs::write(&self.file, change(text)).expect("it can be written");
@@ -65,7 +65,7 @@ fn recorded() -> Vec<Record> {
     reader.records().map(|record| record.expect("it decodes")).collect()
 }
 
-/// A place whose journal has so many events of the recorded history.
+/// A home whose journal holds these records.
 fn holding(records: &[Record]) -> CliHarness {
     let cli = CliHarness::new();
     let mut journal = open(&cli.journal());
@@ -153,7 +153,7 @@ fn a_history_replays_or_deviates() {
     assert!(!elsewhere.journal().exists(), "nothing may be made");
 }
 
-/// Places, times and events, without what each journal has of its own.
+/// Sequence numbers, times and events, without journal-specific fields.
 fn contents(file: &Path) -> Vec<[Value; 3]> {
     let text = std::fs::read_to_string(file).expect("it is there");
     let lines = text.lines().map(|line| serde_json::from_str::<Value>(line).expect("it is JSON"));
@@ -283,7 +283,7 @@ fn a_damaged_journal_is_exported_as_far_as_it_is_good() {
     assert_eq!(cli.windlass(&["import", &file.display().to_string()]).code, 2);
 }
 
-/// So many events are exported within a limit on memory that a fraction of them would break.
+/// Buffering even a fraction of these events would exceed the memory limit.
 const MANY: u64 = 100_000;
 const LIMIT_KIB: u64 = 40 * 1024;
 

@@ -1,4 +1,4 @@
-//! `windlass check`: which runs this binary would go on with, found without a lock and without a change.
+//! `windlass check` finds the runs this binary could resume, without locking or writing.
 
 use std::path::{Path, PathBuf};
 
@@ -7,12 +7,12 @@ use windlass_engine::{Effect, Event, Json, NewEvent, RunId};
 
 use crate::support::{CliHarness, append, crafted, id, open};
 
-/// A run that an earlier build left in the middle of its way.
+/// A run that an earlier build left unfinished.
 fn half_way() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/histories/eus-update-r1-half-way")
 }
 
-/// Takes a recorded run into the journal of a place.
+/// Imports a recorded run into the test journal.
 fn bring(cli: &CliHarness, from: &Path) -> RunId {
     let mut journal = open(&cli.journal());
     let records = JournalReader::open(from).expect("it is there").records().map(|record| record.expect("it is whole"));
@@ -39,7 +39,7 @@ fn files(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     found
 }
 
-/// The places in the source move with every edit of the workflows.
+/// Line numbers change with every edit of the workflows.
 fn without_lines(text: &str) -> String {
     let mut parts = text.split(".rs:");
     let mut out = parts.next().unwrap_or_default().to_owned();
@@ -49,7 +49,7 @@ fn without_lines(text: &str) -> String {
     out
 }
 
-/// Seen to fail with a check that takes the lock, and with one that looks at the first run only.
+/// Catches: the check takes the lock, or covers only the first run.
 #[test]
 fn every_open_run_is_replayed_and_nothing_is_touched() {
     let cli = CliHarness::new();
@@ -68,7 +68,7 @@ fn every_open_run_is_replayed_and_nothing_is_touched() {
     insta::assert_snapshot!("check_one", output.transcript());
 }
 
-/// Seen to fail with open activities not looked up.
+/// Catches: open activities are not looked up.
 #[test]
 fn what_this_binary_lacks_is_named() {
     let cli = CliHarness::new();

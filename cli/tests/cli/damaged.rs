@@ -1,8 +1,8 @@
-//! A damaged journal, word for word: what is good is printed, the damage is named with what to type, and a repair asks first.
+//! Exact output for a damaged journal: intact records, then the damage and the next command. A repair prompts first.
 
 use crate::support::{CliHarness, CommandOutput, crafted, id, open};
 
-/// A journal whose record 34, the cancellation of run 6, has a flipped bit; run 7 stands behind it.
+/// A journal with a flipped bit in record 34, the cancellation of run 6. Run 7 follows it.
 fn damaged() -> CliHarness {
     let cli = CliHarness::new();
     crafted(&cli.journal());
@@ -79,7 +79,7 @@ fn a_repair_shows_the_loss_asks_and_says_what_it_did() {
     assert!(explained.contains("windlass repair") && explained.contains(&on), "{explained}");
     let resumed = cli.windlass(&["resume", &short(6)]);
     assert!(resumed.code == 3 && resumed.err.contains("was paused by windlass repair"), "{}", resumed.transcript());
-    // The records that can be read account for all that is lost, so no other open run is held up.
+    // The readable records account for the whole loss, so no other open run is blocked.
     assert!(!cli.windlass(&["explain", &short(2)]).out.contains("windlass repair"));
     assert_eq!(cli.windlass(&["status", &short(7)]).code, 4, "run 7 is lost whole");
 }
@@ -87,7 +87,7 @@ fn a_repair_shows_the_loss_asks_and_says_what_it_did() {
 #[test]
 fn a_repair_leaves_a_held_journal_alone() {
     let cli = damaged();
-    // Whoever holds the lock is taken for a worker, whatever the log says.
+    // Any lock holder counts as a worker, regardless of the log.
     let lock = std::fs::OpenOptions::new().write(true).open(cli.journal().join("worker.lock")).expect("there was a worker");
     lock.try_lock().expect("it is free");
     let before = std::fs::read(cli.journal().join("log/00000001.seg")).expect("the segment is there");

@@ -1,8 +1,8 @@
-//! What a person is asked at a gate, on a terminal.
+//! Gate prompts on a terminal.
 
 use crate::support::CliHarness;
 
-/// Catches: "n not tonight" ends the maintenance for good, and "later" leaves people waiting for another question.
+/// Catches: "n not tonight" ends the maintenance permanently, and "later" leaves the user waiting for another prompt.
 #[test]
 fn no_at_a_gate_says_what_it_ends_and_asks_again() {
     let cli = CliHarness::new();

@@ -1,4 +1,4 @@
-//! What the commands print that need nothing but a journal, word for word.
+//! Exact output of the commands that need only a journal.
 
 use windlass_engine::{CommandId, Effect, Event, Json};
 
@@ -38,7 +38,7 @@ fn status_shows_what_a_run_waits_for() {
     check("status_waiting_json", &["status", &short(2), "-o", "json"]);
 }
 
-/// Seen to fail with: runs that have ended left out.
+/// Catches: ended runs are omitted.
 #[test]
 fn leftovers_show_what_is_out() {
     let cli = cli();
@@ -57,7 +57,7 @@ fn history_reads_like_a_logbook() {
     check("history_cancelled", &["history", &short(6), "--follow"]);
 }
 
-/// Catches: `--follow` waits for a worker that there is not.
+/// Catches: `--follow` waits although there is no worker.
 #[test]
 fn following_a_run_that_is_not_running_ends_at_once() {
     let reported = cli().windlass(&["history", &short(7), "--follow"]);
@@ -89,7 +89,7 @@ fn history_is_shown_from_where_it_was_asked_for() {
     assert!(wrong.code == 2 && wrong.err.contains("is not a valid time"), "{}", wrong.transcript());
 }
 
-/// What only developers want to know, and the watch over deadlines beside the work, fill no logbook.
+/// The log omits developer details and the background deadline watch.
 #[test]
 fn a_logbook_has_what_people_look_for() {
     let cli = CliHarness::new();
@@ -124,7 +124,7 @@ fn a_logbook_has_what_people_look_for() {
     insta::assert_snapshot!("logbook_all", words(&["history", "--all"]));
 }
 
-/// Catches: times of the machine beside times in UTC.
+/// Catches: local and UTC times are mixed.
 #[test]
 fn all_times_are_in_one_zone_that_is_named() {
     let cli = CliHarness::new();
@@ -171,7 +171,7 @@ fn a_run_need_not_be_named_where_one_is_open() {
     check(&["retry", "7", "--reason", "again"], 0, "run 11111111: retrying step 7");
     check(&["set-timeout", "7", "2h", "--reason", "slow"], 0, "run 11111111: the timeout of step 7 is now 2 h");
     check(&["retry", "11111111", "--reason", "again"], 2, "error: no step is named");
-    // Nobody has read a gate that was not named.
+    // The user has not read a gate that they did not name.
     check(&["approve"], 3, "| Unpause pool worker?");
     check(&["reject"], 3, "| Unpause pool worker?");
     check(&["approve", "release-pool-worker"], 0, "| Unpause pool worker?");

@@ -1,4 +1,4 @@
-//! Simulated clusters with Kube-OVN, by their options.
+//! Options for simulated Kube-OVN clusters.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Stdio};
@@ -8,7 +8,7 @@ use windlass_sim::kube_ovn::real;
 
 use crate::support::CliHarness;
 
-/// Seen to fail with a shape that is not told of its hazards.
+/// Catches: hazards are not passed to the cluster shape.
 #[test]
 fn hazards_of_ovn_central_stop_a_rehearsal() {
     for (hazard, output) in
@@ -42,7 +42,7 @@ struct Served(Child);
 
 impl Drop for Served {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // It may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -51,7 +51,7 @@ impl Drop for Served {
 /// The rafts need a few seconds to form.
 const WHOLE_WITHIN: Duration = Duration::from_secs(60);
 
-/// Seen to fail with a cluster that serves a modelled raft whatever is asked for.
+/// Catches: a modelled raft is served regardless of the option.
 #[test]
 fn a_cluster_on_real_rafts_is_served_and_planned_on() {
     if let Some(words) = real::missing() {

@@ -15,7 +15,7 @@ fn put(bytes: &mut [u8], value: u32) {
     bytes.copy_from_slice(&value.to_le_bytes());
 }
 
-/// The last record of a segment, as its docs say.
+/// The last record of a segment, per the documented layout.
 fn last_record(segment: &mut [u8]) -> &mut [u8] {
     let mut from = SEGMENT_HEADER_BYTES;
     loop {
@@ -32,10 +32,10 @@ fn seal(record: &mut [u8]) {
     put(&mut record[4..8], crc);
 }
 
-/// Makes a segment one of a newer windlass.
+/// Makes a segment look as if a newer windlass wrote it.
 type Change = fn(&mut [u8]);
 
-/// The whole journal is of another format.
+/// Changes the format version of the whole journal.
 fn newer_format(segment: &mut [u8]) {
     put(&mut segment[8..12], 2);
     let crc = crc32c::crc32c(&segment[..12]);
@@ -60,7 +60,7 @@ fn newer_event(segment: &mut [u8]) {
     seal(record);
 }
 
-/// Every path below a folder with its bytes and the time of its last change.
+/// Every path under a directory, with its content and mtime.
 fn state_of(dir: &Path) -> Vec<(PathBuf, Vec<u8>, std::time::SystemTime)> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(dir).expect("it can be listed") {
@@ -78,7 +78,7 @@ fn state_of(dir: &Path) -> Vec<(PathBuf, Vec<u8>, std::time::SystemTime)> {
     found
 }
 
-/// What a command is given beside its name, and whether it can't but look at the journal.
+/// A command's arguments, and whether it must read the journal.
 fn arguments(command: &str) -> (Vec<String>, bool) {
     let run = id(2).to_string();
     let (words, reads): (&[&str], bool) = match command {
@@ -96,7 +96,7 @@ fn arguments(command: &str) -> (Vec<String>, bool) {
         "rehearse" => (&["eus-update"], true),
         "rbac" => (&["eus-update"], false),
         "completion" => (&["bash"], false),
-        // These have no journal, and `sim` serves until it is told to stop.
+        // These use no journal, and `sim` serves until stopped.
         "config" | "version" | "help" | "man" | "sim" => (&["--help"], false),
         _ => (&[&run], false),
     };
@@ -112,8 +112,7 @@ fn commands(cli: &CliHarness) -> Vec<String> {
         .collect()
 }
 
-/// Seen to fail with the look before the lock left out (the lock, the count of starts and the store were written), and with a
-/// record of another codec taken for a torn end (it was cut off).
+/// Catches: no format check before locking (the lock, start counter and store are written); a record with another codec is truncated as a torn write.
 #[test]
 fn no_command_touches_the_journal_of_a_newer_windlass() {
     let newer: [(&str, Change); 3] = [("format 2", newer_format), ("codec 2", newer_codec), ("an unknown event", newer_event)];
@@ -134,7 +133,7 @@ fn no_command_touches_the_journal_of_a_newer_windlass() {
             let words: Vec<&str> = std::iter::once(command.as_str()).chain(words.iter().map(String::as_str)).collect();
             let output = cli.windlass(&words);
             assert!(state_of(&cli.journal()) == before, "{what}: {words:?} changed the journal: {}", output.transcript());
-            // A run before the first record that is not known can be shown.
+            // Runs before the first unknown record can be shown.
             if reads && !(output.code == 0 && matches!(command.as_str(), "status" | "history" | "explain" | "export")) {
                 assert_eq!(output.code, 6, "{what}: {words:?}: {}", output.transcript());
                 assert!(

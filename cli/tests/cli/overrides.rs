@@ -1,4 +1,4 @@
-//! Operators override what a run does, without a worker: what is said, what is recorded, and what is refused.
+//! Operator overrides without a worker: output, recorded events and refusals.
 
 use std::fmt::Write as _;
 
@@ -18,7 +18,7 @@ fn cli() -> CliHarness {
     cli
 }
 
-/// Every call and what came of it.
+/// A transcript of the calls and their results.
 fn transcript_of(cli: &CliHarness, calls: &[&[&str]]) -> String {
     let mut text = String::new();
     for args in calls {
@@ -28,7 +28,7 @@ fn transcript_of(cli: &CliHarness, calls: &[&[&str]]) -> String {
     text
 }
 
-/// The logbook without times and lengths of time, which count up to today.
+/// The log without times and durations, which depend on today's date.
 fn logbook(cli: &CliHarness, run: &str) -> String {
     let output = cli.windlass(&["history", run]).out;
     let line = |line: &str| {
@@ -63,7 +63,7 @@ fn overrides_are_recorded_with_a_name_and_a_reason() {
     insta::assert_snapshot!("overrides_logbook", [parked, running, cut_off].map(|run| logbook(&cli, &run)).join("---\n"));
 }
 
-/// What happened just now has another time on each run of the test.
+/// New events have different timestamps on each test run.
 fn without_moments(text: &str) -> String {
     let today = Timestamp::from(chrono_now()).to_string();
     let line = |line: &str| match line.find(&today[..10]) {

@@ -1,4 +1,4 @@
-//! A rehearsal ends with the same report each time, and with everything given back.
+//! A rehearsal produces the same report each time and reverts every temporary change.
 
 use crate::support::CliHarness;
 
@@ -73,7 +73,7 @@ fn a_person_accepts_a_check_that_blocks_by_name_and_with_a_reason() {
     );
 }
 
-/// Catches: six workers are rehearsed where ten were asked for.
+/// Catches: six workers are rehearsed when ten were requested.
 #[test]
 fn nodes_and_pools_that_contradict_each_other_are_refused() {
     let cli = CliHarness::new();
@@ -82,7 +82,7 @@ fn nodes_and_pools_that_contradict_each_other_are_refused() {
     assert!(reported.err.contains("--nodes 3+6 and --pools worker=10 contradict each other"), "{}", reported.err);
 }
 
-/// Catches: a rehearsal that takes the square of its nodes. Four times the workers may take seven times the time, not sixteen.
+/// Catches: rehearsal time is quadratic in nodes. Four times the workers may take seven times as long, not sixteen.
 #[test]
 fn the_time_grows_with_the_nodes() {
     let seconds = |workers: usize| -> f64 {
@@ -90,7 +90,7 @@ fn the_time_grows_with_the_nodes() {
         let nodes = format!("3+{workers}");
         let rehearsal = cli.command(&["rehearse", "eus-update", "--nodes", &nodes]);
         let mut shell = std::process::Command::new("bash");
-        // Time of the processor, which other tests don't change.
+        // CPU time, which other tests don't affect.
         shell
             .args(["-c", "TIMEFORMAT=%U; time \"$@\" >&2 2>/dev/null", "time"])
             .arg(rehearsal.get_program())

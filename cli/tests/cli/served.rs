@@ -1,4 +1,4 @@
-//! Against a simulated cluster over HTTPS: what is refused there, and that nothing was changed.
+//! Commands against a simulated cluster over HTTPS: refusals must change nothing.
 
 use std::io::{BufRead, BufReader, Write as _};
 use std::path::PathBuf;
@@ -23,7 +23,7 @@ impl Served {
         let out = child.stdout.take().expect("stdout is piped");
         BufReader::new(out).read_line(&mut line).expect("the kubeconfig's path is printed");
         assert_eq!(line.trim(), dir.join("kubeconfig").display().to_string());
-        // Its operators take a simulated minute to look at themselves for the first time.
+        // Its operators take a simulated minute for their first status.
         std::thread::sleep(Duration::from_millis(600));
         Self { child, dir }
     }
@@ -39,13 +39,13 @@ impl Served {
 
 impl Drop for Served {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // It may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Runs a command that must be refused in one line, with a way on, and without a write.
+/// Asserts that a command is refused with one line and a suggestion, and writes nothing.
 fn assert_refused(cli: &CliHarness, sim: &Served, args: &[&str], code: i32) -> String {
     let output = cli.windlass(&[&["--kubeconfig", &sim.kubeconfig()], args].concat());
     let error: Vec<&str> = output.err.lines().rev().take(2).collect();
@@ -80,7 +80,7 @@ fn a_paused_pool_stops_a_start() {
     assert!(text.contains("worker") && text.contains("paused"), "{text}");
 }
 
-/// Runs a command that a check of the cluster must stop; what blocks is named once, above the error.
+/// Asserts that a cluster check stops the command. Blockers appear once, above the error.
 fn blocked(cli: &CliHarness, sim: &Served, args: &[&str]) -> String {
     let error = assert_refused(cli, sim, args, 1);
     assert!(error.contains("can't start on this cluster: 1 blocker, printed above"), "{error}");
@@ -90,7 +90,7 @@ fn blocked(cli: &CliHarness, sim: &Served, args: &[&str]) -> String {
     blocks[0].to_owned()
 }
 
-/// Catches: what blocks fills two screens, once on stdout and once on stderr.
+/// Catches: blockers are printed on both stdout and stderr.
 #[test]
 fn a_plan_names_what_blocks_once() {
     let cli = CliHarness::new();
@@ -99,7 +99,7 @@ fn a_plan_names_what_blocks_once() {
     assert!(text.starts_with("blocks: budgets: "), "{text}");
 }
 
-/// Catches: another update service than the one that was named is asked, and an address that is none is found out after the start.
+/// Catches: the wrong update service is queried; an invalid address is only detected after the start.
 #[test]
 fn a_plan_asks_the_update_service_that_it_was_told() {
     let cli = CliHarness::new();
@@ -221,7 +221,7 @@ fn a_plan_file_is_carried_out_only_as_it_was_signed() {
     );
 }
 
-/// Catches: `windlass start … 2>&1 | tee log` begins without a question.
+/// Catches: `windlass start … 2>&1 | tee log` starts without a prompt.
 #[test]
 fn without_a_terminal_a_start_needs_consent() {
     let cli = CliHarness::new();
@@ -257,7 +257,7 @@ fn what_drifted_since_a_plan_needs_a_new_approval() {
     let output = cli.windlass(&["--kubeconfig", &kubeconfig, "plan", "eus-update", "--to", "4.18", "--out", &path]);
     assert_eq!(output.code, 0, "{}", output.transcript());
     drop(sim);
-    // The same cluster, with a node more.
+    // The same cluster with one more node.
     let sim = Served::start(&cli, &["--pools", "worker=5,infra=2"]);
     let output = cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "start", "--yes", "--plan", &path]);
     assert_eq!(output.code, 3, "{}", output.transcript());
@@ -281,7 +281,7 @@ fn a_run_of_another_cluster_is_left_alone() {
     assert_refused(&cli, &sim, &["resume"], 2);
 }
 
-/// A command that runs beside the test, its words in a file.
+/// A background command whose output goes to a file.
 struct Running {
     child: Child,
     words: PathBuf,
@@ -295,13 +295,13 @@ impl Running {
         Self { child: child.expect("the binary runs"), words }
     }
 
-    /// Its exit code and all it said.
+    /// Returns its exit code and output.
     fn wait(mut self) -> (Option<i32>, String) {
         let status = self.child.wait().expect("it ends");
         (status.code(), std::fs::read_to_string(&self.words).unwrap_or_default())
     }
 
-    /// Asks it to stop, as a shutdown would.
+    /// Signals it to stop, as a shutdown would.
     fn terminate(self) -> (Option<i32>, String) {
         let pid = self.child.id().to_string();
         let sent = std::process::Command::new("sh").args(["-c", &format!("kill -TERM {pid}")]).status();
@@ -310,7 +310,7 @@ impl Running {
     }
 }
 
-/// Looks at the list until so many runs are in it, all driven by a worker.
+/// Polls the list until it has `count` runs, all driven by a worker.
 fn has_runs(cli: &CliHarness, count: usize) -> bool {
     for _ in 0..100 {
         let list: serde_json::Value = serde_json::from_str(&cli.windlass(&["list", "-o", "json"]).out).unwrap_or_default();
@@ -340,7 +340,7 @@ fn one_worker_drives_a_journal_and_a_signal_leaves_its_run_resumable() {
     assert_eq!(cli.windlass(&["verify"]).code, 0);
 }
 
-/// Catches: after an interruption the same `start` again finds the pools that its own run has paused, and advises to unpause them.
+/// Catches: repeating an interrupted `start` advises unpausing the pools that its own run paused.
 #[test]
 fn an_open_run_comes_before_every_check() {
     let cli = CliHarness::new();

@@ -1,4 +1,4 @@
-//! A long history is printed as it is read: a hundred thousand events in the memory of a thousand.
+//! Histories are streamed: 100,000 events take no more memory than 1,000.
 
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use windlass_engine::journal::{DiskJournal, Journal, JournalOptions};
 use windlass_engine::{Clock, CommandId, Effect, Event, Json, NewEvent, RunId, SystemClock, Timestamp};
 
-/// What a longer history may take more: chance, not growth; the whole of it would be some 30 MiB.
+/// Allowance for noise. Buffering the whole history would take about 30 MiB.
 const SLACK_KIB: u64 = 4 << 10;
 
 fn journal_of(dir: &Path, steps: u32) {
@@ -27,7 +27,7 @@ fn journal_of(dir: &Path, steps: u32) {
     let at = Timestamp::from_micros(1_700_000_000_000_000);
     let events: Vec<NewEvent> = (1..).zip(events).map(|(seq, event)| NewEvent { run, seq, at, event }).collect();
     events.chunks(4_096).for_each(|commit| journal.append(commit).unwrap());
-    // Nobody needs the store, so nobody waits for it.
+    // The store is not needed, so don't wait for it.
     std::mem::forget(journal);
 }
 
@@ -45,7 +45,7 @@ fn step(number: u32) -> [Event; 2] {
     [scheduled, Event::ActivityCompleted { command, attempt: 1, output: Json::null(), evidence: None }]
 }
 
-/// The most memory that `history` had taken when it was nearly through, and how much it printed.
+/// Peak memory of `history` near its end, and how much it printed.
 fn history_of(dir: &Path, steps: u32) -> (u64, usize) {
     let mut child = Command::new(env!("CARGO_BIN_EXE_windlass"))
         .args(["history", "-o", "json", "--journal"])
@@ -55,7 +55,7 @@ fn history_of(dir: &Path, steps: u32) -> (u64, usize) {
         .spawn()
         .unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-    // What is left is more than a pipe holds, so that it is still alive.
+    // Leave more than a pipe buffer unread, so the process stays alive.
     let most = steps as usize * 2 - 700;
     let read = lines.by_ref().take(most).map(Result::unwrap).count();
     let status = std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap();
@@ -66,7 +66,7 @@ fn history_of(dir: &Path, steps: u32) -> (u64, usize) {
     (peak, read + rest)
 }
 
-// Seen to fail with the records collected before they are printed.
+// Catches: records are collected before printing.
 #[test]
 fn a_long_history_takes_no_more_memory_than_a_short_one() {
     let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Help texts, and what is said to a command line or a kubeconfig that cannot be.
+//! Help texts, and errors for an invalid command line or kubeconfig.
 
 use crate::support::CliHarness;
 
@@ -99,7 +99,7 @@ fn each_command_has_a_man_page() {
     }
 }
 
-/// Catches: a config file with a mistake is passed over where a plan is made, or keeps a person from an approval.
+/// Catches: an invalid config file is ignored when planning, or prevents an approval.
 #[test]
 fn a_config_file_with_a_mistake_is_refused_by_line() {
     let cli = CliHarness::new();

@@ -1,4 +1,4 @@
-//! From what a kubeconfig says to a client: the settings of the kube crate, with nothing left in them that it would read or run itself.
+//! Builds a client from a kubeconfig. The kube crate's config is fully resolved, so it reads and runs nothing itself.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -23,16 +23,16 @@ use crate::connect::kubeconfig::{ClusterEntry, ProviderEntry, ResolvedContext, U
 use crate::connect::login::TokenSource;
 use crate::connect::plugin::Interactivity;
 
-/// Who asks, for the cluster's audit log and its counts of requests.
+/// The user agent, for the cluster's audit log and request counts.
 const AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));
 
-/// How tokens begin that a cluster's own OAuth server gives out.
+/// Prefix of tokens issued by the cluster's OAuth server.
 const OAUTH_TOKEN: &str = "sha256~";
 
-/// Everything that leads to one API server.
+/// Everything needed to reach one API server.
 pub(super) struct ApiAccess {
     config: Config,
-    /// The proxy, as it was written.
+    /// The proxy as configured.
     pub(super) proxy: Option<Uri>,
     route: Option<Intercept>,
     identity: Option<CertifiedKey>,
@@ -40,12 +40,12 @@ pub(super) struct ApiAccess {
 }
 
 impl ApiAccess {
-    /// Reads the files that the kubeconfig names.
+    /// Reads the files that the kubeconfig references.
     pub(super) fn to(target: ResolvedContext) -> Result<Self, ConnectError> {
         let ResolvedContext { cluster, user, namespace } = target;
         let server = address(cluster.server.as_deref())?;
         let mut config = Config::new(server.clone());
-        // A retry that is not in the journal did not happen: kube's own would repeat writes fifteen times.
+        // Retries must be journaled; kube's own would repeat writes fifteen times.
         config.default_retry = false;
         config.headers = vec![(USER_AGENT, HeaderValue::from_static(AGENT))];
         config.default_namespace = namespace.unwrap_or_else(|| "default".to_owned());
@@ -62,7 +62,7 @@ impl ApiAccess {
         let proxy = proxy(&server, cluster.proxy_url.as_deref(), |name| std::env::var(name).ok())?;
         let (proxy, route) = proxy.unzip();
         let mut access = Self { config, proxy, route, identity: None, login: TokenSource::Tokenless };
-        // As kubectl: no credentials go over a connection that others can read.
+        // Like kubectl, never send credentials unencrypted.
         if server.scheme_str() == Some("https") {
             access.log_in(&cluster, user)?;
         }
@@ -83,8 +83,7 @@ impl ApiAccess {
         Ok(())
     }
 
-    /// Whether only pods of the cluster can check the login. The API server asks those of `openshift-oauth-apiserver` about tokens of
-    /// `oc login`; it checks certificates and the tokens of service accounts by itself.
+    /// Whether authentication depends on pods. The API server validates `oc login` tokens through `openshift-oauth-apiserver`, but certificates and service account tokens by itself.
     pub(super) async fn needs_pods(&self) -> bool {
         let is_oauth = |token: SecretString| token.expose_secret().starts_with(OAUTH_TOKEN);
         self.identity.is_none() && self.login.token().await.is_ok_and(|token| token.is_some_and(is_oauth))
@@ -94,12 +93,11 @@ impl ApiAccess {
         self.config.cluster_url.scheme_str() == Some("https") && !self.config.accept_invalid_certs
     }
 
-    /// The server's address.
     pub(super) fn server(&self) -> String {
         self.config.cluster_url.to_string().trim_end_matches('/').to_owned()
     }
 
-    /// A client that logs in. A login plugin is run at once, so that it can ask the person who typed the command.
+    /// Builds an authenticated client. A login plugin runs immediately, so it can prompt the user.
     pub(super) async fn client(self, attendance: Interactivity) -> Result<Client, ConnectError> {
         let Self { config, route: proxy, mut identity, login, .. } = self;
         if let TokenSource::Plugin(plugin) = &login {
@@ -129,7 +127,7 @@ async fn authorized(client: Client, login: Arc<TokenSource>, mut request: Reques
         request.headers_mut().insert(header::AUTHORIZATION, value);
     }
     client.send(request).await.map_err(|error| match LoginError::behind(&error) {
-        // Errors are logged by whoever meets them, so one that repeats a program's output goes no further than this.
+        // Errors get logged downstream, so one that quotes a program's output must stop here.
         Some(login) => login.into(),
         None => error.into(),
     })
@@ -139,14 +137,14 @@ fn unusable(cause: impl Into<String>) -> ConnectError {
     ConnectError::BadKubeconfig { cause: cause.into() }
 }
 
-/// A server without a scheme speaks plain HTTP, as kubectl has it.
+/// As in kubectl, an address without a scheme means plain HTTP.
 fn address(server: Option<&str>) -> Result<Uri, ConnectError> {
     let server = server.ok_or_else(|| unusable("its cluster has no server"))?;
     let whole = if server.contains("://") { server.to_owned() } else { format!("http://{server}") };
     whole.parse().map_err(|error| unusable(format!("its server {server:?} is not a valid address: {error}")))
 }
 
-/// The cluster's own proxy, else that of the environment, which Go does not use for what is on this machine.
+/// The cluster's proxy, or else the environment's, which Go skips for local addresses.
 pub(super) fn proxy(
     server: &Uri,
     own: Option<&str>,
@@ -164,7 +162,7 @@ pub(super) fn proxy(
         }
     };
     let whole = if proxy.contains("://") { proxy } else { format!("http://{proxy}") };
-    // It may hold a password, and is not repeated.
+    // Do not quote it: it may contain a password.
     let uri = whole.parse().map_err(|_| unusable("the proxy (from proxy-url or the environment) is not a valid address"))?;
     match Matcher::builder().all(&whole).no(&exempt).build().intercept(server) {
         Some(way) => Ok(Some((uri, way))),
@@ -180,7 +178,7 @@ fn is_here(server: &Uri) -> bool {
     host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
-/// The certificates that are trusted; the system's if none are named. One that can't be read is passed over while there are others.
+/// The trusted CAs, defaulting to the system's. An unreadable certificate is skipped if others remain.
 fn authorities(cluster: &ClusterEntry) -> Result<Option<Vec<Vec<u8>>>, ConnectError> {
     let field = "certificate-authority";
     let text = content(field, cluster.certificate_authority_data.as_deref(), cluster.certificate_authority.as_deref())?;

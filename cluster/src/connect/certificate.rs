@@ -1,21 +1,21 @@
-//! Why a server's certificate is refused, as a person would say it, and what to do.
+//! Explains why a server certificate was rejected, and what to do.
 
 use std::error::Error;
 
 use rustls::CertificateError;
 use rustls::pki_types::UnixTime;
 
-/// How the reasons begin that are about dates or names; `advice` tells them apart.
+/// Prefixes of date and name errors; `advice` matches on them.
 const EXPIRED: &str = "its certificate expired on ";
 const NOT_YET: &str = "its certificate is not valid before ";
 const OTHER_NAME: &str = "its certificate is for ";
 const UNKNOWN: &str = "its certificate is signed by an authority that is not trusted";
 
-/// The fault of a certificate, if one is behind an error.
+/// The certificate problem that caused an error, if any.
 pub(crate) fn fault(error: &(dyn Error + 'static)) -> Option<String> {
     let mut cause = Some(error);
     while let Some(error) = cause {
-        // An I/O error keeps the one inside of it apart from its source.
+        // An I/O error does not expose its inner error as its source.
         let inner = error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref);
         let tls = error.downcast_ref::<rustls::Error>().or_else(|| inner?.downcast_ref());
         if let Some(rustls::Error::InvalidCertificate(fault)) = tls {
@@ -38,16 +38,16 @@ fn described(fault: &CertificateError) -> Option<String> {
         return Some(format!("{NOT_YET}{}", date(not_before)?));
     }
     if let CertificateError::NotValidForNameContext { expected, presented } = fault {
-        // rustls gives them as `DnsName("api.example.com")`.
+        // rustls formats them as `DnsName("api.example.com")`.
         let names: Vec<&str> = presented.iter().map(|name| name.split('"').nth(1).unwrap_or(name)).collect();
         return Some(format!("{OTHER_NAME}{}, not for {}", names.join(", "), expected.to_str()));
     }
-    // A trusted authority of the same name with another key is another authority.
+    // A CA with the same name but another key is a different CA.
     let is_unknown = [CertificateError::UnknownIssuer, CertificateError::BadSignature].contains(fault);
     is_unknown.then(|| UNKNOWN.to_owned())
 }
 
-/// What to do about a fault.
+/// The remedy for a certificate problem.
 pub(super) fn advice(fault: &str) -> &'static str {
     if fault.starts_with(EXPIRED) {
         "have it renewed, and check this machine's clock"

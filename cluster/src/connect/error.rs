@@ -10,88 +10,71 @@ use kube::client::AuthError;
 use crate::connect::certificate;
 use crate::error::{CallError, CallFailure};
 
-/// Why a cluster cannot be worked on; each text says what to do.
+/// Why a cluster cannot be used. Each message includes a remedy.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
     /// There is no kubeconfig, or it cannot be read.
     #[error("kubeconfig {} cannot be read: {cause}; name another one with --kubeconfig", path.display())]
     NoKubeconfig {
-        /// The file that was looked for.
         path: PathBuf,
-        /// Why it cannot be read.
         cause: String,
     },
-    /// It is not a kubeconfig.
+    /// The kubeconfig is invalid.
     #[error("the kubeconfig is not usable: {cause}; check it with `oc config view`")]
     BadKubeconfig {
-        /// What is wrong with it.
         cause: String,
     },
     /// No context was named and none is current.
     #[error("the kubeconfig has no current context; {}", choices(there))]
     NoContext {
-        /// The contexts that it has.
+        /// Available contexts.
         there: Vec<String>,
     },
-    /// The context does not exist.
     #[error("the kubeconfig has no context {name:?}; {}", choices(there))]
     UnknownContext {
-        /// The one asked for.
         name: String,
-        /// The contexts that it has.
+        /// Available contexts.
         there: Vec<String>,
     },
-    /// No connection came about.
     #[error("the API server {server} cannot be reached: {cause}; check the address, the network and the proxy, then retry")]
     Unreachable {
-        /// Its address.
         server: String,
-        /// Why not.
         cause: String,
     },
-    /// It answers that it can't: it starts, or its etcd has no quorum.
+    /// The server is starting, or its etcd has no quorum.
     #[error("the API server {server} is not ready: {cause}; wait a minute, then retry")]
     NotReady {
-        /// Its address.
         server: String,
-        /// What it said.
         cause: String,
     },
     /// The server's certificate is not trusted.
     #[error("the API server {server} is not trusted: {cause}; {advice}", advice = certificate::advice(cause))]
     Tls {
-        /// Its address.
         server: String,
-        /// Why not.
         cause: String,
     },
-    /// The kubeconfig's login program gave no credentials.
+    /// The kubeconfig's login plugin returned no credentials.
     #[error("{0}; {advice}", advice = .0.advice())]
     NoCredentials(LoginError),
     /// The login is not accepted.
     #[error("the login at {server} has ended; run `oc login {server}`, then retry")]
     LoginEnded {
-        /// The server's address.
         server: String,
     },
     /// A permission is missing.
     #[error("permission missing at {server}: {permission}; ask for it, then retry")]
     Forbidden {
-        /// The server's address.
         server: String,
-        /// The permission.
         permission: String,
     },
-    /// The server names neither a ClusterVersion nor a namespace `kube-system`.
+    /// The server has neither a ClusterVersion nor a `kube-system` namespace.
     #[error("{server} has no cluster id: its namespace kube-system is missing; choose another context with --context")]
     Nameless {
-        /// The server's address.
         server: String,
     },
     /// The server has no ClusterVersion.
     #[error("{server} is not an OpenShift cluster: it has no ClusterVersion; choose another context with --context")]
     NotOpenShift {
-        /// The server's address.
         server: String,
     },
     /// The run belongs to another cluster.
@@ -102,15 +85,11 @@ pub enum ConnectError {
     OtherCluster {
         /// The id that the run is bound to.
         expected: String,
-        /// The id that was found.
         found: String,
     },
-    /// Something else went wrong.
     #[error("the API server {server} gave no usable answer: {cause}; retry")]
     Server {
-        /// Its address.
         server: String,
-        /// What it said.
         cause: String,
     },
 }
@@ -146,27 +125,23 @@ impl ConnectError {
     }
 }
 
-/// Why no credentials could be had: nothing was sent.
+/// Credentials could not be obtained, so nothing was sent.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum LoginError {
-    /// The login plugin gave none.
     #[error(transparent)]
     Plugin(#[from] PluginError),
     /// The token file can't be read, or is empty.
     #[error("the token file {path} {fault}")]
     TokenFile {
-        /// The file.
         path: String,
-        /// What is wrong with it.
         fault: String,
     },
-    /// The kubeconfig's `auth-provider` gave none.
+    /// The kubeconfig's `auth-provider` failed.
     #[error("the kubeconfig's auth-provider failed: {0}")]
     Provider(String),
 }
 
 impl LoginError {
-    /// What to do about it.
     pub(crate) fn advice(&self) -> String {
         match self {
             Self::Plugin(error) => error.advice(),
@@ -175,7 +150,7 @@ impl LoginError {
         }
     }
 
-    /// The one behind another error, if there is one.
+    /// Finds a login error in an error's source chain.
     pub(crate) fn behind(error: &(dyn std::error::Error + 'static)) -> Option<Self> {
         let mut cause = Some(error);
         while let Some(error) = cause {
@@ -191,7 +166,7 @@ impl LoginError {
     }
 }
 
-/// What an `auth-provider` did, without the output of its command.
+/// Describes an `auth-provider` failure without its command's output.
 fn provider_fault(error: &AuthError) -> String {
     match error {
         AuthError::AuthExecRun { out, .. } => format!("its command ended with {}", out.status),
@@ -212,54 +187,42 @@ fn provider_fault(error: &AuthError) -> String {
     }
 }
 
-/// Why a plugin gave no credentials. Never what it was given, nor what it printed on stdout; of its messages the last one, and only when a
-/// command starts, for these errors are recorded nowhere.
+/// Why a plugin returned no credentials. Never includes its input or stdout. Its last message is included only at command startup, where errors are not recorded.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PluginError {
-    /// The program is not there.
     #[error("the login plugin {program} is not installed")]
     Missing {
-        /// The program, as the kubeconfig names it.
+        /// As written in the kubeconfig.
         program: String,
-        /// What the kubeconfig says about installing it.
+        /// The kubeconfig's install hint.
         hint: Option<String>,
     },
-    /// The program can't be started.
     #[error("the login plugin {program} can't be started: {cause}")]
     NotStarted {
-        /// The program.
         program: String,
-        /// What the system says.
         cause: ErrorKind,
     },
-    /// The program ended with an error.
+    /// The program exited with an error.
     #[error("the login plugin {program} failed ({status}){}", message.as_ref().map(|text| format!(": {text}")).unwrap_or_default())]
     Failed {
-        /// The program.
         program: String,
-        /// How it ended.
         status: ExitStatus,
         /// Its last message, if it was not shown already.
         message: Option<String>,
     },
-    /// The program did not end.
     #[error("the login plugin {program} did not end within {} s", UNATTENDED_LIMIT.as_secs())]
     TimedOut {
-        /// The program.
         program: String,
     },
-    /// The program ended well and gave no usable credentials.
+    /// The program succeeded but returned no usable credentials.
     #[error("the login plugin {program} gave no usable credentials: {fault}")]
     Unusable {
-        /// The program.
         program: String,
-        /// What is wrong with them.
         fault: &'static str,
     },
 }
 
 impl PluginError {
-    /// What to do about it.
     pub(crate) fn advice(&self) -> String {
         match self {
             Self::Missing { hint: Some(hint), .. } => hint.clone(),
@@ -272,10 +235,10 @@ impl PluginError {
     }
 }
 
-/// How long a plugin may take while nobody is asked: it renews a token over the network, or waits for a person who is not there.
+/// Timeout for an unattended plugin: it is either refreshing a token or waiting for input that will never come.
 pub(super) const UNATTENDED_LIMIT: Duration = Duration::from_secs(60);
 
-/// Tells a connection that never came about from one that broke: only the former has certainly done nothing.
+/// Distinguishes a failed connect from a broken connection; only the former is certain to have had no effect.
 pub(crate) fn sending_failed(error: &kube::Error) -> CallFailure {
     if let Some(login) = LoginError::behind(error) {
         return CallFailure::NoCredentials(login.to_string());
@@ -294,7 +257,7 @@ pub(crate) fn sending_failed(error: &kube::Error) -> CallFailure {
     CallFailure::Lost(root_cause(error))
 }
 
-/// The innermost cause is what a person needs: `Connection refused`, `invalid peer certificate`.
+/// The innermost cause is the useful one: `Connection refused`, `invalid peer certificate`.
 pub fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     if let Some(fault) = certificate::fault(error) {
         return fault;
@@ -304,6 +267,6 @@ pub fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
         cause = source;
     }
     let text = cause.to_string();
-    // rustls ends one of its messages with an address of its manual.
+    // rustls appends a documentation URL to one of its messages.
     text.split(": https://docs.rs/").next().unwrap_or_default().to_owned()
 }

@@ -1,4 +1,4 @@
-//! The connection below a client: its proxy, and which certificates are trusted.
+//! The client's transport: proxy and trusted certificates.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,13 +22,13 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use tower::{BoxError, Service, ServiceBuilder, ServiceExt as _};
 
-/// How long a connection may take to come about; a server that is there accepts at once.
+/// Connect timeout; a running server accepts immediately.
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 
-/// How often an idle connection is tried: firewalls drop silent ones without a word.
+/// Keepalive interval: firewalls silently drop idle connections.
 const KEEPALIVE: Duration = Duration::from_secs(30);
 
-/// What leads to a server besides its configuration.
+/// Connection settings beyond the client config.
 pub(super) struct ServerRoute {
     pub(super) proxy: Option<Intercept>,
     /// The client certificate.
@@ -98,7 +98,7 @@ fn tls(config: &Config, identity: Option<CertifiedKey>) -> Result<Arc<ClientConf
     Ok(Arc::new(tls))
 }
 
-/// Trusts what the named authorities signed, and as Go does, a certificate that is named itself, whatever it was made for.
+/// Trusts certificates signed by the configured CAs and, like Go, a configured certificate itself, whatever its purpose.
 #[derive(Debug)]
 pub(super) struct CertificateVerifier {
     named: Vec<CertificateDer<'static>>,
@@ -124,7 +124,7 @@ impl ServerCertVerifier for CertificateVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         match self.signed.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
-            // Its dates were looked at before either of these is said.
+            // Validity dates are checked before either error is returned.
             Err(Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::Other(_)))
                 if self.named.contains(end_entity) =>
             {

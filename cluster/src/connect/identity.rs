@@ -10,14 +10,13 @@ use crate::ids::ClusterId;
 use crate::transport::{ApiTransport, get_unfenced};
 use crate::views::{ClusterVersion, Namespace, View as _};
 
-/// Which cluster it is.
 pub(crate) struct ClusterIdentity {
-    /// The id that OpenShift gave it, else the uid of its namespace `kube-system`, which lives as long as the cluster.
+    /// The OpenShift cluster ID, or else the UID of `kube-system`, which lives as long as the cluster.
     pub(crate) id: ClusterId,
     pub(crate) is_openshift: bool,
 }
 
-/// Asks which cluster it is, with a client that is not in place yet if one is given; `None` if it tells neither id.
+/// Identifies the cluster, using `candidate` as the client if given. `None` if it has neither ID.
 pub(crate) async fn identify(
     transport: &ApiTransport,
     candidate: Option<kube::Client>,
@@ -31,8 +30,7 @@ pub(crate) async fn identify(
     Ok(namespace.map(|namespace| ClusterIdentity { id: ClusterId::new(namespace.uid_text()), is_openshift }))
 }
 
-/// Reads the kubeconfig again after the login has ended, and puts the new client in place if it is accepted *by the
-/// same cluster*: a context may have moved on in the meantime.
+/// Reloads the kubeconfig after the login expires. Installs the new client only if *the same cluster* accepts it: the context may now point elsewhere.
 pub(crate) async fn renew(transport: &ApiTransport, id: &ClusterId) {
     let candidate = match &transport.kubeconfig {
         None => None,
@@ -50,7 +48,7 @@ pub(crate) async fn renew(transport: &ApiTransport, id: &ClusterId) {
             let found = found.map_or_else(|| "a cluster without an id".to_owned(), |found| format!("cluster {}", found.id));
             transport.note_renewal(format!("the kubeconfig now leads to {found}, this run belongs to cluster {id}"));
         }
-        // Still ended, or not reachable: whoever waits tries again.
+        // Still expired, or unreachable: the caller retries.
         Err(_) => {}
     }
 }

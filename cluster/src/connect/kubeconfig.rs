@@ -1,6 +1,6 @@
-//! Reads kubeconfigs as kubectl does: which files, how they are merged, what an empty field means.
+//! Reads kubeconfigs as kubectl does: file lookup, merging and empty fields.
 //!
-//! The kube crate refuses much that kubectl takes, so it gets what is read here and no file of its own.
+//! The kube crate rejects much that kubectl accepts, so it gets the parsed result instead of the files.
 
 use std::collections::HashMap;
 use std::io::ErrorKind;
@@ -23,14 +23,14 @@ pub(super) struct Kubeconfig {
     current_context: Option<String>,
 }
 
-/// An entry and the folder of its file: relative paths start there.
+/// An entry and its file's directory, the base for relative paths.
 struct KubeconfigEntry<T> {
     name: String,
     folder: PathBuf,
     value: T,
 }
 
-/// What one context leads to. No text in it is empty, and its paths are absolute or relative to the working directory.
+/// A resolved context. Strings are non-empty; paths are absolute or relative to the working directory.
 #[derive(Default)]
 pub(super) struct ResolvedContext {
     pub(super) cluster: ClusterEntry,
@@ -72,7 +72,7 @@ struct ContextEntry {
     namespace: Option<String>,
 }
 
-/// How a server is reached and known.
+/// How to reach and verify a server.
 #[derive(Clone, Default, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct ClusterEntry {
@@ -91,7 +91,6 @@ struct Extension {
     extension: Option<Value>,
 }
 
-/// Who logs in.
 #[derive(Clone, Default, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct UserEntry {
@@ -116,14 +115,14 @@ pub(super) struct UserEntry {
     pub(super) exec: Option<ExecEntry>,
 }
 
-/// The login at an OpenID Connect provider.
+/// An OpenID Connect login.
 #[derive(Clone, Default, Deserialize)]
 pub(super) struct ProviderEntry {
     pub(super) name: Option<String>,
     pub(super) config: Option<HashMap<String, Option<String>>>,
 }
 
-/// A program that gives out credentials.
+/// A credential plugin.
 #[derive(Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ExecEntry {
@@ -136,7 +135,7 @@ pub(super) struct ExecEntry {
     pub(super) provide_cluster_info: Option<bool>,
 }
 
-/// A variable of a program's environment.
+/// A plugin's environment variable.
 #[derive(Clone, Default, Deserialize)]
 pub(super) struct Variable {
     pub(super) name: Option<String>,
@@ -155,7 +154,7 @@ impl Kubeconfig {
         Self::merged(&paths)
     }
 
-    /// Merges files: the first one that has a name or sets the current context wins. Those that are not there are passed over, unless it is all.
+    /// Merges files; the first to define a name or the current context wins. Missing files are skipped unless all are missing.
     pub(super) fn merged(paths: &[PathBuf]) -> Result<Self, ConnectError> {
         let (mut whole, mut missing, mut found) = (Self::default(), None, false);
         for path in paths {
@@ -178,7 +177,7 @@ impl Kubeconfig {
 
     fn add(&mut self, path: &Path, bytes: &[u8]) -> Result<(), ConnectError> {
         let fault = |cause: &str| {
-            // Parsers explain themselves over several lines, and quote the text.
+            // Parser errors span several lines and quote the input.
             let cause = cause.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
             ConnectError::BadKubeconfig { cause: format!("{}: {cause}", path.display()) }
         };
@@ -202,7 +201,7 @@ impl Kubeconfig {
         self.contexts.iter().map(|context| context.name.clone()).collect()
     }
 
-    /// What the named context leads to, or the current one.
+    /// Resolves the named context, or the current one.
     pub(super) fn target(&self, context: Option<&str>) -> Result<ResolvedContext, ConnectError> {
         let there = || self.context_names();
         let named = context.filter(|name| !name.is_empty()).or(self.current_context.as_deref());
@@ -217,7 +216,7 @@ impl Kubeconfig {
                 cause: format!("context {name} names cluster {wanted:?}, which is not in it"),
             });
         };
-        // A user that is not there is nobody in particular: `kubectl proxy` needs no login.
+        // A missing user means anonymous: `kubectl proxy` needs no login.
         let user = self.users.iter().find(|entry| Some(&entry.name) == user.as_ref());
         let user = user.map(|user| user.value.clone().in_folder(&user.folder)).unwrap_or_default();
         Ok(ResolvedContext { cluster: cluster.value.clone().in_folder(&cluster.folder), user, namespace: present(namespace) })
@@ -237,7 +236,7 @@ fn append<T: Default>(
     }
 }
 
-/// An empty text says nothing, as if it were not there.
+/// Treats an empty string as absent.
 fn present(text: Option<String>) -> Option<String> {
     text.filter(|text| !text.is_empty())
 }
@@ -259,7 +258,7 @@ impl ClusterEntry {
         }
     }
 
-    /// What a login plugin is told about the cluster, if it wants to know.
+    /// The cluster info passed to login plugins that request it.
     pub(super) fn for_plugins(&self) -> Result<Value, ConnectError> {
         let authority =
             content("certificate-authority", self.certificate_authority_data.as_deref(), self.certificate_authority.as_deref())?;
@@ -274,7 +273,6 @@ impl ClusterEntry {
         Ok(told.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect::<serde_json::Map<_, _>>().into())
     }
 
-    /// What others noted about the cluster under this name.
     pub(super) fn extension(&self, name: &str) -> Option<&Value> {
         self.extensions.iter().flatten().find(|extension| extension.name.as_deref() == Some(name))?.extension.as_ref()
     }
@@ -300,7 +298,7 @@ impl UserEntry {
 }
 
 impl ExecEntry {
-    /// A command without a slash is looked for in `$PATH`.
+    /// A command without a slash is looked up in `$PATH`.
     fn in_folder(self, folder: &Path) -> Self {
         let command = match present(self.command) {
             Some(command) if command.contains('/') => absolute(folder, Some(command)),
@@ -310,7 +308,7 @@ impl ExecEntry {
     }
 }
 
-/// Reads data that stands in the kubeconfig or in a file, data first. Go's decoder passes over line breaks.
+/// Reads inline data, or else the file. Go's decoder ignores line breaks.
 pub(super) fn content(field: &str, data: Option<&str>, file: Option<&str>) -> Result<Option<Vec<u8>>, ConnectError> {
     let fault = |cause: String| ConnectError::BadKubeconfig { cause };
     if let Some(data) = data {
@@ -321,11 +319,11 @@ pub(super) fn content(field: &str, data: Option<&str>, file: Option<&str>) -> Re
     std::fs::read(file).map(Some).map_err(|error| fault(format!("{field} {file} can't be read: {error}")))
 }
 
-/// Which kubeconfig and context lead to a cluster, as kubectl has them.
+/// Selects a kubeconfig and context, as kubectl does.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Connection {
-    /// The file; `$KUBECONFIG` or the one in the home directory if absent.
+    /// Defaults to `$KUBECONFIG`, then the file in the home directory.
     pub kubeconfig: Option<PathBuf>,
-    /// The context; the current one if absent.
+    /// Defaults to the current context.
     pub context: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! Where the bearer token of a request comes from, and what is said when it can't be had.
+//! Bearer token sources and their errors.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -9,29 +9,28 @@ use crate::connect::error::{ConnectError, LoginError};
 use crate::connect::kubeconfig::{ClusterEntry, UserEntry};
 use crate::connect::plugin::{Interactivity, Plugin};
 
-/// How often a token file is read again: a kubelet replaces a pod's token ahead of its end.
+/// How often a token file is reloaded: the kubelet rotates a pod's token before it expires.
 const REREAD: Duration = Duration::from_secs(50);
 
 /// Where tokens come from.
 pub(super) enum TokenSource {
-    /// Nowhere: a certificate, a password or nobody in particular.
+    /// Certificate, password or anonymous.
     Tokenless,
-    /// The kubeconfig.
+    /// Inline in the kubeconfig.
     Token(SecretString),
-    /// A file that others renew.
+    /// An externally rotated file.
     File(TokenFile),
-    /// A program.
     Plugin(Arc<Plugin>),
 }
 
-/// A token that others renew. What was read last holds while the file can't be read, as kubectl has it.
+/// An externally rotated token. As in kubectl, the last value is used while the file is unreadable.
 pub(super) struct TokenFile {
     path: String,
     last: Mutex<Option<(SecretString, Option<Instant>)>>,
 }
 
 impl TokenSource {
-    /// What a user of the kubeconfig logs in with. A plugin is asked only if there is nothing else.
+    /// The login method of a kubeconfig user. A plugin is the last resort.
     pub(super) fn of(user: &UserEntry, cluster: &ClusterEntry) -> Result<Self, ConnectError> {
         let has_certificate = user.client_certificate.is_some() || user.client_certificate_data.is_some();
         let inline = user.token.as_deref().map(|token| SecretString::from(token.trim()));

@@ -18,25 +18,25 @@ use windlass_engine::{Clock as _, SystemClock, Timestamp};
 use crate::connect::error::{ConnectError, PluginError, UNATTENDED_LIMIT};
 use crate::connect::kubeconfig::{ClusterEntry, ExecEntry};
 
-/// Credentials are renewed this long before they end, so that no request arrives with them a moment too late.
+/// Credentials are renewed this long before expiry, so they cannot expire in flight.
 const LEEWAY: Duration = Duration::from_secs(5);
 
-/// How long a message may turn out to be the last one.
+/// How long a message is held back in case it is the last.
 const LAST_MESSAGE: Duration = Duration::from_millis(300);
 
-/// The longest install hint that is repeated.
+/// Maximum length of a quoted install hint.
 const LONGEST_HINT: usize = 400;
 
-/// Whether a plugin may ask a person.
+/// Whether a plugin may prompt the user.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Interactivity {
-    /// A command starts: its terminal is the plugin's.
+    /// At command startup: the plugin gets the terminal.
     Attended,
-    /// A run is under way: a prompt would wait indefinitely.
+    /// Mid-run: a prompt would block indefinitely.
     Unattended,
 }
 
-/// What a plugin gave.
+/// Credentials returned by a plugin.
 pub(crate) struct PluginCredentials {
     pub(crate) token: Option<SecretString>,
     /// A client certificate and its key, both PEM.
@@ -44,7 +44,7 @@ pub(crate) struct PluginCredentials {
     expires: Option<Timestamp>,
 }
 
-/// One plugin with its settings, and the credentials that it gave last.
+/// A plugin, its settings and its cached credentials.
 pub(crate) struct Plugin {
     settings: PluginSettings,
     last: tokio::sync::Mutex<Option<Arc<PluginCredentials>>>,
@@ -61,7 +61,7 @@ struct PluginSettings {
     hint: Option<String>,
 }
 
-/// Plugins of this process. Connecting again must not ask the person again, so they are kept, as client-go keeps them.
+/// Process-wide plugin cache, as in client-go, so reconnecting does not prompt again.
 static KNOWN: Mutex<Vec<Arc<Plugin>>> = Mutex::new(Vec::new());
 
 impl Plugin {
@@ -79,7 +79,7 @@ impl Plugin {
 
     /// Credentials that have not expired; runs the plugin if there are none.
     pub(crate) async fn credentials(&self, attendance: Interactivity) -> Result<Arc<PluginCredentials>, PluginError> {
-        // The lock is held while the plugin runs: a person is asked once.
+        // Hold the lock while the plugin runs, so the user is prompted once.
         let mut last = self.last.lock().await;
         if let Some(credentials) = &*last
             && credentials.expires.is_none_or(|at| SystemClock.now().plus(LEEWAY) < at)
@@ -91,7 +91,7 @@ impl Plugin {
         Ok(credentials)
     }
 
-    /// Credentials for a new client. In mid-run there is a new one because the server refused the last credentials.
+    /// Credentials for a new client. Mid-run, a new client means the server rejected the previous credentials.
     pub(super) async fn begin(&self, attendance: Interactivity) -> Result<Arc<PluginCredentials>, PluginError> {
         if attendance == Interactivity::Unattended {
             *self.last.lock().await = None;
@@ -125,7 +125,7 @@ impl PluginSettings {
         let mut command = Command::new(&self.program);
         command.args(&self.arguments).envs(self.environment.iter().cloned()).env("KUBERNETES_EXEC_INFO", self.info(interactive));
         command.stdin(if interactive { Stdio::inherit() } else { Stdio::null() });
-        // Device codes and sign-in pages are printed here, while the plugin waits for the person. One that asks gets the terminal itself.
+        // Device codes and sign-in URLs appear here while the plugin waits. An interactive plugin gets the terminal directly.
         command.stderr(match (interactive, attended) {
             (true, _) => Stdio::inherit(),
             (false, true) => Stdio::piped(),
@@ -133,7 +133,7 @@ impl PluginSettings {
         });
         command.stdout(Stdio::piped()).kill_on_drop(true);
         let mut started = command.spawn().map_err(|error| {
-            // A script without its interpreter is not found either.
+            // A missing interpreter also yields `NotFound`.
             if error.kind() == ErrorKind::NotFound && !Path::new(&self.program).exists() {
                 return PluginError::Missing { program: program(), hint: self.hint.clone() };
             }
@@ -148,7 +148,7 @@ impl PluginSettings {
         };
         let output = ended.map_err(|error| PluginError::NotStarted { program: program(), cause: error.kind() })?;
         let last = match messages {
-            // What it left running in the background may keep its stderr open.
+            // A background child may keep stderr open.
             Some(messages) => tokio::time::timeout(LAST_MESSAGE, messages).await.ok().and_then(Result::ok).flatten(),
             None => None,
         };
@@ -162,7 +162,7 @@ impl PluginSettings {
         credentials(&output).map_err(|fault| PluginError::Unusable { program: program(), fault })
     }
 
-    /// What a plugin is told about the call.
+    /// The call info passed to a plugin.
     fn info(&self, interactive: bool) -> String {
         let mut spec = json!({"interactive": interactive});
         if let Some(cluster) = &self.cluster {
@@ -172,7 +172,7 @@ impl PluginSettings {
     }
 }
 
-/// Shows what a plugin prints as it comes. A line that may be its last is held back for a moment: an error repeats it.
+/// Streams a plugin's stderr. Each line is held back briefly, because an error would repeat the last one.
 async fn relay(stderr: ChildStderr) -> Option<String> {
     let mut lines = BufReader::new(stderr).split(b'\n');
     let mut last: Option<String> = None;
@@ -183,14 +183,14 @@ async fn relay(stderr: ChildStderr) -> Option<String> {
                 last.replace(line).iter().for_each(|line| show(line));
             }
             Ok(Ok(None) | Err(_)) => return last,
-            // It waits for the person who reads it.
+            // The plugin is waiting for the user to read it.
             Err(_) => last.take().iter().for_each(|line| show(line)),
         }
     }
 }
 
 fn show(line: &str) {
-    // With stderr gone there is nobody left to read it.
+    // With stderr closed, there is nowhere to report this.
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
@@ -214,7 +214,7 @@ struct ExecCredentialStatus {
     client_key_data: Option<String>,
 }
 
-/// Reads what a plugin printed, JSON or YAML. The parser's own errors quote it, so they are dropped.
+/// Parses a plugin's JSON or YAML output. Parser errors quote it, so they are dropped.
 fn credentials(output: &Output) -> Result<PluginCredentials, &'static str> {
     let answer: ExecCredential = serde_saphyr::from_slice(&output.stdout).map_err(|_| "its output is not an ExecCredential")?;
     let status = answer.status.ok_or("its output has no status")?;

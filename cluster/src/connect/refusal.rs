@@ -1,7 +1,6 @@
-//! Tells a missing permission from an API server that has just started.
+//! Distinguishes a missing permission from an API server that has just started.
 //!
-//! For some seconds it has not read its roles yet, and answers 403 to everybody but `system:masters`. An update restarts each of them
-//! several times, and a load balancer that only connects hides none of it.
+//! For a few seconds, until its roles are loaded, it returns 403 to all but `system:masters`. An update restarts each server several times, and a load balancer that only checks connections does not hide this.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
@@ -15,22 +14,22 @@ use windlass_engine::Timestamp;
 
 use crate::error::{ApiCall, CallFailure};
 
-/// How long a refusal may be one of these. A server reads its roles within seconds; one after the other restarts.
+/// How long a 403 may be transient. Roles load within seconds, but servers restart in turn.
 const SETTLES_WITHIN: Duration = Duration::from_secs(60);
 
-/// When it is worth asking again.
+/// Retry delay.
 pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(2);
 
-/// How long the server may take to say whether it is ready.
+/// Timeout for the readiness check.
 const READY_LIMIT: Duration = Duration::from_secs(5);
 
-/// The reason in the status that stands for such a refusal.
+/// The status reason for a transient 403.
 const STARTING: &str = "Starting";
 
-/// What is said of it.
+/// The message for a transient 403.
 pub(crate) const NOT_READY: &str = "the API server has just started and has not loaded its RBAC roles yet";
 
-/// What is known of the server's refusals.
+/// History used to classify 403 responses.
 #[derive(Default)]
 pub(crate) struct Refusals {
     known: Mutex<RefusalHistory>,
@@ -38,11 +37,11 @@ pub(crate) struct Refusals {
 
 #[derive(Default)]
 struct RefusalHistory {
-    /// When the server was away last.
+    /// When the server was last unavailable.
     away: Option<Timestamp>,
-    /// Permissions that the login was seen to have.
+    /// Permissions that have worked before.
     granted: BTreeSet<String>,
-    /// Since when permissions are refused.
+    /// When each permission was first denied.
     refused: BTreeMap<String, Timestamp>,
 }
 
@@ -62,7 +61,7 @@ impl Refusals {
         known.granted.insert(permission);
     }
 
-    /// Whether a refusal is to be believed.
+    /// Whether a 403 is permanent.
     pub(crate) fn is_final(&self, call: &ApiCall, ready: bool, now: Timestamp) -> bool {
         let mut known = self.known();
         let permission = key(call);
@@ -74,23 +73,23 @@ impl Refusals {
     }
 }
 
-/// Roles name objects: that one could be read says nothing of the next.
+/// Roles can name objects, so access to one implies nothing about another.
 fn key(call: &ApiCall) -> String {
     format!("{} {}", call.permission(), call.name.as_deref().unwrap_or_default())
 }
 
-/// What a server that is not ready answers elsewhere: it did not look at the request.
+/// The usual response of an unready server: the request was not processed.
 pub(crate) fn not_ready() -> CallFailure {
     let status = Status::failure(NOT_READY, STARTING).with_code(StatusCode::SERVICE_UNAVAILABLE.as_u16());
     CallFailure::Answered { status: status.boxed(), retry_after: Some(RETRY_AFTER) }
 }
 
-/// Whether an answer stands for a refusal that will pass.
+/// Whether a failure represents a transient 403.
 pub(crate) fn is_transient_refusal(failure: &CallFailure) -> bool {
     matches!(failure, CallFailure::Answered { status, .. } if status.reason == STARTING)
 }
 
-/// Asks the server itself. One that does not serve the question is taken for ready.
+/// Queries the server's readiness. A server without the endpoint counts as ready.
 pub(crate) async fn is_ready(client: &Client) -> bool {
     let Ok(request) = Request::get("/readyz").body(Body::empty()) else { return true };
     match tokio::time::timeout(READY_LIMIT, client.send(request)).await {

@@ -119,7 +119,7 @@ async fn a_cluster_without_a_version_is_known_by_its_oldest_namespace() {
     );
 }
 
-/// Catches: any token is taken for one that pods check.
+/// Catches: every token is assumed to be validated by pods.
 #[tokio::test]
 async fn only_tokens_of_oc_login_need_pods() {
     let check = async |server: &str, user: &str, expected: bool| {
@@ -198,7 +198,7 @@ fn a_servers_certificate_may_be_its_own_authority() {
         params.is_ca = is_ca;
         params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()
     };
-    // What `openssl req -x509` makes is an authority, and serves as a certificate all the same.
+    // `openssl req -x509` creates a CA certificate, which is also used as the server certificate.
     let (authority, leaf) = (made(IsCa::Ca(BasicConstraints::Unconstrained)), made(IsCa::NoCa));
     let check = |trusted: &[u8], shown: &[u8], name: &str, now: UnixTime| {
         let trust = CertificateVerifier::new(&[trusted.to_vec()]).unwrap();
@@ -211,7 +211,7 @@ fn a_servers_certificate_may_be_its_own_authority() {
     assert!(!check(&authority, &authority, name, UnixTime::since_unix_epoch(Duration::from_secs(1 << 40))), "it has ended");
 }
 
-/// Catches: a certificate that has ended is taken for one of an unknown authority.
+/// Catches: an expired certificate is reported as having an unknown CA.
 #[test]
 fn a_refused_certificate_is_explained() {
     let mut params = CertificateParams::new(vec!["api.lab.example".to_owned()]).unwrap();
@@ -222,7 +222,7 @@ fn a_refused_certificate_is_explained() {
         let trust = CertificateVerifier::new(&[trusted.to_vec()]).unwrap();
         let (name, now) = (ServerName::try_from(name).unwrap(), UnixTime::since_unix_epoch(now));
         let refused = trust.verify_server_cert(&CertificateDer::from(shown.as_slice()), &[], &name, &[], now).unwrap_err();
-        // As it arrives through the connection.
+        // Wrapped as the connection would wrap it.
         let fault = certificate::fault(&std::io::Error::other(refused)).unwrap();
         assert_eq!(format!("{fault}; {}", certificate::advice(&fault)), expect);
     };
@@ -246,7 +246,7 @@ fn a_refused_certificate_is_explained() {
     );
 }
 
-/// Catches: the proxy is asked for although `NO_PROXY` exempts the server.
+/// Catches: the proxy is used although `NO_PROXY` exempts the server.
 #[test]
 fn the_environments_proxy_is_for_other_machines() {
     let check = |server: &str, own: Option<&str>, environment: &[(&str, &str)], expect: Option<&str>| {

@@ -20,20 +20,20 @@ use crate::openstack::{CloudAccess, clouds};
 use crate::plain_http::PlainHttp;
 use crate::transport::ApiTransport;
 
-/// A jump host lets ten unfinished logins wait (`MaxStartups` of OpenSSH) and refuses some of those beyond.
+/// A jump host allows ten pending logins (OpenSSH's `MaxStartups`) and drops some beyond that.
 const MAX_LOGINS: usize = 8;
 
-/// What is done over ssh takes no time; a host that does not answer is given up before.
+/// Commands are quick, and an unresponsive host times out sooner.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Asks for nothing, and notices a host that is gone.
+/// Never prompt, and detect dead hosts.
 const OPTIONS: [&str; 8] =
     ["-o", "BatchMode=yes", "-o", "ConnectTimeout=10", "-o", "ServerAliveInterval=5", "-o", "ServerAliveCountMax=3"];
 
-/// The hosts get neither the agent nor a display nor ports, whatever the user's configuration says.
+/// Disables agent, X11 and port forwarding, regardless of the user's config.
 const NO_FORWARDING: [&str; 4] = ["-a", "-x", "-o", "ClearAllForwardings=yes"];
 
-/// Why `ssh` may not get through, in its own words. Nothing else of its output is repeated: a `ProxyCommand` writes there, too.
+/// Known `ssh` connection errors. No other output is quoted, because a `ProxyCommand` writes there too.
 const CAUSES: [&str; 11] = [
     "Permission denied",
     "Host key verification failed",
@@ -95,7 +95,7 @@ impl HostTransport for DirectHosts {
 impl SshCommand<'_> {
     pub(crate) fn arguments(&self) -> Vec<String> {
         let address = self.address.to_string();
-        // Only root may do what is done there; `sudo` must not ask either.
+        // The commands need root, and `sudo` must not prompt.
         let sudo: &[&str] = if self.user == "root" { &[] } else { &["sudo", "-n", "--"] };
         let remote: Vec<String> = sudo.iter().chain(self.words).map(|word| quoted(word)).collect();
         let own = OPTIONS.into_iter().chain(NO_FORWARDING).chain(["-l", self.user, "--", &address]);
@@ -103,7 +103,7 @@ impl SshCommand<'_> {
     }
 }
 
-/// A word as the host's shell reads it as itself.
+/// Quotes a word for the remote shell.
 fn quoted(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }

@@ -1,4 +1,4 @@
-//! Commands on a host over the system's `ssh`, with the agent, known hosts and jump hosts of the person's own configuration.
+//! Runs commands over the system's `ssh`, with the user's agent, known hosts and jump hosts.
 
 use std::net::IpAddr;
 
@@ -11,7 +11,7 @@ use crate::error::{ApiCall, CallFailure};
 use crate::exec::CommandEffect;
 use crate::external::{SSH_FAILED, SSH_MISSING, SshCommand};
 
-/// A host that somebody may log in to.
+/// An SSH target.
 pub struct Ssh<'a> {
     cluster: &'a Cluster,
     address: IpAddr,
@@ -19,7 +19,7 @@ pub struct Ssh<'a> {
 }
 
 impl<'a> Ssh<'a> {
-    /// Nothing is reached yet. Refused is a user that `ssh` would take for an option or a host.
+    /// Does not connect yet. Rejects a user name that `ssh` would parse as an option or host.
     pub fn new(cluster: &'a Cluster, address: IpAddr, user: &'a str) -> Result<Self, ActivityError> {
         let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
         if user.is_empty() || user.starts_with('-') || !user.chars().all(plain) {
@@ -28,12 +28,12 @@ impl<'a> Ssh<'a> {
         Ok(Self { cluster, address, user })
     }
 
-    /// The host as `ssh` is told of it: USER@ADDRESS.
+    /// The `ssh` destination: USER@ADDRESS.
     pub fn place(&self) -> String {
         format!("{}@{}", self.user, self.address)
     }
 
-    /// Runs a command there as root, behind the fence; no shell of ours reads it.
+    /// Runs a fenced command as root, without a local shell.
     pub async fn command(&self, words: &[&str], effect: CommandEffect) -> Result<CommandOutput, ActivityError> {
         if !self.cluster.external.hosts.has_ssh() {
             return Err(ActivityError::permanent("no-ssh", SSH_MISSING));

@@ -1,4 +1,4 @@
-//! May the lease be taken? A pure judgement over what was read, and over how long it has been the same on our own clock.
+//! Decides whether the lease can be acquired. Pure: uses the lease and how long it has been unchanged on our clock.
 
 use std::time::Duration;
 
@@ -8,26 +8,26 @@ use windlass_engine::Timestamp;
 use super::Holder;
 use super::record::LeaseRecord;
 
-/// What to do about a lease.
+/// The decision on a lease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum LeaseDecision {
-    /// It may be taken. `from_other`: somebody's writes may still be on their way.
+    /// Acquire it. With `from_other`, another holder's writes may still be in flight.
     Take { from_other: bool },
-    /// It has to be seen first whether its holder lives.
+    /// Keep watching to see whether the holder is alive.
     Watch,
-    /// Its holder lives.
+    /// The holder is alive.
     Refuse,
 }
 
-/// A holder, watched.
+/// Tracks a holder's liveness.
 #[derive(Default, Debug)]
 pub(super) struct HolderWatch {
     seen: Option<LeaseHeartbeat>,
-    /// Since when it was the same, as far as we could look.
+    /// Since when it has been observed unchanged.
     since: Option<Instant>,
 }
 
-/// What changes while a holder lives. The time in it is a name, not a time: it is only compared for being the same.
+/// The fields a live holder changes. The timestamp is opaque and only compared for equality.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct LeaseHeartbeat {
     holder: String,
@@ -36,8 +36,7 @@ struct LeaseHeartbeat {
 }
 
 impl HolderWatch {
-    /// Judges what was read at this moment of our own clock; a holder keeps its lease for so long unheard. `us` is missing
-    /// while our journal has no name yet.
+    /// Evaluates a reading taken now, by our clock. A holder keeps the lease for one term without renewing. `us` is `None` until our journal has an ID.
     pub(super) fn judge(
         &mut self,
         current: Option<&LeaseRecord>,
@@ -64,7 +63,7 @@ impl HolderWatch {
         if now.duration_since(since) >= term { LeaseDecision::Take { from_other: true } } else { LeaseDecision::Watch }
     }
 
-    /// The cluster could not be asked: perhaps its holder could not renew either, so the watching begins anew.
+    /// The cluster was unreachable, perhaps for the holder too, so the observation restarts.
     pub(super) fn interrupted(&mut self) {
         self.since = None;
     }
@@ -91,7 +90,7 @@ mod tests {
         LeaseRecord { version: "1".to_owned(), holder, epoch, term, owner, adopted: std::collections::BTreeMap::default() }
     }
 
-    /// Readings at seconds of our clock, and what is said at the last of them.
+    /// Feeds in readings at the given seconds and checks the last decision.
     fn check(readings: &[(u64, Option<LeaseRecord>)], force: bool, expect: LeaseDecision) {
         let (mut watch, zero, mut last) = (HolderWatch::default(), Instant::now(), LeaseDecision::Watch);
         for (second, current) in readings {
@@ -108,7 +107,7 @@ mod tests {
         check(&[(0, Some(held("", 3, 0)))], false, free);
         check(&[(0, Some(held(US, 3, 0)))], false, free);
         check(&[(0, Some(held("laptop-1.a/j1/s1", 3, 0)))], false, free);
-        // A copy of our journal, on another machine or at another place.
+        // A copy of our journal, on another machine or at another path.
         check(&[(0, Some(held("laptop-2.a/j1/s1", 3, 0)))], false, LeaseDecision::Watch);
         check(&[(0, Some(held("laptop-1.b/j1/s1", 3, 0)))], false, LeaseDecision::Watch);
         let a = |second| Some(held("laptop-9.z/j9/s1", 3, second));
@@ -119,7 +118,7 @@ mod tests {
         check(&[(0, a(0)), (5, Some(held("laptop-8.z/j8/s1", 3, 0)))], false, LeaseDecision::Refuse);
         check(&[(0, a(0)), (5, Some(held("", 3, 20)))], false, free);
         check(&[(0, a(0))], true, other);
-        // Their clock is years off: nothing follows from it.
+        // Their clock is years off, which must not matter.
         for seconds in [0, 4_000_000_000] {
             check(&[(0, a(seconds))], false, LeaseDecision::Watch);
         }

@@ -1,4 +1,4 @@
-//! The fence: before each write the lease is looked at, and without it the write is not sent.
+//! The fence: checks the lease before each write, and blocks the write if it is lost.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -13,16 +13,16 @@ use crate::ids::ClusterId;
 use crate::server_time::ServerTime;
 use crate::views::Lease;
 
-/// Looks at the lease before one write; a machine that is suspended more often has other worries.
+/// Maximum lease checks per write; only repeated suspends would need more.
 const MAX_POLLS: u32 = 3;
 
-/// Guards the writes of whoever took the lease, from then on.
+/// Guards all writes after the lease is acquired.
 pub(crate) struct Fence {
     cluster: ClusterId,
     holder: String,
     epoch: u64,
     lost: watch::Sender<Option<Lost>>,
-    /// When the last write left whose answer never came.
+    /// When the last unanswered write was sent.
     unsettled: Mutex<Option<Instant>>,
 }
 
@@ -39,7 +39,7 @@ impl Fence {
         self.lost.subscribe()
     }
 
-    /// Whether the lease, as it was read, is still ours; once it is not, it never is again.
+    /// Checks that the lease is still ours. Loss is permanent.
     pub(super) fn check(&self, current: Option<&LeaseRecord>, now: Timestamp) -> Result<(), Lost> {
         if let Some(lost) = &*self.lost.borrow() {
             return Err(lost.clone());
@@ -54,7 +54,7 @@ impl Fence {
         Err(lost)
     }
 
-    /// Lets a write pass that is sent at once. What can't be found out counts as no: a write that is not sent did nothing.
+    /// Admits a write, which must be sent immediately. Fails closed: an unsent write has no effect.
     pub(crate) async fn admit<F: Future<Output = Result<Option<Lease>, CallError>>>(
         self: &Arc<Self>,
         call: &ApiCall,
@@ -64,11 +64,11 @@ impl Fence {
     ) -> Result<WritePermit, CallError> {
         let refused = |failure| CallError { call: call.clone().into(), failure };
         for _ in 0..MAX_POLLS {
-            // From before the look: the answer tells how it was at some time after this.
+            // Start timing before the read, whose result reflects some later instant.
             let began = DualInstant::of(clock);
             let current = match read_lease().await {
                 Ok(lease) => lease.as_ref().map(LeaseRecord::of),
-                // It is the login that has ended, whichever call finds out.
+                // Report an expired login as such, whichever call hits it.
                 Err(error) if error.is_unauthorized() => return Err(error),
                 Err(error) => {
                     return Err(refused(CallFailure::NotSent(format!(
@@ -85,21 +85,21 @@ impl Fence {
         Err(refused(CallFailure::NotSent("each check of the lease took too long to be reliable".to_owned())))
     }
 
-    /// Whether a write of ours may still take effect.
+    /// Whether one of our writes may still take effect.
     pub(super) fn is_unsettled(&self) -> bool {
         let left = *self.unsettled.lock().unwrap_or_else(PoisonError::into_inner);
         left.is_some_and(|left| left.elapsed() < SETTLES_WITHIN)
     }
 }
 
-/// A write that was let through. Dropped before its answer is known, it may still take effect.
+/// An admitted write. If dropped before the response, it may still take effect.
 pub(crate) struct WritePermit {
     fence: Arc<Fence>,
     settled: bool,
 }
 
 impl WritePermit {
-    /// Takes note of how the call ended.
+    /// Records the call's outcome.
     pub(crate) fn end<T>(mut self, outcome: &Result<T, CallFailure>) {
         self.settled = !matches!(outcome, Err(CallFailure::Lost(_) | CallFailure::TimedOut(_)));
     }
@@ -113,7 +113,7 @@ impl Drop for WritePermit {
     }
 }
 
-/// A point in time on two clocks: one that stands still while the machine sleeps, and one that does not.
+/// An instant on two clocks: one stops during suspend, the other does not.
 #[derive(Clone, Copy)]
 struct DualInstant {
     wall: Timestamp,
@@ -125,8 +125,7 @@ impl DualInstant {
         Self { wall: clock.now(), monotonic: Instant::now() }
     }
 
-    /// Whether little time has passed, by both clocks: a suspended machine only shows in the wall's, a clock that was put
-    /// back only in the other.
+    /// Checks both clocks: only the wall clock shows a suspend, and only the monotonic one survives a clock reset.
     fn is_recent(&self, clock: &dyn Clock) -> bool {
         let limit = LEAVES_WITHIN.as_secs_f64();
         let wall = clock.now().as_micros().saturating_sub(self.wall.as_micros());

@@ -1,31 +1,29 @@
-//! Who holds a lease, as it stands in it.
+//! The holder identity stored in a lease.
 
 use std::fmt;
 
 /// One start of a worker, on one machine, with one journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Holder {
-    /// The machine and the place of the journal on it: a copied journal is at another place.
+    /// The machine and journal path, which distinguish a copied journal.
     pub home: String,
     /// The journal's id.
     pub journal: String,
-    /// The start, unlike any other.
+    /// Unique per worker start.
     pub start: String,
 }
 
-/// Who takes a lease, for those who read it.
+/// Describes the acquirer to readers of the lease.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Claim {
-    /// The holder.
     pub holder: Holder,
-    /// The person: `ana@laptop-1`.
+    /// The user: `ana@laptop-1`.
     pub who: String,
-    /// The worker's process.
     pub pid: u32,
 }
 
 impl Holder {
-    /// Whether another start of the same journal at the same place stands there. The journal's lock says that it is over.
+    /// Whether `identity` is another start of this journal at the same path. The journal lock proves it has exited.
     pub(super) fn succeeds(&self, identity: &str) -> bool {
         let Some((rest, _)) = identity.rsplit_once('/') else { return false };
         rest.rsplit_once('/') == Some((&self.home, &self.journal))

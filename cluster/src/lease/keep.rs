@@ -1,4 +1,4 @@
-//! Keeping a lease: renewals while it is held, and giving it back.
+//! Renews and releases a lease.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use super::{POLL_INTERVAL, RENEW_EVERY};
 use crate::client::Cluster;
 use crate::error::CallError;
 
-/// Somebody changed the lease between our look and our write so often in a row; not a thing that happens by chance.
+/// Maximum consecutive write conflicts; this many do not happen by chance.
 const MAX_TRIES: u32 = 5;
 
-/// A lease that is ours; it is renewed until this is dropped or given back.
+/// A lease we hold, renewed until dropped or released.
 pub struct LeaseGuard {
     cluster: Arc<Cluster>,
     fence: Arc<Fence>,
@@ -26,50 +26,50 @@ pub struct LeaseGuard {
     adopted: BTreeMap<RunId, Adopter>,
 }
 
-/// What became of a lease that was to be given back.
+/// The result of releasing a lease.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReleaseOutcome {
-    /// Anybody may take it now.
+    /// The lease is free.
     Released,
-    /// It stays until its term is over, for a write of ours may still take effect. Only our own journal may take it at once.
+    /// Left to expire, because one of our writes may still take effect. Only our journal may reacquire it immediately.
     LeftToExpire,
     /// It was not ours any more.
     Lost(Lost),
 }
 
 impl LeaseGuard {
-    /// Starts to renew the lease that was just taken.
+    /// Starts renewing a newly acquired lease.
     pub(super) fn new(cluster: &Arc<Cluster>, fence: Arc<Fence>, journal: String, current: LeaseRecord) -> Self {
         let keeper = tokio::spawn(keep(cluster.clone(), fence.clone())).abort_handle();
         Self { cluster: cluster.clone(), fence, keeper, journal, adopted: current.adopted }
     }
 
-    /// Counts the times that the cluster was taken; an older one's writes are refused.
+    /// The acquisition count. Writes from older epochs are rejected.
     pub fn epoch(&self) -> u64 {
         self.fence.epoch()
     }
 
-    /// The journal to which a run went, if that is not ours. It goes on there, whoever holds the cluster meanwhile.
+    /// The other journal that adopted a run, if any. The run continues there regardless of the lease holder.
     pub fn adopted_elsewhere(&self, run: RunId) -> Option<&Adopter> {
         self.adopted.get(&run).filter(|adopter| adopter.journal != self.journal)
     }
 
-    /// The journal that had adopted a run before ours did. What it did since is in its own mirror, if it has one.
+    /// The journal that adopted a run before ours. Its later events are in its own replica, if it has one.
     pub fn adopted_after(&self, run: RunId) -> Option<&str> {
         self.adopted.get(&run).filter(|adopter| adopter.journal == self.journal)?.after.as_deref()
     }
 
-    /// Every run that went to another journal.
+    /// All runs adopted by other journals.
     pub fn elsewhere(&self) -> BTreeSet<RunId> {
         self.adopted.keys().copied().filter(|run| self.adopted_elsewhere(*run).is_some()).collect()
     }
 
-    /// Tells when the lease is lost. Found out by the renewals too, so that a worker which only waits learns of it.
+    /// Signals loss of the lease. Renewals detect it too, so an idle worker is notified.
     pub fn lost(&self) -> watch::Receiver<Option<Lost>> {
         self.fence.lost()
     }
 
-    /// Gives the lease back, unless a write of ours may still be on its way.
+    /// Releases the lease, unless one of our writes may be in flight.
     pub async fn release(self) -> Result<ReleaseOutcome, CallError> {
         self.keeper.abort();
         if self.fence.is_unsettled() {
@@ -79,7 +79,7 @@ impl LeaseGuard {
             match write(&self.cluster, &self.fence, record::released(self.cluster.time())).await {
                 Ok(()) => return Ok(ReleaseOutcome::Released),
                 Err(LeaseWriteError::Lost(lost)) => return Ok(ReleaseOutcome::Lost(lost)),
-                // The last renewal came between.
+                // Raced with the last renewal.
                 Err(LeaseWriteError::Call(error)) if error.is_precondition() => {}
                 Err(LeaseWriteError::Call(error)) => return Err(error),
             }
@@ -94,7 +94,7 @@ impl Drop for LeaseGuard {
     }
 }
 
-/// Renews the lease until it is lost. What fails is tried again: while the API is away nobody else can take it either.
+/// Renews the lease until it is lost. Failures are retried: no other worker can acquire it while the API is down.
 async fn keep(cluster: Arc<Cluster>, fence: Arc<Fence>) {
     let mut pause = RENEW_EVERY;
     loop {
@@ -124,7 +124,7 @@ impl From<CallError> for LeaseWriteError {
     }
 }
 
-/// Changes the lease if it is ours, in the state in which it was seen to be.
+/// Updates the lease if it is ours and unchanged since the read.
 async fn write(cluster: &Cluster, fence: &Fence, parts: Value) -> Result<(), LeaseWriteError> {
     let current = super::take::read(cluster).await?;
     fence.check(current.as_ref(), cluster.time()).map_err(LeaseWriteError::Lost)?;

@@ -1,9 +1,6 @@
-//! Who may drive a cluster: one Lease in it, which a worker takes before it drives anything and renews while it does.
+//! Exclusive access to a cluster: a worker acquires one Lease before driving anything, and keeps renewing it.
 //!
-//! The lease alone would not be enough: a laptop that slept does not know that its time is over. So each write looks at
-//! the lease first and is not sent unless it is still ours (`fence`), and whoever takes the lease from somebody else
-//! waits until nothing of theirs can be on its way any more ([`take`]). No decision compares two clocks: whether a holder
-//! lives is seen in renewals that are watched for a whole term on one's own.
+//! The lease alone is not enough: a suspended laptop does not know it has expired. So each write checks the lease first (`fence`), and a takeover waits until the previous holder's writes can no longer be in flight ([`take`]). No decision compares two clocks: liveness is determined by watching renewals for a full term on the local clock.
 
 mod decide;
 pub(crate) mod fence;
@@ -20,22 +17,20 @@ pub use take::{AcquireMode, LeaseError, OnProgress, adopted_by_others, check_ava
 
 use std::time::Duration;
 
-/// The namespace of what windlass keeps in a cluster.
+/// The namespace for windlass's own objects.
 pub const NAMESPACE: &str = "windlass";
-/// The lease's name.
 pub const NAME: &str = "windlass";
 
-/// How long a holder that is not heard of keeps the lease: four renewals may be lost to a rebooting API server.
+/// Lease duration without renewal; a rebooting API server may cost four renewals.
 const TERM: Duration = Duration::from_secs(60);
-/// Whatever a lease says that somebody wrote by hand, its holder is watched for no longer.
+/// Caps the observation time, even for a hand-edited lease.
 const LONGEST_TERM: Duration = Duration::from_secs(300);
 /// A quarter of the term.
 const RENEW_EVERY: Duration = Duration::from_secs(15);
-/// After a renewal that failed; also how often the lease is looked at while its holder is watched.
+/// Retry delay after a failed renewal, and poll interval while watching a holder.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A write leaves so soon after the look at the lease, or another look is taken.
+/// A write must be sent this soon after the lease check, or the check is repeated.
 const LEAVES_WITHIN: Duration = Duration::from_secs(5);
-/// Until this long after its look a write may still take effect: it left, its connection came about, and the server
-/// itself gives a request up after a minute, whatever the caller does. The call's own limit lies within.
+/// How long after its lease check a write may take effect: sending, connecting, and the server's own one-minute timeout. This covers the call's timeout.
 const SETTLES_WITHIN: Duration = Duration::from_secs(90);

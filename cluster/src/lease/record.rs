@@ -1,4 +1,4 @@
-//! What stands in the lease, read and written.
+//! Reads and writes the lease's contents.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,63 +15,60 @@ use crate::views::{Lease, View as _};
 const WHO: &str = "windlass.dev/who";
 const PID: &str = "windlass.dev/pid";
 const REASON: &str = "windlass.dev/taken-over-because";
-/// Before the id of a run that a journal took from another.
+/// Prefix for the ID of an adopted run.
 const RUN: &str = "windlass.dev/run-";
 
-/// In a mark, before the journal that had adopted the run before.
+/// Precedes the previous adopter in an adoption mark.
 const AFTER: &str = " after ";
 
-/// So many adoptions are remembered, the oldest runs are forgotten first: a journal that comes back after so many is a
-/// museum's. A mark has some 190 bytes, and a quarter of a megabyte is all that annotations may take.
+/// Maximum adoptions remembered, oldest runs dropped first; a journal is unlikely to return after that many. A mark takes about 190 bytes, and annotations are limited to 256 KiB.
 const MAX_MARKS: usize = 500;
 
 /// The lease as it was read.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LeaseRecord {
-    /// The object's version, for a write that must not meet another state.
+    /// The resource version, for conditional writes.
     pub(super) version: String,
     /// Empty if it is free.
     pub(super) holder: String,
-    /// Counts the times that it was taken.
+    /// The acquisition count.
     pub(super) epoch: u64,
-    /// How long it holds without being renewed.
+    /// How long it is valid without renewal.
     pub term: Duration,
     pub owner: LeaseOwner,
     pub(super) adopted: BTreeMap<RunId, Adopter>,
 }
 
-/// Whoever holds a lease, or held it last.
+/// The current or last holder of a lease.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct LeaseOwner {
-    /// The person: `ana@laptop-1`.
+    /// The user: `ana@laptop-1`.
     pub who: String,
-    /// The worker's process.
     pub pid: Option<u32>,
-    /// Since when, by the holder's clock.
+    /// By the holder's clock.
     pub since: Option<Timestamp>,
-    /// When it was renewed last, by the holder's clock. Shown, never compared.
+    /// The last renewal, by the holder's clock. For display only.
     pub renewed: Option<Timestamp>,
-    /// Why it was taken from somebody else.
+    /// The reason for a takeover.
     pub reason: Option<String>,
 }
 
-/// The journal to which a run went.
+/// The journal that adopted a run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Adopter {
     /// The journal's id.
     pub journal: String,
-    /// The person who adopted it.
+    /// The user who adopted it.
     pub who: String,
-    /// The journal that had adopted it before, if another one had.
+    /// The previous adopter, if any.
     pub after: Option<String>,
 }
 
-/// That a cluster's lease is no longer ours.
+/// The cluster's lease is no longer ours.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Lost {
-    /// The cluster.
     pub cluster: ClusterId,
-    /// Who has it, in words; `None` if nobody does.
+    /// Describes the new holder; `None` if the lease is free.
     pub to: Option<String>,
 }
 
@@ -107,12 +104,11 @@ impl LeaseRecord {
 }
 
 impl LeaseRecord {
-    /// Whether nobody holds it.
     pub fn is_free(&self) -> bool {
         self.holder.is_empty()
     }
 
-    /// Whether our own journal holds it, in this start or left it behind in an earlier one.
+    /// Whether our journal holds it, from this start or an earlier one.
     pub fn is_of(&self, us: &Holder) -> bool {
         us.succeeds(&self.holder)
     }
@@ -125,7 +121,7 @@ fn mark(key: &str, value: &str) -> Option<(RunId, Adopter)> {
     Some((run, Adopter { journal: journal.to_owned(), who: who.to_owned(), after }))
 }
 
-/// The mark of a run that we adopt. Whose it was before stays in it when the adoption was cut off and is made again.
+/// The mark for a run we adopt. Repeating an interrupted adoption preserves the previous adopter.
 fn marked(claim: &Claim, before: Option<&Adopter>) -> String {
     let Holder { journal, .. } = &claim.holder;
     let after = before.and_then(|before| if before.journal == *journal { before.after.as_ref() } else { Some(&before.journal) });
@@ -134,7 +130,7 @@ fn marked(claim: &Claim, before: Option<&Adopter>) -> String {
 }
 
 impl LeaseOwner {
-    /// `ana@laptop-1 (windlass pid 4242, since 2026-03-02 06:00Z, renewed 4 s ago)`, when it is `now` on the cluster.
+    /// `ana@laptop-1 (windlass pid 4242, since 2026-03-02 06:00Z, renewed 4 s ago)`. `now` is cluster time.
     pub fn describe(&self, now: Timestamp) -> String {
         let pid = self.pid.map(|pid| format!("windlass pid {pid}"));
         let since = self.since.map(|since| format!("since {}", since.to_datetime().format("%Y-%m-%d %H:%MZ")));
@@ -153,7 +149,7 @@ fn rounded(span: Duration) -> String {
     }
 }
 
-/// What makes the lease ours: its parts under `metadata.annotations` and `spec`.
+/// The `metadata.annotations` and `spec` fields that acquire the lease.
 pub(super) fn taken(
     claim: &Claim,
     before: Option<&LeaseRecord>,
@@ -174,7 +170,7 @@ pub(super) fn taken(
         write(&format!("{RUN}{run}"), json!(marked(claim, before.and_then(|before| before.adopted.get(run)))));
     }
     if before.is_none() {
-        // In a new object nothing can be removed.
+        // A new object has nothing to remove.
         annotations.retain(|_, value| !value.is_null());
     }
     let spec = json!({
@@ -184,14 +180,14 @@ pub(super) fn taken(
     (epoch, json!({"metadata": {"annotations": annotations}, "spec": spec}))
 }
 
-/// The oldest marks beyond what is kept; ids of runs sort by the time they were created.
+/// The oldest marks over the limit. Run IDs sort by creation time.
 fn outdated<'a>(before: &'a LeaseRecord, adopting: &'a [RunId]) -> impl Iterator<Item = RunId> + 'a {
     let kept: Vec<RunId> = before.adopted.keys().copied().filter(|run| !adopting.contains(run)).collect();
     let beyond = (kept.len() + adopting.len()).saturating_sub(MAX_MARKS);
     kept.into_iter().take(beyond)
 }
 
-/// The whole of a lease that does not exist yet.
+/// The full manifest of a new lease.
 pub(super) fn created(mut parts: Value) -> Value {
     parts["apiVersion"] = json!("coordination.k8s.io/v1");
     parts["kind"] = json!("Lease");
@@ -199,23 +195,23 @@ pub(super) fn created(mut parts: Value) -> Value {
     parts
 }
 
-/// A change that takes place only if nobody else made one.
+/// Makes a patch conditional on the resource version.
 pub(super) fn guarded(mut parts: Value, version: &str) -> Value {
     parts["metadata"]["resourceVersion"] = json!(version);
     parts
 }
 
-/// What shows that the holder lives.
+/// The renewal patch.
 pub(super) fn renewed(now: Timestamp) -> Value {
     json!({"metadata": {}, "spec": {"renewTime": micro_time(now)}})
 }
 
-/// What gives the lease back; epoch and adoptions stay.
+/// The release patch; keeps the epoch and adoptions.
 pub(super) fn released(now: Timestamp) -> Value {
     json!({"metadata": {}, "spec": {"holderIdentity": "", "renewTime": micro_time(now)}})
 }
 
-/// The API takes no other form: microseconds, all six digits of them.
+/// The API requires exactly six fractional digits.
 fn micro_time(at: Timestamp) -> String {
     let at: DateTime<Utc> = at.to_datetime();
     at.to_rfc3339_opts(SecondsFormat::Micros, true)
@@ -252,13 +248,13 @@ mod tests {
         assert_eq!(current.adopted[&run(7)], ana);
         let now = at.plus(Duration::from_secs(4));
         assert_eq!(current.owner.describe(now), "ana@laptop-1 (windlass pid 4242, since 2026-03-02 06:00Z, renewed 4 s ago)");
-        // A clock that goes ahead of the cluster's makes no negative age.
+        // A clock ahead of the cluster's does not yield a negative age.
         assert!(current.owner.describe(Timestamp::from_micros(0)).contains("renewed 0 s ago"));
         let (epoch, over) = taken(&claim(), Some(&current), Some("laptop lost"), &[], at);
         assert_eq!((epoch, read(&over).owner.describe(now).contains("taken over: laptop lost")), (2, true));
     }
 
-    /// Seen to fail with our own mark overwritten by a second adoption.
+    /// Catches: a second adoption overwrites our own mark.
     #[test]
     fn a_mark_says_who_had_the_run_before() {
         let claim = |journal: &str| {

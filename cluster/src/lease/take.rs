@@ -1,4 +1,4 @@
-//! Taking a lease: watch, compare and swap, and wait until nothing of the last holder's can be on its way.
+//! Acquires a lease: watch, compare and swap, then wait out the previous holder's in-flight writes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,81 +18,76 @@ use crate::error::{ApiCall, CallError, classify};
 use crate::transport::CALL_LIMIT;
 use crate::views::{Lease, Namespace};
 
-/// Failures in a row after which a cluster is said not to answer; an API server that restarts is back before.
+/// Consecutive failures before the cluster counts as unreachable; an API server restarts faster.
 const MAX_FAILURES: u32 = 12;
-/// Somebody changed the lease so often between our look and our write; who does that wants it more.
+/// Maximum write conflicts before yielding to the competitor.
 const MAX_RACES: u32 = 10;
 
 /// How a lease is taken.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AcquireMode {
-    /// If nobody who lives holds it.
+    /// Only if it has no live holder.
     IfFree,
-    /// To go on with the runs of somebody else.
+    /// A takeover, to continue another worker's runs.
     TakeOver {
-        /// Why, for those who read it.
+        /// Shown to readers of the lease.
         reason: String,
-        /// Even from a holder who lives.
+        /// Take it even from a live holder.
         force: bool,
     },
 }
 
-/// Why a lease could not be taken.
 #[derive(Debug, thiserror::Error)]
 pub enum LeaseError {
-    /// Somebody who lives holds it.
+    /// It has a live holder.
     #[error("cluster {cluster} is driven by {owner}")]
     Driven {
         /// The cluster's id.
         cluster: String,
-        /// Who, in words.
+        /// Describes the holder.
         owner: String,
     },
-    /// It was taken from us in the same moment.
+    /// It was lost immediately after acquisition.
     #[error("{0}")]
     Lost(Lost),
-    /// The login may not.
+    /// A permission is missing.
     #[error("permission missing: {permission}")]
     Forbidden {
-        /// The permission.
         permission: String,
     },
-    /// The cluster did not answer, or not as it should.
+    /// No response, or an unexpected one.
     #[error("the lease of cluster {cluster} can't be taken: {error}")]
     Call {
         /// The cluster's id.
         cluster: String,
-        /// What went wrong.
         error: CallError,
     },
 }
 
-/// Where is told what is waited for.
+/// A callback for progress messages while waiting.
 pub type OnProgress<'a> = &'a (dyn Fn(&str) + Send + Sync);
 
-/// Looks whether somebody else drives the cluster, for so long as a holder who lives needs to renew once; takes nothing.
-/// `us` is missing while our journal has no name yet.
+/// Watches for one renewal period to see whether another worker drives the cluster. Read-only. `us` is `None` until our journal has an ID.
 pub async fn check_available(cluster: &Cluster, us: Option<&Holder>, on_progress: OnProgress<'_>) -> Result<(), LeaseError> {
     let mut taker = Acquirer::new(cluster, us, on_progress);
     match tokio::time::timeout(cluster.scaled(RENEW_EVERY + POLL_INTERVAL), taker.find()).await {
         Ok(found) => found.map(drop),
-        // Nothing was heard of its holder; whoever takes it watches on.
+        // No renewal seen; acquiring the lease will watch for longer.
         Err(_) => Ok(()),
     }
 }
 
-/// The runs of our journal that other journals continue, as far as the lease remembers; takes nothing.
+/// Our journal's runs that the lease records as adopted by others. Read-only.
 ///
 /// # Errors
-/// When the lease can't be read.
+/// If the lease cannot be read.
 pub async fn adopted_by_others(cluster: &Cluster, us: &Holder) -> Result<BTreeSet<RunId>, CallError> {
     let current = read(cluster).await?;
     let adopted = current.into_iter().flat_map(|current| current.adopted);
     Ok(adopted.filter(|(_, adopter)| adopter.journal != us.journal).map(|(run, _)| run).collect())
 }
 
-/// Takes the lease, and in the same write the runs that are adopted. Returns when no write of another holder can take
-/// effect any more; from then on every write over this connection looks at the lease first.
+/// Acquires the lease and marks adopted runs in one write. Returns once no other holder's write can take effect. From then on, every write on this connection checks the lease first.
 pub async fn take(
     cluster: &Arc<Cluster>,
     claim: &Claim,
@@ -106,7 +101,7 @@ pub async fn take(
         AcquireMode::TakeOver { reason, force } => (Some(reason.as_str()), *force),
     };
     let mut taker = Acquirer { force, ..Acquirer::new(cluster, Some(&claim.holder), on_progress) };
-    // Of whom writes may be on their way; remembered, for a lost answer makes the next look find ourselves.
+    // The holder whose writes may be in flight. Kept because after a lost response, the next read shows us as holder.
     let mut other = None;
     let mut races = 0;
     loop {
@@ -149,7 +144,7 @@ async fn settle(held: &LeaseGuard, time: Duration) -> Result<(), LeaseError> {
     }
 }
 
-/// Somebody who wants the lease.
+/// A contender for the lease.
 struct Acquirer<'a> {
     cluster: &'a Cluster,
     us: Option<&'a Holder>,
@@ -171,7 +166,7 @@ impl<'a> Acquirer<'a> {
         Self { cluster, us, force: false, on_progress, watch: HolderWatch::default(), failures: 0, has_reported: false }
     }
 
-    /// Looks at the lease until it may be taken.
+    /// Polls the lease until it can be acquired.
     async fn find(&mut self) -> Result<AvailableLease, LeaseError> {
         loop {
             match read(self.cluster).await {
@@ -190,7 +185,7 @@ impl<'a> Acquirer<'a> {
         }
     }
 
-    /// A call failed: whatever may pass is waited for, within reason.
+    /// Waits out a limited number of transient call failures.
     async fn on_error(&mut self, error: CallError) -> Result<(), LeaseError> {
         self.watch.interrupted();
         self.failures += 1;
@@ -224,13 +219,13 @@ impl<'a> Acquirer<'a> {
     }
 }
 
-/// Reads the lease as it is now: not a cache's answer, but what a majority of the servers agree on.
+/// Reads the lease with a quorum read, not from a cache.
 pub(super) async fn read(cluster: &Cluster) -> Result<Option<LeaseRecord>, CallError> {
     let lease: Option<Lease> = cluster.get(Some(NAMESPACE), NAME).await?;
     Ok(lease.as_ref().map(LeaseRecord::of))
 }
 
-/// Writes the lease if it still is as it was read. Its own writes pass no fence: they are what the fence looks at.
+/// Writes the lease if it is unchanged. Bypasses the fence, which itself depends on the lease.
 pub(super) async fn swap(cluster: &Cluster, before: Option<&LeaseRecord>, parts: Value) -> Result<LeaseRecord, CallError> {
     let Some(before) = before else { return establish(cluster, &record::created(parts)).await };
     let patch = Patch::Merge(record::guarded(parts, &before.version));
@@ -238,7 +233,7 @@ pub(super) async fn swap(cluster: &Cluster, before: Option<&LeaseRecord>, parts:
     Ok(LeaseRecord::of(&lease))
 }
 
-/// Makes the lease, and its namespace if there is none yet.
+/// Creates the lease, and its namespace if needed.
 async fn establish(cluster: &Cluster, lease: &Value) -> Result<LeaseRecord, CallError> {
     let lease: Lease = match cluster.create_unfenced(Some(NAMESPACE), lease).await {
         Err(error) if error.is_not_found() => {
@@ -253,7 +248,7 @@ async fn establish(cluster: &Cluster, lease: &Value) -> Result<LeaseRecord, Call
 async fn make_namespace(cluster: &Cluster) -> Result<(), CallError> {
     let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
     match cluster.create_unfenced::<Namespace>(None, &namespace).await {
-        // Somebody else was faster.
+        // Created concurrently.
         Err(error) if error.is_precondition() => Ok(()),
         outcome => outcome.map(drop),
     }
@@ -261,27 +256,27 @@ async fn make_namespace(cluster: &Cluster) -> Result<(), CallError> {
 
 const _: () = assert!(LEAVES_WITHIN.as_secs() + CALL_LIMIT.as_secs() < SETTLES_WITHIN.as_secs());
 
-/// On a simulated cluster whose clock runs faster, the times of its lease pass faster too, up to this: its calls take milliseconds.
+/// Maximum speedup of lease timings on a simulated cluster with a fast clock; its calls take milliseconds.
 const FASTEST: f64 = 30.0;
 
 impl Cluster {
-    /// How long one of our own times, the lease's above all, takes on this cluster.
+    /// Scales a duration, typically a lease timing, to this cluster's clock speed.
     pub(crate) fn scaled(&self, time: Duration) -> Duration {
         time.div_f64(self.transport.clock.speed().clamp(1.0, FASTEST))
     }
 
-    /// Says who we are, as far as it is known before a lease is taken: what our own journal left behind is no other's.
+    /// Sets our identity before a lease is acquired, so our journal's old lease is not seen as foreign.
     pub fn introduce(&self, holder: Holder) {
-        // Whoever said it first is the same process.
+        // Any earlier value came from this same process.
         self.transport.us.get_or_init(|| holder);
     }
 
-    /// Who we are, if that was said.
+    /// Our identity, if set.
     pub fn us(&self) -> Option<&Holder> {
         self.transport.us.get()
     }
 
-    /// Looks at the lease before something is changed that belongs to the cluster and is no object of it.
+    /// Checks the lease before changing a cluster resource outside the Kubernetes API.
     pub async fn check_lease(&self, tool: &str) -> Result<(), ActivityError> {
         let call = ApiCall { verb: "run", group: String::new(), resource: tool.to_owned(), namespace: None, name: None };
         let client = self.transport.client().borrow().clone();

@@ -19,13 +19,13 @@ use crate::error::{ApiCall, CallError, CallFailure};
 use crate::external::HttpTransport;
 use crate::plain_http::PlainHttp;
 
-/// Objects a page; a service that gives fewer says where the next page begins.
+/// Objects per page. A service that returns fewer links to the next page.
 const PAGE: usize = 500;
 
 /// The logins that a cluster's activities have used.
 #[derive(Default)]
 pub(crate) struct Clouds {
-    /// A login that was handed in, for a simulated cluster; else `clouds.yaml` is read.
+    /// Supplied for a simulated cluster; otherwise `clouds.yaml` is read.
     pub(crate) given: Option<CloudAccess>,
     open: Mutex<BTreeMap<String, Arc<CloudAccount>>>,
 }
@@ -52,7 +52,7 @@ pub struct Cloud<'a> {
 }
 
 impl Cluster {
-    /// The cloud of this name in `clouds.yaml`. Nothing is asked of it yet.
+    /// The named cloud from `clouds.yaml`. Sends no request yet.
     pub async fn cloud(&self, name: &str) -> Result<Cloud<'_>, ActivityError> {
         let mut open = self.clouds.open.lock().await;
         if let Some(account) = open.get(name) {
@@ -99,7 +99,7 @@ impl Cloud<'_> {
         }
     }
 
-    /// Asks for one object to be deleted; whether it was there.
+    /// Requests deletion; returns whether the object existed.
     pub async fn delete<R: Resource>(&self, id: &str, query: &str) -> Result<bool, CloudError> {
         let path = format!("{}/{}{query}", R::PATH, checked::<R>(id)?);
         match self.call(call_on::<R>("delete", Some(id)), Method::DELETE, R::SERVICE, &path, None).await {
@@ -109,13 +109,13 @@ impl Cloud<'_> {
         }
     }
 
-    /// Asks for a change of one object that has a name of its own: `remove_router_interface`.
+    /// Invokes a named action on an object: `remove_router_interface`.
     pub async fn change<R: Resource>(&self, method: Method, id: &str, change: &str, body: &Value) -> Result<Value, CloudError> {
         let path = format!("{}/{}/{change}", R::PATH, checked::<R>(id)?);
         self.call(call_on::<R>("update", Some(id)), method, R::SERVICE, &path, Some(body)).await.map_err(CloudError::of)
     }
 
-    /// Reads what stands below one object: `os-instance-actions`.
+    /// Reads a subresource: `os-instance-actions`.
     pub async fn look<R: Resource>(&self, id: &str, below: &str) -> Result<Value, ActivityError> {
         let path = format!("{}/{}/{below}", R::PATH, checked::<R>(id)?);
         Ok(self.call(call_on::<R>("get", Some(id)), Method::GET, R::SERVICE, &path, None).await?)
@@ -134,12 +134,11 @@ impl Cloud<'_> {
     }
 }
 
-/// A call that a service refused because of how things are, or that failed.
+/// A conflict or other call failure.
 #[derive(Debug)]
 pub enum CloudError {
-    /// Something else still needs the object, or it is being changed: said the service.
+    /// The object is in use or being changed; carries the service's message.
     Conflict(String),
-    /// Anything else.
     Other(ActivityError),
 }
 
@@ -175,7 +174,7 @@ impl From<CloudError> for ActivityError {
 }
 
 impl CloudAccount {
-    /// Sends one request. A token that has ended did nothing, and is replaced once.
+    /// Sends one request. With an expired token it has no effect, and is retried once with a new one.
     async fn answer(
         &self,
         method: Method,
@@ -231,7 +230,7 @@ impl CloudAccount {
     }
 }
 
-/// A login that failed, however it did, sent nothing of what was to be done.
+/// After any login failure, the actual request was not sent.
 fn not_sent(failure: CallFailure) -> CallFailure {
     match failure {
         CallFailure::NoCredentials(_) | CallFailure::NotSent(_) => failure,
@@ -245,7 +244,7 @@ fn not_sent(failure: CallFailure) -> CallFailure {
     }
 }
 
-/// An id that may stand in a path. An empty one would name the whole collection.
+/// Validates an ID for use in a path. An empty one would address the whole collection.
 fn checked<R: Resource>(id: &str) -> Result<&str, ActivityError> {
     let is_id = !id.is_empty() && id.len() <= 64 && id.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
     let bad = || ActivityError::permanent("no-id", format!("{id:?} is not a valid ID for {}; nothing was requested", R::PATH));

@@ -1,4 +1,4 @@
-//! `clouds.yaml`: where OpenStack's own tools look for it, and what it says of one cloud.
+//! Finds and parses `clouds.yaml` as OpenStack's tools do.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,24 +9,22 @@ use windlass_engine::ActivityError;
 
 use crate::encoding::decode;
 
-/// The variable that names the file, as OpenStack's own tools have it.
+/// OpenStack's standard variable for the file's path.
 const VARIABLE: &str = "OS_CLIENT_CONFIG_FILE";
 
-/// A file with the logins of a hundred clouds is some ten kilobytes long.
+/// Even a hundred clouds take only tens of kilobytes.
 const LARGEST: u64 = 1024 * 1024;
 
-/// A text that is never shown.
+/// A string that is never displayed.
 #[derive(Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(transparent)]
 pub struct Secret(String);
 
 impl Secret {
-    /// Takes the text.
     pub fn new(text: impl Into<String>) -> Self {
         Self(text.into())
     }
 
-    /// The text itself, for the one who asks for it.
     pub(super) fn reveal(&self) -> &str {
         &self.0
     }
@@ -42,46 +40,40 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// A login at a cloud.
+/// Cloud connection settings and credentials.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CloudAccess {
     /// Keystone's address: `https://cloud.example.com:5000/v3`.
     pub auth_url: String,
-    /// Who logs in.
     pub login: CloudLogin,
-    /// Whose services, where the cloud has several regions.
+    /// For clouds with several regions.
     pub region: Option<String>,
-    /// Which of a service's addresses: `public`, `internal`, `admin`.
+    /// The endpoint type: `public`, `internal`, `admin`.
     pub interface: String,
-    /// The certificates that the services are to prove themselves by, if not those of the system.
+    /// A CA bundle to use instead of the system's.
     pub ca_file: Option<PathBuf>,
 }
 
 impl CloudAccess {
-    /// With a credential made for one purpose, at the public addresses of whatever region.
+    /// Uses an application credential and the public endpoints of any region.
     pub fn application(auth_url: &str, id: &str, secret: Secret) -> Self {
         let login = CloudLogin::Application { id: id.to_owned(), secret };
         Self { auth_url: auth_url.to_owned(), login, region: None, interface: "public".to_owned(), ca_file: None }
     }
 }
 
-/// Who logs in at a cloud.
+/// Cloud credentials.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum CloudLogin {
-    /// A credential made for one purpose, by its id.
+    /// An application credential.
     Application {
-        /// Its id.
         id: String,
-        /// Its secret.
         secret: Secret,
     },
     /// A user, in a project.
     Password {
-        /// The user.
         user: KeystoneRef,
-        /// Their password.
         password: Secret,
-        /// The project.
         project: KeystoneRef,
     },
 }
@@ -89,23 +81,16 @@ pub enum CloudLogin {
 /// A user or project: by id, or by a name in a domain.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KeystoneRef {
-    /// By its id.
     Id(String),
-    /// By its name.
     Name {
-        /// The name.
         name: String,
-        /// The domain, by id or name.
         domain: Domain,
     },
 }
 
-/// A domain.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Domain {
-    /// By its id.
     Id(String),
-    /// By its name.
     Name(String),
 }
 
@@ -145,7 +130,7 @@ struct CloudAuth {
     application_credential_secret: Option<Secret>,
 }
 
-/// Finds a cloud's login: in the file that the variable names, else in the folder, the home directory or the system's.
+/// Finds a cloud's login in the file named by the variable, or else in the working, home or system directory.
 pub(crate) async fn find(name: &str) -> Result<CloudAccess, ActivityError> {
     let named = std::env::var_os(VARIABLE).map(PathBuf::from);
     let home = std::env::var_os("HOME").map(PathBuf::from);
@@ -169,7 +154,7 @@ pub(crate) async fn find(name: &str) -> Result<CloudAccess, ActivityError> {
     Err(ActivityError::permanent("no-clouds", message))
 }
 
-/// Passwords may stand in `secure.yaml` beside it.
+/// Passwords may be in an adjacent `secure.yaml`.
 async fn read(path: &Path, name: &str) -> Result<CloudAccess, ActivityError> {
     let text = |path: &Path, bytes: Vec<u8>| decode(&bytes).map_err(|error| unusable(path, &error.to_string()));
     let clouds = tokio::fs::read(path).await.map_err(|error| unusable(path, &error.to_string()))?;
@@ -188,7 +173,7 @@ fn unusable(path: &Path, why: &str) -> ActivityError {
     ActivityError::permanent("bad-clouds", format!("{} can't be used: {why}{advice}", path.display()))
 }
 
-/// The error says where the mistake is, and never repeats what could not be read: that may be a password.
+/// The error gives the location but never quotes the input, which may be a password.
 fn clouds_in(text: &str) -> Result<CloudsFile, String> {
     serde_saphyr::from_str(text).map_err(|error| {
         let line = error.location().map_or(1, |at| at.line());
@@ -224,7 +209,7 @@ fn parse(text: &str, secrets: Option<&str>, name: &str, base: &Path) -> Result<C
         auth_url,
         login: entry.login(name)?,
         region: entry.region_name.clone().filter(|region| !region.is_empty()),
-        // Older files say `publicURL`.
+        // Older files use `publicURL`.
         interface: entry.interface.as_deref().map_or("public", |text| text.trim_end_matches("URL")).to_owned(),
         ca_file: entry.cacert.map(|path| base.join(path)),
     })

@@ -1,4 +1,4 @@
-//! Keystone: from a login to a token, and to the addresses of the services.
+//! Keystone: exchanges a login for a token and the service endpoints.
 
 use std::collections::BTreeMap;
 
@@ -11,15 +11,15 @@ use super::objects::CloudService;
 use super::wire::{CloudResponse, split};
 use crate::error::CallFailure;
 
-/// The header that a token comes and goes in.
+/// The token header.
 pub(super) const TOKEN: &str = "X-Auth-Token";
 const NEW_TOKEN: &str = "X-Subject-Token";
 
-/// A token, and where the services are. It is kept in memory only, and never shown.
+/// A token and the service endpoints. Kept in memory only, and never displayed.
 #[derive(Clone)]
 pub(super) struct KeystoneSession {
     pub(super) token: header::HeaderValue,
-    /// Of each service, its server and the path that its collections stand under.
+    /// Each service's server and base path.
     services: BTreeMap<CloudService, (String, String)>,
 }
 
@@ -45,7 +45,7 @@ struct CatalogEntry {
 #[derive(Deserialize)]
 struct Endpoint {
     interface: String,
-    /// Keystone names both; older ones only this.
+    /// Keystone returns both fields; older versions only this one.
     #[serde(default)]
     region: Option<String>,
     #[serde(default)]
@@ -84,7 +84,7 @@ fn asked(login: &CloudLogin) -> Value {
     }
 }
 
-/// What Keystone answered. A body with a token in it is never repeated.
+/// Parses Keystone's response. A body containing a token is never quoted.
 pub(super) fn session(access: &CloudAccess, answer: &CloudResponse) -> Result<KeystoneSession, CallFailure> {
     if answer.status == StatusCode::UNAUTHORIZED {
         return Err(CallFailure::NoCredentials(format!("{} rejects the login in clouds.yaml", access.auth_url)));
@@ -115,7 +115,7 @@ fn versioned(path: &str, service: CloudService) -> String {
 }
 
 impl KeystoneSession {
-    /// The server of a service, and the path that its collections stand under.
+    /// A service's server and base path.
     pub(super) fn place(&self, service: CloudService, access: &CloudAccess) -> Result<(&str, &str), CallFailure> {
         let (server, path) = self.services.get(&service).ok_or_else(|| {
             let region = access.region.as_deref().map(|region| format!(" in region {region}")).unwrap_or_default();

@@ -1,8 +1,6 @@
-//! The cloud under a cluster: OpenStack's APIs, as far as the procedures need them.
+//! The parts of the OpenStack API that the procedures need.
 //!
-//! A thin client on the same HTTP and TLS stack as the cluster's: a login is read from `clouds.yaml` ([`clouds`]), a token and the
-//! addresses of the services come from Keystone (`login`), and objects are read, listed and deleted by id (`calls`, `objects`).
-//! Nothing of a login ever leaves this module but to Keystone; tokens live in memory only.
+//! A thin client on the cluster client's HTTP and TLS stack. Credentials come from `clouds.yaml` ([`clouds`]), and tokens and endpoints from Keystone (`login`). Objects are read, listed and deleted by ID (`calls`, `objects`). Credentials leave this module only for Keystone; tokens stay in memory.
 
 mod calls;
 pub mod clouds;

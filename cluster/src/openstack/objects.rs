@@ -1,4 +1,4 @@
-//! What is read of each kind of the cloud's objects: only what is judged.
+//! Cloud resources, with only the fields we use.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -15,10 +15,9 @@ pub enum CloudService {
 }
 
 impl CloudService {
-    /// Every one.
     pub const ALL: [Self; 3] = [Self::Compute, Self::Network, Self::LoadBalancer];
 
-    /// As the catalogue calls it.
+    /// The service type in the catalog.
     pub fn kind(self) -> &'static str {
         match self {
             Self::Compute => "compute",
@@ -27,7 +26,7 @@ impl CloudService {
         }
     }
 
-    /// What stands between an address of the catalogue and an object's path, unless the address ends with a version already.
+    /// Appended to a catalog URL that does not already end with a version.
     pub(super) fn version(self) -> &'static str {
         match self {
             Self::Compute => "/v2.1",
@@ -37,24 +36,21 @@ impl CloudService {
     }
 }
 
-/// A kind of object of the cloud.
+/// A kind of cloud resource.
 pub trait Resource: DeserializeOwned + Send {
-    /// The service that has it.
     const SERVICE: CloudService;
-    /// Its collection's path under the service's version, and what it is called in permissions and messages: `networks`.
+    /// The collection path below the version, also used in permissions and messages: `networks`.
     const PATH: &'static str;
-    /// The path of a list that tells more than ids and names, where that is another one.
+    /// The path of the detailed list, if different.
     const LIST: &'static str = Self::PATH;
-    /// The key of a list in an answer: `networks`.
+    /// The response key for a list: `networks`.
     const MANY: &'static str;
-    /// The key of one object in an answer: `network`.
+    /// The response key for one object: `network`.
     const ONE: &'static str;
 
-    /// Its id.
     fn id(&self) -> &str;
-    /// Its name; names are not unique.
+    /// Names are not unique.
     fn name(&self) -> &str;
-    /// Its tags.
     fn tags(&self) -> &[String];
 }
 
@@ -88,12 +84,9 @@ macro_rules! object {
         #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
         #[serde(default)]
         pub struct $kind {
-            /// Its id.
             pub id: String,
-            /// Its name.
             #[serde(deserialize_with = "crate::views::nullable")]
             pub name: String,
-            /// Its tags.
             #[serde(deserialize_with = "crate::views::nullable")]
             pub tags: Vec<String>,
             $($(#[$field_doc])* #[serde(deserialize_with = "crate::views::nullable")] pub $field: $type,)*
@@ -102,7 +95,6 @@ macro_rules! object {
 }
 
 object! {
-    /// A network.
     Network {
         /// The ids of its subnets.
         subnets: Vec<String>,
@@ -111,9 +103,7 @@ object! {
 resource!(Network, Network, "networks", "networks", "network");
 
 object! {
-    /// A subnet of a network.
     Subnet {
-        /// The network's id.
         network_id: String,
         /// The pool that its addresses came from, if any.
         subnetpool_id: String,
@@ -122,26 +112,22 @@ object! {
 resource!(Subnet, Network, "subnets", "subnets", "subnet");
 
 object! {
-    /// A port of a network.
     Port {
-        /// The network's id.
         network_id: String,
-        /// What it is good for: `compute:nova`, `network:router_interface`, `trunk:subport`.
+        /// Its purpose: `compute:nova`, `network:router_interface`, `trunk:subport`.
         device_owner: String,
         /// The id of the server, router or trunk that it belongs to.
         device_id: String,
-        /// The ids of the security groups that say what it lets through.
+        /// Security group IDs.
         security_groups: Vec<String>,
-        /// Whether it heeds them; not every cloud says so.
+        /// Whether security groups apply; not every cloud reports it.
         port_security_enabled: Option<bool>,
     }
 }
 resource!(Port, Network, "ports", "ports", "port");
 
 object! {
-    /// A router.
     Router {
-        /// What somebody wrote about it.
         description: String,
     }
 }
@@ -150,7 +136,6 @@ resource!(Router, Network, "routers", "routers", "router");
 object! {
     /// A port of a server that carries other ports.
     Trunk {
-        /// The ports that it carries.
         sub_ports: Vec<SubPort>,
     }
 }
@@ -160,27 +145,22 @@ resource!(Trunk, Network, "trunks", "trunks", "trunk");
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SubPort {
-    /// Its id.
     pub port_id: String,
 }
 
 object! {
-    /// A security group.
     SecurityGroup {
-        /// What somebody wrote about it.
         description: String,
-        /// What it lets through.
         #[serde(rename = "security_group_rules")]
         rules: Vec<GroupRule>,
     }
 }
 resource!(SecurityGroup, Network, "security-groups", "security_groups", "security_group");
 
-/// What a security group lets through; whatever is not said is no condition.
+/// A security group rule. Unset fields match anything.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GroupRule {
-    /// Its id.
     pub id: String,
     /// `ingress`, `egress`.
     pub direction: String,
@@ -189,35 +169,30 @@ pub struct GroupRule {
     pub ethertype: String,
     /// `tcp`, `udp`, or its number.
     pub protocol: Option<String>,
-    /// The first port.
     pub port_range_min: Option<u16>,
-    /// The last port.
     pub port_range_max: Option<u16>,
-    /// The group that the other end is in.
+    /// The peer's group.
     pub remote_group_id: Option<String>,
-    /// The range that the other end is in.
+    /// The peer's range.
     pub remote_ip_prefix: Option<String>,
 }
 
 object! {
     /// A pool that subnets get their addresses from.
     SubnetPool {
-        /// The ranges that it divides.
+        /// The ranges it allocates from.
         prefixes: Vec<String>,
     }
 }
 resource!(SubnetPool, Network, "subnetpools", "subnetpools", "subnetpool");
 
 object! {
-    /// A load balancer.
     Balancer {
-        /// What somebody wrote about it; where the service has no tags yet, Kuryr writes its tag here.
+        /// Holds Kuryr's tag if the service does not support tags.
         description: String,
         /// `ACTIVE`, `PENDING_DELETE`, `ERROR`.
         provisioning_status: String,
-        /// The subnet that its own address is in.
         vip_subnet_id: String,
-        /// The port that has that address.
         vip_port_id: String,
     }
 }
@@ -241,10 +216,9 @@ object! {
     Server {
         /// `ACTIVE`, `REBOOT`, `SHUTOFF`, `ERROR`.
         status: String,
-        /// What is being done to it.
+        /// The operation in progress.
         #[serde(rename = "OS-EXT-STS:task_state")]
         task_state: String,
-        /// What somebody wrote about it.
         metadata: std::collections::BTreeMap<String, String>,
     }
 }
@@ -258,7 +232,7 @@ impl Port {
             || matches!(owner, "network:ha_router_replicated_interface" | "network:router_centralized_snat")
     }
 
-    /// Whether it comes and goes with its network.
+    /// Whether it is created and deleted with its network.
     pub fn is_networks_own(&self) -> bool {
         matches!(self.device_owner.as_str(), "network:dhcp" | "network:distributed")
     }

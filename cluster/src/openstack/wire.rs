@@ -14,16 +14,16 @@ use crate::error::CallFailure;
 use crate::external::HttpTransport;
 use crate::transport::CALL_LIMIT;
 
-/// A service that is there takes the connection at once.
+/// A running service accepts connections immediately.
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 
 /// A page of 500 ports is half a megabyte.
 const MAX_RESPONSE_BYTES: usize = 32 * 1024 * 1024;
 
-/// How much of what a service says is repeated.
+/// Maximum length of a quoted service message.
 const SHOWN: usize = 400;
 
-/// What was answered, whether or not it is a refusal.
+/// A response, successful or not.
 pub(super) struct CloudResponse {
     pub(super) status: StatusCode,
     pub(super) headers: HeaderMap,
@@ -31,7 +31,7 @@ pub(super) struct CloudResponse {
 }
 
 impl CloudResponse {
-    /// The answer as JSON, unless it refuses.
+    /// Parses a successful response as JSON.
     pub(super) fn json(self) -> Result<Value, CallFailure> {
         if !self.status.is_success() {
             return Err(self.refusal());
@@ -50,7 +50,7 @@ impl CloudResponse {
     }
 }
 
-/// What a service says of a refusal; each has a shape of its own.
+/// Extracts the error message; each service has its own format.
 fn said(body: &[u8]) -> Option<String> {
     let body: Value = serde_json::from_slice(body).ok()?;
     let nested = || body.as_object()?.values().find_map(|inner| inner["message"].as_str());
@@ -71,7 +71,7 @@ pub(super) async fn client(http: &dyn HttpTransport, server: &str, ca_file: Opti
     http.client(config).await.map_err(not_sent)
 }
 
-/// Sends a request and reads its answer.
+/// Sends a request and reads the response.
 pub(super) async fn send(client: Client, request: Request<Vec<u8>>) -> Result<CloudResponse, CallFailure> {
     let exchange = async {
         let response = client.send(request.map(kube::client::Body::from)).await.map_err(|error| sending_failed(&error))?;
@@ -85,7 +85,7 @@ pub(super) async fn send(client: Client, request: Request<Vec<u8>>) -> Result<Cl
     tokio::time::timeout(CALL_LIMIT, exchange).await.unwrap_or(Err(CallFailure::TimedOut(CALL_LIMIT)))
 }
 
-/// An address in two parts: `https://host:port`, and the path without a slash at its end.
+/// Splits a URL into `https://host:port` and the path without a trailing slash.
 pub(super) fn split(address: &str) -> Option<(String, String)> {
     let uri: Uri = address.parse().ok()?;
     let (scheme, authority) = (uri.scheme_str()?, uri.authority()?);

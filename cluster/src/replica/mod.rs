@@ -1,9 +1,6 @@
-//! A mirror in the cluster itself: Secrets in the namespace of windlass, so that whoever may go on with a maintenance finds its
-//! records where the maintenance is, and ordinary readers of the cluster do not.
+//! An in-cluster journal replica, stored as Secrets in the windlass namespace. Users allowed to continue a maintenance can read it; ordinary cluster readers cannot.
 //!
-//! One Secret says what there is: how many pieces of which run, and which runs have ended. The others hold a run's events,
-//! piece by piece. A piece counts once the first one says so; a piece that is full is never written again. Every write goes
-//! past the fence, and names the version of the object that it changes.
+//! An index Secret lists each run's chunk count and the ended runs. The others hold the chunks of events. A chunk counts once the index lists it, and a full chunk is never rewritten. Every write is fenced and conditional on the resource version.
 
 mod read;
 mod secret;
@@ -16,13 +13,13 @@ use windlass_engine::replica::ReplicaError;
 
 use crate::error::{CallError, CallFailure};
 
-/// How large a piece gets, in bytes. The last one is written anew with each commit, so small ones spare the cluster's etcd.
+/// The last chunk is rewritten on each commit, so small chunks reduce etcd load.
 pub const CHUNK_BYTES: usize = 64 << 10;
 
-/// So many pieces a journal may have at the most: 8 MiB, a thousandth of what an etcd holds.
+/// Maximum chunks per journal: 8 MiB, a thousandth of etcd's capacity.
 pub const MOST_CHUNKS: u32 = 128;
 
-/// What a call's end means for the mirror.
+/// Maps a failed call to a replica error.
 fn describe(error: &CallError) -> ReplicaError {
     if error.is_forbidden() {
         let permission = error.call.permission();
@@ -31,7 +28,7 @@ fn describe(error: &CallError) -> ReplicaError {
         ));
     }
     match &error.failure {
-        // Whoever lost the cluster has no business in it, the mirror included.
+        // After losing the lease, even replica writes are forbidden.
         CallFailure::Fenced(_) => ReplicaError::refused(error),
         CallFailure::Answered { .. }
         | CallFailure::NotSent(_)

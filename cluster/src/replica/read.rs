@@ -1,4 +1,4 @@
-//! Reads the mirrors in a cluster, for whoever adopts from them; changes nothing.
+//! Read-only access to a cluster's replicas, for adoption.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::api::Query;
 use crate::client::Cluster;
 use crate::lease::NAMESPACE;
 
-/// The mirrors of all journals that keep their records in this cluster.
+/// Reads all journal replicas stored in this cluster.
 pub async fn read_cluster(cluster: &Cluster) -> Result<Vec<ReplicaCopy>, ReplicaError> {
     let mut journals: BTreeMap<String, Vec<ReplicaSecret>> = BTreeMap::new();
     for secret in secrets(cluster, None).await? {
@@ -19,7 +19,7 @@ pub async fn read_cluster(cluster: &Cluster) -> Result<Vec<ReplicaCopy>, Replica
     journals.into_iter().map(|(journal, secrets)| copy(journal, &secrets)).collect()
 }
 
-/// The Secrets of one mirror, or of all.
+/// The Secrets of one replica, or of all.
 pub(super) async fn secrets(cluster: &Cluster, journal: Option<&str>) -> Result<Vec<ReplicaSecret>, ReplicaError> {
     let query = Query { namespace: Some(NAMESPACE.to_owned()), labels: Some(labels(journal)), ..Query::default() };
     cluster.list(&query).await.map_err(|error| describe(&error))

@@ -1,4 +1,4 @@
-//! The Secrets of a mirror, written and read.
+//! Encodes and decodes a replica's Secrets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use windlass_engine::{Record, RunId};
 use crate::text::hex;
 use crate::views::{View as _, view};
 
-/// What all of them are of.
+/// The type of all replica Secrets.
 const TYPE: &str = "windlass.dev/mirror";
 const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 const TOOL: &str = "windlass";
@@ -21,16 +21,16 @@ const TOOL: &str = "windlass";
 const JOURNAL: &str = "windlass.dev/journal";
 const RUN: &str = "windlass.dev/run";
 const CHUNK: &str = "windlass.dev/chunk";
-/// In hex, over what they hold and where they stand, so that an edit shows.
+/// A hex digest of contents and position, to detect edits.
 const DIGEST: &str = "windlass.dev/digest";
-/// Where the data stands.
+/// The data key.
 const KEY: &str = "records";
 const ABOUT_KEY: &str = "about";
 
-/// Raised by whatever a reader of this build would not understand.
+/// Bump for any change that this build could not read.
 const FORMAT: u32 = 1;
 
-/// A Secret, as far as a mirror needs it.
+/// The Secret fields that a replica needs.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct ReplicaSecret {
@@ -42,15 +42,15 @@ pub(super) struct ReplicaSecret {
 }
 view!(ReplicaSecret, Namespaced, "", "v1", "Secret", "secrets");
 
-/// What a mirror says of itself.
+/// A replica's index.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct ReplicaDescriptor {
     pub(super) format: u32,
-    /// Whether nothing was changed outside before the mirror had the intent.
+    /// Whether each intent was replicated before its external change.
     pub(super) required: bool,
-    /// How many chunks there are of each run. One beyond them was never acknowledged.
+    /// Chunk count per run. Chunks beyond it were never acknowledged.
     pub(super) chunks: BTreeMap<RunId, u32>,
-    /// Runs that have ended, of which nothing else is kept.
+    /// Ended runs; nothing else is kept for them.
     pub(super) let_go: BTreeSet<RunId>,
 }
 
@@ -61,20 +61,20 @@ impl Default for ReplicaDescriptor {
 }
 
 impl ReplicaDescriptor {
-    /// How many chunks there are of all runs.
+    /// The chunk count across all runs.
     pub(super) fn total(&self) -> u32 {
         self.chunks.values().sum()
     }
 }
 
-/// Something that a Secret holds, and the Secret as it was seen last.
+/// A Secret's contents and its last observed state.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct StoredInSecret<T> {
     pub(super) what: T,
     pub(super) place: SecretLocation,
 }
 
-/// Where something is kept.
+/// Identifies a Secret.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct SecretLocation {
     pub(super) name: String,
@@ -89,7 +89,7 @@ impl SecretLocation {
     }
 }
 
-/// Which mirrors are meant.
+/// The label selector for one replica or all.
 pub(super) fn labels(journal: Option<&str>) -> String {
     journal.map_or_else(|| format!("{MANAGED_BY}={TOOL},{JOURNAL}"), |id| format!("{MANAGED_BY}={TOOL},{JOURNAL}={id}"))
 }
@@ -99,7 +99,7 @@ pub(super) fn journal_of(secret: &ReplicaSecret) -> &str {
     secret.metadata.labels.as_ref().and_then(|labels| labels.get(JOURNAL)).map(String::as_str).unwrap_or_default()
 }
 
-/// The name of what a mirror says of itself.
+/// The name of a replica's index Secret.
 pub(super) fn about_name(journal: &str) -> String {
     format!("windlass-{}", short(journal))
 }
@@ -108,13 +108,13 @@ pub(super) fn chunk_name(journal: &str, run: RunId, number: u32) -> String {
     format!("windlass-{}-{}-{number}", short(journal), short(&run.to_string()))
 }
 
-/// The end of an id: its beginning is the time, which several may share.
+/// The tail of an ID. The head is a timestamp, which several may share.
 fn short(id: &str) -> String {
     let plain: Vec<char> = id.chars().filter(char::is_ascii_alphanumeric).map(|c| c.to_ascii_lowercase()).collect();
     plain[plain.len().saturating_sub(12)..].iter().collect()
 }
 
-/// The parts of a Secret that change with what it holds.
+/// The parts of a Secret that depend on its contents.
 pub(super) trait Content {
     fn parts(&self, journal: &str) -> Result<Value, ReplicaError>;
     fn name(&self, journal: &str) -> String;
@@ -145,7 +145,7 @@ impl Content for ReplicaDescriptor {
     }
 }
 
-/// The whole of a Secret that does not exist yet.
+/// The full manifest of a new Secret.
 pub(super) fn created(journal: &str, content: &impl Content) -> Result<Value, ReplicaError> {
     let mut object = content.parts(journal)?;
     object["apiVersion"] = json!("v1");
@@ -156,25 +156,25 @@ pub(super) fn created(journal: &str, content: &impl Content) -> Result<Value, Re
     Ok(object)
 }
 
-/// A change that takes place only if nobody else made one.
+/// A patch that fails on concurrent modification.
 pub(super) fn changed(journal: &str, content: &impl Content, place: &SecretLocation) -> Result<Value, ReplicaError> {
     let mut parts = content.parts(journal)?;
     parts["metadata"]["resourceVersion"] = json!(place.version);
     Ok(parts)
 }
 
-/// The Secrets of one journal's mirror, understood.
+/// The parsed Secrets of one journal's replica.
 pub(super) struct ReplicaSecrets {
-    /// What it says of itself; `None` if there is no mirror.
+    /// The index; `None` if there is no replica.
     pub(super) about: Option<StoredInSecret<ReplicaDescriptor>>,
-    /// The chunks of each run, all of them.
+    /// All chunks of each run.
     pub(super) runs: BTreeMap<RunId, Vec<StoredInSecret<Chunk>>>,
-    /// What a write left that did not come to its end.
+    /// Secrets left by an interrupted write.
     pub(super) leftovers: Vec<SecretLocation>,
 }
 
 impl ReplicaSecrets {
-    /// Sorts the Secrets of a journal; what is missing, or is not as it was written, is named.
+    /// Classifies a journal's Secrets, and reports missing or modified ones.
     pub(super) fn of(journal: &str, secrets: &[ReplicaSecret]) -> Result<Self, ReplicaError> {
         let name = about_name(journal);
         let mut by_name: BTreeMap<&str, &ReplicaSecret> = secrets.iter().map(|secret| (secret.name(), secret)).collect();
@@ -199,13 +199,13 @@ impl ReplicaSecrets {
             }
             runs.insert(*run, chunks);
         }
-        // Whatever else bears the journal's label is a person's.
+        // Any other Secret with the journal's label belongs to a user.
         let ours = format!("{name}-");
         let leftovers = by_name.into_values().filter(|secret| secret.name().starts_with(&ours)).map(SecretLocation::of).collect();
         Ok(Self { about: Some(StoredInSecret { what: about, place: SecretLocation::of(secret) }), runs, leftovers })
     }
 
-    /// The events of all runs that are kept; of each run in order.
+    /// The events of all retained runs, ordered within each run.
     pub(super) fn records(&self, journal: &str) -> Result<Vec<Record>, ReplicaError> {
         let mut records = Vec::new();
         for (run, chunks) in &self.runs {
@@ -239,7 +239,7 @@ fn chunk(secret: &ReplicaSecret, run: RunId, number: u32, before: ChunkDigest) -
     Err(ReplicaError::refused(format!("secret {} {EDITED}", secret.name())))
 }
 
-/// What is said of a Secret whose digest is another.
+/// The message for a digest mismatch.
 const EDITED: &str = "was edited or moved";
 
 fn decoded(secret: &ReplicaSecret, key: &str) -> Result<Vec<u8>, ReplicaError> {

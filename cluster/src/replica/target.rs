@@ -1,4 +1,4 @@
-//! Brings records into the cluster: the last piece of a run is written anew until it is full.
+//! Replicates records to the cluster, rewriting a run's last chunk until it is full.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,13 +20,13 @@ use crate::client::Cluster;
 use crate::error::CallError;
 use crate::lease::NAMESPACE;
 
-/// What gathers in this time goes in one write, unless somebody waits for it.
+/// The batching window, unless the worker waits for the write.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// So many ended runs are remembered; the oldest are forgotten first, and only other journals could miss them.
+/// Maximum ended runs remembered, oldest dropped first. Only other journals need them.
 const MAX_RELEASED: usize = 2_000;
 
-/// The mirror of one journal in the cluster that it works on.
+/// A journal's replica in the cluster it works on.
 pub struct ClusterReplica {
     cluster: Arc<Cluster>,
     journal: String,
@@ -36,7 +36,7 @@ pub struct ClusterReplica {
     open: Option<CachedSecrets>,
 }
 
-/// The Secrets as they were seen last.
+/// The Secrets as last observed.
 struct CachedSecrets {
     about: StoredInSecret<ReplicaDescriptor>,
     last: BTreeMap<RunId, StoredInSecret<Chunk>>,
@@ -45,7 +45,7 @@ struct CachedSecrets {
 }
 
 impl ClusterReplica {
-    /// The mirror of a journal; the cluster's lease has to be held before anything is written.
+    /// The cluster's lease must be held before any write.
     pub fn new(cluster: &Arc<Cluster>, journal: &str) -> Self {
         Self { cluster: cluster.clone(), journal: journal.to_owned(), required: false, written: None, open: None }
     }
@@ -77,7 +77,7 @@ impl ClusterReplica {
         for record in records.into_iter().filter(|record| !open.about.what.let_go.contains(&record.run)) {
             by_run.entry(record.run).or_default().push(record);
         }
-        // That they have ended is all that is kept of them, so their last events need not be brought before.
+        // Ended runs are only recorded as ended, so their last events need not be written.
         let has_ended = |(_, records): &(&RunId, &Vec<Record>)| records.iter().any(|record| record.event.ends_run());
         let ended: BTreeSet<RunId> = by_run.iter().filter(has_ended).map(|(run, _)| *run).collect();
         by_run.retain(|run, _| !ended.contains(run));
@@ -88,7 +88,7 @@ impl ClusterReplica {
         self.publish(open, about).await
     }
 
-    /// Writes the events of one run: first what fits in its last chunk, then new ones, which do not count yet.
+    /// Writes a run's events: fills its last chunk, then adds chunks that are not yet indexed.
     async fn add(
         &self,
         open: &mut CachedSecrets,
@@ -117,7 +117,7 @@ impl ClusterReplica {
         Ok(())
     }
 
-    /// Says what there is now, and removes what does not count any more.
+    /// Updates the index and removes obsolete chunks.
     async fn publish(&self, open: &mut CachedSecrets, about: ReplicaDescriptor) -> Result<(), ReplicaError> {
         if about == open.about.what {
             return Ok(());
@@ -152,7 +152,7 @@ impl ClusterReplica {
         kept(what, self.cluster.create::<ReplicaSecret>(Some(NAMESPACE), &object).await)
     }
 
-    /// Lets records gather, unless the worker waits for them.
+    /// Batches records, unless the worker waits for them.
     async fn pace(&mut self) {
         if let (false, Some(written)) = (self.required, self.written) {
             tokio::time::sleep_until(written + self.cluster.scaled(PAUSE)).await;
@@ -196,7 +196,7 @@ impl ReplicaTarget for ClusterReplica {
     }
 
     fn put(&mut self, records: Vec<Record>) -> BoxFuture<'_, Result<(), ReplicaError>> {
-        // Whatever goes wrong, it is opened and read again: what a lost answer did is not to be guessed.
+        // After any error, reopen and reread rather than guess the effect of a lost response.
         let open = self.open.take();
         async move {
             let mut open = open.ok_or_else(closed)?;
@@ -218,13 +218,13 @@ fn kept<T>(what: T, secret: Result<ReplicaSecret, CallError>) -> Result<StoredIn
     Ok(StoredInSecret { what, place: SecretLocation::of(&secret) })
 }
 
-/// The same without runs that have ended.
+/// The index without the ended runs.
 fn without(about: &ReplicaDescriptor, ended: &BTreeSet<RunId>) -> ReplicaDescriptor {
     let mut about = about.clone();
     about.chunks.retain(|run, _| !ended.contains(run));
     about.let_go.extend(ended);
     while about.let_go.len() > MAX_RELEASED {
-        // Ids of runs sort by the time they were created.
+        // Run IDs sort by creation time.
         about.let_go.pop_first();
     }
     about

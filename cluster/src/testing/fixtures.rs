@@ -9,7 +9,7 @@ use windlass_engine::Timestamp;
 use crate::snapshot::Snapshot;
 use crate::views::{ClusterOperator, ClusterVersion, Condition, MachineConfigPool, Node, OperandVersion, Status, View};
 
-/// 2026-03-01 12:00:00Z plus so many minutes.
+/// 2026-03-01 12:00:00Z plus `minutes`.
 pub fn at(minutes: i64) -> Timestamp {
     Timestamp::from_micros(1_772_366_400_000_000 + minutes * 60_000_000)
 }

@@ -25,22 +25,22 @@ use crate::external::ExternalTransport;
 use crate::testing::fixtures::{at, healthy};
 use crate::views::View;
 
-/// What goes wrong with one request.
+/// A fault injected into one request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fault {
-    /// Answered with this code before anything is done.
+    /// Returns this status code with no effect.
     Code(u16),
-    /// Answered with 503 and `Retry-After`.
+    /// Returns 503 with `Retry-After`.
     Busy(u32),
     /// The connection breaks before the effect.
     ResetBefore,
     /// The connection breaks after the effect.
     ResetAfter,
-    /// No answer ever comes.
+    /// Never responds.
     Silence,
 }
 
-/// The body of an answer: a text, or a stream of watch events.
+/// A response body: text, or a stream of watch events.
 type ResponseBody = UnsyncBoxBody<Bytes, Infallible>;
 
 /// The server: objects by collection path and name.
@@ -76,7 +76,7 @@ impl FakeApiServer {
         self.state.lock().unwrap()
     }
 
-    /// Stores an object and tells who watches.
+    /// Stores an object and notifies watchers.
     pub fn put<K: View + serde::Serialize>(&self, object: &K) {
         let namespace = object.meta().namespace.clone();
         let path = K::url_path(&(), namespace.as_deref());
@@ -90,14 +90,14 @@ impl FakeApiServer {
         self.state().store(path, name, object);
     }
 
-    /// As [`FakeApiServer::edit`], but nobody who watches is told.
+    /// Like [`FakeApiServer::edit`], without notifying watchers.
     pub fn edit_unseen(&self, path: &str, name: &str, edit: impl FnOnce(&mut Value)) {
         let watchers = std::mem::take(&mut self.state().watchers);
         self.edit(path, name, edit);
         self.state().watchers = watchers;
     }
 
-    /// The watches that there are now bring nothing any more, and do not end.
+    /// Silences the current watches without closing them.
     pub fn stall_watches(&self) {
         let mut state = self.state();
         let deaf = std::mem::take(&mut state.watchers);
@@ -108,12 +108,12 @@ impl FakeApiServer {
         self.state().objects[path][name].clone()
     }
 
-    /// The next request with this method fails so.
+    /// Fails the next request with this method.
     pub fn fail_next(&self, method: &Method, fault: Fault) {
         self.state().faults.push_back((method.clone(), fault));
     }
 
-    /// Every request fails so until told otherwise, and watches end.
+    /// Fails all requests until reset, and closes watches.
     pub fn fail_all(&self, fault: Option<Fault>) {
         let mut state = self.state();
         state.standing = fault;
@@ -144,13 +144,13 @@ impl FakeApiServer {
         Client::new(service, "default")
     }
 
-    /// The cluster behind the server, on virtual time that begins when the fixtures were read.
+    /// The server's cluster, on virtual time starting at the fixtures' timestamp.
     pub async fn cluster(&self) -> Arc<Cluster> {
         let settings = Settings::simulated(clock());
         Arc::new(Cluster::from_client(self.client(), settings).await.unwrap())
     }
 
-    /// As [`FakeApiServer::cluster`], with hosts that this program reaches in the place of `ssh`.
+    /// Like [`FakeApiServer::cluster`], with `program` in place of `ssh`.
     pub async fn cluster_by_ssh(&self, program: PathBuf) -> Arc<Cluster> {
         self.cluster_with(ExternalTransport::with_ssh(program)).await
     }
@@ -212,7 +212,7 @@ impl State {
                 let content_type = parts.headers.get("content-type").and_then(|value| value.to_str().ok());
                 self.patch(&collection, &name, content_type.unwrap(), &serde_json::from_slice(body).unwrap())
             }
-            // Every permission is granted, though no rule says so.
+            // Every permission is granted, though no rule lists it.
             Method::POST if path.ends_with("/selfsubjectrulesreviews") => success(&json!({"status": {"resourceRules": []}})),
             Method::POST if path.ends_with("/selfsubjectaccessreviews") => success(&json!({"status": {"allowed": true}})),
             Method::DELETE => {
@@ -306,10 +306,10 @@ pub fn clock() -> Arc<dyn Clock> {
     Arc::new(TokioClock::starting_at(at(0)))
 }
 
-/// What an attempt said of its progress, each text once in a row.
+/// An attempt's progress messages, without consecutive duplicates.
 pub type ProgressLog = Arc<Mutex<Vec<String>>>;
 
-/// A first attempt of run 1 on a cluster, and what it says.
+/// A first attempt of run 1 on a cluster, and its progress messages.
 pub fn attempt(cluster: &Arc<Cluster>) -> (ActivityContext<Cluster>, ProgressLog) {
     let said = ProgressLog::default();
     let listener = said.clone();
@@ -332,8 +332,7 @@ pub const OPERATORS: &str = "/apis/config.openshift.io/v1/clusteroperators";
 pub const POOLS: &str = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools";
 pub const NODES: &str = "/api/v1/nodes";
 
-/// Puts a script on a PATH of its own. Another process writes it: a child that another test forks at this moment would
-/// inherit a handle that is open for writing, and what is open for writing can't be run.
+/// Puts a script on its own PATH. A separate process writes it: a child forked concurrently by another test would inherit the write handle, and a file open for writing cannot be executed.
 pub fn script(folder: &Path, name: &str, body: &str) -> PathBuf {
     let file = folder.join(name);
     let written = std::process::Command::new("sh")

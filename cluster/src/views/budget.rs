@@ -8,41 +8,30 @@ use super::{Condition, LabelSelector, view};
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Budget {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// What is wished.
     pub spec: BudgetSpec,
-    /// What is.
     #[serde(deserialize_with = "super::nullable")]
     pub status: BudgetStatus,
 }
 view!(Budget, Namespaced, "policy", "v1", "PodDisruptionBudget", "poddisruptionbudgets");
 
-/// What a budget asks for.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BudgetSpec {
-    /// How many must stay.
     pub min_available: Option<IntOrString>,
-    /// How many may go.
     pub max_unavailable: Option<IntOrString>,
-    /// Which pods it is about.
     pub selector: Option<LabelSelector>,
 }
 
-/// A budget as it is.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BudgetStatus {
     /// How many may be evicted now.
     pub disruptions_allowed: i32,
-    /// Healthy pods.
     pub current_healthy: i32,
     /// Healthy pods that must stay.
     pub desired_healthy: i32,
-    /// Pods in all.
     pub expected_pods: i32,
-    /// The last wish that was acted on.
     pub observed_generation: i64,
     /// `DisruptionAllowed`.
     #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
@@ -50,13 +39,12 @@ pub struct BudgetStatus {
 }
 
 impl Budget {
-    /// Why the disruption controller can't tell how many pods may go, if it can't: then none may, until the budget is corrected.
+    /// Why the disruption controller cannot compute allowed disruptions. None are allowed until the PDB is fixed.
     pub fn sync_failure(&self) -> Option<&str> {
         self.status.conditions.iter().find(|condition| condition.reason == "SyncFailed").map(Condition::explanation)
     }
 
-    /// Whether no pod can ever be evicted under it: its numbers leave none, everything is healthy and still none may go, or
-    /// its pods can't be counted.
+    /// Whether it never allows an eviction: by its numbers, despite all pods being healthy, or because its pods cannot be counted.
     pub fn blocks_indefinitely(&self) -> bool {
         let status = &self.status;
         self.leaves_none()
@@ -67,7 +55,7 @@ impl Budget {
                 && status.current_healthy >= status.expected_pods
     }
 
-    /// Whether its numbers leave none that may go, however healthy they are.
+    /// Whether its numbers allow no disruption, regardless of pod health.
     pub fn leaves_none(&self) -> bool {
         let pods = self.status.expected_pods;
         let none_may_go = match &self.spec.max_unavailable {
@@ -89,7 +77,7 @@ impl Budget {
         counted && self.status.disruptions_allowed == 0
     }
 
-    /// Whether a pod with these labels is under it.
+    /// Whether it covers a pod with these labels.
     pub fn covers(&self, labels: Option<&std::collections::BTreeMap<String, String>>) -> bool {
         self.spec.selector.as_ref().is_some_and(|selector| selector.selects(labels))
     }

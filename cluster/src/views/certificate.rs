@@ -4,22 +4,20 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, View as _, view};
 
-/// A secret with a certificate, metadata only: the secret itself is never asked for.
+/// A certificate Secret's metadata; the data is never requested.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TlsSecret {
-    /// The object's metadata; the annotations say when the certificate ends.
+    /// The annotations hold the certificate's expiry.
     pub metadata: ObjectMeta,
 }
 view!(TlsSecret, Namespaced, "", "v1", "Secret", "secrets");
 
 impl TlsSecret {
-    /// When the certificate ends.
     pub fn not_after(&self) -> Option<DateTime<Utc>> {
         self.date("auth.openshift.io/certificate-not-after")
     }
 
-    /// When the certificate began.
     pub fn not_before(&self) -> Option<DateTime<Utc>> {
         self.date("auth.openshift.io/certificate-not-before")
     }
@@ -29,23 +27,20 @@ impl TlsSecret {
     }
 }
 
-/// A request for a certificate; without a verdict it keeps a node from joining.
+/// A certificate signing request. A pending one keeps a node from joining.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SigningRequest {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// What became of it.
     #[serde(deserialize_with = "super::nullable")]
     pub status: SigningRequestStatus,
 }
 view!(SigningRequest, Cluster, "certificates.k8s.io", "v1", "CertificateSigningRequest", "certificatesigningrequests");
 
-/// What became of a request for a certificate.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SigningRequestStatus {
-    /// Approved, Denied, Failed; none while it waits.
+    /// Approved, Denied, Failed; empty while pending.
     #[serde(deserialize_with = "super::nullable")]
     pub conditions: Vec<Condition>,
 }

@@ -4,21 +4,17 @@ use serde::{Deserialize, Serialize};
 
 use super::{Condition, Conditions as _, Status, view};
 
-/// The cluster's version: what is wished, what is being applied, and what was.
+/// The cluster's desired, current and past versions.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ClusterVersion {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// What is wished.
     pub spec: ClusterVersionSpec,
-    /// What is.
     #[serde(deserialize_with = "super::nullable")]
     pub status: ClusterVersionStatus,
 }
 view!(ClusterVersion, Cluster, "config.openshift.io", "v1", "ClusterVersion", "clusterversions");
 
-/// What is wished of the cluster's version.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterVersionSpec {
@@ -30,33 +26,30 @@ pub struct ClusterVersionSpec {
     pub channel: String,
     /// Where the update graph is served; the vendor's own service if absent.
     pub upstream: Option<String>,
-    /// The update that was asked for last; it stays after completion.
+    /// The last requested update; it remains after completion.
     pub desired_update: Option<DesiredUpdate>,
-    /// Objects that the operator is told to leave alone, or not.
+    /// Per-object overrides of the operator's management.
     #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub overrides: Vec<ComponentOverride>,
 }
 
-/// An object that the cluster-version operator is told about.
+/// Overrides the cluster-version operator's management of one object.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ComponentOverride {
-    /// Its kind.
     pub kind: String,
-    /// Its namespace; empty for cluster-scoped kinds.
+    /// Empty for cluster-scoped kinds.
     #[serde(deserialize_with = "super::nullable")]
     pub namespace: String,
-    /// Its name.
     pub name: String,
-    /// Left alone.
     pub unmanaged: bool,
 }
 
-/// An update as it is asked for.
+/// A requested update.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DesiredUpdate {
-    /// The version; the image wins over it.
+    /// The image takes precedence.
     #[serde(deserialize_with = "super::nullable")]
     pub version: String,
     /// The release image by digest.
@@ -72,24 +65,21 @@ pub struct DesiredUpdate {
 /// A risk that an administrator accepted.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct AcceptedRisk {
-    /// Its name.
     pub name: String,
 }
 
-/// The cluster's version as it is.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterVersionStatus {
     /// The release that is being reconciled now.
     pub desired: PublishedRelease,
-    /// The last wish that was acted on.
     pub observed_generation: i64,
-    /// What was applied, newest first.
+    /// Newest first.
     #[serde(deserialize_with = "super::nullable")]
     pub history: Vec<HistoryEntry>,
-    /// The updates offered without risks that apply; absent both if there are none and if nothing was retrieved yet.
+    /// Updates with no applicable risks. Absent if there are none or none were retrieved yet.
     pub available_updates: Option<Vec<PublishedRelease>>,
-    /// Updates with known risks; one whose risks do not apply stands in both lists.
+    /// Updates with known risks. One whose risks do not apply appears in both lists.
     #[serde(deserialize_with = "super::nullable")]
     pub conditional_updates: Vec<ConditionalUpdate>,
     /// Available, Progressing, Failing, ReleaseAccepted, RetrievedUpdates, Upgradeable, Invalid.
@@ -97,11 +87,10 @@ pub struct ClusterVersionStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// A release that can be named, with the channels it is in.
+/// A release and its channels.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PublishedRelease {
-    /// The version.
     pub version: String,
     /// The release image by digest.
     pub image: String,
@@ -115,15 +104,13 @@ pub struct PublishedRelease {
 /// Channel names, in the server's order.
 pub type Channels = Vec<String>;
 
-/// One release that was applied, or is.
+/// A past or ongoing update.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HistoryEntry {
-    /// How far it came.
     pub state: HistoryState,
-    /// When it began.
     pub started_time: Option<DateTime<Utc>>,
-    /// When it ended; absent while it is being applied.
+    /// Absent while in progress.
     #[serde(default)]
     pub completion_time: Option<DateTime<Utc>>,
     /// The version; may be empty when the release could not be read.
@@ -136,12 +123,11 @@ pub struct HistoryEntry {
     pub verified: bool,
 }
 
-/// How far an update came.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum HistoryState {
-    /// Wholly applied at least once.
+    /// Fully applied at least once.
     Completed,
-    /// Begun; given up for another target if it has a completion time.
+    /// Started; superseded if it has a completion time.
     Partial,
 }
 
@@ -149,9 +135,7 @@ pub enum HistoryState {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ConditionalUpdate {
-    /// The release.
     pub release: PublishedRelease,
-    /// What may go wrong.
     #[serde(deserialize_with = "super::nullable")]
     pub risks: Vec<ConditionalRisk>,
     /// Recommended: true, false, or unknown when a risk could not be evaluated.
@@ -163,14 +147,11 @@ pub struct ConditionalUpdate {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ConditionalRisk {
-    /// Its name.
     pub name: String,
-    /// What happens.
     pub message: String,
-    /// Where it is described.
     #[serde(deserialize_with = "super::nullable")]
     pub url: String,
-    /// Applies: whether this one risk concerns the cluster; older clusters judge only all risks of an update together.
+    /// Applies: whether this risk affects the cluster. Older clusters only evaluate an update's risks together.
     #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
@@ -192,7 +173,7 @@ impl ConditionalUpdate {
         }
     }
 
-    /// Whether every risk that speaks against the update is accepted by name.
+    /// Whether every blocking risk is accepted by name.
     pub fn is_acceptable(&self, accepted: &[String]) -> bool {
         let objecting = |risk: &&ConditionalRisk| self.recommended_despite(risk) != Status::True;
         let mut objections = self.risks.iter().filter(objecting).peekable();
@@ -207,12 +188,12 @@ impl ConditionalUpdate {
 }
 
 impl ClusterVersion {
-    /// Whether the status is about the present wish.
+    /// Whether the status reflects the current spec.
     pub fn is_observed(&self) -> bool {
         self.status.observed_generation >= self.generation_or_zero()
     }
 
-    /// The release that was wholly applied last.
+    /// The last fully applied release.
     pub fn completed(&self) -> Option<&HistoryEntry> {
         self.status.history.iter().find(|entry| entry.state == HistoryState::Completed)
     }
@@ -229,7 +210,7 @@ impl ClusterVersion {
         self.status.available_updates.iter().flatten().filter(plain)
     }
 
-    /// Every update that the cluster is offered and advised to take, by either list.
+    /// Every recommended update from either list.
     pub fn recommended(&self) -> impl Iterator<Item = &PublishedRelease> {
         self.acceptable(&[])
     }

@@ -2,12 +2,9 @@ use chrono::{DateTime, Utc};
 use serde::{Deserialize, Serialize};
 use windlass_engine::Timestamp;
 
-/// What a condition says.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub enum Status {
-    /// It holds.
     True,
-    /// It does not.
     False,
     /// The reporter does not know, or not yet.
     #[default]
@@ -19,15 +16,14 @@ pub enum Status {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Condition {
-    /// Its name: `Available`, `Updated`.
+    /// For example `Available` or `Updated`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Whether it holds.
     pub status: Status,
-    /// A word for programs.
+    /// Machine-readable.
     #[serde(deserialize_with = "super::nullable")]
     pub reason: String,
-    /// A sentence for people.
+    /// Human-readable.
     #[serde(deserialize_with = "super::nullable")]
     pub message: String,
     /// When `status` last changed, by the cluster's clock.
@@ -35,7 +31,7 @@ pub struct Condition {
 }
 
 impl Condition {
-    /// Since when the condition says what it says.
+    /// The last transition time.
     pub fn since(&self) -> Option<Timestamp> {
         self.last_transition_time.map(Timestamp::from)
     }
@@ -51,17 +47,16 @@ pub trait Conditions {
     /// All of them, in the server's order.
     fn conditions(&self) -> &[Condition];
 
-    /// The condition of that name.
     fn condition(&self, kind: &str) -> Option<&Condition> {
         self.conditions().iter().find(|condition| condition.kind == kind)
     }
 
-    /// What the condition of that name says; absent reads as unknown.
+    /// The named condition's status; unknown if absent.
     fn says(&self, kind: &str) -> Status {
         self.condition(kind).map(|condition| condition.status).unwrap_or_default()
     }
 
-    /// The condition of that name, if it holds.
+    /// The named condition, if it is true.
     fn holds(&self, kind: &str) -> Option<&Condition> {
         self.condition(kind).filter(|condition| condition.status == Status::True)
     }

@@ -8,15 +8,13 @@ use super::view;
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CloudCredential {
-    /// The object's metadata; an annotation says for which release credentials are prepared.
+    /// An annotation names the release that credentials are prepared for.
     pub metadata: ObjectMeta,
-    /// What is wished.
     #[serde(deserialize_with = "super::nullable")]
     pub spec: CloudCredentialSpec,
 }
 view!(CloudCredential, Cluster, "operator.openshift.io", "v1", "CloudCredential", "cloudcredentials");
 
-/// How credentials are wished to be made.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CloudCredentialSpec {
@@ -29,19 +27,16 @@ pub struct CloudCredentialSpec {
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CredentialsRequest {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// What is asked for.
     #[serde(deserialize_with = "super::nullable")]
     pub spec: CredentialsRequestSpec,
 }
 view!(CredentialsRequest, Namespaced, "cloudcredential.openshift.io", "v1", "CredentialsRequest", "credentialsrequests");
 
-/// What a request asks for.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CredentialsRequestSpec {
-    /// Where the credentials are to be put.
+    /// The Secret that receives the credentials.
     pub secret_ref: SecretRef,
     /// The permissions, in the cloud's own terms.
     pub provider_spec: Value,
@@ -50,13 +45,10 @@ pub struct CredentialsRequestSpec {
     pub service_account_names: Vec<String>,
 }
 
-/// Names a secret.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SecretRef {
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
 }
 
@@ -70,19 +62,17 @@ impl CredentialsRequest {
     /// Whether the request is for a platform: the cluster holds those of all clouds.
     pub fn is_for(&self, platform: &str) -> bool {
         let kind = self.spec.provider_spec["kind"].as_str().unwrap_or_default().to_lowercase();
-        // The one kind that is not called as its platform.
+        // The only kind not named after its platform.
         let cloud = if platform == "PowerVS" { "ibmcloudpowervs".to_owned() } else { platform.to_lowercase() };
         kind.strip_suffix("providerspec") == Some(cloud.as_str())
     }
 }
 
-/// The platform that a cluster stands on.
+/// The cluster's platform.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Infrastructure {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// What is.
     #[serde(deserialize_with = "super::nullable")]
     pub status: InfrastructureStatus,
 }
@@ -94,22 +84,19 @@ impl Infrastructure {
     }
 }
 
-/// What is known of the platform.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct InfrastructureStatus {
-    /// The platform with its details.
     #[serde(deserialize_with = "super::nullable")]
     pub platform_status: PlatformStatus,
     /// `HighlyAvailable`, `SingleReplica`, `External`.
     #[serde(deserialize_with = "super::nullable", skip_serializing_if = "String::is_empty")]
     pub control_plane_topology: String,
-    /// What everything of the cluster is called by in its cloud: `ocp-7xk2p`.
+    /// The prefix of the cluster's cloud resources: `ocp-7xk2p`.
     #[serde(deserialize_with = "super::nullable", skip_serializing_if = "String::is_empty")]
     pub infrastructure_name: String,
 }
 
-/// Names a platform.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PlatformStatus {
@@ -122,19 +109,16 @@ pub struct PlatformStatus {
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Authentication {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// What is wished.
     #[serde(deserialize_with = "super::nullable")]
     pub spec: AuthenticationSpec,
 }
 view!(Authentication, Cluster, "config.openshift.io", "v1", "Authentication", "authentications");
 
-/// How the cluster is to authenticate.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct AuthenticationSpec {
-    /// Who signs service account tokens; set where the cloud trusts these tokens instead of stored keys.
+    /// Set if the cloud trusts service account tokens instead of stored keys.
     #[serde(deserialize_with = "super::nullable")]
     pub service_account_issuer: String,
 }

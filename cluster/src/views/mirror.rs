@@ -3,33 +3,28 @@ use serde::{Deserialize, Serialize};
 
 use super::view;
 
-/// Where nodes fetch images by digest instead.
+/// Registry mirrors for pulls by digest.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DigestMirrorSet {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// The rules.
     pub spec: DigestMirrorSpec,
 }
 view!(DigestMirrorSet, Cluster, "config.openshift.io", "v1", "ImageDigestMirrorSet", "imagedigestmirrorsets");
 
-/// The rules of a mirror set.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DigestMirrorSpec {
-    /// One rule a source.
+    /// One rule per source.
     #[serde(deserialize_with = "super::nullable")]
     pub image_digest_mirrors: Vec<MirrorRule>,
 }
 
-/// The same in its older form, which clusters may still have.
+/// The legacy form of a mirror set, still found on some clusters.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ContentSourcePolicy {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// The rules.
     pub spec: ContentSourceSpec,
 }
 view!(
@@ -41,11 +36,10 @@ view!(
     "imagecontentsourcepolicies"
 );
 
-/// The rules of a content source policy.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ContentSourceSpec {
-    /// One rule a source.
+    /// One rule per source.
     #[serde(deserialize_with = "super::nullable")]
     pub repository_digest_mirrors: Vec<MirrorRule>,
 }

@@ -1,6 +1,6 @@
-//! Small typed views of the objects that the procedures read: only what is judged, tolerant of everything else.
+//! Small typed views of cluster objects. They model only the fields we use and ignore the rest.
 //!
-//! Views are for reading. What is written is a patch of the fields that change, never a view.
+//! Views are read-only. Writes are patches of the changed fields.
 
 mod budget;
 mod certificate;
@@ -89,7 +89,7 @@ pub use workload::{
 
 use serde::{Deserialize, Deserializer};
 
-/// A kind of object that the procedures read: what kube must know of it, and its metadata.
+/// A kind that the procedures read: its kube resource type and metadata.
 pub trait View:
     kube::Resource<DynamicType = ()> + serde::de::DeserializeOwned + Clone + std::fmt::Debug + Send + Sync + 'static
 {
@@ -111,12 +111,10 @@ pub trait View:
         self.meta().namespace.as_deref().unwrap_or_default()
     }
 
-    /// The value of an annotation.
     fn annotation(&self, key: &str) -> Option<&str> {
         self.meta().annotations.as_ref()?.get(key).map(String::as_str)
     }
 
-    /// The value of a label.
     fn label(&self, key: &str) -> Option<&str> {
         self.meta().labels.as_ref()?.get(key).map(String::as_str)
     }
@@ -131,18 +129,18 @@ pub trait View:
         self.meta().uid.as_deref().unwrap_or_default()
     }
 
-    /// The object's version, which changes with every change; empty if the server sent none.
+    /// The resource version; empty if the server sent none.
     fn meta_version(&self) -> &str {
         self.meta().resource_version.as_deref().unwrap_or_default()
     }
 
-    /// Counts the changes of the object's wish (`spec`).
+    /// Counts changes to the object's `spec`.
     fn generation(&self) -> i64 {
         self.meta().generation.unwrap_or_default()
     }
 }
 
-/// Says where a view's kind is served.
+/// Declares a view's API resource.
 macro_rules! view {
     ($view:ident, $scope:ident, $group:literal, $version:literal, $kind:literal, $plural:literal) => {
         impl kube::Resource for $view {
@@ -192,12 +190,12 @@ macro_rules! view {
 }
 pub(crate) use view;
 
-/// Where objects live, under names that read well in `view!`.
+/// Readable scope names for `view!`.
 pub(crate) mod scope {
     pub(crate) use kube::core::{ClusterResourceScope as Cluster, NamespaceResourceScope as Namespaced};
 }
 
-/// A time of an object's metadata.
+/// Converts a metadata timestamp.
 pub fn timestamp(at: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Time) -> windlass_engine::Timestamp {
     windlass_engine::Timestamp::from_micros(at.0.as_microsecond())
 }

@@ -3,32 +3,28 @@ use serde::{Deserialize, Serialize};
 
 use super::view;
 
-/// The cluster's network: what is asked for, and what the network operator applied.
+/// The cluster's desired and applied network config.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ClusterNetwork {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// What is wished.
     #[serde(deserialize_with = "super::nullable")]
     pub spec: ClusterNetworkSpec,
-    /// What is.
     #[serde(deserialize_with = "super::nullable")]
     pub status: ClusterNetworkState,
 }
 view!(ClusterNetwork, Cluster, "config.openshift.io", "v1", "Network", "networks");
 
-/// The network as it is wished.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterNetworkSpec {
     /// `OVNKubernetes`, `OpenShiftSDN`, `Kuryr`.
     #[serde(deserialize_with = "super::nullable")]
     pub network_type: String,
-    /// Where pods get their addresses from.
+    /// Pod address ranges.
     #[serde(deserialize_with = "super::nullable")]
     pub cluster_network: Vec<PodRange>,
-    /// Where services get their addresses from.
+    /// Service address ranges.
     #[serde(deserialize_with = "super::nullable")]
     pub service_network: Vec<String>,
 }
@@ -39,18 +35,17 @@ pub struct ClusterNetworkSpec {
 pub struct PodRange {
     /// `10.128.0.0/14`.
     pub cidr: String,
-    /// The length of each node's share.
+    /// The prefix length of each node's subnet.
     pub host_prefix: u8,
 }
 
-/// The network as it is.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterNetworkState {
     /// `OVNKubernetes`, `OpenShiftSDN`, `Kuryr`: set when the operator applied it, before any node runs it.
     #[serde(deserialize_with = "super::nullable")]
     pub network_type: String,
-    /// The largest packet of a pod.
+    /// The pod MTU.
     #[serde(rename = "clusterNetworkMTU", deserialize_with = "super::nullable")]
     pub mtu: u32,
     /// The phases of a live migration.
@@ -68,52 +63,44 @@ pub struct Migration {
     /// The plugin to migrate to; empty for none.
     #[serde(deserialize_with = "super::nullable")]
     pub network_type: String,
-    /// `Live` for the other kind of migration.
+    /// `Live` for a live migration.
     #[serde(deserialize_with = "super::nullable")]
     pub mode: String,
-    /// A change of the packet size that is under way, as it stands there.
+    /// An MTU migration in progress, unparsed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mtu: Option<serde_json::Value>,
-    /// What is carried over.
     #[serde(deserialize_with = "super::nullable")]
     pub features: MigrationFeatures,
 }
 
-/// What the network operator carries over to the other plugin: all that is not switched off.
+/// The network operator migrates every feature that is not disabled.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MigrationFeatures {
-    /// Egress IPs.
     #[serde(rename = "egressIP", skip_serializing_if = "Option::is_none")]
     pub egress_ip: Option<bool>,
-    /// Egress firewalls.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub egress_firewall: Option<bool>,
-    /// Multicast.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub multicast: Option<bool>,
 }
 
-/// What the network operator is told.
+/// The network operator's config.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NetworkOperator {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// What is wished.
     #[serde(deserialize_with = "super::nullable")]
     pub spec: NetworkOperatorSpec,
 }
 view!(NetworkOperator, Cluster, "operator.openshift.io", "v1", "Network", "networks");
 
-/// What the network operator is told.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NetworkOperatorSpec {
-    /// The migration that is wished.
+    /// The requested migration.
     #[serde(deserialize_with = "super::nullable")]
     pub migration: Migration,
-    /// The settings of the plugins.
     #[serde(deserialize_with = "super::nullable")]
     pub default_network: DefaultNetwork,
 }
@@ -125,13 +112,11 @@ pub struct DefaultNetwork {
     /// The plugin that is managed.
     #[serde(rename = "type", deserialize_with = "super::nullable")]
     pub kind: String,
-    /// OpenShift SDN's.
     #[serde(rename = "openshiftSDNConfig", skip_serializing_if = "Option::is_none")]
     pub sdn: Option<SdnConfig>,
-    /// Kuryr's, as they stand there.
+    /// Kuryr's settings, unparsed.
     #[serde(rename = "kuryrConfig", skip_serializing_if = "Option::is_none")]
     pub kuryr: Option<serde_json::Value>,
-    /// OVN-Kubernetes'.
     #[serde(rename = "ovnKubernetesConfig", skip_serializing_if = "Option::is_none")]
     pub ovn: Option<OvnConfig>,
 }
@@ -143,7 +128,7 @@ pub struct SdnConfig {
     /// `NetworkPolicy`, `Multitenant`, `Subnet`; empty means the first.
     #[serde(deserialize_with = "super::nullable")]
     pub mode: String,
-    /// The largest packet of a pod, if it is set.
+    /// The pod MTU, if set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mtu: Option<u32>,
     /// The port of its tunnels, 4789 if it is not set.
@@ -155,22 +140,22 @@ pub struct SdnConfig {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OvnConfig {
-    /// The largest packet of a pod, if it is set.
+    /// The pod MTU, if set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mtu: Option<u32>,
     /// The port of its tunnels, 6081 if it is not set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub geneve_port: Option<u16>,
-    /// Its own IPv4 addresses, 100.64.0.0/16 if it is not set.
+    /// Defaults to 100.64.0.0/16.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub v4_internal_subnet: Option<String>,
-    /// Its own IPv6 addresses, `fd98::/64` if it is not set.
+    /// Defaults to `fd98::/64`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub v6_internal_subnet: Option<String>,
-    /// Its own IPv4 ranges, from 4.14 on.
+    /// Internal IPv4 ranges, since 4.14.
     #[serde(deserialize_with = "super::nullable")]
     pub ipv4: OvnSubnets,
-    /// Its own IPv6 ranges, from 4.14 on.
+    /// Internal IPv6 ranges, since 4.14.
     #[serde(deserialize_with = "super::nullable")]
     pub ipv6: OvnSubnets,
     /// How pods' traffic leaves a node.
@@ -227,82 +212,65 @@ pub struct GatewaySubnet {
     pub internal_masquerade_subnet: String,
 }
 
-/// A machine configuration: the units that systemd starts.
+/// A machine config, reduced to its systemd units.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MachineConfig {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// What is wished.
     #[serde(deserialize_with = "super::nullable")]
     pub spec: MachineConfigSpec,
 }
 view!(MachineConfig, Cluster, "machineconfiguration.openshift.io", "v1", "MachineConfig", "machineconfigs");
 
-/// What a machine configuration wishes.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MachineConfigSpec {
-    /// The Ignition part.
     #[serde(deserialize_with = "super::nullable")]
     pub config: Ignition,
 }
 
-/// The Ignition part of a machine configuration.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Ignition {
-    /// What systemd is told.
     #[serde(deserialize_with = "super::nullable")]
     pub systemd: Systemd,
 }
 
-/// What systemd is told.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Systemd {
-    /// Its units.
     #[serde(deserialize_with = "super::nullable")]
     pub units: Vec<Unit>,
 }
 
-/// A unit of systemd's.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Unit {
-    /// Its name.
     pub name: String,
-    /// Its file.
     #[serde(deserialize_with = "super::nullable")]
     pub contents: String,
 }
 
-/// How the hosts' own network is to be.
+/// The desired host network config.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeNetworkPolicy {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// What is wished.
     #[serde(deserialize_with = "super::nullable")]
     pub spec: NodeNetworkPolicySpec,
 }
 view!(NodeNetworkPolicy, Cluster, "nmstate.io", "v1", "NodeNetworkConfigurationPolicy", "nodenetworkconfigurationpolicies");
 
-/// What a policy of the hosts' own network wishes.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeNetworkPolicySpec {
-    /// Interfaces and routes.
     #[serde(deserialize_with = "super::nullable")]
     pub desired_state: DesiredState,
 }
 
-/// Interfaces as they are to be.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DesiredState {
-    /// The interfaces.
     #[serde(deserialize_with = "super::nullable")]
     pub interfaces: Vec<HostInterface>,
 }
@@ -311,9 +279,8 @@ pub struct DesiredState {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct HostInterface {
-    /// Its name.
     pub name: String,
-    /// Its largest packet, if it is told.
+    /// Not always reported.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mtu: Option<u32>,
     /// `ethernet`, `bond`, `vlan`, `linux-bridge`, `ovs-bridge`.
@@ -325,10 +292,8 @@ pub struct HostInterface {
     /// The ports of a bridge.
     #[serde(deserialize_with = "super::nullable")]
     pub bridge: BridgePorts,
-    /// What a VLAN is on.
     #[serde(deserialize_with = "super::nullable")]
     pub vlan: VlanBase,
-    /// Its IPv4 configuration.
     #[serde(deserialize_with = "unless_template")]
     pub ipv4: HostAddresses,
 }
@@ -339,7 +304,7 @@ fn unless_template<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<
 }
 
 impl HostInterface {
-    /// The interfaces that it is made of.
+    /// Its underlying interfaces.
     pub fn below(&self) -> impl Iterator<Item = &str> {
         let bonded = self.link_aggregation.port.iter().map(String::as_str);
         let bridged = self.bridge.port.iter().map(|port| port.name.as_str());
@@ -351,7 +316,6 @@ impl HostInterface {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HostAddresses {
-    /// Its addresses.
     #[serde(deserialize_with = "super::nullable")]
     pub address: Vec<HostAddress>,
 }
@@ -369,7 +333,6 @@ pub struct HostAddress {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BondPorts {
-    /// Their names.
     #[serde(deserialize_with = "super::nullable")]
     pub port: Vec<String>,
 }
@@ -378,7 +341,6 @@ pub struct BondPorts {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BridgePorts {
-    /// Each.
     #[serde(deserialize_with = "super::nullable")]
     pub port: Vec<BridgePort>,
 }
@@ -387,36 +349,30 @@ pub struct BridgePorts {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct BridgePort {
-    /// Its name.
     pub name: String,
 }
 
-/// What a VLAN is on.
+/// A VLAN's base interface.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct VlanBase {
-    /// The interface.
     #[serde(deserialize_with = "super::nullable")]
     pub base_iface: String,
 }
 
-/// The hosts' own network as it is, one object for each node; where nmstate is installed.
+/// A node's observed host network, if nmstate is installed.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeNetworkState {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// What is.
     #[serde(deserialize_with = "super::nullable")]
     pub status: NodeNetworkStatus,
 }
 view!(NodeNetworkState, Cluster, "nmstate.io", "v1beta1", "NodeNetworkState", "nodenetworkstates");
 
-/// A host's network as it is.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeNetworkStatus {
-    /// Interfaces and routes.
     #[serde(deserialize_with = "super::nullable")]
     pub current_state: HostNetwork,
 }
@@ -425,36 +381,30 @@ pub struct NodeNetworkStatus {
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HostNetwork {
-    /// The interfaces.
     #[serde(deserialize_with = "super::nullable")]
     pub interfaces: Vec<HostInterface>,
-    /// The routes.
     #[serde(deserialize_with = "super::nullable")]
     pub routes: HostRoutes,
 }
 
-/// A host's routes.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HostRoutes {
-    /// Those that are in force.
+    /// The active routes.
     #[serde(deserialize_with = "super::nullable")]
     pub running: Vec<HostRoute>,
 }
 
-/// A route of a host.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct HostRoute {
     /// `0.0.0.0/0` for the default route.
     pub destination: String,
-    /// The interface that it leads out by.
     #[serde(deserialize_with = "super::nullable")]
     pub next_hop_interface: String,
     /// The gateway; empty or all zeros for none.
     #[serde(deserialize_with = "super::nullable")]
     pub next_hop_address: String,
-    /// The routing table.
     #[serde(deserialize_with = "super::nullable")]
     pub table_id: u32,
     /// The smaller one wins.

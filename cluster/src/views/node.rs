@@ -13,42 +13,34 @@ use crate::ids::ServerId;
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Node {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// What is wished.
     #[serde(deserialize_with = "super::nullable")]
     pub spec: NodeSpec,
-    /// What is.
     #[serde(deserialize_with = "super::nullable")]
     pub status: NodeStatus,
-    /// The configuration of a node at which nothing goes on; see [`Node::settle`].
+    /// The config of an idle node; see [`Node::settle`].
     #[serde(skip)]
     at_rest: Option<String>,
 }
 view!(Node, Cluster, "", "v1", "Node", "nodes");
 
-/// What is wished of a node.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeSpec {
     /// Cordoned.
     #[serde(deserialize_with = "super::nullable")]
     pub unschedulable: bool,
-    /// What keeps pods away.
     #[serde(deserialize_with = "super::nullable")]
     pub taints: Vec<Taint>,
-    /// Which machine of its provider it is: `openstack:///ID`.
+    /// For example `openstack:///ID`.
     #[serde(rename = "providerID", deserialize_with = "super::nullable", skip_serializing_if = "String::is_empty")]
     pub provider_id: String,
 }
 
-/// Something that keeps pods away from a node.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Taint {
-    /// Its key.
     pub key: String,
-    /// Its value.
     #[serde(deserialize_with = "super::nullable", skip_serializing_if = "String::is_empty")]
     pub value: String,
     /// `NoSchedule`, `NoExecute`.
@@ -57,35 +49,29 @@ pub struct Taint {
     pub time_added: Option<DateTime<Utc>>,
 }
 
-/// A node as it is.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeStatus {
     /// Ready, MemoryPressure, DiskPressure, PIDPressure.
     #[serde(deserialize_with = "super::nullable")]
     pub conditions: Vec<Condition>,
-    /// Its addresses.
     #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<NodeAddress>,
-    /// What runs on it.
     pub node_info: NodeInfo,
-    /// What pods may ask for in all, by resource: `cpu`, `memory`, `pods`, `ephemeral-storage`.
+    /// By resource: `cpu`, `memory`, `pods`, `ephemeral-storage`.
     #[serde(deserialize_with = "super::nullable", skip_serializing_if = "BTreeMap::is_empty")]
     pub allocatable: BTreeMap<String, Quantity>,
 }
 
-/// An address of a node.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeAddress {
     /// `InternalIP`, `ExternalIP`, `Hostname`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// The address.
     pub address: String,
 }
 
-/// What runs on a node.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeInfo {
@@ -96,15 +82,13 @@ pub struct NodeInfo {
     pub kubelet_version: String,
     /// Its processor architecture, as Go names it: `amd64`.
     pub architecture: String,
-    /// The operating system's own name.
     pub os_image: String,
 }
 
 const MCO: &str = "machineconfiguration.openshift.io/";
 
 impl Node {
-    /// Notes whether anything goes on at the node, so that a wait on a large cluster need not read every node for each change of one.
-    /// Only for an object that nobody changes any more.
+    /// Caches whether the node is idle, so a wait need not inspect every node when one changes. The object must not be modified afterwards.
     pub fn settle(&mut self) {
         self.at_rest = None;
         let ready = self.says("Ready") == Status::True && self.metadata.deletion_timestamp.is_none();
@@ -114,7 +98,7 @@ impl Node {
         self.at_rest = (ready && free && done).then(|| config.to_owned());
     }
 
-    /// Whether the node is known to be ready, schedulable and settled on its configuration. No means that it has to be looked at.
+    /// Whether the node is known to be ready, schedulable and on its desired config. If false, it needs inspecting.
     pub fn is_at_rest(&self) -> bool {
         self.at_rest.is_some()
     }
@@ -124,18 +108,18 @@ impl Node {
         self.at_rest.as_deref().unwrap_or_else(|| self.mco("currentConfig"))
     }
 
-    /// The rendered configuration that the node is told to take.
+    /// The rendered config that the node should have.
     pub fn desired_config(&self) -> &str {
         self.at_rest.as_deref().unwrap_or_else(|| self.mco("desiredConfig"))
     }
 
-    /// The server that it is, on OpenStack: `openstack:///ID`, or `openstack://REGION/ID` where the cloud has several.
+    /// Its OpenStack server, from `openstack:///ID` or, with several regions, `openstack://REGION/ID`.
     pub fn server(&self) -> Option<ServerId> {
         let (_, id) = self.spec.provider_id.strip_prefix("openstack://")?.split_once('/')?;
         (!id.is_empty()).then(|| ServerId::new(id))
     }
 
-    /// The image built on the cluster that the node is told to run; none if it runs the release's own.
+    /// The desired on-cluster-built image; `None` for the release's own.
     pub fn desired_image(&self) -> Option<&str> {
         self.annotation(&format!("{MCO}desiredImage"))
     }
@@ -145,12 +129,12 @@ impl Node {
         self.mco("state")
     }
 
-    /// Why the node is degraded, in the daemon's words.
+    /// The daemon's reason why the node is degraded.
     pub fn config_reason(&self) -> &str {
         self.mco("reason")
     }
 
-    /// Whether a drain was asked for and has not ended.
+    /// Whether a requested drain is unfinished.
     pub fn is_draining(&self) -> bool {
         if self.is_at_rest() {
             return false;
@@ -159,23 +143,22 @@ impl Node {
         wished.starts_with("drain-") && wished != self.mco("lastAppliedDrain")
     }
 
-    /// Whether the machine-config operator itself asked for the node to be drained.
+    /// Whether the machine-config operator requested the drain.
     pub fn is_drained_by_operator(&self) -> bool {
         self.mco("desiredDrain").starts_with("drain-")
     }
 
-    /// Whether the operator still has to drain the node or to let it go.
+    /// Whether a drain or uncordon request is pending.
     pub fn has_pending_drain_request(&self) -> bool {
         self.mco("desiredDrain") != self.mco("lastAppliedDrain")
     }
 
-    /// When the node was cordoned, if the taint tells.
+    /// When the node was cordoned, if the taint records it.
     pub fn cordoned_at(&self) -> Option<Timestamp> {
         let taint = self.spec.taints.iter().find(|taint| taint.key == "node.kubernetes.io/unschedulable")?;
         taint.time_added.map(Timestamp::from)
     }
 
-    /// Whether the node is part of the control plane.
     pub fn is_control_plane(&self) -> bool {
         self.has_label("node-role.kubernetes.io/master") || self.has_label("node-role.kubernetes.io/control-plane")
     }
@@ -186,7 +169,7 @@ impl Node {
         labels.and_then(|labels| labels.get("kubernetes.io/os")).is_some_and(|system| system == "windows")
     }
 
-    /// The addresses by which the cluster's nodes reach it, in the order of its kubelet; what is no address is left out.
+    /// Its internal IPs in the kubelet's order, skipping invalid ones.
     pub fn internal_addresses(&self) -> impl Iterator<Item = IpAddr> {
         let internal = self.status.addresses.iter().filter(|address| address.kind == "InternalIP");
         internal.filter_map(|address| address.address.parse().ok())

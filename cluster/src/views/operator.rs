@@ -7,22 +7,19 @@ use super::{Condition, view};
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ClusterOperator {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// What the operator reports.
     #[serde(deserialize_with = "super::nullable")]
     pub status: ClusterOperatorStatus,
 }
 view!(ClusterOperator, Cluster, "config.openshift.io", "v1", "ClusterOperator", "clusteroperators");
 
-/// What an operator reports.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ClusterOperatorStatus {
     /// Available, Progressing, Degraded, Upgradeable.
     #[serde(deserialize_with = "super::nullable")]
     pub conditions: Vec<Condition>,
-    /// What is rolled out; `operator` moves only when all operands did.
+    /// Rolled-out versions; `operator` changes only after all operands have.
     #[serde(deserialize_with = "super::nullable")]
     pub versions: Vec<OperandVersion>,
 }
@@ -31,9 +28,7 @@ pub struct ClusterOperatorStatus {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct OperandVersion {
-    /// What it is.
     pub name: String,
-    /// Its version.
     pub version: String,
 }
 
@@ -43,7 +38,7 @@ impl ClusterOperator {
         self.metadata.owner_references.iter().flatten().any(|owner| owner.kind == "ClusterVersion")
     }
 
-    /// The version that the operator has wholly rolled out.
+    /// The version that the operator has fully rolled out.
     pub fn rolled_out(&self) -> Option<&str> {
         self.status.versions.iter().find(|operand| operand.name == "operator").map(|operand| operand.version.as_str())
     }

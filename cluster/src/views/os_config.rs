@@ -3,22 +3,18 @@ use serde::{Deserialize, Serialize};
 
 use super::{View as _, view};
 
-/// Has an operating system image built on the cluster for the nodes of one pool ("image mode").
+/// Requests an on-cluster OS image build for one pool ("image mode").
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MachineOsConfig {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// Desired state.
     #[serde(deserialize_with = "super::nullable")]
     pub spec: MachineOsConfigSpec,
-    /// Observed state.
     #[serde(deserialize_with = "super::nullable")]
     pub status: MachineOsConfigStatus,
 }
 view!(MachineOsConfig, Cluster, "machineconfiguration.openshift.io", "v1", "MachineOSConfig", "machineosconfigs");
 
-/// What an image is for.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MachineOsConfigSpec {
@@ -31,7 +27,6 @@ pub struct MachineOsConfigSpec {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ObjectName {
-    /// Its name.
     pub name: String,
 }
 
@@ -49,7 +44,7 @@ pub struct MachineOsConfigStatus {
     pub build: Option<ObjectName>,
 }
 
-/// Names the newest build, ended or not.
+/// Names the newest build, finished or not.
 const CURRENT_BUILD: &str = "machineconfiguration.openshift.io/current-machine-os-build";
 
 impl MachineOsConfig {

@@ -10,17 +10,13 @@ use super::{Condition, LabelSelector, Node, View as _, view};
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MachineConfigPool {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// What is wished.
     pub spec: PoolSpec,
-    /// What is.
     #[serde(deserialize_with = "super::nullable")]
     pub status: PoolStatus,
 }
 view!(MachineConfigPool, Cluster, "machineconfiguration.openshift.io", "v1", "MachineConfigPool", "machineconfigpools");
 
-/// What is wished of a pool.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PoolSpec {
@@ -28,7 +24,6 @@ pub struct PoolSpec {
     pub paused: bool,
     /// Which configurations it renders from.
     pub machine_config_selector: Option<LabelSelector>,
-    /// Which nodes are in it.
     pub node_selector: Option<LabelSelector>,
     /// How many nodes may be down at once; one if absent.
     pub max_unavailable: Option<IntOrString>,
@@ -44,7 +39,7 @@ pub struct ConfigurationName {
     /// `rendered-<pool>-<hash>`; empty before the first rendering.
     #[serde(deserialize_with = "super::nullable")]
     pub name: String,
-    /// What it was rendered from, by name.
+    /// The machine configs it was rendered from.
     #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub source: Vec<ConfigurationSource>,
 }
@@ -57,18 +52,16 @@ pub struct ConfigurationSource {
     pub name: String,
 }
 
-/// A pool as it is.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PoolStatus {
-    /// The last wish that was acted on.
     pub observed_generation: i64,
     /// The rendered configuration that every node has.
     #[serde(deserialize_with = "super::nullable")]
     pub configuration: ConfigurationName,
     /// Nodes in the pool.
     pub machine_count: i32,
-    /// Nodes that have the wished configuration.
+    /// Nodes on the desired config.
     pub updated_machine_count: i32,
     /// Of these, nodes that are ready and schedulable.
     pub ready_machine_count: i32,
@@ -79,20 +72,17 @@ pub struct PoolStatus {
     /// Updated, Updating, Degraded, NodeDegraded, RenderDegraded.
     #[serde(deserialize_with = "super::nullable")]
     pub conditions: Vec<Condition>,
-    /// When the certificates in the configuration end.
+    /// Expiry of the certificates in the config.
     #[serde(rename = "certExpirys", deserialize_with = "super::nullable")]
     pub cert_expirys: Vec<CertificateExpiry>,
 }
 
-/// When one certificate bundle of a pool's configuration ends.
+/// The expiry of one certificate bundle in a pool's config.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CertificateExpiry {
-    /// The bundle it is in.
     pub bundle: String,
-    /// Whose certificate it is.
     pub subject: String,
-    /// When it ends.
     pub expiry: Option<DateTime<Utc>>,
 }
 
@@ -100,12 +90,12 @@ pub struct CertificateExpiry {
 const REQUIRED: &str = "operator.machineconfiguration.openshift.io/required-for-upgrade";
 
 impl MachineConfigPool {
-    /// Whether an update of the control plane includes the pool, and never ends while it is paused.
+    /// Whether a control-plane update includes the pool, and so cannot finish while it is paused.
     pub fn is_required_for_upgrade(&self) -> bool {
         self.name() == "master" || self.has_label(REQUIRED)
     }
 
-    /// Who paused the pool, and when they last wrote that, as far as the server keeps it.
+    /// The field manager that paused the pool and its last write time, if recorded.
     pub fn paused_by(&self) -> Option<(&str, Timestamp)> {
         let entries = self.metadata.managed_fields.iter().flatten().filter(|_| self.spec.paused);
         let owners = entries.filter(|entry| {
@@ -122,12 +112,12 @@ impl MachineConfigPool {
         !node.is_windows() && selector.is_some_and(|selector| selector.selects(node.metadata.labels.as_ref()))
     }
 
-    /// Whether the status is about the present wish.
+    /// Whether the status reflects the current spec.
     pub fn is_observed(&self) -> bool {
         self.status.observed_generation >= self.metadata.generation.unwrap_or_default()
     }
 
-    /// How many of its nodes may be down at once, as the operator reckons: one at least.
+    /// How many nodes may be down at once, computed as the operator does; at least one.
     pub fn at_once(&self, nodes: usize) -> usize {
         let wished = match &self.spec.max_unavailable {
             None => 1,

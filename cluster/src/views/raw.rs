@@ -30,7 +30,7 @@ impl RawNetworkOperator {
 }
 
 impl RawNodeNetworkPolicy {
-    /// Without what only the server sets, so that it can be created anew.
+    /// Strips server-set fields so it can be recreated.
     pub fn to_create(&self) -> Value {
         let mut object = self.rest.clone();
         object.remove("status");

@@ -9,24 +9,22 @@ use super::view;
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ApiRequestCount {
-    /// The object's metadata; its name is `<resource>.<version>.<group>`.
+    /// The name is `<resource>.<version>.<group>`.
     pub metadata: ObjectMeta,
-    /// What was counted.
     #[serde(deserialize_with = "super::nullable")]
     pub status: ApiRequestCountStatus,
 }
 view!(ApiRequestCount, Cluster, "apiserver.openshift.io", "v1", "APIRequestCount", "apirequestcounts");
 
-/// What was counted of one API.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ApiRequestCountStatus {
-    /// The Kubernetes release that no longer has it: `1.29`; empty if none is known.
+    /// The Kubernetes release that removes it: `1.29`. Empty if unknown.
     #[serde(deserialize_with = "super::nullable")]
     pub removed_in_release: String,
     /// Requests in the last day.
     pub request_count: i64,
-    /// The same by hour.
+    /// Requests by hour.
     #[serde(rename = "last24h", deserialize_with = "super::nullable")]
     pub last24h: Vec<HourlyRequests>,
 }
@@ -35,7 +33,6 @@ pub struct ApiRequestCountStatus {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HourlyRequests {
-    /// The same by control-plane node.
     #[serde(deserialize_with = "super::nullable")]
     pub by_node: Vec<NodeRequests>,
 }
@@ -44,7 +41,6 @@ pub struct HourlyRequests {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeRequests {
-    /// The same by who asked.
     #[serde(deserialize_with = "super::nullable")]
     pub by_user: Vec<UserRequests>,
 }
@@ -53,10 +49,8 @@ pub struct NodeRequests {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UserRequests {
-    /// Who asked.
     #[serde(rename = "username")]
     pub user_name: String,
-    /// How often.
     pub request_count: i64,
 }
 
@@ -67,7 +61,7 @@ impl ApiRequestCount {
         nodes.flat_map(|node| &node.by_user).map(|user| user.user_name.as_str()).collect()
     }
 
-    /// The minor release of Kubernetes that no longer has it: 29 of `1.29`.
+    /// The Kubernetes minor that removes it: 29 for `1.29`.
     pub fn removed_in_minor(&self) -> Option<u64> {
         self.status.removed_in_release.split('.').nth(1)?.parse().ok()
     }

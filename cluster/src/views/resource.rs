@@ -9,7 +9,7 @@ use crate::error::ApiCall;
 pub struct ApiResource<'a> {
     /// Group and version, as in `apiVersion`.
     pub api_version: &'a str,
-    /// Its name in paths.
+    /// The resource name in paths.
     pub plural: &'a str,
 }
 

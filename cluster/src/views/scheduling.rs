@@ -1,4 +1,4 @@
-//! What decides where a pod can run.
+//! Pod scheduling constraints.
 
 use std::collections::BTreeMap;
 
@@ -6,20 +6,17 @@ use serde::{Deserialize, Serialize};
 
 use super::Requirement;
 
-/// What a pod asks of the node that it runs on.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Affinity {
-    /// Which nodes it asks for.
     #[serde(deserialize_with = "super::nullable")]
     pub node_affinity: NodeAffinity,
 }
 
-/// Which nodes a pod asks for.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeAffinity {
-    /// Those that it can't do without; preferences are not modelled.
+    /// Hard requirements only; preferences are not modeled.
     #[serde(rename = "requiredDuringSchedulingIgnoredDuringExecution", deserialize_with = "super::nullable")]
     pub required: NodeSelector,
 }
@@ -28,7 +25,6 @@ pub struct NodeAffinity {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeSelector {
-    /// The terms.
     #[serde(deserialize_with = "super::nullable")]
     pub node_selector_terms: Vec<NodeSelectorTerm>,
 }
@@ -64,11 +60,10 @@ impl NodeSelectorTerm {
     }
 }
 
-/// A taint that a pod bears.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Toleration {
-    /// The taint's key; empty with `Exists` is every taint.
+    /// Empty with `Exists` matches every taint.
     #[serde(deserialize_with = "super::nullable")]
     pub key: String,
     /// `Exists`, or `Equal` if empty.
@@ -77,56 +72,49 @@ pub struct Toleration {
     /// The taint's value for `Equal`.
     #[serde(deserialize_with = "super::nullable")]
     pub value: String,
-    /// The taint's effect; empty is every effect.
+    /// Empty matches every effect.
     #[serde(deserialize_with = "super::nullable")]
     pub effect: String,
 }
 
 impl Toleration {
-    /// Whether it bears a taint.
+    /// Whether it tolerates a taint.
     pub fn bears(&self, taint: &super::Taint) -> bool {
         let key = if self.key.is_empty() { self.operator == "Exists" } else { self.key == taint.key };
         key && (self.effect.is_empty() || self.effect == taint.effect) && (self.operator == "Exists" || self.value == taint.value)
     }
 }
 
-/// A container: what it runs and what it asks for.
+/// A container's image, environment and resource requests.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Container {
-    /// Its name.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Its image.
     #[serde(deserialize_with = "super::nullable", skip_serializing_if = "String::is_empty")]
     pub image: String,
-    /// Its environment.
     #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub env: Vec<EnvironmentVariable>,
-    /// Its resources.
     #[serde(deserialize_with = "super::nullable")]
     pub resources: Resources,
 }
 
 impl Container {
-    /// The value of an environment variable that is given as such; the last of a name counts.
+    /// An environment variable's literal value; the last definition wins.
     pub fn variable(&self, name: &str) -> Option<&str> {
         self.env.iter().rev().find(|variable| variable.name == name)?.value.as_deref()
     }
 }
 
-/// One variable of a container's environment.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct EnvironmentVariable {
-    /// Its name.
     pub name: String,
-    /// Its value, if it is given as such and not taken from somewhere.
+    /// The literal value; `None` for a reference.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
 }
 
-/// What a container asks for.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Resources {
@@ -135,13 +123,13 @@ pub struct Resources {
     pub requests: BTreeMap<String, Quantity>,
 }
 
-/// An amount as Kubernetes writes it: `500m`, `2Gi`, `4`.
+/// A Kubernetes quantity: `500m`, `2Gi`, `4`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Quantity(pub String);
 
 impl Quantity {
-    /// In thousandths; none if it is not an amount.
+    /// In thousandths; `None` if invalid.
     pub fn milli(&self) -> Option<i128> {
         let text = self.0.trim();
         let end = text.find(|c: char| !c.is_ascii_digit() && !matches!(c, '.' | '+' | '-')).unwrap_or(text.len());
@@ -178,11 +166,10 @@ fn factor(suffix: &str) -> Option<i128> {
     }
 }
 
-/// A volume of a pod; what it is made of as far as it ties the pod to a node.
+/// The parts of a volume that can tie a pod to a node.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Volume {
-    /// The claim behind it.
     pub persistent_volume_claim: Option<ClaimReference>,
 }
 

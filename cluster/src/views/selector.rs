@@ -18,7 +18,6 @@ pub struct LabelSelector {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Requirement {
-    /// The label's key.
     pub key: String,
     /// `In`, `NotIn`, `Exists`, `DoesNotExist`.
     pub operator: String,
@@ -42,7 +41,7 @@ impl LabelSelector {
 }
 
 impl Requirement {
-    /// An operator that we do not know selects nothing: better to miss a node by name than to count a foreign one.
+    /// An unknown operator selects nothing: better to miss a node than to count a foreign one.
     pub fn allows(&self, value: Option<&String>) -> bool {
         match self.operator.as_str() {
             "In" => value.is_some_and(|value| self.values.contains(value)),

@@ -3,31 +3,28 @@ use serde::{Deserialize, Serialize};
 
 use super::{NodeSelector, view};
 
-/// A volume of the cluster, as far as it ties its pod to a node.
+/// The parts of a persistent volume that can tie a pod to a node.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PersistentVolume {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// What is wished.
     #[serde(deserialize_with = "super::nullable")]
     pub spec: PersistentVolumeSpec,
 }
 view!(PersistentVolume, Cluster, "", "v1", "PersistentVolume", "persistentvolumes");
 
-/// What is wished of a volume.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PersistentVolumeSpec {
-    /// The claim that has it.
+    /// The bound claim.
     pub claim_ref: Option<ObjectReference>,
-    /// The nodes that reach it; absent is every node.
+    /// The nodes that can access it; absent means all.
     pub node_affinity: Option<VolumeNodeAffinity>,
-    /// A disk of one node.
+    /// Set for a node-local disk.
     pub local: Option<LocalDisk>,
 }
 
-/// A disk of one node.
+/// A node-local disk.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LocalDisk {
@@ -39,15 +36,13 @@ pub struct LocalDisk {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ObjectReference {
-    /// Its namespace.
     #[serde(deserialize_with = "super::nullable")]
     pub namespace: String,
-    /// Its name.
     #[serde(deserialize_with = "super::nullable")]
     pub name: String,
 }
 
-/// The nodes that reach a volume.
+/// The nodes that can access a volume.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct VolumeNodeAffinity {
@@ -57,12 +52,12 @@ pub struct VolumeNodeAffinity {
 }
 
 impl PersistentVolume {
-    /// The namespace and name of the claim that has it.
+    /// The bound claim's namespace and name.
     pub fn claim(&self) -> Option<(&str, &str)> {
         self.spec.claim_ref.as_ref().map(|claim| (claim.namespace.as_str(), claim.name.as_str()))
     }
 
-    /// The nodes that reach it, if not all do.
+    /// The nodes that can access it, if restricted.
     pub fn tie(&self) -> Option<&NodeSelector> {
         self.spec.node_affinity.as_ref().map(|affinity| &affinity.required)
     }

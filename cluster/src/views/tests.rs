@@ -2,7 +2,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-/// Reads YAML as a view and writes it back: what the view models must come out as it went in.
+/// Round-trips YAML through a view; modeled fields must be unchanged.
 fn check<K: View + serde::Serialize>(yaml: &str, modelled: &[&str]) -> K {
     let source: Value = serde_saphyr::from_str(yaml).unwrap();
     let view: K = serde_json::from_value(source.clone()).unwrap();
@@ -128,7 +128,7 @@ status:
     assert!(node.cordoned_at().is_some());
 }
 
-/// Seen to fail with: the slash after an empty region taken for a part of the id.
+/// Catches: the slash after an empty region becomes part of the ID.
 #[test]
 fn a_node_on_openstack_names_its_server() {
     let check = |provider: &str, expect: Option<&str>| {

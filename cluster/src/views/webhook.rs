@@ -3,13 +3,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{ObjectReference, view};
 
-/// Who is asked before objects are accepted.
+/// A validating admission webhook configuration.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ValidatingWebhooks {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// The hooks.
     #[serde(deserialize_with = "super::nullable")]
     pub webhooks: Vec<Webhook>,
 }
@@ -22,13 +20,11 @@ view!(
     "validatingwebhookconfigurations"
 );
 
-/// Who changes objects before they are accepted.
+/// A mutating admission webhook configuration.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MutatingWebhooks {
-    /// The object's metadata.
     pub metadata: ObjectMeta,
-    /// The hooks.
     #[serde(deserialize_with = "super::nullable")]
     pub webhooks: Vec<Webhook>,
 }
@@ -41,11 +37,9 @@ view!(
     "mutatingwebhookconfigurations"
 );
 
-/// One hook.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Webhook {
-    /// Its name.
     #[serde(deserialize_with = "super::nullable")]
     pub name: String,
     /// `Fail`, which is the default, or `Ignore`.
@@ -54,23 +48,19 @@ pub struct Webhook {
     /// How long the API server waits for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_seconds: Option<u32>,
-    /// Who is asked.
     #[serde(deserialize_with = "super::nullable")]
     pub client_config: WebhookClient,
-    /// What it is asked about.
     #[serde(deserialize_with = "super::nullable")]
     pub rules: Vec<WebhookRule>,
 }
 
-/// Who is asked.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct WebhookClient {
-    /// A service of the cluster; absent for an address outside.
+    /// Absent for an external URL.
     pub service: Option<ObjectReference>,
 }
 
-/// What a hook is asked about.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WebhookRule {
@@ -80,12 +70,12 @@ pub struct WebhookRule {
 }
 
 impl Webhook {
-    /// Whether nothing it is asked about is accepted while nobody answers.
+    /// Whether matching requests are rejected while it is unreachable.
     pub fn fails_closed(&self) -> bool {
         self.failure_policy != "Ignore"
     }
 
-    /// Whether it is asked about what a drain and the return of a node need.
+    /// Whether it intercepts requests needed to drain a node or bring it back.
     pub fn guards_drains(&self) -> bool {
         let needed = |resource: &String| {
             matches!(resource.as_str(), "*" | "*/*" | "pods" | "pods/*" | "pods/eviction" | "nodes" | "nodes/status")

@@ -7,29 +7,29 @@ use crate::journal::JournalError;
 /// Why an export could not be written.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
-    /// The place that it goes to did not take it.
+    /// Writing to the destination failed.
     #[error("writing the export failed: {0}")]
     Write(#[from] io::Error),
     /// The journal could not be read.
     #[error(transparent)]
     Journal(JournalError),
-    /// A value that must not stand in it can't be taken out.
+    /// A secret can't be removed.
     #[error("event {seq} can't be redacted: {detail}")]
     Unredactable {
-        /// The event.
+        /// The event's sequence number.
         seq: u64,
-        /// What stands in the way.
+        /// Why redaction failed.
         detail: String,
     },
-    /// An event that does not fit on a line as it stands.
+    /// An event can't be written verbatim on one line.
     #[error("event {seq} can't be exported: {detail}")]
     Unwritable {
-        /// The event.
+        /// The event's sequence number.
         seq: u64,
-        /// What is wrong with it.
+        /// The problem with the event.
         detail: String,
     },
-    /// A redaction was asked for that can't be.
+    /// The requested redaction is invalid.
     #[error("can't redact {0}")]
     Redaction(String),
 }

@@ -13,26 +13,25 @@ use crate::time::Timestamp;
 /// The format of exports that this build writes, and the newest that it reads.
 pub const EXPORT_FORMAT: u32 = 2;
 
-/// What the first field of every export says.
+/// The value of every export's first field.
 pub(super) const KIND: &str = "history";
 
-/// The format whose lines were not linked, and whose end was not signed.
+/// The legacy format without hash chain or signature.
 pub(super) const UNLINKED_FORMAT: u32 = 1;
 
-/// The journal's format in which the events of all these exports stand.
+/// The journal format of all exported events.
 pub(super) const EVENTS_IN: JournalFormat = JournalFormat(1);
 
-// An event is exported as it stands in the journal. Once there are two formats of that, each event must say which it is in, which
-// is another format of exports; and what an event would lose (`loses`) is to be seen by its raised text.
+// Events are exported verbatim. A second journal format needs a new export format that tags each event, and `loses` must then compare the upgraded text.
 const _: () = assert!(EVENTS_IN.0 == JournalFormat::CURRENT.0);
 
-/// An event, what a redaction may make of it, and the fields around it are never longer.
+/// Upper bound for an event, redacted or not, and its surrounding fields.
 pub(super) const MAX_LINE_BYTES: usize = 4 * MAX_PAYLOAD_BYTES;
 
-/// What is nested deeper was not written by us: serde_json itself stops at 128, and an event adds a few levels.
+/// We never write deeper nesting: serde_json stops at 128, and an event adds a few levels.
 pub(super) const MAX_DEPTH: usize = 160;
 
-/// Every trailer begins with it, and no other line.
+/// A prefix unique to the trailer.
 pub(super) const TRAILER_BEGINS: &[u8] = br#"{"events":"#;
 
 const LINK_FIELD: &[u8] = br#","link":""#;
@@ -41,7 +40,7 @@ const FIELD_END: &[u8] = br#""}"#;
 const LINK_CHARS: usize = 64;
 const SIGNATURE_CHARS: usize = 88;
 
-/// The first line: what this is, and who vouches for it.
+/// The first line: identifies the export and its signer.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Header {
@@ -54,7 +53,7 @@ pub(super) struct Header {
     pub(super) key: String,
 }
 
-/// One event: the record's fields, its payload as it stands in the journal, and the hash of both.
+/// One event: the record's fields, its verbatim payload, and the hash of both.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct EventLine<'a> {
@@ -62,7 +61,7 @@ pub(super) struct EventLine<'a> {
     pub(super) at: Timestamp,
     #[serde(borrow)]
     pub(super) event: &'a RawValue,
-    /// Where something else stands than in the journal.
+    /// The paths of redacted values.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) redacted: Vec<String>,
     pub(super) global: u64,
@@ -73,19 +72,19 @@ pub(super) struct EventLine<'a> {
     pub(super) hash: Digest,
 }
 
-/// The last line: how much there was, and where the journal stood.
+/// The last line: the event count and the journal's head.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Trailer {
     pub(super) events: u64,
-    /// What kept the export from reading on.
+    /// The damage that cut the export short.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) damage: Option<String>,
     /// The last good record of the whole journal at that time.
     pub(super) head: JournalHead,
 }
 
-/// A record of the journal, of whichever run.
+/// A journal record of any run.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct JournalHead {
@@ -93,7 +92,7 @@ pub(super) struct JournalHead {
     pub(super) hash: Digest,
 }
 
-/// A line as it was before there were links.
+/// A line in the legacy unlinked format.
 #[derive(Deserialize)]
 pub(super) struct UnlinkedLine<'a> {
     pub(super) seq: u64,
@@ -102,7 +101,7 @@ pub(super) struct UnlinkedLine<'a> {
     pub(super) event: &'a RawValue,
 }
 
-/// What every format says in its first line.
+/// The header fields common to all formats.
 #[derive(Deserialize)]
 pub(super) struct AnyHeader {
     pub(super) windlass: String,
@@ -112,7 +111,7 @@ pub(super) struct AnyHeader {
 }
 
 impl EventLine<'_> {
-    /// The header of the record that it was in the journal, if its payload had so many bytes.
+    /// Rebuilds the journal record's header for a payload of the given length.
     pub(super) fn frame_header(&self, run: RunId, payload: usize) -> Option<FrameHeader> {
         let (last_of_commit, ends_run) = FrameHeader::read_flags(self.flags)?;
         Some(FrameHeader {
@@ -153,7 +152,7 @@ impl<'de> Deserialize<'de> for Digest {
     }
 }
 
-/// The links of the lines so far: each stands for its line and all before it.
+/// The hash chain: each link covers its line and all earlier ones.
 #[derive(Default)]
 pub(super) struct Chain {
     link: RecordHash,
@@ -168,31 +167,31 @@ impl Chain {
         Digest(self.link)
     }
 
-    /// What is signed at the end.
+    /// The bytes to sign.
     pub(super) fn signed(&self) -> Vec<u8> {
         [b"windlass history, format 2: ".as_slice(), &self.link].concat()
     }
 }
 
-/// Puts the link into a line, which is an object without it.
+/// Adds the link field to a line's JSON object.
 pub(super) fn put_link(line: &mut Vec<u8>, digest: Digest) {
     put_last(line, LINK_FIELD, &digest.to_string());
 }
 
-/// Puts the signature behind the link.
+/// Adds the signature after the link.
 pub(super) fn put_signature(line: &mut Vec<u8>, signature: &str) {
     put_last(line, SIGNATURE_FIELD, signature);
 }
 
-/// Takes the link out of a line and leaves the object without it; `None` if it does not end in one.
+/// Removes and returns a line's trailing link, if any.
 pub(super) fn take_link(line: &mut Vec<u8>) -> Option<Digest> {
     let hex = take_last(line, LINK_FIELD, LINK_CHARS)?;
     let digest = blake3::Hash::from_hex(&hex).ok().map(|hash| Digest(*hash.as_bytes()))?;
-    // Nothing covers the link itself, so it has one spelling only.
+    // No hash covers the link itself, so require its canonical form.
     (digest.to_string().as_bytes() == hex).then_some(digest)
 }
 
-/// Takes the signature out of a line; `None` if it does not end in one.
+/// Removes and returns a line's trailing signature, if any.
 pub(super) fn take_signature(line: &mut Vec<u8>) -> Option<String> {
     String::from_utf8(take_last(line, SIGNATURE_FIELD, SIGNATURE_CHARS)?).ok()
 }
@@ -204,7 +203,7 @@ fn put_last(line: &mut Vec<u8>, field: &[u8], value: &str) {
     line.extend_from_slice(FIELD_END);
 }
 
-/// The field must be the last one, spelled as we spell it: nothing may stand in a line that no link covers.
+/// The field must be last and in canonical form, so that no byte escapes the hash chain.
 fn take_last(line: &mut Vec<u8>, field: &[u8], chars: usize) -> Option<Vec<u8>> {
     let rest = line.strip_suffix(FIELD_END)?;
     let (rest, value) = rest.split_at_checked(rest.len().checked_sub(chars)?)?;

@@ -1,4 +1,4 @@
-//! A run from elsewhere, put into a journal under its own id.
+//! Imports a run into a journal under its original id.
 
 use std::ops::ControlFlow;
 
@@ -6,13 +6,13 @@ use crate::event::{Event, NewEvent, Record};
 use crate::ids::RunId;
 use crate::journal::{Journal, JournalError};
 
-/// One commit takes so many events: few syncs, and a buffer of some megabytes at the most.
+/// Keeps syncs few and the buffer within a few megabytes.
 const EVENTS_IN_A_COMMIT: usize = 1_000;
 
-/// Why a run was not taken into a journal.
+/// Why an import failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
-    /// There is nothing to take in.
+    /// There are no records.
     #[error("the history is empty")]
     Empty,
     /// The records are not the history of one run from its start.
@@ -20,28 +20,27 @@ pub enum ImportError {
     NoHistory {
         /// The run of the first record.
         run: RunId,
-        /// The place where something else must stand.
+        /// The sequence number of the invalid record.
         seq: u64,
-        /// What is wrong there.
+        /// The problem with that record.
         detail: String,
     },
-    /// The journal has that run, and something else happened in it.
+    /// The journal has a different history for this run.
     #[error("run {run:#} is already in this journal, with a different event {seq}")]
     Differs {
-        /// Which run.
+        /// The conflicting run.
         run: RunId,
-        /// The first place where the two part.
+        /// The first sequence number that differs.
         seq: u64,
     },
-    /// The journal did not take it.
+    /// The journal returned an error.
     #[error(transparent)]
     Journal(#[from] JournalError),
 }
 
-/// Appends a run's history under its own id, places and times, and answers how many events were new.
+/// Appends a run's history with its original id, sequence numbers and times. Returns the number of new events.
 ///
-/// What the journal has of the run must be the same history up to some place; the rest is appended. If it has more, nothing is.
-/// A crash in between leaves a beginning of the history, which a second call completes.
+/// Events already in the journal must match; the rest are appended. If the journal has more, nothing is appended. A crash leaves a prefix, which a second call completes.
 pub fn import_run(journal: &mut dyn Journal, records: Vec<Record>) -> Result<usize, ImportError> {
     let run = check(&records)?;
     let known = known_part(journal, run, &records)?;
@@ -53,7 +52,7 @@ pub fn import_run(journal: &mut dyn Journal, records: Vec<Record>) -> Result<usi
     Ok(new.len())
 }
 
-/// The run whose history the records are, from its start and without gaps.
+/// Checks that the records are one run's gapless history from its start.
 fn check(records: &[Record]) -> Result<RunId, ImportError> {
     let run = records.first().ok_or(ImportError::Empty)?.run;
     let wrong = |seq: u64, detail: String| Err(ImportError::NoHistory { run, seq, detail });
@@ -81,7 +80,7 @@ fn known_part(journal: &mut dyn Journal, run: RunId, records: &[Record]) -> Resu
     let mut known = 0;
     let mut differs = None;
     journal.replay(run, &mut |ours| {
-        // What is behind the end of `records` is ours alone.
+        // The journal may have more than `records`.
         let Some(theirs) = records.get(known) else { return ControlFlow::Break(()) };
         if (ours.at, &ours.event) != (theirs.at, &theirs.event) {
             differs = Some(ours.seq);

@@ -14,28 +14,28 @@ use crate::ids::RunId;
 use crate::journal::{DecodeFailure, decode_event};
 use crate::signature::signed_by;
 
-/// What an export says of itself, and what is proven of it.
+/// An export's metadata and verification result.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Archive {
     /// The format of the file.
     pub format: u32,
     /// The build that wrote it.
     pub build: String,
-    /// The run whose history it is.
+    /// The exported run.
     pub run: RunId,
-    /// What named the journal that it was in.
+    /// The source journal's id.
     pub journal: Option<String>,
     /// How many events it has.
     pub events: u64,
     /// Whether the last of them ended the run.
     pub ended: bool,
-    /// The events in which something was replaced: their content is not proven, their place and order are.
+    /// The redacted events. Their position and order are verified, but not their content.
     pub redacted: Vec<u64>,
-    /// The first event that has more to it than this build knows, so that it can't be carried on without loss.
+    /// The first event with fields unknown to this build, which an import would lose.
     pub beyond: Option<u64>,
-    /// What kept the export from reading on in its journal.
+    /// The journal damage that cut the export short.
     pub damage: Option<String>,
-    /// The public key (Ed25519, base64) that signed all of it; `None` for the format that proves nothing.
+    /// The signer's public key (Ed25519, base64); `None` for the unsigned legacy format.
     pub signer: Option<String>,
 }
 
@@ -44,7 +44,7 @@ pub struct Archive {
 pub enum Part {
     /// The first line.
     Header,
-    /// An event, by its place in the run.
+    /// An event, by sequence number.
     Event(u64),
     /// The last line.
     Trailer,
@@ -60,44 +60,44 @@ impl fmt::Display for Part {
     }
 }
 
-/// Why a file is not the history that it should be.
+/// Why a file is not a valid export.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The system did not give it.
+    /// The file could not be read.
     #[error("it can't be read: {0}")]
     Io(#[from] io::Error),
-    /// It is something else.
+    /// The file is not an export.
     #[error("not an exported history: {0}")]
     Foreign(String),
     /// A newer windlass wrote it.
     #[error("it has format {found}; this windlass supports formats up to {known}")]
     NewerFormat {
-        /// The file's.
+        /// The file's format.
         found: u32,
-        /// This build's.
+        /// The newest format this build reads.
         known: u32,
     },
-    /// An event that this build does not know; nothing is wrong with it.
+    /// An intact event that this build does not know.
     #[error("event {seq} is an event {name:?}, which this windlass does not know; a newer version wrote it")]
     UnknownEvent {
-        /// Its place.
+        /// The event's sequence number.
         seq: u64,
-        /// The variant.
+        /// The variant's name.
         name: String,
     },
-    /// Something was changed, dropped, added, doubled or moved.
+    /// Content was changed, dropped, added, duplicated or moved.
     #[error("{part} {detail}")]
     Wrong {
-        /// Where.
+        /// The part that failed verification.
         part: Part,
-        /// What is wrong, as the rest of the sentence.
+        /// The problem, as a sentence fragment.
         detail: String,
     },
 }
 
-/// Reads a whole export and hands over its events. They are what they claim to be only once the answer is `Ok`.
+/// Reads an export and passes each event to `each`. They are only verified once this returns `Ok`.
 ///
-/// Memory is bounded by the longest line that there may be, whatever the source gives.
+/// Memory is bounded by the maximum line length for any input.
 pub fn read(source: &mut dyn BufRead, each: &mut dyn FnMut(Record)) -> Result<Archive, ReadError> {
     let mut lines = LineReader { source, line: Vec::new() };
     let foreign = |detail: &dyn fmt::Display| ReadError::Foreign(detail.to_string());
@@ -128,7 +128,7 @@ pub fn read(source: &mut dyn BufRead, each: &mut dyn FnMut(Record)) -> Result<Ar
     }
 }
 
-/// A first line that is not even a line is another file, not a damaged one.
+/// A malformed first line means another kind of file, not a damaged export.
 fn no_header(error: ReadError, foreign: impl Fn(&dyn fmt::Display) -> ReadError) -> ReadError {
     match error {
         ReadError::Wrong { detail, .. } => foreign(&format!("its first line {detail}")),
@@ -147,7 +147,7 @@ struct LineReader<'a> {
 }
 
 impl LineReader<'_> {
-    /// Goes to the next line, which should be that part; `false` at the end.
+    /// Reads the next line, expected to be `part`; `false` at the end.
     fn next(&mut self, part: Part) -> Result<bool, ReadError> {
         self.line.clear();
         let max = MAX_LINE_BYTES as u64 + 1;
@@ -192,7 +192,7 @@ fn parse<'a, T: Deserialize<'a>>(part: Part, line: &'a [u8]) -> Result<T, ReadEr
     serde_json::from_slice(line).or_else(|error| wrong(part, format!("is malformed: {error}")))
 }
 
-/// The place that an event says it has must be the next one.
+/// Sequence numbers must be consecutive.
 fn check_place(seq: u64, expected: u64) -> Result<(), ReadError> {
     match seq {
         _ if seq == expected => Ok(()),
@@ -220,11 +220,11 @@ fn read_unlinked(mut lines: LineReader<'_>, mut archive: Archive, each: &mut dyn
     Ok(archive)
 }
 
-/// An export whose lines are linked, as far as it was read.
+/// Reader state for a hash-chained export.
 struct LinkedExport<'a> {
     archive: Archive,
     chain: Chain,
-    /// The record of the event before: its global number and its hash.
+    /// The previous record's global number and hash.
     before: Option<(u64, Digest)>,
     each: &'a mut dyn FnMut(Record),
 }
@@ -252,7 +252,7 @@ impl LinkedExport<'_> {
         Ok(self.archive)
     }
 
-    /// The line must be the one that its link was made for, and so must be all lines before it.
+    /// Verifies the link, which covers this line and all earlier ones.
     fn follow(&mut self, part: Part, body: &[u8], link: Option<Digest>) -> Result<(), ReadError> {
         match link {
             Some(link) if self.chain.add(body) == link => Ok(()),
@@ -285,7 +285,7 @@ impl LinkedExport<'_> {
         Ok(())
     }
 
-    /// The record that the line describes must have the hash that it says.
+    /// Verifies the record against its stated hash.
     fn check_content(&self, entry: &EventLine<'_>) -> Result<(), ReadError> {
         let payload = entry.event.get().as_bytes();
         let header = entry.frame_header(self.archive.run, payload.len());
@@ -295,7 +295,7 @@ impl LinkedExport<'_> {
         }
     }
 
-    /// Records of one run rise in the journal, and one right behind the other carries its hash.
+    /// Global numbers must increase, and an adjacent record must carry its predecessor's hash.
     fn check_record(&self, entry: &EventLine<'_>) -> Result<(), ReadError> {
         let part = Part::Event(entry.seq);
         match self.before {
@@ -331,7 +331,7 @@ impl LinkedExport<'_> {
     }
 }
 
-/// Whether writing the event down again would lose something that it says.
+/// Whether re-serializing the event would lose data.
 fn loses(event: &Event, text: &str) -> bool {
     serde_json::to_string(event).map_or(true, |again| again != text)
 }

@@ -1,4 +1,4 @@
-//! Taking secrets out of events: each value gives way to one placeholder wherever it stands, so that a replay still agrees.
+//! Redacts secrets in events. Each value gets the same placeholder everywhere, so that replay still matches.
 
 use serde_json::Value;
 
@@ -6,26 +6,25 @@ use super::error::ExportError;
 use crate::event::Event;
 use crate::secrets::{self, REDACTED, patterns};
 
-/// A value that looked like a secret somewhere is replaced elsewhere, too, unless it is so short that it means something else.
+/// A detected secret is also replaced elsewhere, unless it is short enough to match by accident.
 const SHORTEST_LEARNED: usize = 6;
 
 /// Why an event can't be redacted.
 const STUCK: &str = "replacing the value would make the event invalid";
 
-/// Finds and replaces what must not be shown: values that were named, and whatever looks like a secret.
+/// Replaces the given values and anything that looks like a secret.
 #[derive(Debug)]
 pub struct Redactor {
-    /// What was named, as it stands and as JSON inside of a text spells it.
+    /// The given values, both raw and JSON-escaped.
     named: Vec<String>,
-    /// Every value with a placeholder; its number is its place here. The named ones come first.
+    /// All redacted values in placeholder order, the given ones first.
     known: Vec<String>,
 }
 
 /// An event without its secrets.
 pub(super) struct Redaction {
-    /// The event as it may be shown.
     pub(super) shown: String,
-    /// The paths of what was replaced.
+    /// The paths of replaced values.
     pub(super) paths: Vec<String>,
 }
 
@@ -44,21 +43,21 @@ impl Redactor {
         Ok(Self { named: all.clone(), known: all })
     }
 
-    /// Takes note of the secrets in an event, so that they are found in others.
+    /// Collects an event's secrets, to find them in other events.
     pub(super) fn learn(&mut self, payload: &[u8]) {
         if let Ok(mut value) = serde_json::from_slice(payload) {
             RedactionPass { redactor: self, everywhere: true, paths: Vec::new() }.visit(&mut value, "", false);
         }
     }
 
-    /// The event without secrets; `None` if it has none. The error says why they can't be taken out.
+    /// The redacted event; `None` if it has no secrets. The error explains why redaction is impossible.
     pub(super) fn apply(&mut self, payload: &[u8]) -> Result<Option<Redaction>, String> {
         let mut redaction = self.attempt(payload, true)?;
         if redaction.paths.is_empty() {
             return if self.names_in(&redaction.shown) { Err(STUCK.to_owned()) } else { Ok(None) };
         }
         if !is_event(&redaction.shown) {
-            // Names of fields and numbers may be what makes it an event.
+            // Replacing field names and numbers may make the event invalid.
             redaction = self.attempt(payload, false)?;
         }
         if self.names_in(&redaction.shown) || !is_event(&redaction.shown) {
@@ -95,7 +94,7 @@ impl Redactor {
             self.known.push(value.to_owned());
             self.known.len() - 1
         });
-        // Good in an address, in a name and in base64, so that what reads the value still can.
+        // Valid in an address, a name and base64, so the value still parses.
         format!("{REDACTED}-{}", number + 1)
     }
 }
@@ -103,7 +102,7 @@ impl Redactor {
 /// One walk over an event.
 struct RedactionPass<'a> {
     redactor: &'a mut Redactor,
-    /// Also in the names of fields and in numbers.
+    /// Also redact field names and numbers.
     everywhere: bool,
     paths: Vec<String>,
 }
@@ -152,7 +151,7 @@ fn is_event(text: &str) -> bool {
     serde_json::from_str::<Event>(text).is_ok()
 }
 
-/// A text as JSON spells it, without the quotes.
+/// JSON-escapes text, without the quotes.
 fn as_json(text: &str) -> String {
     let quoted = Value::from(text).to_string();
     quoted[1..quoted.len() - 1].to_owned()

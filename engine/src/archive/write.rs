@@ -11,43 +11,42 @@ use super::redact::Redactor;
 use crate::ids::RunId;
 use crate::journal::{FrameHeader, JournalError, JournalReader, Scanner};
 
-/// What is exported, and who vouches for it.
+/// The parameters of an export, including its signer.
 pub struct Export<'a> {
-    /// The run.
+    /// The run to export.
     pub run: RunId,
     /// The build that writes it.
     pub build: &'a str,
-    /// What names the journal, if it has a name.
+    /// The journal's id, if it has one.
     pub journal: Option<String>,
     /// The public key (Ed25519, base64) that belongs to `sign`.
     pub key: String,
-    /// Signs the end, which stands for everything; gives the signature in base64.
+    /// Signs the end of the hash chain and returns the signature in base64.
     pub sign: &'a dyn Fn(&[u8]) -> String,
-    /// What must not stand in it; everything stands in it if absent.
+    /// Removes secrets; `None` exports everything.
     pub redactor: Option<Redactor>,
 }
 
-/// What was written.
+/// A summary of a finished export.
 #[derive(Debug)]
 pub struct Exported {
-    /// How many events.
+    /// The number of events written.
     pub events: u64,
-    /// In how many of them something was replaced.
+    /// The number of redacted events.
     pub redacted: u64,
-    /// What kept it from reading on; what stands before it was written and signed.
+    /// The damage that cut the export short. Earlier events were written and signed.
     pub damage: Option<JournalError>,
 }
 
-/// Writes the history of a run as far as the journal is good.
+/// Writes a run's history, up to any journal damage.
 ///
-/// The log is read twice if something may be redacted: a secret that is known only from a later event must not stand in an
-/// earlier one.
+/// Redaction reads the log twice: a secret detected in a later event must not appear in an earlier one.
 pub fn export(reader: &JournalReader, export: Export<'_>, out: &mut dyn Write) -> Result<Exported, ExportError> {
     let Export { run, build, journal, key, sign, mut redactor } = export;
     let mut lines = LineWriter { out, chain: Chain::default(), line: Vec::new() };
     let header = Header { windlass: KIND.to_owned(), format: EXPORT_FORMAT, build: build.to_owned(), run, journal, key };
     lines.put(0, &header)?;
-    // Beside a running worker there may be more the second time.
+    // A running worker may append between the two passes.
     let mut last = u64::MAX;
     if let Some(redactor) = &mut redactor {
         last = 0;
@@ -74,14 +73,13 @@ pub fn export(reader: &JournalReader, export: Export<'_>, out: &mut dyn Write) -
 
 type Visit<'a> = &'a mut dyn FnMut(&ScannedRecord, &[u8]) -> Result<(), ExportError>;
 
-/// A record of the run.
 struct ScannedRecord {
     seq: u64,
     header: FrameHeader,
     hash: Digest,
 }
 
-/// Visits the records of a run with their payloads, up to the end or to damage; tells where the journal ends.
+/// Visits a run's records and payloads, up to the end or to damage. Returns the journal's head.
 fn walk(reader: &JournalReader, run: RunId, visit: Visit<'_>) -> Result<(JournalHead, Option<JournalError>), ExportError> {
     let mut scan: Scanner = reader.scan().checking_chain();
     let mut record = 0;
@@ -102,7 +100,7 @@ fn walk(reader: &JournalReader, run: RunId, visit: Visit<'_>) -> Result<(Journal
     Ok((JournalHead { record, hash: Digest(scan.chain_head().unwrap_or_default()) }, damage))
 }
 
-/// Writes an event; says whether something in it was replaced.
+/// Writes an event; returns whether it was redacted.
 fn put_event(
     lines: &mut LineWriter<'_>,
     seen: &ScannedRecord,

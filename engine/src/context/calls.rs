@@ -1,4 +1,4 @@
-//! The futures behind `ctx.sleep`, `ctx.signal` and `ctx.gate`. Each asks when it is first polled.
+//! The futures behind `ctx.sleep`, `ctx.signal` and `ctx.gate`. Each issues its command on first poll.
 
 use std::future::Future;
 use std::marker::PhantomData;
@@ -14,7 +14,7 @@ use crate::replay::{CommandKind, CommandOutcome, SharedReplayState};
 use crate::time::Timestamp;
 use crate::workflow_error::{WorkflowError, WorkflowResult};
 
-/// A command from its asking to its answer; dropped before that, it is given up.
+/// A pending command. Dropping it early cancels it.
 pub(super) struct PendingCommand {
     shared: Arc<SharedReplayState>,
     site: &'static Location<'static>,
@@ -51,7 +51,7 @@ impl PendingCommand {
         }
     }
 
-    /// Stops the run with an explanation: going on would act on something misread.
+    /// Stops the run with an explanation, since continuing would act on misread data.
     pub(super) fn violate<T>(&self, text: String) -> Poll<T> {
         self.shared.lock().violation.get_or_insert(text);
         Poll::Pending
@@ -80,13 +80,13 @@ impl TimerCall {
         Self { call: PendingCommand::new(shared, site), due_at, why: None, is_deadline: false }
     }
 
-    /// Makes it the limit of something else, which gets a cancellation in its place.
+    /// Makes this the deadline of another future, which receives a cancellation instead.
     pub(super) fn deadline(mut self) -> Self {
         self.is_deadline = true;
         self
     }
 
-    /// Says what the run waits for: `the window to unpause pool worker`. For people; it may change between builds.
+    /// Describes the wait: `the window to unpause pool worker`. For display only; may change between builds.
     pub fn because(mut self, why: impl Into<String>) -> Self {
         self.why = Some(why.into());
         self
@@ -106,7 +106,7 @@ impl Future for TimerCall {
     }
 }
 
-/// A signal that is waited for.
+/// A pending wait for a signal.
 #[must_use = "a signal is waited for only when it is awaited"]
 pub struct SignalCall<T> {
     call: PendingCommand,
@@ -144,24 +144,24 @@ pub struct Gate {
 }
 
 impl Gate {
-    /// Names the gate (kebab case, unique in a run) and says what the person is asked, with the evidence to judge by.
+    /// `name` is kebab case and unique in a run. `text` is the question, with the evidence needed to decide.
     pub fn new(name: impl Into<String>, text: impl Into<String>) -> Self {
         Self { name: name.into(), text: text.into() }
     }
 }
 
-/// A person's yes.
+/// A granted approval.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Approval {
-    /// The gate.
+    /// The gate's name.
     pub gate: String,
-    /// Who.
+    /// The approver.
     pub by: String,
-    /// Why.
+    /// The approver's reason, if given.
     pub reason: Option<String>,
 }
 
-/// A gate that is waited at.
+/// A pending wait at a gate.
 #[must_use = "a gate opens only when it is awaited"]
 pub struct GateCall {
     call: PendingCommand,

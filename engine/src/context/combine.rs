@@ -1,4 +1,4 @@
-//! The only combinators of workflows: both poll their parts in the order given, so that replay takes the same way.
+//! The only workflow combinators. Both poll in the order given, so that replay is deterministic.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -47,16 +47,16 @@ impl<F: Future> Future for All<F> {
     }
 }
 
-/// The one of two that came first.
+/// The winner of a race.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Either<A, B> {
-    /// The first one did.
+    /// The first future won.
     First(A),
-    /// The second one did.
+    /// The second future won.
     Second(B),
 }
 
-/// Waits for the first of two; the other is dropped, which gives it up.
+/// Waits for the first of two futures and cancels the other by dropping it.
 #[must_use = "futures run only when they are awaited"]
 pub struct Race<A, B> {
     parts: Option<RacePair<A, B>>,

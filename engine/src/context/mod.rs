@@ -1,4 +1,4 @@
-//! What workflow code is given: every command, and the only time and randomness it may use.
+//! The workflow API: all commands, and the only permitted sources of time and randomness.
 
 mod calls;
 mod combine;
@@ -56,14 +56,14 @@ impl WorkflowContext {
         Self { activity_check: Some(Arc::new(check)), ..self }
     }
 
-    /// Runs an activity. Nothing is asked for until the call is first awaited.
+    /// Runs an activity. Nothing is scheduled until the call is first awaited.
     #[track_caller]
     pub fn run<A: Activity>(&self, activity: A) -> ActivityCall<A> {
         self.check_activity(A::NAME.as_str());
         ActivityCall { invocation: self.invoke(A::NAME.as_str(), A::EFFECT), activity }
     }
 
-    /// Runs a step. Nothing is asked for until the call is first awaited; [`StepCall`] has its options.
+    /// Runs a step. Nothing is scheduled until the call is first awaited; [`StepCall`] has its options.
     #[track_caller]
     pub fn call<I: Serialize, O>(&self, step: &StepDef<I, O>, input: I) -> StepCall<O> {
         StepCall::new(self.invoke(step.name(), step.effect()), Json::of(&input))
@@ -121,9 +121,9 @@ impl WorkflowContext {
         TimerCall::new(self.shared.clone(), at, Location::caller())
     }
 
-    /// Waits for something to be told from outside; told too early, it is kept.
+    /// Waits for an external signal. Early signals are buffered.
     ///
-    /// A payload that is not a `T` gives [`WorkflowError::Failed`]. With `?` one bad sender ends the run; catch it to wait for the next.
+    /// A payload that is not a `T` returns [`WorkflowError::Failed`]. With `?` one bad sender ends the run; catch it to wait for the next.
     #[track_caller]
     pub fn signal<T: DeserializeOwned>(&self, name: impl Into<String>) -> SignalCall<T> {
         SignalCall::new(self.shared.clone(), name.into(), Location::caller())
@@ -166,9 +166,9 @@ impl WorkflowContext {
         futures::future::join(first, second).await
     }
 
-    /// Waits for a future up to a durable limit; `None` when the time is over, and the future is given up.
+    /// Waits for a future with a durable timeout. On expiry, cancels it and returns `None`.
     ///
-    /// It is never given up in the middle of a step of [`Effect::Once`]: that step is waited for, also past the limit.
+    /// A running step of [`Effect::Once`] is never cancelled: it is awaited even past the limit.
     #[track_caller]
     pub fn timeout<T, F>(&self, limit: Duration, future: F) -> impl Future<Output = WorkflowResult<Option<T>>> + use<T, F>
     where
@@ -181,30 +181,29 @@ impl WorkflowContext {
             if let Poll::Ready(result) = future.as_mut().poll(cx) {
                 return Poll::Ready(result.map(Some));
             }
-            // A timer that ends with an error was cancelled with the run, which the future learns itself.
+            // A timer error means the run was cancelled, which the future sees itself.
             is_over |= Pin::new(&mut timer).poll(cx) == Poll::Ready(Ok(()));
             let inner = shared.lock();
             once.extend((first..inner.next_command).map(CommandId));
             once.retain(|id| inner.slots.get(id).is_some_and(|slot| slot.is_once));
             if is_over && once.is_empty() { Poll::Ready(Ok(None)) } else { Poll::Pending }
         });
-        // Gives up what is left as soon as it is ready, however long the caller keeps it.
+        // Cancels the remainder on completion, however long the caller keeps the future.
         limited.fuse()
     }
 
-    /// Waits for the first of two futures and gives the other one up. A step that is given up is broken off, and is not probed.
+    /// Waits for the first of two futures and cancels the other. A cancelled step is aborted without an outcome check.
     pub fn race<A: Future, B: Future>(&self, first: A, second: B) -> Race<A, B> {
         Race::new(first, second)
     }
 
-    /// Whether this run is on the new side of a code change; a run that passed the place before the change is not.
+    /// Whether this run takes the new path of a code change; `false` if it passed this point before the change.
     #[track_caller]
     pub fn patched(&self, change: &str) -> bool {
         self.shared.lock().patched(change, Location::caller())
     }
 
-    /// Takes the place of [`patched`](Self::patched) once no run is left on the old side. Runs that have the marker replay, and new
-    /// ones get none, so this call can go too when the former have ended.
+    /// Replaces [`patched`](Self::patched) once no run is on the old path. Runs with the marker still replay and new runs get none, so remove this call once the marked runs have ended.
     #[track_caller]
     pub fn deprecate_patch(&self, change: &str) {
         self.shared.lock().deprecate_patch(change, Location::caller());
@@ -221,13 +220,12 @@ impl WorkflowContext {
         self.shared.lock().published.insert(name.to_owned(), value);
     }
 
-    /// Says what the workflow is doing; shown live, not journaled.
+    /// Sets the workflow's status line; shown live, not journaled.
     pub fn status(&self, text: impl Into<String>) {
         self.shared.lock().status = Some(text.into());
     }
 
-    /// Records that something is about to be changed temporarily, with its value before. Until [`Self::mark_reverted`] names
-    /// the same key it is listed as owed, whatever becomes of the run.
+    /// Records an upcoming temporary change and the prior value. It is listed as a pending revert until [`Self::mark_reverted`] is called with the same key, however the run ends.
     #[track_caller]
     pub fn hold<T: Serialize>(&self, key: impl Into<String>, text: impl Into<String>, prior: &T) -> WorkflowResult<()> {
         let prior = Json::of(prior).map_err(|e| WorkflowError::Failed(format!("the previous value can't be recorded: {e}")))?;
@@ -236,7 +234,7 @@ impl WorkflowContext {
         Ok(())
     }
 
-    /// Records that a temporary change was given back.
+    /// Records that a temporary change was reverted.
     #[track_caller]
     pub fn mark_reverted(&self, key: impl Into<String>) {
         self.shared.lock().mark(CommandKind::GiveBack { key: key.into() }, Location::caller());

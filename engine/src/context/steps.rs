@@ -1,4 +1,4 @@
-//! The futures behind `ctx.run`, `ctx.call` and `ctx.child`. Each asks when it is first polled.
+//! The futures behind `ctx.run`, `ctx.call` and `ctx.child`. Each issues its command on first poll.
 
 use std::future::Future;
 use std::marker::PhantomData;
@@ -19,18 +19,18 @@ use crate::workflow_error::{WorkflowError, WorkflowResult};
 /// How the attempts of an activity are bounded. Not journaled: it may change between builds.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct ActivityOptions {
-    /// From the begin of an attempt to its end. Default: 120 s.
+    /// Time limit per attempt. Default: 120 s.
     pub timeout: Duration,
-    /// Between two signs of progress. Default: no limit.
+    /// Maximum time between progress reports. Default: no limit.
     pub heartbeat: Option<Duration>,
-    /// What happens after a transient failure. Default: 10 attempts within about 15 minutes.
+    /// The policy for transient failures. Default: 10 attempts within about 15 minutes.
     pub retry: RetryPolicy,
 }
 
-/// Long enough for one call and its answer on a bad line; waits name their own limit.
+/// Enough for one round trip on a bad link; waits set their own limit.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Long enough for a request that has just left to arrive, and short enough not to hold up a restart.
+/// Long enough for an in-flight request to arrive, short enough not to delay a restart.
 const DEFAULT_SETTLE: Duration = Duration::from_secs(5);
 
 impl Default for ActivityOptions {
@@ -39,7 +39,7 @@ impl Default for ActivityOptions {
     }
 }
 
-/// All that a call says about its attempts.
+/// All of a call's attempt settings.
 #[derive(Clone, Copy)]
 pub(crate) struct Policy {
     pub(crate) limits: ActivityOptions,
@@ -53,7 +53,7 @@ impl Default for Policy {
     }
 }
 
-/// What the calls of all kinds of steps share.
+/// State shared by all kinds of step call.
 pub(super) struct Invocation {
     call: PendingCommand,
     name: &'static str,
@@ -109,40 +109,39 @@ impl Invocation {
 /// The options of a call. They are not compared in a replay, so they may change between builds.
 macro_rules! options {
     () => {
-        /// Bounds one attempt, and one probe. An attempt that times out has an unknown end. Default: 120 s.
+        /// Bounds each attempt and each outcome check. A timed-out attempt has an unknown outcome. Default: 120 s.
         pub fn timeout(mut self, limit: Duration) -> Self {
             self.invocation.policy.limits.timeout = limit;
             self
         }
 
-        /// Bounds the silence between two signs of [progress](crate::ActivityContext::progress). Default: no limit.
+        /// Bounds the time between [progress](crate::ActivityContext::progress) reports. Default: no limit.
         pub fn heartbeat(mut self, limit: Duration) -> Self {
             self.invocation.policy.limits.heartbeat = Some(limit);
             self
         }
 
-        /// Says how transient failures are tried again. Default: 10 attempts within about 15 minutes.
+        /// Sets the retry policy for transient failures. Default: 10 attempts within about 15 minutes.
         pub fn retry(mut self, policy: RetryPolicy) -> Self {
             self.invocation.policy.limits.retry = policy;
             self
         }
 
-        /// Hands the last error to the workflow when the attempts are used up, so that it can compensate. By default the run parks.
+        /// Returns the last error to the workflow when retries are exhausted, so that it can compensate. By default the run parks.
         ///
-        /// A step of [`Effect::Once`] whose probe can't tell parks all the same: it may have taken effect.
+        /// A step of [`Effect::Once`] still parks if its outcome check is inconclusive: it may have taken effect.
         pub fn fail_when_exhausted(mut self) -> Self {
             self.invocation.policy.fails_when_exhausted = true;
             self
         }
 
-        /// How long an attempt in doubt is left alone before it is probed, counted from its timeout, its lost reply or the first
-        /// restart after its crash. Make it longer than the other side can take to carry out a request. Default: 5 s.
+        /// The delay before the outcome check of an attempt in doubt, counted from its timeout, its lost reply or the first restart after a crash. Make it longer than the server can take to process a request. Default: 5 s.
         pub fn settle(mut self, time: Duration) -> Self {
             self.invocation.policy.settle = time;
             self
         }
 
-        /// Names the approval that permits it; a step of [`Effect::Irreversible`] does not run without.
+        /// Attaches an approval, which a step of [`Effect::Irreversible`] requires.
         pub fn approved(mut self, approval: &Approval) -> Self {
             self.invocation.approval = Some(approval.gate.clone());
             self
@@ -176,7 +175,7 @@ impl<A: Activity> Future for ActivityCall<A> {
 #[must_use = "a step runs only when it is awaited"]
 pub struct StepCall<O> {
     invocation: Invocation,
-    /// Until it is asked for.
+    /// Taken when the step is scheduled.
     input: Option<serde_json::Result<Json>>,
     summary: Option<String>,
     output: PhantomData<fn() -> O>,
@@ -189,7 +188,7 @@ impl<O> StepCall<O> {
 
     options!();
 
-    /// Says what it does, for the history and for errors: `charge 10 EUR`. Default: the step's name.
+    /// Describes the step in the history and in errors: `charge 10 EUR`. Default: the step's name.
     pub fn summary(mut self, text: impl Into<String>) -> Self {
         self.summary = Some(text.into());
         self

@@ -7,7 +7,7 @@ use crate::ids::CommandId;
 use crate::state::{OpenCommand, OpenRun};
 use crate::workflow::Registry;
 
-/// What a decision rests on besides the run's history.
+/// The inputs to a decision, other than the run's history.
 #[derive(Clone, Copy)]
 pub struct DecisionContext<'a> {
     /// Knows which results of activities may be assumed.
@@ -16,10 +16,10 @@ pub struct DecisionContext<'a> {
     pub under_way: &'a dyn Fn(CommandId) -> bool,
 }
 
-/// The events that record a request, or why it is refused. Pure; `state` is the run as it stands, `None` if unknown.
+/// The events that record a request. Pure; `state` is the run's current state, `None` for an unknown run.
 ///
 /// # Errors
-/// A [`Refusal`], when the request does not fit the run as it stands.
+/// A [`Refusal`] if the request is invalid in that state.
 pub fn decide(state: Option<&OpenRun>, request: &Request, grounds: &DecisionContext<'_>) -> Result<Vec<Event>, Refusal> {
     let (run, by, reason) = (request.run, request.by.clone(), request.reason.clone());
     if let Some(reason) = &reason {
@@ -68,7 +68,7 @@ pub fn decide(state: Option<&OpenRun>, request: &Request, grounds: &DecisionCont
     Ok(vec![event])
 }
 
-/// What creates a run, if that is what is asked.
+/// The events that create a run, if this is a start request.
 fn start(request: &Request) -> Option<Vec<Event>> {
     let Action::Start { workflow, revision, build, input, cluster, approvals, plan } = &request.what else { return None };
     let started = Event::RunStarted {
@@ -113,12 +113,12 @@ fn same_text(text: &str, state: &OpenRun, gate: &str, seen: Option<&str>) -> Res
     }
 }
 
-/// What stands for a gate's text in an approval: the first 16 hexadecimal digits of its BLAKE3 hash.
+/// Identifies a gate's text in an approval: the first 16 hex digits of its BLAKE3 hash.
 pub fn text_digest(text: &str) -> String {
     let mut digest = blake3::hash(text.as_bytes()).to_hex().to_string();
     digest.truncate(TEXT_DIGEST_DIGITS);
     digest
 }
 
-/// Enough that nobody finds two texts alike by accident, short enough to be typed.
+/// Long enough to avoid accidental collisions, short enough to type.
 const TEXT_DIGEST_DIGITS: usize = 16;

@@ -1,4 +1,4 @@
-//! What can be told to a run from outside, decided by one pure function for the worker and for the offline commands.
+//! External requests to a run. One pure function decides them for both the worker and the offline commands.
 
 mod decide;
 mod offline;

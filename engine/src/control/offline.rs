@@ -1,4 +1,4 @@
-//! Telling something to a run that no worker drives.
+//! Requests to a run that no worker drives.
 
 use crate::control::{DecisionContext, Refusal, Request, decide};
 use crate::event::{NewEvent, Record};
@@ -7,8 +7,7 @@ use crate::state::OpenRun;
 use crate::time::Timestamp;
 use crate::workflow::Registry;
 
-/// Records a request in a journal that no worker holds; the next worker acts on it. What rests on what activities are (a
-/// step that is skipped or marked as done) needs [`record_offline_with`].
+/// Records a request in a journal that no worker holds; the next worker acts on it. Skipping a step or marking it done depends on its activity, and needs [`record_offline_with`].
 ///
 /// # Errors
 /// The refusal, or the journal's error.
@@ -16,7 +15,7 @@ pub fn record_offline(journal: &mut dyn Journal, request: &Request, now: Timesta
     record_offline_with(journal, &Registry::new(), request, now)
 }
 
-/// As [`record_offline`], with what this binary knows of activities. The registry's world is not touched.
+/// Like [`record_offline`], with access to the registered activities. The registry's world is not touched.
 ///
 /// # Errors
 /// The refusal, or the journal's error.

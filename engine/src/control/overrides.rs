@@ -1,4 +1,4 @@
-//! The operator's overrides: whether each fits a run as it stands, and the event that records it.
+//! Operator overrides: validates each against the run's state and builds its event.
 
 use crate::activity::Effect;
 use crate::control::{DecisionContext, Refusal, Request};
@@ -7,13 +7,13 @@ use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::state::{OpenActivity, OpenCommand, OpenRun, Phase};
 
-/// A reason, a note or an evidence of more than this belongs into a file; a record of the journal has a limit too.
+/// Limit for reasons, notes and evidence. Longer text belongs in a file; journal records are limited too.
 const MAX_TEXT: usize = 16 * 1024;
 
-/// The longest time for one attempt: more than any wait of a procedure.
+/// Maximum attempt timeout; longer than any procedure's wait.
 const MAX_TIMEOUT_DAYS: u64 = 366;
 
-/// Who overrides, and why; nobody does it without a reason.
+/// The author of an override and its mandatory reason.
 pub(super) struct Attribution {
     by: String,
     reason: String,
@@ -91,7 +91,7 @@ pub(super) fn note(by: String, text: &str) -> Result<Event, Refusal> {
     Ok(Event::NoteAdded { by, text: text.to_owned() })
 }
 
-/// A step that is open, as it was named.
+/// The open step that a request names.
 pub(super) struct OverriddenStep<'a> {
     run: RunId,
     command: CommandId,
@@ -114,7 +114,7 @@ fn filled(what: &str, text: &str) -> Result<(), Refusal> {
 }
 
 impl<'a> OverriddenStep<'a> {
-    /// The open step of a number (`7`, `#7`), or the only one of an activity.
+    /// Finds an open step by number (`7`, `#7`) or by unique activity name.
     pub(super) fn named(state: &'a OpenRun, text: &str) -> Result<Self, Refusal> {
         let number = text.strip_prefix('#').unwrap_or(text).parse::<u32>().ok().map(CommandId);
         let meant = |(command, open): &(&CommandId, &OpenCommand)| match (number, open) {
@@ -145,7 +145,7 @@ impl<'a> OverriddenStep<'a> {
         Err(Refusal::WrongKind { run: self.run, step: self.label(), kind: kind.to_owned(), verb: verb.to_owned() })
     }
 
-    /// The result of a step that a person decides on: as given, or as the activity assumes it.
+    /// An overridden step's result: the given one, or the activity's assumed one.
     fn result(&self, activity: &OpenActivity, given: Option<&Json>, grounds: &DecisionContext<'_>) -> Result<Json, Refusal> {
         let (run, command, step) = (self.run, self.command, self.label());
         if activity.class != Effect::Observe && (grounds.under_way)(command) {
@@ -182,7 +182,7 @@ fn label((command, open): (&CommandId, &OpenCommand)) -> String {
     }
 }
 
-/// What serde says, without the place in a text that nobody wrote in lines.
+/// serde's message without the line and column, which mean nothing here.
 fn without_position(error: &serde_json::Error) -> String {
     let text = error.to_string();
     text.split_once(" at line ").map_or(text.clone(), |(text, _)| text.to_owned())

@@ -1,4 +1,4 @@
-//! Why something that was told to a run is not taken.
+//! Reasons for refusing a request.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,169 +10,169 @@ pub enum Refusal {
     /// There is no such run.
     #[error("there is no run {run:#}")]
     NoSuchRun {
-        /// The id asked for.
+        /// The requested id.
         run: RunId,
     },
-    /// There is one already.
+    /// The run already exists.
     #[error("run {run:#} already exists")]
     RunExists {
-        /// The id asked for.
+        /// The requested id.
         run: RunId,
     },
-    /// It has ended.
+    /// The run has ended.
     #[error("run {run:#} has already ended")]
     RunEnded {
-        /// Which.
+        /// The target run.
         run: RunId,
     },
     /// The gate is not open.
     #[error("gate {gate} is not open in run {run:#}{}", open_list(.open))]
     GateNotOpen {
-        /// Which run.
+        /// The target run.
         run: RunId,
-        /// The gate asked for.
+        /// The requested gate.
         gate: String,
         /// The gates that are open.
         open: Vec<String>,
     },
-    /// It is not parked.
+    /// The run is not parked.
     #[error("run {run:#} is not parked")]
     NotParked {
-        /// Which.
+        /// The target run.
         run: RunId,
     },
-    /// It is being cancelled already.
+    /// The run is already being cancelled.
     #[error("run {run:#} is already being cancelled")]
     AlreadyCancelling {
-        /// Which.
+        /// The target run.
         run: RunId,
     },
-    /// The gate asks something else than what was seen.
+    /// The gate's text differs from the one the approver saw.
     #[error("the text of gate {gate} of run {run:#} has changed: its digest is {asked}, not {seen}")]
     OtherText {
-        /// Which run.
+        /// The target run.
         run: RunId,
-        /// The gate.
+        /// The gate's name.
         gate: String,
-        /// The digest that was named.
+        /// The digest in the request.
         seen: String,
-        /// The digest of what it asks.
+        /// The digest of the gate's text.
         asked: String,
     },
-    /// It is paused already.
+    /// The run is already paused.
     #[error("run {run:#} is already paused, by {by}")]
     AlreadyPaused {
-        /// Which.
+        /// The target run.
         run: RunId,
-        /// By whom.
+        /// The user who paused it.
         by: String,
     },
-    /// It is not paused.
+    /// The run is not paused.
     #[error("run {run:#} is not paused")]
     NotPaused {
-        /// Which.
+        /// The target run.
         run: RunId,
     },
-    /// No open step is called that.
+    /// No open step matches.
     #[error("run {run:#} has no open step {step}{}", steps_list(.open))]
     NoSuchStep {
-        /// Which run.
+        /// The target run.
         run: RunId,
-        /// What was asked for.
+        /// The step as named in the request.
         step: String,
         /// The steps that are open.
         open: Vec<String>,
     },
-    /// Several open steps are called that.
+    /// Several open steps match.
     #[error("{step} matches several open steps of run {run:#}: {}", .open.join(", "))]
     AmbiguousStep {
-        /// Which run.
+        /// The target run.
         run: RunId,
-        /// What was asked for.
+        /// The step as named in the request.
         step: String,
-        /// The steps that it may mean.
+        /// The matching steps.
         open: Vec<String>,
     },
-    /// It is a timer, a signal or a gate, with which this can't be done.
+    /// The action does not apply to this timer, signal or gate.
     #[error("step {step} of run {run:#} is a {kind} and can't be {verb}")]
     WrongKind {
-        /// Which run.
+        /// The target run.
         run: RunId,
-        /// Which step.
+        /// The step's number and summary.
         step: String,
-        /// What it is.
+        /// The kind of step.
         kind: String,
-        /// What was asked for, as a participle.
+        /// The requested action, as a participle.
         verb: String,
     },
-    /// An attempt of it is changing the world at this moment.
+    /// A mutating attempt of the step is in flight.
     #[error("step {step} of run {run:#} is running and may change the cluster; its result must be known first")]
     UnderWay {
-        /// Which run.
+        /// The target run.
         run: RunId,
-        /// Which step.
+        /// The step's number and summary.
         step: String,
     },
-    /// Its attempt was cut off, and nothing is waited for that could come sooner.
+    /// The attempt was interrupted, and there is no delay for a retry to skip.
     #[error("step {step} of run {run:#} was interrupted; the next worker checks how it ended")]
     NothingToRetry {
-        /// Which run.
+        /// The target run.
         run: RunId,
-        /// Which step.
+        /// The step's number and summary.
         step: String,
     },
-    /// The workflow needs its result, and nobody can assume it.
+    /// The workflow needs the step's result, which can't be assumed.
     #[error("later steps need the result of step {step} of run {run:#} ({expects})")]
     NeedsOutput {
-        /// Which run.
+        /// The target run.
         run: RunId,
-        /// Its number.
+        /// The step's number.
         command: CommandId,
-        /// Which step.
+        /// The step's number and summary.
         step: String,
-        /// What an empty object lacks to be the result.
+        /// Why an empty object is not a valid result.
         expects: String,
     },
-    /// The result that was given is none of this step.
+    /// The given result is not valid for this step.
     #[error("not a valid result of step {step} of run {run:#}: {cause}")]
     BadOutput {
-        /// Which run.
+        /// The target run.
         run: RunId,
-        /// Which step.
+        /// The step's number and summary.
         step: String,
-        /// What is wrong with it.
+        /// The validation error.
         cause: String,
     },
-    /// A text that must be given is empty.
+    /// A required text is empty.
     #[error("the {what} is empty; it is recorded in the history")]
     Blank {
-        /// Which text.
+        /// The field's name.
         what: String,
     },
     /// A text is too long for the journal.
     #[error("the {what} is longer than {limit} bytes")]
     TooLong {
-        /// Which text.
+        /// The field's name.
         what: String,
-        /// The limit.
+        /// The maximum length.
         limit: usize,
     },
-    /// Nobody can wait so long, or so short.
+    /// The timeout is out of range.
     #[error("a timeout must be between 1 second and {longest_days} days")]
     BadTimeout {
-        /// The longest.
+        /// The maximum timeout.
         longest_days: u64,
     },
     /// The worker does not have the activity.
     #[error("this build has no activity {activity}")]
     NoSuchActivity {
-        /// The name on record.
+        /// The recorded activity name.
         activity: String,
     },
     /// The worker does not have the workflow.
     #[error("this build has no workflow {workflow}")]
     NoSuchWorkflow {
-        /// The name asked for.
+        /// The requested workflow name.
         workflow: String,
     },
 }

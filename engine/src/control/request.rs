@@ -1,34 +1,34 @@
-//! What can be told to a run from outside.
+//! External requests to a run.
 
 use serde::{Deserialize, Serialize};
 
 use crate::ids::RunId;
 use crate::json::Json;
 
-/// Something told to a run from outside.
+/// An external request to a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Request {
-    /// Which run.
+    /// The target run.
     pub run: RunId,
-    /// By whom.
+    /// The requester.
     pub by: String,
-    /// Why.
+    /// The stated reason, if any.
     #[serde(default)]
     pub reason: Option<String>,
-    /// What.
+    /// The requested action.
     pub what: Action,
 }
 
-/// What is told.
+/// An action on a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Action {
     /// Create the run.
     Start {
         /// The registered workflow name.
         workflow: String,
-        /// Its revision in the binary that asks.
+        /// Its revision in the requesting binary.
         revision: u32,
-        /// That binary.
+        /// The requesting binary's build.
         build: String,
         /// The workflow's input.
         input: Json,
@@ -42,18 +42,18 @@ pub enum Action {
     },
     /// Deliver a signal.
     Signal {
-        /// Its name.
+        /// The signal's name.
         signal: String,
-        /// What it says.
+        /// The signal's data.
         payload: Json,
     },
-    /// Approve a gate that is open; in advance also one that is not.
+    /// Approve an open gate, or a future one in advance.
     Approve {
-        /// Its name.
+        /// The gate's name.
         gate: String,
-        /// Whether it may still be closed.
+        /// Allows approval before the gate opens.
         in_advance: bool,
-        /// The digest of the text that was seen; the approval holds for no other text.
+        /// The digest of the text the approver saw; the approval covers only that text.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         seen: Option<String>,
         /// The digest of the plan that it is approved under.
@@ -62,47 +62,47 @@ pub enum Action {
     },
     /// Reject an open gate.
     Reject {
-        /// Its name.
+        /// The gate's name.
         gate: String,
     },
-    /// Cancel the run: it gives back what it holds and ends.
+    /// Cancel the run: it reverts its temporary changes and ends.
     Cancel,
-    /// Let a parked run go on.
+    /// Resume a parked run.
     Unpark,
-    /// Begin nothing new; what is in flight may finish.
+    /// Start nothing new; attempts in flight may finish.
     Pause,
-    /// Let a paused run go on.
+    /// Resume a paused run.
     Unpause,
-    /// Try a step, or look at it, again at once. A step is named by its number, or by its activity if only one such is open.
+    /// Retry a step or its outcome check now. Name it by number, or by activity if that is unambiguous.
     Retry {
-        /// Which.
+        /// The step's number or activity name.
         step: String,
     },
-    /// Let a step count as done although it was not.
+    /// Treat a step as done without running it.
     Skip {
-        /// Which.
+        /// The step's number or activity name.
         step: String,
     },
     /// Attest that a step is done.
     MarkDone {
-        /// Which.
+        /// The step's number or activity name.
         step: String,
-        /// What shows that it is.
+        /// Evidence that the step is done.
         evidence: String,
         /// Its result, if it can't be assumed.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         output: Option<Json>,
     },
-    /// Set how long an attempt of a step may take, the one in flight too, counted from its begin.
+    /// Set a step's attempt timeout. Also applies to the attempt in flight, counted from its start.
     SetTimeout {
-        /// Which.
+        /// The step's number or activity name.
         step: String,
-        /// The limit.
+        /// The new timeout.
         seconds: u64,
     },
-    /// Write something into the logbook.
+    /// Add a note to the history.
     Note {
-        /// What.
+        /// The note's text.
         text: String,
     },
 }

@@ -1,4 +1,4 @@
-//! What a client asks, in one form for a worker in this process, a worker behind the socket, and a journal without a worker.
+//! Client calls, in one form for an in-process worker, a worker over the socket, and a journal without a worker.
 
 use std::ops::ControlFlow;
 
@@ -14,17 +14,17 @@ use crate::origin::{Lineages, NewRun, Origin, successor};
 use crate::state::{OpenCommand, OpenRun, RunEnd};
 use crate::time::Timestamp;
 
-/// A run stands for the newest one that continues it.
+/// A run id resolves to its latest continuation.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum ClientCall {
-    /// Gives whether it is new. With `again`, a run that has ended is followed by another.
+    /// Returns whether the run is new. With `again`, an ended run gets a successor.
     Start {
         run: RunId,
         new: NewRun,
         again: bool,
     },
     Tell(Request),
-    /// Gives a [`WaitResult`], or none if no worker drives the run there.
+    /// Returns the wait's outcome, or none if no worker drives the run there.
     Wait {
         run: RunId,
         goal: WaitTarget,
@@ -51,19 +51,19 @@ pub(crate) fn to_start(run: RunId, found: Option<&StoredRun>, again: bool) -> Op
     }
 }
 
-/// What is waited for.
+/// The condition to wait for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum WaitTarget {
     End,
     Gate(String),
 }
 
-/// How a wait ends: with the run's result or the gate's text, or without.
+/// A wait's outcome: the run's result, the gate's text, or an error.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct WaitResult(pub(super) Result<Json, RunError>);
 
 impl WaitResult {
-    /// None while the run is on its way.
+    /// `None` while the run is in progress.
     pub(crate) fn of(state: &OpenRun, goal: &WaitTarget) -> Option<Self> {
         Some(Self(match (&state.ended, &state.parked, goal) {
             (Some(RunEnd::Completed(output)), _, WaitTarget::End) => Ok(output.clone()),
@@ -82,14 +82,14 @@ impl WaitResult {
     }
 }
 
-/// What the journal alone answers.
+/// Queries that need only the journal.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum JournalQuery {
-    /// Gives the ids of all runs that were not continued, newest first.
+    /// Returns the ids of all runs that were not continued, newest first.
     Runs { only_open: bool },
-    /// Gives the summaries of those that exist and match.
+    /// Returns summaries of the runs that exist and match.
     Summaries { runs: Vec<RunId>, filter: Filter },
-    /// Gives the fields of each record.
+    /// Returns the fields of each record.
     History(RunId),
 }
 
@@ -116,7 +116,7 @@ impl JournalQuery {
     }
 }
 
-/// A run as its history has it.
+/// A run's state, rebuilt from its history.
 pub(crate) struct StoredRun {
     pub(crate) state: OpenRun,
     pub(crate) origin: Origin,
@@ -127,7 +127,7 @@ impl StoredRun {
         Self::read_if(journal, run, &|_| true)
     }
 
-    /// Reads past the first record only if the run is wanted as it stands there.
+    /// Reads past the first record only if `wanted` accepts the run at that point.
     fn read_if(journal: &mut dyn Journal, run: RunId, wanted: &dyn Fn(&Self) -> bool) -> Result<Option<Self>, JournalError> {
         let mut found: Option<Self> = None;
         journal.replay(run, &mut |record| {

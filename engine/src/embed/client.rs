@@ -22,7 +22,7 @@ use crate::origin::{NewRun, Origin};
 use crate::program::own_name;
 use crate::time::Timestamp;
 
-/// So many runs are read before the worker gets back to its own.
+/// Runs read per batch before the worker returns to driving.
 const SEARCH_PAGE: usize = 128;
 
 /// Starts, finds and prunes runs; cheap to clone. An [`Engine`](crate::Engine) is one, and other processes [open](Self::open) theirs.
@@ -40,7 +40,7 @@ const SEARCH_PAGE: usize = 128;
 #[derive(Clone)]
 pub struct Client {
     pub(super) route: ClientBackend,
-    /// Who the history says that requests are from.
+    /// The requester recorded in the history.
     pub(super) program: Arc<str>,
 }
 
@@ -95,8 +95,7 @@ impl Client {
         RunHandle::new(self.clone(), id, false)
     }
 
-    /// The runs that match, newest first. There is no index: it reads runs until the filter's limit is reached, and passes over
-    /// ended ones if only open ones can match.
+    /// The matching runs, newest first. There is no index: it scans until the filter's limit is reached, skipping ended runs if only open ones can match.
     pub async fn search(&self, filter: Filter) -> Result<Vec<RunSummary>, EngineError> {
         let runs: Vec<RunId> = self.call(ClientCall::Read(JournalQuery::Runs { only_open: filter.only_open })).await?;
         let limit = filter.limit.unwrap_or(usize::MAX);
@@ -110,8 +109,7 @@ impl Client {
         Ok(found)
     }
 
-    /// Deletes the runs that ended before a time from the disk, which frees their keys. Runs that still
-    /// [hold](crate::WorkflowContext::hold) a change are kept. The journal is rewritten, and no run moves while that lasts.
+    /// Deletes runs that ended before the given time, which frees their keys. Runs that still [hold](crate::WorkflowContext::hold) a change are kept. All runs stall while the journal is rewritten.
     pub async fn prune(&self, ended_before: Timestamp) -> Result<Pruned, EngineError> {
         self.call(ClientCall::Prune(ended_before)).await
     }

@@ -1,4 +1,4 @@
-//! Reaching a journal by its directory: through the worker that has it, or else by opening it for the moment.
+//! Accesses a journal by directory: through its worker, or else by opening it briefly.
 
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -36,7 +36,7 @@ impl DirectoryClient {
                     Err(error) if matches!(call, ClientCall::Tell(_)) || matches!(error, RemoteError::Protocol(_)) => {
                         return Err(EngineError::NoAnswer(error.to_string()));
                     }
-                    // The worker went away, and every other call may be repeated.
+                    // The worker exited, and all other calls are safe to retry.
                     Err(error) => EngineError::NoAnswer(error.to_string()),
                 },
                 Err(RemoteError::NoWorker) => {
@@ -71,7 +71,7 @@ impl DirectoryClient {
         }
     }
 
-    /// One that is stopping, or was killed a moment ago, may still have its socket, but takes no calls.
+    /// A stopping or just-killed worker may still have its socket, but accepts no calls.
     async fn has_worker(&self) -> bool {
         let Ok(mut remote) = Remote::connect(&self.path).await else { return false };
         let answer =
@@ -139,7 +139,7 @@ impl LockDeadline {
         Self(Instant::now())
     }
 
-    /// Pauses before the next try, or gives the error if the time is over.
+    /// Sleeps before the next try, or returns the error after the deadline.
     async fn wait(&mut self, error: EngineError) -> Result<(), EngineError> {
         if self.0.elapsed() >= LOCK_TIMEOUT {
             return Err(error);

@@ -41,7 +41,7 @@ impl Engine {
         Self::builder(registry).open(dir).await
     }
 
-    /// Runs on any journal and clock: [`EngineBuilder::open_with`] for those who have the parts of a [`Worker`] at hand.
+    /// Runs on any journal and clock. Like [`EngineBuilder::open_with`], but takes the parts of a [`Worker`].
     pub async fn open_with(
         journal: Box<dyn Journal>,
         registry: Registry,
@@ -53,7 +53,7 @@ impl Engine {
         builder.launch(journal, None).await
     }
 
-    /// For an engine with other settings than the defaults.
+    /// Configures an engine with non-default settings.
     pub fn builder(registry: Registry) -> EngineBuilder {
         EngineBuilder {
             registry: registry.define(&SCHEDULE, follow),
@@ -76,8 +76,7 @@ impl Engine {
         &self.running.worker
     }
 
-    /// Waits until the worker has stopped, and says why. It does so by itself only when the journal fails, so a service should await
-    /// this and exit.
+    /// Waits for the worker to stop and returns the reason. It only stops by itself when the journal fails, so a service should await this and exit.
     pub async fn stopped(&self) -> EngineError {
         self.running.stopped().await
     }
@@ -127,7 +126,7 @@ pub struct EngineBuilder {
 }
 
 impl EngineBuilder {
-    /// What messages and histories call the program and this build of it. Default: the executable's name, and no build.
+    /// The program and build names for messages and histories. Default: the executable's name, and no build.
     pub fn named(self, program: &str, build: &str) -> Self {
         Self { worker: self.worker.named(program, build), ..self }
     }
@@ -153,7 +152,7 @@ impl EngineBuilder {
         Self { clock: Arc::new(clock), ..self }
     }
 
-    /// Replaces the worker's options, the names among them; `until` is ignored. Default: [`WorkerOptions::service`].
+    /// Replaces the worker's options, including the names; `until` is ignored. Default: [`WorkerOptions::service`].
     pub fn worker_options(self, worker: WorkerOptions) -> Self {
         Self { worker: WorkerOptions { until: Until::Stopped, ..worker }, ..self }
     }
@@ -210,7 +209,7 @@ impl EngineBuilder {
             report
         });
         let client = Client { route: ClientBackend::Worker(running.clone()), program };
-        // The first answer comes when the open runs are loaded.
+        // The first call returns once the open runs are loaded.
         client.summaries(&[], &Filter::new()).await?;
         Ok(Engine { client, running, task })
     }

@@ -1,4 +1,4 @@
-//! What can go wrong at the front door.
+//! Errors of the embedding API.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,23 +6,23 @@ use crate::control::Refusal;
 use crate::event::ParkReason;
 use crate::journal::JournalError;
 
-/// Why an [`Engine`](crate::Engine) or a [`Client`](crate::Client) could not do what was asked.
+/// Why an [`Engine`](crate::Engine) or [`Client`](crate::Client) call failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum EngineError {
-    /// The request does not fit the run as it stands; nothing was recorded.
+    /// The request is invalid in the run's current state; nothing was recorded.
     #[error(transparent)]
     Refused(#[from] Refusal),
     /// The registry, a schedule or another setting is wrong.
     #[error("{0}")]
     Setup(String),
-    /// Another process has the journal.
+    /// Another process holds the journal lock.
     #[error("the journal is in use by {0}; stop that process, or talk to it with Client::open")]
     Locked(String),
     /// The journal could not be read or written.
     #[error("{0}")]
     Journal(String),
-    /// A value can't be written as JSON, or is not of the type that was asked for.
+    /// A value can't be serialized as JSON, or is not of the requested type.
     #[error("a value can't be converted to or from JSON: {0}")]
     Value(String),
     /// This build can't replay the run, which a query needs.
@@ -31,7 +31,7 @@ pub enum EngineError {
     /// No worker runs; nothing was recorded.
     #[error("the engine is not running; open it again")]
     Stopped,
-    /// The worker went away before it answered. A start is safe to repeat; a signal would be delivered twice if it arrived.
+    /// The worker exited before responding. A start is safe to retry; a signal may be delivered twice.
     #[error("no answer from the engine, so it is unknown whether the request was recorded: {0}")]
     NoAnswer(String),
 }
@@ -65,7 +65,7 @@ pub enum RunError {
     /// The run has not ended, and [needs a person](crate::guide#what-parks-and-why).
     #[error("the run is parked: {0}")]
     Parked(ParkReason),
-    /// The engine could not tell.
+    /// The engine could not determine the result.
     #[error(transparent)]
     Engine(#[from] EngineError),
 }

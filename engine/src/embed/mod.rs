@@ -1,4 +1,4 @@
-//! The front door for programs that embed the engine: typed starts by key, results, search and schedules.
+//! The embedding API: typed starts by key, results, search and schedules.
 
 mod call;
 mod client;

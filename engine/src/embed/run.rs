@@ -1,4 +1,4 @@
-//! One run, from outside.
+//! The client's handle to one run.
 
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -14,12 +14,12 @@ use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::view::RunView;
 
-/// How often a wait looks for an engine while none runs.
+/// Poll interval while no engine is running.
 const POLL: Duration = Duration::from_millis(500);
 
 /// A run whose result is an `O`; cheap to clone. Dropping it does not end the run.
 ///
-/// Whatever it tells the run is durable when the call returns. `by` says who, for the history.
+/// Every request is durable when the call returns. `by` names the requester in the history.
 pub struct RunHandle<O> {
     client: Client,
     run: RunId,
@@ -32,19 +32,19 @@ impl<O> RunHandle<O> {
         Self { client, run, is_new, output: PhantomData }
     }
 
-    /// The run's id; of a run that continued as new, the first one's. Messages have its last eight characters, as `{id:#}` does.
+    /// The run's id; after continue-as-new, still the first run's. Messages show its last eight characters, like `{id:#}`.
     pub fn id(&self) -> RunId {
         self.run
     }
 
-    /// Whether the start that gave this handle created the run.
+    /// Whether the start that returned this handle created the run.
     pub fn is_new(&self) -> bool {
         self.is_new
     }
 
-    /// Waits until the run has ended or is parked; also gives the result of a run that ended long ago.
+    /// Waits until the run ends or parks. Also works for a run that ended long ago.
     ///
-    /// From another process it waits through restarts of the engine.
+    /// From another process, the wait survives engine restarts.
     pub async fn result(&self) -> Result<O, RunError>
     where
         O: DeserializeOwned,
@@ -52,8 +52,7 @@ impl<O> RunHandle<O> {
         self.wait(WaitTarget::End).await
     }
 
-    /// Waits until the run stands at a gate, and gives the gate's text. It is an error if the run ends or parks first.
-    /// Other gates don't end the wait; [`summary`](Self::summary) lists those that are open.
+    /// Waits for the gate to open and returns its text. Fails if the run ends or parks first. Other gates don't end the wait; [`summary`](Self::summary) lists the open ones.
     pub async fn wait_for_gate(&self, gate: &str) -> Result<String, RunError> {
         self.wait(WaitTarget::Gate(gate.to_owned())).await
     }
@@ -67,12 +66,12 @@ impl<O> RunHandle<O> {
         }
     }
 
-    /// What the workflow last [published](crate::WorkflowContext::publish) under a name, also after its end. It needs a running engine.
+    /// The value last [published](crate::WorkflowContext::publish) under `name`, even after the run ends. Needs a running engine.
     pub async fn query<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, EngineError> {
         self.client.call(ClientCall::Query { run: self.run, name: name.to_owned() }).await
     }
 
-    /// Where the run stands now: its status, its open gates, why it is parked.
+    /// The run's current status, open gates and park reason.
     pub async fn summary(&self) -> Result<RunSummary, EngineError> {
         let found = self.client.summaries(&[self.run], &Filter::new()).await?.pop();
         Ok(found.ok_or(Refusal::NoSuchRun { run: self.run })?)
@@ -83,13 +82,13 @@ impl<O> RunHandle<O> {
         Ok(RunView::fold(&self.history().await?).ok_or(Refusal::NoSuchRun { run: self.run })?)
     }
 
-    /// Every event of the run. [`replay`](fn@crate::replay) tells whether other code could continue it.
+    /// Every event of the run. [`replay`](fn@crate::replay) checks whether other code could continue it.
     pub async fn history(&self) -> Result<Vec<Record>, EngineError> {
         let records: Vec<_> = self.client.call(ClientCall::Read(JournalQuery::History(self.run))).await?;
         Ok(records.into_iter().map(|(global, run, seq, at, event)| Record { global, run, seq, at, event }).collect())
     }
 
-    /// Sends a [signal](crate::WorkflowContext::signal), which is kept until the workflow asks for it.
+    /// Sends a [signal](crate::WorkflowContext::signal), which is buffered until the workflow awaits it.
     pub async fn signal<T: Serialize + ?Sized>(&self, name: &str, payload: &T) -> Result<(), EngineError> {
         self.send(Action::Signal { signal: name.to_owned(), payload: Json::of(payload)? }, &self.client.program, None).await
     }
@@ -104,13 +103,12 @@ impl<O> RunHandle<O> {
         self.send(Action::Reject { gate: gate.to_owned() }, by, Some(reason)).await
     }
 
-    /// Asks the run to end: the workflow gets [`WorkflowError::Cancelled`](crate::WorkflowError::Cancelled), and
-    /// [may clean up](crate::guide#undo-after-a-failure).
+    /// Requests cancellation: the workflow gets [`WorkflowError::Cancelled`](crate::WorkflowError::Cancelled), and [may clean up](crate::guide#undo-after-a-failure).
     pub async fn cancel(&self, by: &str) -> Result<(), EngineError> {
         self.send(Action::Cancel, by, None).await
     }
 
-    /// Lets a parked run continue: a step gets a new set of attempts, and one in doubt is probed again.
+    /// Resumes a parked run: a step gets a new set of attempts, or another outcome check if in doubt.
     pub async fn unpark(&self, by: &str) -> Result<(), EngineError> {
         self.send(Action::Unpark, by, None).await
     }
@@ -128,7 +126,7 @@ impl<O> RunHandle<O> {
         self.send(what, by, Some(evidence)).await
     }
 
-    /// Tells the run anything else: pause, retry, skip, a note, an approval in advance. Pauses and overrides need a reason.
+    /// Sends any other request: pause, retry, skip, note or advance approval. Pauses and overrides need a reason.
     pub async fn send(&self, what: Action, by: &str, reason: Option<&str>) -> Result<(), EngineError> {
         self.client
             .call(ClientCall::Tell(Request { run: self.run, by: by.to_owned(), reason: reason.map(str::to_owned), what }))

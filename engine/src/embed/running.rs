@@ -5,7 +5,7 @@ use tokio::sync::watch;
 use super::{CallResult, ClientCall, EngineError};
 use crate::worker::WorkerHandle;
 
-/// The worker of an engine, which stops when the last one lets go of it.
+/// An engine's worker, which stops when the last reference is dropped.
 pub(super) struct RunningWorker {
     pub(super) worker: WorkerHandle,
     pub(super) end: watch::Receiver<Option<EngineError>>,

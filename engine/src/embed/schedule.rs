@@ -1,4 +1,4 @@
-//! Schedules. Each is a run of the engine's own, which sleeps, starts a child and continues as new.
+//! Schedules. Each is an internal run that sleeps, starts a child and continues as new.
 
 use std::time::Duration;
 
@@ -84,12 +84,9 @@ pub(super) struct Scheduled {
 }
 
 impl Client {
-    /// Creates or changes the schedule of this name, so call it at every start of your program. It is durable, and lasts until you
-    /// [unschedule](Self::unschedule) it.
+    /// Creates or updates the named schedule, so call it at every program start. It is durable, and lasts until you [unschedule](Self::unschedule) it.
     ///
-    /// Each run has the key `NAME@TIME` and the label `schedule`. Runs don't overlap: times that pass while one is open or parked are
-    /// left out. Of the times that pass while no engine runs, the first is made up for. A run that fails does not end the schedule.
-    /// A [search](Self::search) shows the schedule itself as a run of the workflow `engine/schedule`.
+    /// Each run has the key `NAME@TIME` and the label `schedule`. Runs don't overlap: occurrences are skipped while one is open or parked. Of those missed while no engine runs, the first is caught up. A failed run does not end the schedule. A [search](Self::search) shows the schedule itself as a run of the workflow `engine/schedule`.
     pub async fn schedule<I: Serialize, O>(
         &self,
         def: &WorkflowDef<I, O>,
@@ -108,7 +105,7 @@ impl Client {
         }
     }
 
-    /// Ends a schedule, and tells whether there was one. A run of it that is open continues.
+    /// Removes a schedule and returns whether it existed. Its open run continues.
     pub async fn unschedule(&self, name: &str) -> Result<bool, EngineError> {
         self.change(name, None).await
     }
@@ -124,7 +121,7 @@ impl Client {
 pub(super) async fn follow(ctx: WorkflowContext, scheduled: Scheduled) -> WorkflowResult<()> {
     let due = scheduled.times.next_after(ctx.now()).map_err(WorkflowError::Failed)?;
     let mut wanted = Some(scheduled.clone());
-    // Changes may have queued up, and the last one counts.
+    // Changes may have queued up; the last one wins.
     loop {
         let until = if wanted.as_ref() == Some(&scheduled) { due } else { ctx.now() };
         match ctx.race(ctx.signal(CHANGE), ctx.sleep_until(until)).await {
@@ -135,7 +132,7 @@ pub(super) async fn follow(ctx: WorkflowContext, scheduled: Scheduled) -> Workfl
     let Some(wanted) = wanted else { return Ok(()) };
     if wanted == scheduled {
         let key = format!("{}@{due}", scheduled.name);
-        // A failure stands in the child's history, and a cancellation keeps this run from continuing.
+        // A failure is recorded in the child's history, and a cancellation keeps this run from continuing.
         let _ = ctx.child_named::<Json>(&scheduled.workflow, &key, &scheduled.input).await;
     }
     ctx.continue_as_new(&SCHEDULE, wanted).await

@@ -1,4 +1,4 @@
-//! Finding runs by what they are.
+//! Run filters and summaries.
 
 use std::collections::BTreeMap;
 
@@ -33,12 +33,12 @@ impl Filter {
         Self::default()
     }
 
-    /// Those of one workflow.
+    /// Only runs of this workflow.
     pub fn workflow(self, name: &str) -> Self {
         Self { workflow: Some(name.to_owned()), ..self }
     }
 
-    /// Those with this [label](crate::Start::label).
+    /// Only runs with this [label](crate::Start::label).
     pub fn label(mut self, name: &str, value: &str) -> Self {
         self.labels.insert(name.to_owned(), value.to_owned());
         self
@@ -49,17 +49,17 @@ impl Filter {
         Self { parent: Some(parent), ..self }
     }
 
-    /// Those that have not ended.
+    /// Only runs that have not ended.
     pub fn open(self) -> Self {
         Self { only_open: true, ..self }
     }
 
-    /// Those with this status.
+    /// Only runs with this status.
     pub fn status(self, status: RunStatus) -> Self {
         Self { status: Some(status), only_open: self.only_open || !status.is_end(), ..self }
     }
 
-    /// Only the newest so many. Default: all.
+    /// Limits the result to the newest runs. Default: all.
     pub fn limit(self, runs: usize) -> Self {
         Self { limit: Some(runs), ..self }
     }
@@ -70,7 +70,7 @@ impl Filter {
             && self.labels.iter().all(|(name, value)| origin.labels.get(name) == Some(value))
     }
 
-    /// None if the run stands elsewhere than is asked for.
+    /// `None` if the run's status does not match.
     pub(super) fn summary(&self, StoredRun { state, origin }: StoredRun) -> Option<RunSummary> {
         let status = RunStatus::of(&state);
         let is_wanted = self.status.is_none_or(|wanted| wanted == status) && !(self.only_open && status.is_end());
@@ -90,11 +90,11 @@ impl Filter {
     }
 }
 
-/// A run in short. [`Client::run`](crate::Client::run) gives a handle for its id.
+/// A run's summary. [`Client::run`](crate::Client::run) returns a handle for its id.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RunSummary {
-    /// Its id.
+    /// The run's id.
     pub id: RunId,
     /// Its workflow's name.
     pub workflow: String,
@@ -102,13 +102,13 @@ pub struct RunSummary {
     pub revision: u32,
     /// Its key; none if it was started by its id.
     pub key: Option<String>,
-    /// Its labels.
+    /// The labels set at its start.
     pub labels: BTreeMap<String, String>,
     /// The run that started it as a child.
     pub parent: Option<RunId>,
-    /// Where it stands.
+    /// The current status.
     pub status: RunStatus,
-    /// The gates that wait for a person.
+    /// The gates awaiting approval.
     pub gates: Vec<String>,
     /// Why it is parked, if it is.
     pub parked: Option<ParkReason>,

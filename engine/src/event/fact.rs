@@ -24,12 +24,12 @@ pub enum Event {
         /// The id of the cluster that the run is bound to, if it works on one.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         cluster: Option<String>,
-        /// Who asked.
+        /// The requester.
         by: String,
     },
-    /// A worker took the run up again after a restart.
+    /// A worker resumed the run after a restart.
     RunResumed {
-        /// The worker's start, unique a journal.
+        /// The worker's start counter, unique per journal.
         incarnation: u64,
         /// The build that now drives it.
         build: String,
@@ -37,33 +37,33 @@ pub enum Event {
         host: String,
         /// Its process id.
         pid: u32,
-        /// The epoch of the cluster's lease that it held; what an older epoch still tries is refused.
+        /// The lease epoch that it held. Actions from older epochs are refused.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<u64>,
     },
-    /// The run was taken over from another journal: a mirror or an exported history. Everything before was recorded there.
+    /// The run was adopted from another journal's replica or export. All earlier events were recorded there.
     RunAdopted {
-        /// Where its history was read.
+        /// The source of its history.
         from: String,
         /// The machine that took it over.
         host: String,
-        /// Who.
+        /// The requester.
         by: String,
-        /// Why.
+        /// The stated reason, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason: Option<String>,
     },
-    /// The workflow asked for an activity. For every class but `Observe` this is on disk before the first byte leaves.
+    /// The workflow scheduled an activity. Except for `Observe`, this is on disk before any request is sent.
     ActivityScheduled {
-        /// Its number.
+        /// The command's number within the run.
         command: CommandId,
         /// The activity's registered name.
         activity: String,
-        /// Its class.
+        /// Its effect class.
         class: Effect,
-        /// Its input, with the facts that a probe will need.
+        /// Its input, including the facts an outcome check needs.
         input: Json,
-        /// What it does, for people.
+        /// A human-readable description.
         summary: String,
         /// `file:line` of the call in the workflow.
         site: String,
@@ -71,107 +71,107 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         approval: Option<String>,
     },
-    /// Another attempt than the first began.
+    /// A retry started.
     ActivityStarted {
-        /// Which command.
+        /// The command that scheduled the activity.
         command: CommandId,
         /// Counted from 1; the first one is implied by `ActivityScheduled`.
         attempt: u32,
     },
-    /// An attempt ended well.
+    /// An attempt succeeded.
     ActivityCompleted {
-        /// Which command.
+        /// The command that scheduled the activity.
         command: CommandId,
-        /// Which attempt.
+        /// The attempt that succeeded.
         attempt: u32,
-        /// Its result.
+        /// The activity's result.
         output: Json,
-        /// Set when the result was found by a probe: what was seen.
+        /// The evidence, if an outcome check found the result.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         evidence: Option<String>,
     },
     /// An attempt failed and another one is due.
     ActivityRetryScheduled {
-        /// Which command.
+        /// The command that scheduled the activity.
         command: CommandId,
         /// The attempt that failed.
         attempt: u32,
-        /// Why.
+        /// That attempt's error.
         error: ActivityError,
         /// When the next one begins.
         due_at: Timestamp,
     },
-    /// The activity failed for good; the workflow is told.
+    /// The activity failed permanently; the workflow gets the error.
     ActivityFailed {
-        /// Which command.
+        /// The command that scheduled the activity.
         command: CommandId,
         /// The last attempt.
         attempt: u32,
-        /// Why.
+        /// That attempt's error.
         error: ActivityError,
     },
-    /// An attempt began and its end is unknown.
+    /// An attempt started and its outcome is unknown.
     ActivityInDoubt {
-        /// Which command.
-        command: CommandId,
-        /// Which attempt.
-        attempt: u32,
-        /// How the doubt arose.
-        reason: String,
-    },
-    /// A probe did not find the effect, or could not tell. (A probe that found it is an `ActivityCompleted`.)
-    ActivityProbed {
-        /// Which command.
+        /// The command that scheduled the activity.
         command: CommandId,
         /// The attempt in doubt.
         attempt: u32,
-        /// What the world said.
+        /// Why the outcome is unknown.
+        reason: String,
+    },
+    /// An outcome check found no effect or was inconclusive. (Finding the effect records `ActivityCompleted`.)
+    ActivityProbed {
+        /// The command that scheduled the activity.
+        command: CommandId,
+        /// The attempt in doubt.
+        attempt: u32,
+        /// The result of the check.
         verdict: OutcomeVerdict,
-        /// What was seen.
+        /// The evidence from the outcome check.
         evidence: String,
     },
-    /// The workflow asked for a timer.
+    /// The workflow started a timer.
     TimerStarted {
-        /// Its number.
+        /// The command's number within the run.
         command: CommandId,
         /// When it is due; absolute.
         due_at: Timestamp,
         /// `file:line` of the call in the workflow.
         site: String,
-        /// What the run waits for, for people.
+        /// A human-readable reason for the wait.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         why: Option<String>,
     },
-    /// A timer's time came.
+    /// A timer expired.
     TimerFired {
-        /// Which command.
+        /// The command that started the timer.
         command: CommandId,
     },
     /// The workflow began to wait for a signal.
     SignalAwaited {
-        /// Its number.
+        /// The command's number within the run.
         command: CommandId,
         /// The signal's name.
         signal: String,
         /// `file:line` of the call in the workflow.
         site: String,
     },
-    /// Something was told to the run from outside; kept until it is asked for.
+    /// An external signal arrived. It is buffered until awaited.
     SignalReceived {
         /// The signal's name.
         signal: String,
-        /// What was told.
+        /// The signal's data.
         payload: Json,
-        /// By whom.
+        /// The sender.
         by: String,
     },
     /// The workflow reached a point where a person must approve.
     GateOpened {
-        /// Its number.
+        /// The command's number within the run.
         command: CommandId,
         /// The gate's name.
         gate: String,
-        /// What the person is asked.
+        /// The question shown to the approver.
         text: String,
         /// `file:line` of the call in the workflow.
         site: String,
@@ -180,9 +180,9 @@ pub enum Event {
     GateApproved {
         /// The gate's name.
         gate: String,
-        /// Who.
+        /// The approver.
         by: String,
-        /// Why.
+        /// The stated reason, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason: Option<String>,
         /// Given before the gate opened (`--yes`).
@@ -199,9 +199,9 @@ pub enum Event {
     GateRejected {
         /// The gate's name.
         gate: String,
-        /// Who.
+        /// The user who rejected it.
         by: String,
-        /// Why.
+        /// The stated reason, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason: Option<String>,
     },
@@ -209,140 +209,140 @@ pub enum Event {
     CommandCancelled {
         /// The number of the cancellation itself.
         command: CommandId,
-        /// The command given up.
+        /// The cancelled command.
         target: CommandId,
     },
-    /// The workflow passed a code change that this run is on the new side of.
+    /// The run took the new path of a code change.
     PatchMarked {
-        /// Its number.
+        /// The command's number within the run.
         command: CommandId,
         /// The change's name.
         patch: String,
     },
     /// The workflow is about to change something temporarily.
     ChangeHeld {
-        /// Its number.
+        /// The command's number within the run.
         command: CommandId,
-        /// What names the change: `pool/worker/paused`.
+        /// Identifies the change: `pool/worker/paused`.
         key: String,
-        /// What is changed and how to give it back by hand.
+        /// The change, and how to revert it by hand.
         text: String,
-        /// The value before.
+        /// The value before the change.
         prior: Json,
     },
-    /// A temporary change was given back.
+    /// A temporary change was reverted.
     ChangeGivenBack {
-        /// Its number.
+        /// The command's number within the run.
         command: CommandId,
-        /// What names the change.
+        /// Identifies the change.
         key: String,
     },
-    /// A person asked to cancel the run; the workflow gives back what it holds and ends.
+    /// A user requested cancellation; the workflow reverts its temporary changes and ends.
     CancelRequested {
-        /// Who.
+        /// The requester.
         by: String,
-        /// Why.
+        /// The stated reason, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason: Option<String>,
     },
     /// The run is no longer driven until a person decides.
     RunParked {
-        /// Why.
+        /// The reason for parking.
         why: ParkReason,
     },
-    /// A person let a parked run go on.
+    /// A user resumed a parked run.
     RunUnparked {
-        /// Who.
+        /// The requester.
         by: String,
-        /// Why.
+        /// The stated reason, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason: Option<String>,
     },
-    /// A person wants nothing new to begin; attempts in flight may finish.
+    /// A user paused the run. Nothing new starts; attempts in flight may finish.
     RunPaused {
-        /// Who.
+        /// The requester.
         by: String,
-        /// Why.
+        /// The stated reason.
         reason: String,
     },
-    /// A person lets a paused run begin things again.
+    /// A user resumed a paused run.
     RunUnpaused {
-        /// Who.
+        /// The requester.
         by: String,
-        /// Why.
+        /// The stated reason, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason: Option<String>,
     },
-    /// A person wants a step tried, or looked at, again at once.
+    /// A user requested an immediate retry or outcome check.
     RetryRequested {
-        /// Which command.
+        /// The step's number.
         command: CommandId,
-        /// Who.
+        /// The requester.
         by: String,
-        /// Why.
+        /// The stated reason.
         reason: String,
     },
-    /// A person lets a step count as done although it was not.
+    /// A user skipped a step, which now counts as done.
     StepSkipped {
-        /// Which command.
+        /// The step's number.
         command: CommandId,
         /// The result that the workflow is given.
         output: Json,
-        /// Who.
+        /// The requester.
         by: String,
-        /// Why.
+        /// The stated reason.
         reason: String,
     },
     /// A person attests that a step is done.
     StepMarkedDone {
-        /// Which command.
+        /// The step's number.
         command: CommandId,
         /// The result that the workflow is given.
         output: Json,
-        /// What shows that it is done.
+        /// Evidence that the step is done.
         evidence: String,
-        /// Who.
+        /// The requester.
         by: String,
-        /// Why.
+        /// The stated reason.
         reason: String,
     },
-    /// A person set the time that an attempt of a step may take.
+    /// A user changed a step's attempt timeout.
     TimeoutChanged {
-        /// Which command.
+        /// The step's number.
         command: CommandId,
-        /// The new limit, from the begin of an attempt.
+        /// The new limit, from the start of an attempt.
         seconds: u64,
-        /// Who.
+        /// The requester.
         by: String,
-        /// Why.
+        /// The stated reason.
         reason: String,
     },
-    /// A person wrote something into the logbook.
+    /// A user added a note to the history.
     NoteAdded {
-        /// Who.
+        /// The note's author.
         by: String,
-        /// What.
+        /// The note's text.
         text: String,
     },
     /// The workflow returned.
     RunCompleted {
-        /// Its result.
+        /// The workflow's result.
         output: Json,
     },
-    /// The workflow gave up.
+    /// The workflow returned an error.
     RunFailed {
-        /// Why.
+        /// The workflow's error message.
         error: String,
     },
     /// The workflow ended because it was cancelled.
     RunCancelled {
-        /// What it said.
+        /// The workflow's error message.
         error: String,
     },
 }
 
 impl Event {
-    /// The number of the command that this event records the asking of; `None` for everything that happened to a run.
+    /// The command that this event issues; `None` for events that are not workflow commands.
     pub fn asked(&self) -> Option<CommandId> {
         match self {
             Self::ActivityScheduled { command, .. }

@@ -1,17 +1,17 @@
-//! What probes say and why runs park, as events record it.
+//! Outcome check verdicts and park reasons, as recorded in events.
 
 use serde::{Deserialize, Serialize};
 
 use crate::activity::ActivityError;
 use crate::ids::CommandId;
 
-/// What a probe said, short of finding the effect.
+/// The verdict of an outcome check that did not find the effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OutcomeVerdict {
     /// The effect did not take place; another attempt follows.
     DidNotHappen,
-    /// A person must tell; the run parks.
+    /// Inconclusive; the run parks for an operator to decide.
     CannotTell,
 }
 
@@ -20,25 +20,25 @@ pub enum OutcomeVerdict {
 pub enum ParkReason {
     /// An activity used up its attempts.
     RetriesExhausted {
-        /// Which command.
+        /// The command that scheduled the activity.
         command: CommandId,
-        /// Its summary.
+        /// The activity's summary.
         summary: String,
-        /// How often it was tried.
+        /// The number of attempts made.
         attempts: u32,
         /// The last error.
         error: ActivityError,
     },
-    /// An attempt's effect is unknown and the probe could not tell.
+    /// An attempt is in doubt and its outcome check was inconclusive.
     InDoubt {
-        /// Which command.
+        /// The command that scheduled the activity.
         command: CommandId,
-        /// Its summary.
+        /// The activity's summary.
         summary: String,
-        /// What was seen.
+        /// The evidence from the outcome check.
         evidence: String,
     },
-    /// The workflow no longer asks for what the history records.
+    /// The workflow's commands no longer match the history.
     Nondeterminism {
         /// The whole explanation, ready to print.
         message: String,
@@ -51,7 +51,7 @@ pub enum ParkReason {
 }
 
 impl ParkReason {
-    /// The step that it is about, if it is about one.
+    /// The affected step, if any.
     pub fn command(&self) -> Option<CommandId> {
         match self {
             Self::RetriesExhausted { command, .. } | Self::InDoubt { command, .. } => Some(*command),

@@ -1,10 +1,10 @@
-//! Events in their place: in the journal, and on their way into it.
+//! Events with their journal positions, before and after appending.
 
 use crate::event::Event;
 use crate::ids::RunId;
 use crate::time::Timestamp;
 
-/// An event where it stands in the journal.
+/// A stored event and its position in the journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Record {
     /// Position in the whole journal, from 1.
@@ -15,11 +15,11 @@ pub struct Record {
     pub seq: u64,
     /// When it was recorded.
     pub at: Timestamp,
-    /// The fact.
+    /// The recorded event.
     pub event: Event,
 }
 
-/// An event on its way into the journal.
+/// An event to append to the journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NewEvent {
     /// The run it belongs to.
@@ -28,6 +28,6 @@ pub struct NewEvent {
     pub seq: u64,
     /// When it happened.
     pub at: Timestamp,
-    /// The fact.
+    /// The event to record.
     pub event: Event,
 }

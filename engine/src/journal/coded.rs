@@ -20,7 +20,7 @@ use crate::ids::RunId;
 use crate::json::Json;
 use crate::time::Timestamp;
 
-/// How every encoded field begins.
+/// The prefix of every encoded field.
 const MARK: &str = "windlass-coded:";
 
 /// How many hex digits name the event that an encoded field belongs to.
@@ -49,7 +49,7 @@ pub trait Codec: Send + Sync + 'static {
     /// Encodes one field. The same input must always give the same length: events are measured before they are written.
     fn encode(&self, plain: &[u8]) -> io::Result<Vec<u8>>;
 
-    /// Restores what `encode` was given, or fails.
+    /// Reverses `encode`, or fails.
     fn decode(&self, stored: &[u8]) -> io::Result<Vec<u8>>;
 }
 
@@ -133,7 +133,7 @@ impl Journal for CodedJournal {
 
     fn stored_bytes(&self, event: &Event) -> usize {
         let mut stored = event.clone();
-        // An envelope has the same length in every place. A codec that fails is for `append` to report.
+        // An envelope's length does not depend on its position. `append` reports codec errors.
         let encoded = Envelope::new(&*self.codec, RunId::from_bytes([0; 16]), 1).encode(&mut stored);
         self.inner.stored_bytes(if encoded.is_ok() { &stored } else { event })
     }

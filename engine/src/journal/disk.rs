@@ -33,13 +33,13 @@ const SEGMENT_BYTES: u64 = 64 << 20;
 /// How many operational notes of a run are kept; a week of heartbeats is not worth more.
 const NOTES_PER_RUN: usize = 1_000;
 
-/// A sound store opens in milliseconds; a busy disk is given more.
+/// A healthy store opens in milliseconds; this allows for a busy disk.
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Reading a record from the store costs as much as passing over so many in the log (benches/journal.rs).
+/// One store read costs as much as scanning this many log records (benches/journal.rs).
 const STORE_COST: u64 = 8;
 
-/// So many records are passed over in about a millisecond, whoever they belong to.
+/// Scanning this many records of any run takes about a millisecond.
 const ALWAYS_LOG_RECORDS: u64 = 4_096;
 
 /// The journal of one worker.
@@ -49,18 +49,18 @@ pub struct DiskJournal {
     heads: Heads,
     store: DerivedStore,
     limits: StoreLimits,
-    /// Who follows the log, once there is somebody.
+    /// Notifies log followers; `None` until there is one.
     tail: Option<watch::Sender<Durable>>,
     cut: Option<RecoveryNote>,
     recovery: std::sync::OnceLock<Vec<RecoveryNote>>,
     incarnation: u32,
     id: JournalId,
     replay_from: ReplaySource,
-    /// From this record on all stand in today's format.
+    /// Records from this one on use the current format.
     current_format_from: u64,
-    /// The next free places of the runs in the commit at hand.
+    /// The next sequence number of each run in the current commit.
     staged: HashMap<RunId, u64>,
-    // Last, so that the lock is given back when everything else is done.
+    // Last, so that the lock is released after everything else is dropped.
     _lock: WorkerLock,
 }
 
@@ -69,9 +69,9 @@ pub struct DiskJournal {
 pub struct JournalOptions {
     /// The size at which a new segment begins. Default: 64 MiB.
     pub segment_bytes: u64,
-    /// How many operational notes are kept of each run. Default: 1,000.
+    /// Operational notes kept per run. Default: 1,000.
     pub notes_per_run: usize,
-    /// How long the store may take to answer before it is given up. Default: 10 s.
+    /// How long to wait for the store before abandoning it. Default: 10 s.
     pub store_patience: Duration,
     /// Where runs are replayed from. Default: [`ReplaySource::Cheapest`].
     pub replay_from: ReplaySource,
@@ -102,7 +102,7 @@ impl fmt::Debug for JournalOptions {
     }
 }
 
-/// Where a run is replayed from; the answer is the same.
+/// Where a run is replayed from; the result is the same.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum ReplaySource {
     /// The log, where the run's records are dense in it, else the store.
@@ -115,7 +115,7 @@ pub enum ReplaySource {
 }
 
 impl DiskJournal {
-    /// Opens a journal for writing, creates it if it is missing, and mends what a crash left.
+    /// Opens a journal for writing. Creates it if missing, and recovers from a crash.
     pub fn open(dir: &Path, clock: &Arc<dyn Clock>, options: JournalOptions) -> Result<Self, JournalError> {
         let JournalOptions { segment_bytes, notes_per_run, store_patience, replay_from, media } = options;
         let log_dir = dir.join("log");
@@ -151,7 +151,7 @@ impl DiskJournal {
         })
     }
 
-    /// The journal's name, the same for as long as it exists.
+    /// The journal's permanent id.
     pub fn id(&self) -> JournalId {
         self.id
     }
@@ -215,7 +215,7 @@ impl DiskJournal {
     }
 
     fn wants_log(&self, head: &Head) -> bool {
-        // The store has records as they stand in the log, and only the log says in which format that is.
+        // The store holds raw log records, and only the log records their format.
         if head.first_global < self.current_format_from {
             return true;
         }
@@ -309,7 +309,7 @@ fn all_heads(log_dir: &Path, log: &Log, tail: Heads, store: &DerivedStore) -> Re
     Ok(heads)
 }
 
-/// The heads that the segments say from one on, up to the last; the last one was read already.
+/// Reads heads from `from` up to the last segment, which was already read.
 fn read_heads(log_dir: &Path, from: Position, end: Position) -> Result<Heads, JournalError> {
     let mut heads = Heads::default();
     let mut scan = Scanner::new(log_dir.to_owned(), from).until(Position { segment: end.segment, offset: 0 });
@@ -321,7 +321,7 @@ fn read_heads(log_dir: &Path, from: Position, end: Position) -> Result<Heads, Jo
     Ok(heads)
 }
 
-/// Makes the directories that are missing, and their names durable before the first record rests on them.
+/// Creates missing directories and syncs their entries before any record depends on them.
 fn create_directories(log_dir: &Path, media: &dyn Media) -> Result<(), JournalError> {
     if segment::holds_records(log_dir) {
         return Ok(());
@@ -330,7 +330,7 @@ fn create_directories(log_dir: &Path, media: &dyn Media) -> Result<(), JournalEr
     for path in missing.iter().rev() {
         match media.create_dir(path) {
             Ok(()) => {}
-            // Another command came first.
+            // Another process created it first.
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             Err(error) => return Err(JournalError::refused("creating", path, error)),
         }
@@ -338,18 +338,18 @@ fn create_directories(log_dir: &Path, media: &dyn Media) -> Result<(), JournalEr
     sync_names(log_dir, media)
 }
 
-/// Makes a directory's name durable, and those above it: a worker may have died after it made any of them.
+/// Syncs the entries of a directory and its ancestors: a worker may have died after creating any of them.
 fn sync_names(log_dir: &Path, media: &dyn Media) -> Result<(), JournalError> {
     let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).map_err(|e| JournalError::io("reading", path, e));
     let home = device(log_dir)?;
     for path in log_dir.ancestors().skip(1).map(within) {
-        // A mount point was not made here, and its file system may not know how to sync.
+        // We did not create a mount point, and its file system may not support sync.
         if device(path)? != home {
             break;
         }
         match media.sync_dir(path) {
             Ok(()) => {}
-            // Nor was what its owner lets nobody read.
+            // Nor did we create an unreadable directory.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => break,
             Err(source) => return Err(JournalError::SyncFailed { path: path.to_owned(), source }),
         }

@@ -6,7 +6,7 @@ use crate::event::Event;
 use crate::ids::RunId;
 use crate::time::Timestamp;
 
-/// Is told a journal's records in order, and finds the runs that ended in time and hold no temporary change.
+/// Consumes records in order, and finds runs that ended before the cutoff and hold no temporary change.
 pub(super) struct Expiry {
     ended_before: Timestamp,
     ended: HashSet<RunId>,
@@ -18,7 +18,7 @@ impl Expiry {
         Self { ended_before, ended: HashSet::new(), held: HashSet::new() }
     }
 
-    /// Takes in a record's header; a run's last one counts.
+    /// Applies a record's header; a run's last one wins.
     pub(super) fn header(&mut self, run: RunId, at: Timestamp, ends_run: bool) {
         if ends_run && at < self.ended_before {
             self.ended.insert(run);

@@ -23,7 +23,6 @@ const LAST_OF_COMMIT: u8 = 1;
 const ENDS_RUN: u8 = 2;
 const CODEC_JSON: u8 = 1;
 
-/// A record's header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct FrameHeader {
     pub(crate) length: u32,
@@ -46,23 +45,23 @@ impl FrameHeader {
         FRAME_HEADER_BYTES + self.length as usize
     }
 
-    /// The number that the record after this one carries as its commit.
+    /// The commit number of the next record.
     pub(crate) fn next_commit(&self) -> u64 {
         self.commit + u64::from(self.last_of_commit)
     }
 
-    /// The flags as they stand in the record.
+    /// The flags as stored.
     pub(crate) fn flags(&self) -> u8 {
         let last = if self.last_of_commit { LAST_OF_COMMIT } else { 0 };
         last | if self.ends_run { ENDS_RUN } else { 0 }
     }
 
-    /// What flags mean: last of its commit, ends its run; `None` if this format does not have them.
+    /// Decodes the flags as (ends commit, ends run); `None` for unknown flags.
     pub(crate) fn read_flags(flags: u8) -> Option<(bool, bool)> {
         (flags & !(LAST_OF_COMMIT | ENDS_RUN) == 0).then_some((flags & LAST_OF_COMMIT != 0, flags & ENDS_RUN != 0))
     }
 
-    /// The hash of the whole record that this header makes of a payload.
+    /// The hash of the record made of this header and `payload`.
     pub(crate) fn hash_with(&self, payload: &[u8]) -> Result<RecordHash, CodecError> {
         let mut frame = vec![0; FRAME_HEADER_BYTES];
         frame.extend_from_slice(payload);
@@ -70,7 +69,7 @@ impl FrameHeader {
         Ok(hash(&frame))
     }
 
-    /// Writes the header in front of the payload that stands in `frame` already, and its checksum.
+    /// Writes the header and checksum in front of the payload already in `frame`.
     pub(crate) fn seal(&self, frame: &mut [u8]) -> Result<(), CodecError> {
         let layout: Layout = (
             (self.length, 0, self.global),
@@ -84,7 +83,7 @@ impl FrameHeader {
         Ok(())
     }
 
-    /// Reads the fields from their places in [`Layout`]; the codec would take as long as the checksum.
+    /// Reads the fields at their [`Layout`] offsets; the codec would take as long as the checksum.
     #[inline]
     fn decode(bytes: &[u8]) -> Result<Self, FrameCheck> {
         let (global, seq, commit) = (le_u64(bytes, 8), le_u64(bytes, 32), le_u64(bytes, 48));
@@ -110,19 +109,18 @@ impl FrameHeader {
     }
 }
 
-/// What stands at the beginning of some bytes.
+/// The result of parsing a record at the start of a buffer.
 pub(crate) enum FrameCheck {
-    /// A record that is whole and has its checksum.
+    /// A complete record with a valid checksum.
     Whole(FrameHeader),
-    /// Too few bytes for the record; it needs so many.
+    /// Incomplete; holds the number of bytes the record needs.
     Short(usize),
     /// Not a record.
     Bad(String),
-    /// A whole record with its checksum, of a kind that only a newer windlass writes.
+    /// A valid record of a kind that only a newer windlass writes.
     Newer {
-        /// Its number.
         global: u64,
-        /// What is new about it.
+        /// The unsupported feature.
         detail: String,
     },
 }
@@ -149,13 +147,13 @@ pub(crate) fn check(bytes: &[u8]) -> FrameCheck {
     }
 }
 
-/// What the bytes of a record's header say, before its checksum is known to be right.
+/// Header fields read before the checksum is verified.
 pub(crate) struct UncheckedHeader {
     pub(crate) global: u64,
     pub(crate) commit: u64,
 }
 
-/// A look at what may be a header; `None` if it is none, whatever its checksum.
+/// Peeks at a possible header, ignoring the checksum; `None` if it is not one.
 pub(crate) fn peek(bytes: &[u8]) -> Option<UncheckedHeader> {
     let header = bytes.get(..FRAME_HEADER_BYTES)?;
     let possible =
@@ -168,7 +166,7 @@ pub(crate) fn hash(frame: &[u8]) -> RecordHash {
     *blake3::hash(frame).as_bytes()
 }
 
-/// The name of the event that a whole frame holds, as it stands there; two events of one kind have the same.
+/// The raw event name in a complete frame; equal for events of one kind.
 pub(crate) fn kind(frame: &[u8]) -> &[u8] {
     let payload = frame.get(FRAME_HEADER_BYTES..).unwrap_or_default();
     payload.split(|byte| *byte == b'"').nth(1).unwrap_or_default()
@@ -188,13 +186,13 @@ pub(crate) enum DecodeFailure {
     Malformed(String),
 }
 
-/// The record that a whole frame of a segment of that format holds.
+/// Decodes a complete frame in the given format.
 pub(crate) fn record(header: &FrameHeader, frame: &[u8], format: JournalFormat) -> Result<Record, DecodeFailure> {
     let event = event(&frame[FRAME_HEADER_BYTES..], format)?;
     Ok(Record { global: header.global, run: header.run, seq: header.seq, at: header.at, event })
 }
 
-/// The event that a payload of that format holds.
+/// Decodes a payload in the given format.
 pub(crate) fn event(payload: &[u8], format: JournalFormat) -> Result<Event, DecodeFailure> {
     // Checked once as a whole, so that serde_json need not check each string.
     let text = std::str::from_utf8(payload).map_err(|error| DecodeFailure::Malformed(error.to_string()))?;
@@ -204,7 +202,7 @@ pub(crate) fn event(payload: &[u8], format: JournalFormat) -> Result<Event, Deco
     }
     serde_json::from_str(&text).map_err(|error| {
         let error = error.to_string();
-        // serde's own words, frozen by a test; the tag alone could not name a variant inside an event.
+        // Relies on serde's message, pinned by a test. The tag alone can't identify a nested variant.
         match error.strip_prefix("unknown variant `").and_then(|rest| rest.split_once('`')) {
             Some((name, _)) => DecodeFailure::Unknown(name.to_owned()),
             None => DecodeFailure::Malformed(error),

@@ -1,4 +1,4 @@
-//! Tells a reader without the lock that a prune or a repair has replaced the log.
+//! Lets a reader without the lock detect that a prune or repair replaced the log.
 
 use std::fs::{self, File, Metadata};
 use std::io;
@@ -37,7 +37,7 @@ impl LogGeneration {
     }
 }
 
-/// Repeats `read` until the log was not replaced while it ran.
+/// Retries `read` until it finishes without the log being replaced.
 pub(super) fn undisturbed<T>(log_dir: &Path, mut read: impl FnMut() -> T) -> T {
     loop {
         let generation = LogGeneration::of(log_dir);

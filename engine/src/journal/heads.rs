@@ -1,4 +1,4 @@
-//! Where each run stands: kept in memory by the worker, and checked against the records that it is made from.
+//! Each run's log position: kept in memory by the worker and validated against the records.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::ids::RunId;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Head {
     pub(crate) run: RunId,
-    /// Where the first record that was seen begins.
+    /// The position of the first record read.
     pub(crate) first: Position,
     pub(crate) first_global: u64,
     /// 1, unless only a part of the log was read.
@@ -32,12 +32,12 @@ impl Heads {
         self.by_run.get(&run)
     }
 
-    /// The place that the run's next event must take.
+    /// The sequence number of the run's next event.
     pub(crate) fn next_seq(&self, run: RunId) -> u64 {
         self.by_run.get(&run).map_or(1, |head| head.last_seq + 1)
     }
 
-    /// Takes in the next record of the log; refuses one that leaves a gap in its run.
+    /// Applies the next log record; rejects one that leaves a gap in its run.
     pub(crate) fn absorb(&mut self, header: &FrameHeader, at: Position) -> Result<(), String> {
         match self.by_run.get_mut(&header.run) {
             Some(head) if header.seq == head.last_seq + 1 => {
@@ -63,7 +63,7 @@ impl Heads {
         }
     }
 
-    /// Takes in an event that was just appended in its right place.
+    /// Applies an event that was just appended in sequence.
     pub(crate) fn advance(&mut self, event: &NewEvent, global: u64, at: Position) {
         let (run, seq, ended) = (event.run, event.seq, event.event.ends_run());
         let head =
@@ -72,7 +72,7 @@ impl Heads {
         head.ended = ended;
     }
 
-    /// Adds what an earlier part of the log says; the parts may overlap.
+    /// Merges heads from an earlier part of the log; the parts may overlap.
     pub(crate) fn extend_back(&mut self, earlier: impl IntoIterator<Item = Head>) {
         for old in earlier {
             self.by_run

@@ -1,4 +1,4 @@
-//! The journal's own name: who it is to a cluster, to a mirror, to another machine.
+//! The id by which clusters, replicas and other machines know a journal.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::{JournalError, private};
 
-/// Names a journal; made once, and kept by whoever copies the directory.
+/// Identifies a journal. Generated once; copies of the directory keep it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct JournalId(Uuid);
@@ -39,11 +39,11 @@ impl FromStr for JournalId {
 /// The name of the file in the journal's directory.
 const FILE: &str = "journal.id";
 
-/// A uuid and a newline are 37 bytes; what is longer is not ours.
+/// A uuid and a newline are 37 bytes; a longer file is not ours.
 const LONGEST: u64 = 64;
 
 impl JournalId {
-    /// Reads the name of the journal in a directory, without its lock; `None` if it was never opened for writing.
+    /// Reads a journal's id without locking; `None` if it was never opened for writing.
     pub fn read(dir: &Path) -> Result<Option<Self>, JournalError> {
         let path = dir.join(FILE);
         let mut text = String::new();
@@ -55,14 +55,14 @@ impl JournalId {
         }
     }
 
-    /// The name of the journal, which is given one if it has none. Only for whoever holds the lock.
+    /// Returns the journal's id, creating it if missing. The caller must hold the lock.
     pub(super) fn ensure(dir: &Path) -> Result<Self, JournalError> {
         if let Some(id) = Self::read(dir)? {
             return Ok(id);
         }
         let id = Self(Uuid::now_v7());
         let (path, draft) = (dir.join(FILE), dir.join("journal.id.new"));
-        // Renamed when it is whole: a name that was told to a cluster must not change because of a crash.
+        // Write, then rename: an id known to a cluster must not change after a crash.
         write_synced(&draft, &format!("{id}\n"))
             .and_then(|()| fs::rename(&draft, &path))
             .and_then(|()| File::open(dir)?.sync_all())

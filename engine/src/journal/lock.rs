@@ -1,4 +1,4 @@
-//! The worker's lock, and the count of its starts.
+//! The worker's lock and start counter.
 
 use std::fs::{File, TryLockError};
 use std::io::{self, Read, Write};
@@ -8,13 +8,13 @@ use super::media::Media;
 use super::{JournalError, LockOwner, private};
 use crate::time::Timestamp;
 
-/// Held while a worker lives; the system takes it back when the process dies.
+/// Held for the worker's lifetime; the OS releases it when the process dies.
 pub(crate) struct WorkerLock {
     _file: File,
 }
 
 impl WorkerLock {
-    /// Takes the lock and writes down who has it, or tells who had it first.
+    /// Acquires the lock and records its owner, or reports the current owner.
     pub(crate) fn take(dir: &Path, now: Timestamp) -> Result<Self, JournalError> {
         let path = dir.join("worker.lock");
         let mut file = private::options()
@@ -33,7 +33,7 @@ impl WorkerLock {
         serde_json::to_vec(&owner)
             .map_err(io::Error::from)
             .and_then(|text| {
-                // Emptying it first would free its block, which waits for the disk.
+                // Truncating first would free its block, which waits for the disk.
                 file.write_all(&text)?;
                 file.set_len(text.len() as u64)
             })
@@ -42,7 +42,7 @@ impl WorkerLock {
     }
 }
 
-/// Who wrote the lock file; its owner may not have come to it yet.
+/// Reads the lock's owner, which may not be written yet.
 fn owner(file: &mut File) -> LockOwner {
     let mut text = String::new();
     let read = file.take(4096).read_to_string(&mut text).ok();
@@ -57,11 +57,11 @@ fn host() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
-/// Counts this start: one more than the file says, or than the log's last record if that says more.
+/// Increments the start counter, from the higher of the file and the log's last record.
 pub(crate) fn next_incarnation(dir: &Path, last_recorded: u32, media: &dyn Media) -> Result<u32, JournalError> {
     let path = dir.join("incarnation");
     let mut text = String::new();
-    // A file that can't be read or does not have its checksum counts as absent: the log knows better.
+    // An unreadable or corrupt file counts as absent; fall back to the log.
     let counted = match File::open(&path).and_then(|file| file.take(64).read_to_string(&mut text)) {
         Ok(_) => parse_incarnation(&text).unwrap_or(0),
         Err(_) => 0,

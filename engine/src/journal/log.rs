@@ -1,4 +1,4 @@
-//! The log, open for writing. What it promises and why: docs/journal.md.
+//! The log, open for writing. Guarantees and rationale: docs/journal.md.
 
 mod rewrite;
 
@@ -24,7 +24,7 @@ pub(crate) struct Log {
     incarnation: u32,
     file: Box<dyn MediaFile>,
     end: Position,
-    /// Whether the segment at hand is of an older format, so that nothing may go into it.
+    /// Whether the current segment has an older format and must not be appended to.
     outdated: bool,
     next: NextRecord,
     buffer: Vec<u8>,
@@ -32,7 +32,7 @@ pub(crate) struct Log {
     poison: Option<(io::ErrorKind, String)>,
 }
 
-/// What the next record will carry.
+/// Header values for the next record.
 #[derive(Clone, Copy)]
 struct NextRecord {
     global: u64,
@@ -40,7 +40,6 @@ struct NextRecord {
     prev: RecordHash,
 }
 
-/// What opening the log found.
 pub(crate) struct OpenedLog {
     pub(crate) log: Log,
     /// The runs that have records in the last segment.
@@ -50,7 +49,7 @@ pub(crate) struct OpenedLog {
     pub(crate) cut: Option<RecoveryNote>,
 }
 
-/// How much was appended and is durable.
+/// The durable end of the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Durable {
     /// The last record.
@@ -61,7 +60,7 @@ pub(crate) struct Durable {
 }
 
 impl Log {
-    /// Opens the log, or creates it, and cuts off what a crash left half-written.
+    /// Opens or creates the log, and truncates any torn tail.
     pub(crate) fn open(log_dir: PathBuf, media: Arc<dyn Media>, segment_bytes: u64) -> Result<OpenedLog, JournalError> {
         Self::open_with(log_dir, media, segment_bytes, None)
     }
@@ -90,7 +89,7 @@ impl Log {
         let mut tail = seen.filter(|seen| seen.is_current(last)).map_or_else(|| Tail::read(log_dir.clone(), last), Ok)?;
         let mut cut = None;
         if tail.scan.position().offset == 0 {
-            // The header never became whole: forget the file. The segment before it had been synced as a whole.
+            // The header is incomplete, so discard the file. The previous segment was fully synced.
             cut = tail.cut();
             let path = segment::path(&log_dir, last);
             media.remove(&path).map_err(|e| JournalError::io("removing", &path, e))?;
@@ -113,8 +112,7 @@ impl Log {
             file.truncate(end.offset).map_err(|e| JournalError::refused("cutting", &path, e))?;
             cut = Some(note);
         }
-        // A sync may have failed that covered these bytes: then the system shows what is not on disk and calls it clean, and
-        // only writing it again makes the next sync mean it. Docs: docs/journal.md, "Reopening".
+        // After a failed sync, the kernel may mark these bytes clean although they are not on disk. Rewrite them so the next sync covers them. See docs/journal.md, "Reopening".
         file.write_all_at(&tail.unproven()?, tail.unproven_from).map_err(|e| JournalError::refused("writing", &path, e))?;
         file.sync_data().map_err(|source| JournalError::SyncFailed { path: log_dir.clone(), source })?;
         let log = Self {
@@ -153,7 +151,7 @@ impl Log {
         Ok(OpenedLog { log, heads: Heads::default(), incarnation: 0, cut: None })
     }
 
-    /// Sets which start of a worker the records are marked with.
+    /// Sets the worker incarnation stamped on new records.
     pub(crate) fn set_incarnation(&mut self, incarnation: u32) {
         self.incarnation = incarnation;
     }
@@ -162,7 +160,7 @@ impl Log {
         Durable { global: self.next.global - 1, hash: self.next.prev, end: self.end }
     }
 
-    /// Makes the events durable in one commit; answers where each of them begins.
+    /// Makes the events durable in one commit and returns their positions.
     pub(crate) fn append(&mut self, events: &[NewEvent]) -> Result<impl Iterator<Item = (u64, Position)> + '_, JournalError> {
         self.check_poison()?;
         let after = self.encode(events)?;
@@ -234,7 +232,7 @@ impl Log {
         JournalError::io("encoding an event for", &self.dir, error)
     }
 
-    /// Takes back what a failed write left, so that the next append may succeed.
+    /// Rolls back a failed write, so that the next append can succeed.
     fn undo_write(&mut self, error: io::Error) -> JournalError {
         // Synced, so that a crash in the next commit can't mix its blocks with those of this one.
         if let Err(error) = self.file.truncate(self.end.offset).and_then(|()| self.file.sync_data()) {
@@ -252,7 +250,7 @@ impl Log {
             }
             Err(JournalError::SyncFailed { source, .. }) => Err(self.poisoned_by(&source)),
             Err(refused) => {
-                // A leftover would stand in the way of the next try and make this segment look sealed, after a crash too.
+                // A leftover file would block a retry and make this segment look sealed, even after a crash.
                 let path = segment::path(&self.dir, segment);
                 if path.exists()
                     && let Err(error) = self.media.remove(&path).and_then(|()| self.media.sync_dir(&self.dir))
@@ -289,7 +287,7 @@ pub(super) struct Tail {
     heads: Heads,
     /// Where the last record begins, and its header.
     last: Option<(Position, FrameHeader)>,
-    /// Where the last commit begins, or the header if there is none: nothing was written later that proves it synced.
+    /// The start of the last commit, or of the header if there is none. No later write proves it was synced.
     unproven_from: u64,
     log_dir: PathBuf,
 }
@@ -321,7 +319,7 @@ impl Tail {
         Ok(Self { scan, heads, last, unproven_from, log_dir })
     }
 
-    /// Whether the log still ends, cleanly, with the same record. Its header has the hash of the one before, and so of all.
+    /// Whether the log still ends cleanly with the same record, whose header chains to all earlier ones.
     fn is_current(&self, last_segment: u64) -> bool {
         let Some((at, header)) = self.last else { return false };
         let mut again = Scanner::new(self.log_dir.clone(), at);
@@ -334,7 +332,7 @@ impl Tail {
             && again.position() == self.scan.position()
     }
 
-    /// The bytes from [`Tail::unproven_from`] to the end of what is good.
+    /// The bytes from [`Tail::unproven_from`] to the end of the valid records.
     fn unproven(&self) -> Result<Vec<u8>, JournalError> {
         let end = self.scan.position();
         let path = segment::path(&self.log_dir, end.segment);
@@ -365,7 +363,7 @@ impl Tail {
     }
 }
 
-/// Which start of a worker wrote the last record. The last segment may have none, and so may one of an older format before it.
+/// The incarnation of the last record. The last segment may be empty, as may an older-format one before it.
 fn last_incarnation(log_dir: &Path, tail: &Tail) -> Result<u32, JournalError> {
     let (mut last, mut segment) = (tail.last, tail.scan.position().segment);
     while last.is_none() && segment > 1 {

@@ -1,4 +1,4 @@
-//! Every file operation that the journal's promise rests on, so that a faulty disk can stand in for the real one.
+//! The file operations that durability depends on, abstracted for fault injection.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,10 +12,10 @@ use super::private;
 
 /// Where the journal's files are written.
 pub trait Media: Send + Sync + 'static {
-    /// Makes a directory for its owner alone; one that is there already is an error.
+    /// Creates an owner-only directory; fails if it exists.
     fn create_dir(&self, path: &Path) -> io::Result<()>;
 
-    /// Makes a new file, readable by its owner alone, open for writing.
+    /// Creates an owner-only file, open for writing.
     fn create(&self, path: &Path) -> io::Result<Box<dyn MediaFile>>;
 
     /// Opens an existing file for writing.
@@ -24,10 +24,10 @@ pub trait Media: Send + Sync + 'static {
     /// Removes a file.
     fn remove(&self, path: &Path) -> io::Result<()>;
 
-    /// Makes the names in a directory durable.
+    /// Makes a directory's entries durable.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
 
-    /// Gives two directories each other's name in one step; by default on the machine's file system.
+    /// Swaps two directories atomically. Defaults to the real file system.
     fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
         renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE).map_err(|errno| match errno {
             Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP => {
@@ -37,7 +37,7 @@ pub trait Media: Send + Sync + 'static {
         })
     }
 
-    /// Removes a directory and what is in it; by default on the machine's file system.
+    /// Removes a directory and its contents. Defaults to the real file system.
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
         fs::remove_dir_all(path)
     }
@@ -45,17 +45,17 @@ pub trait Media: Send + Sync + 'static {
 
 /// A file of the journal, open for writing.
 pub trait MediaFile: Send {
-    /// Writes all the bytes at a place; not durable until [`MediaFile::sync_data`].
+    /// Writes all bytes at an offset; not durable until [`MediaFile::sync_data`].
     fn write_all_at(&mut self, bytes: &[u8], offset: u64) -> io::Result<()>;
 
     /// Makes the data and the length durable (`fdatasync`).
     fn sync_data(&mut self) -> io::Result<()>;
 
-    /// Cuts the file to a length.
+    /// Truncates the file to `length` bytes.
     fn truncate(&mut self, length: u64) -> io::Result<()>;
 }
 
-/// The machine's file system.
+/// The real file system.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FileSystem;
 

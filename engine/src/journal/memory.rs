@@ -52,7 +52,7 @@ impl MemoryJournal {
         Self { history: Arc::new(Mutex::new(history)), incarnation: 0 }.reopen()
     }
 
-    /// Another handle on the same history, as a worker's next start gets it; the crash point is lifted.
+    /// A new handle on the same history, as after a worker restart. Clears the crash point.
     #[must_use]
     pub fn reopen(&self) -> Self {
         let mut history = self.lock();
@@ -63,7 +63,7 @@ impl MemoryJournal {
         Self { history: Arc::clone(&self.history), incarnation }
     }
 
-    /// Lets so many more appends succeed; the next one is dropped and it and all later ones are refused.
+    /// Lets `appends` more appends succeed; all later ones are dropped and fail.
     pub fn fail_after(&self, appends: u64) {
         let mut history = self.lock();
         history.fail_at = Some(history.appends + appends);
@@ -80,7 +80,7 @@ impl MemoryJournal {
     }
 
     fn lock(&self) -> MutexGuard<'_, History> {
-        // A test that panicked while it held the lock has failed already; the others may look.
+        // A test that panicked with the lock held has already failed; others may still read.
         self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,4 +1,4 @@
-//! The journal: an append-only log that is the truth, and a sled store derived from it. Format: docs/journal.md.
+//! The journal: an append-only log as the source of truth, and a sled store derived from it. Format: docs/journal.md.
 
 mod coded;
 mod disk;
@@ -54,36 +54,35 @@ use crate::time::Timestamp;
 pub struct JournalFormat(pub u32);
 
 impl JournalFormat {
-    /// What this build writes, and the newest that it reads.
+    /// The format this build writes, and the newest it reads.
     pub const CURRENT: Self = Self(1);
 }
 
-/// A durable history of runs. One worker writes it; the promise is that what `append` accepted survives a power cut.
+/// A durable history of runs, with a single writer. Anything `append` accepted survives a power cut.
 pub trait Journal: Send {
-    /// Makes the events durable, all in one commit and one sync, in the order given.
+    /// Makes the events durable, in order, with one commit and one sync.
     ///
-    /// Each event's `seq` must be the next of its run, else nothing is written and the answer is
-    /// [`JournalError::Conflict`]. After [`JournalError::SyncFailed`] the journal refuses every further append.
+    /// Each event's `seq` must be the next in its run; otherwise this writes nothing and returns [`JournalError::Conflict`]. After [`JournalError::SyncFailed`] all further appends fail.
     fn append(&mut self, events: &[NewEvent]) -> Result<(), JournalError>;
 
     /// The runs, oldest first.
     fn runs(&mut self) -> Result<Vec<RunHead>, JournalError>;
 
-    /// Hands a run's records to `each`, in order, until it breaks off; an unknown run has none.
+    /// Passes a run's records to `each`, in order, until it breaks. An unknown run has none.
     fn replay(&mut self, run: RunId, each: &mut dyn FnMut(Record) -> std::ops::ControlFlow<()>) -> Result<(), JournalError>;
 
-    /// Adds to the bounded operational stream: not synced, never replayed, lost without harm.
+    /// Adds to the bounded operational stream: not synced, never replayed, safe to lose.
     fn note(&mut self, note: OperationalNote);
 
     /// The operational stream of a run, oldest first.
     fn notes(&mut self, run: RunId) -> Vec<OperationalNote>;
 
-    /// Counts the times that this journal was opened for writing, from 1; names a worker's start.
+    /// How often this journal was opened for writing, from 1. Identifies a worker start.
     fn incarnation(&self) -> u64;
 
-    /// What opening had to repair, for the operator.
+    /// The repairs made on opening, for the operator.
     ///
-    /// The store is opened when it is first needed or the log grows. This needs it and waits, so ask when the runs are under way.
+    /// The store opens on first use or when the log grows. This call waits for it, so make it once the runs are in progress.
     fn recovery(&self) -> &[RecoveryNote];
 
     /// How many bytes an event takes as this journal stores it; more than [`MAX_PAYLOAD_BYTES`] are refused.
@@ -111,23 +110,23 @@ pub trait Journal: Send {
         Err(JournalError::io("pruning", Path::new("this journal"), std::io::ErrorKind::Unsupported.into()))
     }
 
-    /// Flushes what is derived and gives the lock back. Dropping the journal does the same, but can't tell.
+    /// Flushes derived data and releases the lock. Dropping does the same, but can't report errors.
     fn close(self: Box<Self>) -> Result<(), JournalError>;
 }
 
 /// What [`Journal::prune`] deleted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct Pruned {
-    /// How many runs.
+    /// The number of runs deleted.
     pub runs: u64,
-    /// How many events these had.
+    /// The number of events deleted.
     pub events: u64,
 }
 
-/// Where a run stands, without its history.
+/// A run's latest position, without its history.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RunHead {
-    /// Which run.
+    /// The run's id.
     pub run: RunId,
     /// The position of its last event.
     pub last_seq: u64,
@@ -140,18 +139,18 @@ pub struct RunHead {
 pub struct OperationalNote {
     /// The run it belongs to.
     pub run: RunId,
-    /// When.
+    /// When the note was made.
     pub at: Timestamp,
     /// The command it belongs to, if any.
     pub command: Option<crate::ids::CommandId>,
-    /// What.
+    /// The note's message.
     pub text: String,
 }
 
-/// What opening a journal had to repair.
+/// A repair made while opening a journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RecoveryNote {
-    /// The log ended in a record that was never acknowledged; it was cut off.
+    /// An unacknowledged record at the end of the log was truncated.
     TailCut {
         /// The segment file.
         segment: PathBuf,
@@ -171,75 +170,75 @@ pub enum RecoveryNote {
     },
     /// The store can't be used, nor rebuilt; runs are read from the log.
     StoreLost {
-        /// Why.
+        /// Why the store is unusable.
         reason: String,
     },
-    /// The store lacked the last records and was given them.
+    /// The store was behind the log and caught up.
     StoreCaughtUp {
-        /// How many.
+        /// The number of records applied.
         records: u64,
     },
 }
 
-/// Why the journal could not do what was asked.
+/// Why a journal operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
-    /// Another event has that place; two writers, or a bug.
+    /// The sequence number is taken: two writers, or a bug.
     #[error("run {run:#}: event {expected} can't be written, the next free number is {found}")]
     Conflict {
-        /// Which run.
+        /// The event's run.
         run: RunId,
-        /// The place that the event was to take.
+        /// The event's sequence number.
         expected: u64,
-        /// The place that is free.
+        /// The run's next free sequence number.
         found: u64,
     },
     /// The log is damaged before its tail. Everything before the record is readable.
     #[error("the journal is damaged at record {record} ({segment}, byte {offset}): {detail}")]
     Corrupt {
-        /// The first record that is not good, counted from 1.
+        /// The first damaged record, counted from 1.
         record: u64,
         /// The segment file's name.
         segment: String,
-        /// Where in the file it begins.
+        /// The record's byte offset in the file.
         offset: u64,
-        /// What is wrong with it.
+        /// A description of the damage.
         detail: String,
     },
     /// A newer windlass wrote this journal.
     #[error("the journal has format {found}; this windlass supports formats up to {known}")]
     NewerFormat {
-        /// The journal's.
+        /// The journal's format.
         found: u32,
-        /// This build's.
+        /// The newest format this build reads.
         known: u32,
     },
     /// A record of a kind that this build does not know; nothing is damaged.
     #[error("record {record} has {detail}, which this windlass does not know; a newer version wrote it")]
     NewerRecord {
-        /// Where it stands.
+        /// The record's number.
         record: u64,
-        /// What is new about it.
+        /// The unsupported feature.
         detail: String,
     },
     /// An event that this build does not know; nothing is damaged.
     #[error("record {record} is an event {name:?}, which this windlass does not know; a newer version wrote it")]
     UnknownEvent {
-        /// The variant.
+        /// The variant's name.
         name: String,
-        /// Where it stands.
+        /// The record's number.
         record: u64,
     },
     /// An event is larger than a record may be; nothing was written.
     #[error("run {run:#}: event {seq} has {bytes} bytes, over the limit of {limit}")]
     TooLarge {
-        /// Which run.
+        /// The event's run.
         run: RunId,
-        /// The place that the event was to take.
+        /// The event's sequence number.
         seq: u64,
-        /// Its size.
+        /// The event's size.
         bytes: usize,
-        /// The largest size.
+        /// The maximum size in bytes.
         limit: usize,
     },
     /// The disk is full; nothing was acknowledged.
@@ -248,40 +247,40 @@ pub enum JournalError {
         /// The file or directory that could not be written.
         path: PathBuf,
     },
-    /// A sync failed: what it covered may or may not be on disk, so this worker must not go on.
+    /// A sync failed. The data may or may not be on disk, so this worker must stop.
     #[error("syncing the journal at {path} failed: {source}")]
     SyncFailed {
         /// The journal's directory.
         path: PathBuf,
-        /// The system's answer.
+        /// The OS error.
         source: std::io::Error,
     },
-    /// Another worker has the journal.
+    /// Another worker holds the journal lock.
     #[error("another worker is using this journal: {owner}")]
     Locked {
-        /// Who.
+        /// The lock's holder.
         owner: LockOwner,
     },
-    /// The file that holds the journal's name holds something else.
+    /// The journal's id file is invalid.
     #[error("{path} does not contain a journal id")]
     BadIdentity {
-        /// The file.
+        /// The id file.
         path: PathBuf,
     },
     /// There is no journal there.
     #[error("there is no journal at {path}")]
     Missing {
-        /// The directory.
+        /// The expected journal directory.
         path: PathBuf,
     },
-    /// The system refused something.
+    /// An I/O operation failed.
     #[error("{action} {path}: {source}")]
     Io {
-        /// What was being done: `opening`, `reading`.
+        /// The failed operation: `opening`, `reading`.
         action: &'static str,
-        /// With which file.
+        /// The affected file.
         path: PathBuf,
-        /// The system's answer.
+        /// The OS error.
         source: std::io::Error,
     },
 }
@@ -291,7 +290,7 @@ impl JournalError {
         Self::Io { action, path: path.to_owned(), source }
     }
 
-    /// The system refused to write; a full disk is told apart, because there the next step is another.
+    /// Wraps a write error. A full disk has its own variant, because the fix differs.
     fn refused(action: &'static str, path: &Path, source: std::io::Error) -> Self {
         if matches!(source.kind(), std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded) {
             return Self::NoSpace { path: path.to_owned() };

@@ -1,4 +1,4 @@
-//! Knowing the journal of a newer windlass before anything in it is touched: not its lock, not its store.
+//! Detects a newer version's journal before touching anything, including its lock and store.
 
 use std::path::Path;
 
@@ -7,10 +7,9 @@ use super::frame;
 use super::log::Tail;
 use super::segment;
 
-/// Refuses a journal that a newer windlass wrote; one that is not there is not. Takes no lock and changes nothing.
+/// Refuses a journal written by a newer windlass; a missing one passes. Takes no lock and changes nothing.
 ///
-/// Looks at the format of each segment and at the records of the last one: what a newer windlass wrote last stands there.
-/// Damage is not its business.
+/// Checks each segment's format and the last segment's records, where a newer version's latest writes would be. Ignores damage.
 ///
 /// # Errors
 /// [`JournalError::NewerFormat`], [`JournalError::NewerRecord`] or [`JournalError::UnknownEvent`].
@@ -26,7 +25,7 @@ pub(super) fn read_unless_newer(dir: &Path) -> Result<Option<Tail>, JournalError
     let mut known: Vec<Vec<u8>> = Vec::new();
     let tail = Tail::read_with(log_dir, last, |scan| {
         let payload = scan.payload();
-        // One of each kind tells of all; decoding every record would cost as much as replaying it.
+        // One record per kind is enough; decoding all would cost as much as a replay.
         if !known.iter().any(|kind| payload.starts_with(kind)) {
             match scan.record() {
                 Ok(_) => known.extend(frame::opening(payload).map(<[u8]>::to_vec)),
@@ -40,7 +39,7 @@ pub(super) fn read_unless_newer(dir: &Path) -> Result<Option<Tail>, JournalError
         Err(
             error @ (JournalError::NewerFormat { .. } | JournalError::NewerRecord { .. } | JournalError::UnknownEvent { .. }),
         ) => Err(error),
-        // Damage is left to whoever opens the journal.
+        // Damage is reported when the journal is opened.
         tail => Ok(tail.ok()),
     }
 }

@@ -1,4 +1,4 @@
-//! Files that are their owner's alone: no link is followed, and nothing is used that another user could have prepared.
+//! Owner-only files: never follows symlinks or uses anything another user could have planted.
 
 use std::fs::{self, File, Metadata, OpenOptions, Permissions};
 use std::io;
@@ -10,7 +10,7 @@ use rustix::process::{getegid, geteuid};
 
 use super::JournalError;
 
-/// What the engine keeps in a journal's directory. Other files there may be the user's own.
+/// The engine's entries in a journal directory. Other files may be the user's.
 const PARTS: [&str; 5] = ["log", "store", "journal.id", "incarnation", "worker.lock"];
 
 /// The `action` of a [`JournalError::Io`] with which [`check`] refuses a journal.
@@ -25,10 +25,10 @@ pub(crate) fn options() -> OpenOptions {
     options
 }
 
-/// Creates a file with mode 0600, or empties one of this user's and gives it that mode.
+/// Creates a file with mode 0600, or truncates one owned by this user and sets that mode.
 pub fn create(path: &Path) -> io::Result<File> {
     refuse_link(path)?;
-    // Only what was there is judged: a network file system may give a new file another owner.
+    // Check only existing files: a network file system may give a new file another owner.
     if let Ok(found) = fs::metadata(path) {
         refuse_foreign(&found)?;
     }
@@ -51,12 +51,12 @@ pub fn open_key(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Refuses a journal that another user owns or could change, or that has a link for one of its parts. One that does not exist passes.
+/// Refuses a journal that another user owns or could modify, or whose parts include a symlink. A missing one passes.
 ///
 /// Returns whether other users can read it. Changes nothing.
 pub fn check(dir: &Path) -> Result<bool, JournalError> {
     let refused = |path: &Path, error| JournalError::io(REFUSING, path, error);
-    // The directory was named by the user, who may reach it through a link. If it can't be read, opening it says why.
+    // The user named this directory, so it may be a symlink. If it is unreadable, opening it reports why.
     let Ok(top) = fs::metadata(dir) else { return Ok(false) };
     refuse_foreign(&top).and_then(|()| refuse_writable(&top)).map_err(|error| refused(dir, error))?;
     let mut parts: Vec<(PathBuf, bool)> = PARTS.iter().map(|name| (dir.join(name), others_may(&top, ENTER))).collect();
@@ -80,7 +80,7 @@ const READ: u32 = 0o4;
 const WRITE: u32 = 0o2;
 const ENTER: u32 = 0o1;
 
-/// Where each user has a group of their own, the usual umask gives that group every right.
+/// With per-user groups, the usual umask gives the group full access.
 fn others_may(found: &Metadata, right: u32) -> bool {
     let is_own_group = found.gid() == found.uid() && found.gid() == getegid().as_raw();
     found.mode() & right != 0 || (found.mode() & (right << 3) != 0 && !is_own_group)

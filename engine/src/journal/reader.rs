@@ -1,4 +1,4 @@
-//! Reads a journal without its lock, also while a worker writes it.
+//! Reads a journal without its lock, even while a worker writes it.
 
 use std::path::{Path, PathBuf};
 
@@ -22,7 +22,7 @@ pub struct JournalReader {
 pub struct ReadableRuns {
     /// The runs, oldest first.
     pub runs: Vec<RunHead>,
-    /// The damage behind which nothing was read.
+    /// The damage at which reading stopped.
     pub damage: Option<JournalError>,
 }
 
@@ -46,14 +46,14 @@ impl JournalReader {
         self.records_from(Position::START)
     }
 
-    /// Walks over the records as they stand in the log, from the first one on.
+    /// Scans the raw records from the start.
     pub(crate) fn scan(&self) -> Scanner {
         Scanner::new(self.log_dir.clone(), Position::START).within(LogGeneration::of(&self.log_dir))
     }
 
-    /// The records from a place on that [`Records::position`] gave.
+    /// The records starting at a position from [`Records::position`].
     ///
-    /// A prune makes positions meaningless. This reader then answers with an error; one opened afterwards can't tell.
+    /// A prune invalidates positions. This reader then returns an error; one opened afterwards can't detect it.
     pub fn records_from(&self, position: Position) -> Records {
         let scan = match position {
             Position::START => self.scan(),
@@ -92,8 +92,7 @@ impl JournalReader {
 
 /// An iterator over records, in constant memory.
 ///
-/// `None` is the end for now: asked again, it gives what was appended meanwhile. After an error it is over for good.
-/// A prune or a repair ends it with [`JournalError::Io`] of the kind `Interrupted`: read again from the start.
+/// After `None`, later calls yield newly appended records. An error ends it permanently. A prune or repair ends it with [`JournalError::Io`] of the kind `Interrupted`: read again from the start.
 pub struct Records {
     scan: Scanner,
     run: Option<RunId>,
@@ -101,7 +100,7 @@ pub struct Records {
 }
 
 impl Records {
-    /// Where the next record will be looked for.
+    /// The position of the next record.
     pub fn position(&self) -> Position {
         self.scan.position()
     }

@@ -24,10 +24,10 @@ use crate::time::Timestamp;
 
 mod directories;
 
-/// The name that a repair's pauses are signed with.
+/// The author recorded on a repair's pauses.
 const BY: &str = "windlass repair";
 
-/// What a repair finds before it changes anything.
+/// The result of examining a journal before a repair.
 pub enum Examined {
     /// Every record is good; there is nothing to repair.
     Sound(VerifyReport),
@@ -35,7 +35,7 @@ pub enum Examined {
     Damaged(Repair),
 }
 
-/// A damaged journal with its lock in hand. Nothing is changed until [`Repair::apply`].
+/// A locked, damaged journal. Nothing changes until [`Repair::apply`].
 #[must_use]
 pub struct Repair {
     dir: PathBuf,
@@ -43,12 +43,12 @@ pub struct Repair {
     _lock: WorkerLock,
 }
 
-/// What a journal loses by a repair.
+/// The data that a repair would drop.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Loss {
-    /// The first record that is not good; it goes, and all behind it.
+    /// The first damaged record. It and all later ones are dropped.
     pub damage: Damage,
-    /// How many records are good and stay.
+    /// The number of intact records kept.
     pub kept: u64,
     /// How many of the others can still be read one by one.
     pub readable: u64,
@@ -56,18 +56,18 @@ pub struct Loss {
     pub accounted: bool,
     /// The runs that lose events, or may, oldest first.
     pub runs: Vec<RunLoss>,
-    /// The latest incarnation among the records that go.
+    /// The latest incarnation among the dropped records.
     incarnation: u32,
 }
 
-/// What one run loses.
+/// The events that one run loses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RunLoss {
-    /// Which.
+    /// The run's id.
     pub run: RunId,
-    /// Its last event that stays; 0 if none does.
+    /// Its last kept event; 0 if none.
     pub last_good: u64,
-    /// Its last event that was seen behind the damage; `last_good` if none was.
+    /// Its last event found after the damage; `last_good` if none.
     pub last_seen: u64,
     /// Whether that event ended it.
     pub ended: bool,
@@ -76,7 +76,7 @@ pub struct RunLoss {
 /// A repair that was carried out.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Repaired {
-    /// Where the segment files from the damaged one on lie, as they were.
+    /// The directory with the original segment files, from the damaged one on.
     pub moved_to: PathBuf,
     /// The runs that were paused, oldest first.
     pub paused: Vec<RunId>,
@@ -90,7 +90,7 @@ pub fn examine(dir: &Path, now: Timestamp) -> Result<Examined, JournalError> {
     }
     super::private::check(dir)?;
     let lock = WorkerLock::take(dir, now)?;
-    // Once more: until now, a worker may have been writing.
+    // Verify again: a worker may have been writing until now.
     let (report, heads) = verified_heads(dir)?;
     let Some(damage) = report.damage.clone() else { return Ok(Examined::Sound(report)) };
     let loss = survey(&dir.join("log"), damage, report.records, &heads)?;
@@ -98,15 +98,14 @@ pub fn examine(dir: &Path, now: Timestamp) -> Result<Examined, JournalError> {
 }
 
 impl Repair {
-    /// What would be lost.
+    /// The data that the repair would drop.
     pub fn loss(&self) -> &Loss {
         &self.loss
     }
 
-    /// Keeps the good records, moves the segment files from the damaged one on aside, and pauses every run that lost events
-    /// or may have, so that none goes on before a person has compared it with its cluster.
+    /// Keeps the intact records and moves the damaged and later segments aside. Pauses every run that may have lost events, so that an operator first compares it with its cluster.
     ///
-    /// `asked_by` stands in the pauses' reason. After an error or a crash the log is either as it was or repaired.
+    /// `asked_by` appears in the pause reason. After an error or a crash, the log is either unchanged or repaired.
     pub fn apply(self, asked_by: &str, now: Timestamp) -> Result<Repaired, JournalError> {
         self.apply_with(&mut RealDirectories, asked_by, now)
     }
@@ -117,14 +116,14 @@ impl Repair {
         let moved_to = self.keep_the_rest(on, &log)?;
         let paused = self.stage(on, &log, &staged, &self.pauses(&moved_to, asked_by, now))?;
         on.sync(&self.dir)?;
-        // Until here the log is as it was; from here on it is repaired. There is nothing between.
+        // The atomic switch from the old log to the repaired one.
         on.exchange(&staged, &log)?;
         on.sync(&self.dir)?;
         on.remove(&staged)?;
         Ok(Repaired { moved_to, paused })
     }
 
-    /// Links the files from the damaged one on into a directory of their own, and writes down what can still be read of them.
+    /// Hard-links the damaged and later files into a separate directory, and dumps their readable records.
     fn keep_the_rest(&self, on: &mut dyn Directories, log: &Path) -> Result<PathBuf, JournalError> {
         let kept = damaged_dirs(&self.dir)?;
         let number = kept.last().map_or(1, |(number, _)| number + 1);
@@ -144,7 +143,7 @@ impl Repair {
         Ok(aside)
     }
 
-    /// Makes the log as it will be: what is good, and the pauses.
+    /// Builds the new log: the intact records plus the pauses.
     fn stage(
         &self,
         on: &mut dyn Directories,
@@ -199,7 +198,7 @@ impl Repair {
     }
 }
 
-/// Reads what stands behind the damage, to tell which runs lose events.
+/// Reads past the damage to find which runs lose events.
 fn survey(log: &Path, damage: Damage, kept: u64, heads: &Heads) -> Result<Loss, JournalError> {
     let mut seen: BTreeMap<RunId, RunLoss> = BTreeMap::new();
     let (mut readable, mut last_record, mut incarnation) = (0, kept, 0);
@@ -215,7 +214,7 @@ fn survey(log: &Path, damage: Damage, kept: u64, heads: &Heads) -> Result<Loss, 
         incarnation = incarnation.max(found.header.incarnation);
         Ok(())
     })?;
-    // Each record raises one run's last event by one. If those that were seen account for all records, no other run lost any.
+    // Each record advances one run by one event. If the runs found account for all records, no other run lost any.
     let lost = seen.values().try_fold(0_u64, |sum, lost| sum.checked_add(lost.last_seen - lost.last_good));
     let accounted = clean_end && lost == Some(last_record - kept) && !is_intact(log, &damage)?;
     let mut runs: Vec<RunLoss> = Vec::new();
@@ -227,13 +226,12 @@ fn survey(log: &Path, damage: Damage, kept: u64, heads: &Heads) -> Result<Loss, 
             None => runs.push(RunLoss { run, last_good, last_seen: last_good, ended: false }),
         }
     }
-    // Those that began behind the damage are left; one that ended before it can't have lost anything.
+    // Only runs that started after the damage remain; one that ended before it lost nothing.
     runs.extend(seen.into_values().filter(|lost| lost.last_good == 0));
     Ok(Loss { damage, kept, readable, accounted, runs, incarnation })
 }
 
-/// Whether what does not fit is whole: then it, or what stood before it, was put there or taken away, and what the records
-/// say of themselves accounts for nothing.
+/// Whether the offending data is itself intact. If so, something was inserted or removed, and the record numbers can't be trusted.
 fn is_intact(log: &Path, damage: &Damage) -> Result<bool, JournalError> {
     let path = log.join(&damage.segment);
     let file = match File::open(&path) {
@@ -252,7 +250,7 @@ fn is_intact(log: &Path, damage: &Damage) -> Result<bool, JournalError> {
 
 type RecordVisitor<'a> = &'a mut dyn FnMut(SalvagedRecord<'_>) -> Result<(), JournalError>;
 
-/// Hands over every whole record from the damage on that may be one behind it; answers whether the log ends in one.
+/// Visits every intact record that could follow the damage. Returns whether the log ends in one.
 fn search_behind(log: &Path, damage: &Damage, kept: u64, each: RecordVisitor<'_>) -> Result<bool, JournalError> {
     let from = segment::number(&damage.segment).unwrap_or(1);
     let mut files = Vec::new();
@@ -264,7 +262,7 @@ fn search_behind(log: &Path, damage: &Damage, kept: u64, each: RecordVisitor<'_>
         bytes += length;
         files.push((number, path, file, length));
     }
-    // No more records can stand there than that.
+    // Upper bound on the records that fit there.
     let last = kept + bytes / FRAME_HEADER_BYTES as u64 + 1;
     let mut clean_end = false;
     for (number, path, file, length) in &files {
@@ -281,7 +279,7 @@ fn search_behind(log: &Path, damage: &Damage, kept: u64, each: RecordVisitor<'_>
     Ok(clean_end)
 }
 
-/// One record as a line of `readable.jsonl`; what is no JSON is written as a text.
+/// Writes one record as a line of `readable.jsonl`; invalid JSON is written as a string.
 fn write_line(file: &mut impl Write, found: &SalvagedRecord<'_>) -> io::Result<()> {
     let FrameHeader { global, run, seq, at, .. } = found.header;
     let payload = &found.bytes[FRAME_HEADER_BYTES..];
@@ -290,7 +288,7 @@ fn write_line(file: &mut impl Write, found: &SalvagedRecord<'_>) -> io::Result<(
     file.write_all(b"\n")
 }
 
-/// What earlier repairs moved aside, by number.
+/// The directories set aside by earlier repairs, by number.
 fn damaged_dirs(dir: &Path) -> Result<Vec<(u64, PathBuf)>, JournalError> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).map_err(|e| JournalError::io("reading", dir, e))? {
@@ -302,8 +300,7 @@ fn damaged_dirs(dir: &Path) -> Result<Vec<(u64, PathBuf)>, JournalError> {
     Ok(found)
 }
 
-/// Removes what a repair left that did not come to its end. Before the exchange it changed nothing, and what it moved
-/// aside are other names of the log's own files; after it, `log.repaired` holds nothing that has no other name.
+/// Cleans up after an interrupted repair. Before the swap, the files set aside are just hard links to the log's own. After it, everything in `log.repaired` has another link.
 fn remove_leftovers(on: &mut dyn Directories, dir: &Path, staged: &Path) -> Result<(), JournalError> {
     if staged.exists() {
         on.remove(staged)?;

@@ -1,4 +1,4 @@
-//! Finds whole records among damaged ones, at any byte, in bounded memory.
+//! Finds intact records among damaged ones, at any offset, in bounded memory.
 
 use std::fs::File;
 use std::io;
@@ -6,13 +6,13 @@ use std::io;
 use super::frame::{self, FRAME_HEADER_BYTES, FrameCheck, FrameHeader, UncheckedHeader};
 use super::segment::read_at;
 
-/// How much is read at once; a record that needs more is read whole, and none is larger than the frame's limit.
+/// Read size. A larger record is read in full, up to the frame limit.
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// Walks over the whole records that stand anywhere in a segment file.
+/// Iterates over intact records at any offset in a segment file.
 pub(crate) struct SalvageScanner<'a> {
     file: &'a File,
-    /// The byte of the file that `buffer` begins with.
+    /// The file offset of `buffer`.
     base: u64,
     buffer: Vec<u8>,
     /// How much of the buffer was read.
@@ -24,18 +24,18 @@ pub(crate) struct SalvageScanner<'a> {
 /// A record that was found, with its bytes.
 pub(crate) struct SalvagedRecord<'a> {
     pub(crate) header: FrameHeader,
-    /// The byte of the file that it begins at.
+    /// Its file offset.
     pub(crate) begins: u64,
     pub(crate) bytes: &'a [u8],
 }
 
 impl<'a> SalvageScanner<'a> {
-    /// Looks from a byte of the file on.
+    /// Starts searching at offset `from`.
     pub(crate) fn new(file: &'a File, from: u64) -> Self {
         Self { file, base: from, buffer: Vec::new(), read: 0, at: 0 }
     }
 
-    /// The next whole record whose header may be one that is looked for; that makes the checksum's turn rare.
+    /// The next intact record whose header passes `wanted`. Filtering first avoids most checksums.
     pub(crate) fn next(&mut self, wanted: impl Fn(&UncheckedHeader) -> bool) -> io::Result<Option<SalvagedRecord<'_>>> {
         while self.fill_to(FRAME_HEADER_BYTES)? {
             let header = if frame::peek(&self.buffer[self.at..self.read]).is_some_and(|seen| wanted(&seen)) {
@@ -64,7 +64,7 @@ impl<'a> SalvageScanner<'a> {
         }
     }
 
-    /// Reads on until so many bytes are there from `at` on; `false` if the file ends before.
+    /// Reads until `need` bytes are available from `at`; `false` on early EOF.
     fn fill_to(&mut self, need: usize) -> io::Result<bool> {
         if self.read - self.at >= need {
             return Ok(true);
@@ -116,12 +116,12 @@ mod tests {
             assert_eq!(bytes.len(), header.frame_bytes());
             found.push((header.global, begins));
         }
-        // A length that lies can't make it read more than the largest record.
+        // A bogus length can't make it read more than the largest record.
         assert!(search.buffer.len() <= FRAME_HEADER_BYTES + MAX_PAYLOAD_BYTES, "{} bytes", search.buffer.len());
         found
     }
 
-    /// Seen to fail with the search going on one record, not one byte, behind a bad one; and with a frame's limit not checked.
+    /// Catches: the search skips a record rather than a byte after a bad one; the frame limit is not checked.
     #[test]
     fn whole_records_are_found_wherever_they_begin_and_whatever_is_between() {
         for junk in [0, 1, 95, 96, 97, CHUNK_BYTES - 100, CHUNK_BYTES, CHUNK_BYTES + 1] {
@@ -136,7 +136,7 @@ mod tests {
             assert_eq!(found(&bytes), [(5, last)], "a flipped one is none");
             assert_eq!(found(&bytes[..torn + 200]), [], "neither is one whose end is missing");
         }
-        // Every length field that may stand there, on a file that ends before.
+        // Various length fields, all past the end of the file.
         for length in [1_u32, 1 << 20, 4 << 20, (4 << 20) + 1, 1 << 31, u32::MAX] {
             let mut bytes = record(3, 2);
             bytes[..4].copy_from_slice(&length.to_le_bytes());

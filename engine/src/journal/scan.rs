@@ -1,4 +1,4 @@
-//! Reads the log from front to back in constant memory, and knows a torn tail from damage.
+//! Reads the log sequentially in constant memory, and distinguishes a torn tail from damage.
 
 use std::fs::File;
 use std::io;
@@ -21,7 +21,7 @@ pub(crate) struct Scanner {
     /// Where the next record begins; the unread bytes from there on are `buffer[unread]`.
     at: Position,
     file: Option<File>,
-    /// The format of the segment that is open, or was last.
+    /// The format of the current or last segment.
     format: JournalFormat,
     buffer: Vec<u8>,
     unread: Range<usize>,
@@ -33,7 +33,7 @@ pub(crate) struct Scanner {
     torn: Option<TornTail>,
 }
 
-/// What the next record must carry; unknown until the first one was seen.
+/// Expected values for the next record; unknown before the first.
 #[derive(Clone, Copy, Default)]
 struct ExpectedRecord {
     global: Option<u64>,
@@ -47,14 +47,14 @@ struct CurrentFrame {
     bytes: Range<usize>,
 }
 
-/// The end of a log whose last record is not whole.
+/// The end of a log whose last record is incomplete.
 #[derive(Clone, Debug)]
 pub(crate) struct TornTail {
     /// Where the good records end.
     pub(crate) at: Position,
-    /// How many bytes are behind that.
+    /// The number of bytes after that.
     pub(crate) bytes: u64,
-    /// What is wrong with them.
+    /// Why they are invalid.
     pub(crate) detail: String,
 }
 
@@ -65,7 +65,7 @@ enum NextFrame {
 }
 
 impl Scanner {
-    /// Reads from a place that an earlier scan gave, or from a segment's beginning (offset 0).
+    /// Starts at a position from an earlier scan, or at a segment's start (offset 0).
     pub(crate) fn new(log_dir: PathBuf, from: Position) -> Self {
         Self {
             log_dir,
@@ -83,7 +83,7 @@ impl Scanner {
         }
     }
 
-    /// Reads nothing from `end` on; everything before it must be good.
+    /// Stops at `end`; everything before it must be valid.
     pub(crate) fn until(mut self, end: Position) -> Self {
         self.limit = Some(end);
         self
@@ -100,17 +100,17 @@ impl Scanner {
         self
     }
 
-    /// Fails rather than read from another log than this one; for those who do not hold the lock.
+    /// Fails if the log is replaced. For readers without the lock.
     pub(super) fn within(mut self, generation: LogGeneration) -> Self {
         self.generation = Some(generation);
         self
     }
 
-    /// Goes to the next record. `false` at the end; asked again, it sees what was appended meanwhile.
+    /// Advances to the next record. `false` at the end; later calls see newly appended records.
     pub(crate) fn advance(&mut self) -> Result<bool, JournalError> {
         let open = self.file.is_some().then_some(self.at.segment);
         let found = self.step();
-        // A record from a file that was open already is of the same log. Every other answer rests on names.
+        // A record from an already open file is from the same log. Any other result depends on path lookups.
         if let Some(generation) = &self.generation
             && !(matches!(found, Ok(true)) && open == Some(self.at.segment))
         {
@@ -133,7 +133,7 @@ impl Scanner {
             let mut next = self.peek_frame()?;
             let sealed = !matches!(next, NextFrame::Whole(_)) && self.has_successor()?;
             if sealed {
-                // What was appended before the successor was created is visible now.
+                // Records appended before the successor was created are now visible.
                 self.unread = 0..0;
                 next = self.peek_frame()?;
             }
@@ -149,22 +149,22 @@ impl Scanner {
         }
     }
 
-    /// The record that [`Scanner::advance`] went to.
+    /// The current record's header.
     pub(crate) fn header(&self) -> Option<&FrameHeader> {
         self.current.as_ref().map(|current| &current.header)
     }
 
-    /// Its bytes.
+    /// The current record's bytes.
     pub(crate) fn frame(&self) -> &[u8] {
         self.current.as_ref().map_or(&[], |current| &self.buffer[current.bytes.clone()])
     }
 
-    /// Its event as it was written.
+    /// The current record's raw event.
     pub(crate) fn payload(&self) -> &[u8] {
         self.frame().get(frame::FRAME_HEADER_BYTES..).unwrap_or_default()
     }
 
-    /// The format that it stands in.
+    /// The current record's format.
     pub(crate) fn format(&self) -> JournalFormat {
         self.format
     }
@@ -179,12 +179,12 @@ impl Scanner {
         self.at
     }
 
-    /// Why the end is not clean, after `advance` said `false`.
+    /// Why the end is not clean, after `advance` returned `false`.
     pub(crate) fn torn(&self) -> Option<&TornTail> {
         self.torn.as_ref()
     }
 
-    /// What the next record must carry, once any is known: global sequence, commit.
+    /// The next record's global sequence and commit, once known.
     pub(crate) fn expected(&self) -> (Option<u64>, Option<u64>) {
         (self.expect.global, self.expect.commit)
     }
@@ -204,13 +204,13 @@ impl Scanner {
         }
     }
 
-    /// The current record is not what it should be.
+    /// A corruption error for the current record.
     pub(crate) fn damage_here(&self, detail: String) -> JournalError {
         let (record, at) = self.current.as_ref().map_or((self.next_record(), self.at), |c| (c.header.global, c.at));
         JournalError::Corrupt { record, segment: segment::name(at.segment), offset: at.offset, detail }
     }
 
-    /// What stands behind the last good record is damaged, though it looks torn.
+    /// A corruption error for data after the last good record that only looks torn.
     pub(crate) fn damage_after_last(&self, detail: String) -> JournalError {
         self.damage(detail)
     }
@@ -307,7 +307,7 @@ impl Scanner {
         Ok(())
     }
 
-    /// Looks at what begins at `self.at`, reading as much as that takes.
+    /// Parses the data at `self.at`, reading as needed.
     fn peek_frame(&mut self) -> Result<NextFrame, JournalError> {
         loop {
             let bytes = &self.buffer[self.unread.clone()];
@@ -327,7 +327,7 @@ impl Scanner {
         }
     }
 
-    /// Reads on until `need` bytes are unread, and as many more as fit; `false` if the file ends before.
+    /// Fills the buffer with at least `need` unread bytes; `false` on early EOF.
     fn fill(&mut self, need: usize) -> Result<bool, JournalError> {
         let have = self.unread.len();
         if self.buffer.len() < need.max(CHUNK_BYTES) {
@@ -366,9 +366,9 @@ impl Scanner {
         Ok(())
     }
 
-    /// Tells a torn tail from damage: docs/journal.md, "Torn tail".
+    /// Distinguishes a torn tail from damage: docs/journal.md, "Torn tail".
     fn classify_tail(&mut self, sealed: bool, detail: String) -> Result<(), JournalError> {
-        // A writer may be replacing these bytes, so they are read afresh next time.
+        // A writer may be replacing these bytes, so reread them next time.
         self.unread = 0..0;
         if sealed || self.limit.is_some() {
             return Err(self.damage(detail));
@@ -377,7 +377,7 @@ impl Scanner {
         let path = segment::path(&self.log_dir, self.at.segment);
         let length = file.metadata().map_err(|e| JournalError::io("reading", &path, e))?.len();
         let behind = length.saturating_sub(self.at.offset);
-        // No more commits can stand there than records.
+        // There can't be more commits than records.
         let (commit, max) = (self.expect.commit.unwrap_or(0), behind / FRAME_HEADER_BYTES as u64 + 1);
         let later = |seen: &UncheckedHeader| seen.commit.checked_sub(commit).is_some_and(|ahead| ahead > 0 && ahead <= max);
         let found = SalvageScanner::new(file, self.at.offset + 1).next(later).map(|found| found.is_some());
@@ -389,7 +389,7 @@ impl Scanner {
     }
 }
 
-/// The hash of the record that begins at a place, and its header.
+/// The header and hash of the record at a position.
 pub(crate) fn record_at(log_dir: PathBuf, at: Position) -> Result<Option<(FrameHeader, RecordHash)>, JournalError> {
     let mut scan = Scanner::new(log_dir, at);
     if scan.advance()? && scan.begins() == at {
@@ -398,7 +398,7 @@ pub(crate) fn record_at(log_dir: PathBuf, at: Position) -> Result<Option<(FrameH
     Ok(None)
 }
 
-/// The number of the record that stands at a place, counted from what stands before it.
+/// The number of the record at a position, counted from the preceding ones.
 pub(crate) fn record_number_at(log_dir: &Path, at: Position) -> u64 {
     let segment = if at.offset == 0 { at.segment - 1 } else { at.segment };
     if segment == 0 {

@@ -1,4 +1,4 @@
-//! A segment file: its name, its header, and which of them there are. Layout: docs/journal.md, "Segment".
+//! Segment files: names, headers and listing. Layout: docs/journal.md, "Segment".
 
 use std::fs::File;
 use std::io;
@@ -13,15 +13,15 @@ use crate::codec::{self, CodecError};
 pub(crate) const SEGMENT_HEADER_BYTES: usize = 76;
 
 const MAGIC: [u8; 8] = *b"windlass";
-/// Magic, format and their checksum: the part that every format to come keeps.
+/// Magic, format and their checksum, which all future formats keep.
 const PRELUDE_BYTES: usize = 16;
 
-/// A place in the log: between two records, or before the first.
+/// A position in the log: between two records, or before the first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Position {
     /// The segment's number.
     pub segment: u64,
-    /// The byte in its file.
+    /// The byte offset in its file.
     pub offset: u64,
 }
 
@@ -30,7 +30,6 @@ impl Position {
     pub const START: Self = Self { segment: 1, offset: 0 };
 }
 
-/// A segment's header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct SegmentHeader {
     pub(crate) format: JournalFormat,
@@ -85,7 +84,6 @@ impl SegmentHeader {
 
 const BAD_HEADER: &str = "the segment's header is damaged";
 
-/// A segment's file name.
 pub(crate) fn name(segment: u64) -> String {
     format!("{segment:08}.seg")
 }
@@ -96,12 +94,11 @@ pub(crate) fn number(file_name: &str) -> Option<u64> {
     (file_name == name(number)).then_some(number)
 }
 
-/// A segment's file.
 pub(crate) fn path(log_dir: &Path, segment: u64) -> PathBuf {
     log_dir.join(name(segment))
 }
 
-/// The numbers of the segments that there are, ascending; none if there is no such directory.
+/// The existing segment numbers, ascending; empty if the directory is missing.
 pub(crate) fn list(log_dir: &Path) -> Result<Vec<u64>, JournalError> {
     let entries = match std::fs::read_dir(log_dir) {
         Ok(entries) => entries,
@@ -132,10 +129,10 @@ pub(crate) fn refuse_newer(log_dir: &Path) -> Result<(), JournalError> {
     Ok(())
 }
 
-/// The first record from which on all stand in today's format; `next` is the one that will be appended next.
+/// The record from which all use the current format; `next` is the next one to be appended.
 pub(crate) fn current_format_from(log_dir: &Path, next: u64) -> Result<u64, JournalError> {
     let todays = |segment| Ok(header(log_dir, segment)?.ok().filter(|header| header.format == JournalFormat::CURRENT));
-    // Formats never go back: if the first one is today's, all are, and the others need not be opened.
+    // Formats never decrease: if the first segment is current, the others need not be opened.
     if JournalFormat::OLDEST == JournalFormat::CURRENT || todays(1)?.is_some() {
         return Ok(1);
     }
@@ -156,7 +153,7 @@ fn header(log_dir: &Path, segment: u64) -> Result<Result<SegmentHeader, HeaderPr
     Ok(SegmentHeader::decode(&bytes))
 }
 
-/// Fills the buffer from a byte of the file on, as far as the file goes; answers how much that is.
+/// Fills the buffer from `offset`, up to EOF. Returns the number of bytes read.
 pub(crate) fn read_at(file: &File, into: &mut [u8], offset: u64) -> io::Result<usize> {
     let mut got = 0;
     while got < into.len() {

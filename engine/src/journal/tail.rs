@@ -1,4 +1,4 @@
-//! Follows the log of an open journal as far as it is durable, for whoever keeps its records in a second place.
+//! Follows the durable part of an open journal's log, for replication.
 
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ use super::scan::Scanner;
 use super::segment::Position;
 use crate::event::Record;
 
-/// The records of an open journal, oldest first, and never one that a power cut could still take.
+/// The durable records of an open journal, oldest first.
 pub struct LogTail {
     log_dir: PathBuf,
     scan: Scanner,
@@ -24,13 +24,13 @@ impl LogTail {
         Self { log_dir, scan, durable, read_to: 0 }
     }
 
-    /// Begins again with the first record.
+    /// Restarts from the first record.
     pub fn rewind(&mut self) {
         self.scan = Scanner::new(self.log_dir.clone(), Position::START);
         self.read_to = 0;
     }
 
-    /// The next records, as many as were asked for or as are durable, up to about so many bytes; reads files.
+    /// The next durable records, limited to `most` and about `bytes`. Does file I/O.
     pub fn next_batch(&mut self, max: usize, bytes: usize) -> Result<Vec<Record>, JournalError> {
         self.scan.extend(self.durable.borrow_and_update().end);
         let (mut records, mut size) = (Vec::new(), 0);

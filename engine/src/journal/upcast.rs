@@ -1,4 +1,4 @@
-//! Events as earlier formats of the journal wrote them, read as if today's had: docs/journal.md, "Compatibility".
+//! Upgrades events from earlier journal formats on read: docs/journal.md, "Compatibility".
 
 use std::borrow::Cow;
 
@@ -6,31 +6,31 @@ use serde_json::Value;
 
 use super::JournalFormat;
 
-/// Makes of an event the same event in the next format; `Err` says why it is none.
+/// Converts an event to the next format; `Err` explains why it is invalid.
 ///
-/// Pure, and one event stays one: places in a run and hashes are counted in records.
+/// Pure and one-to-one, because sequence numbers and hashes are per record.
 type Upcaster = fn(&mut Value) -> Result<(), String>;
 
 impl JournalFormat {
-    /// The oldest that is read. In this crate's own tests one that never was, so that they can write and read an old journal.
+    /// The oldest readable format. This crate's tests use a fictional one, to write and read an old journal.
     pub(crate) const OLDEST: Self = Self(if cfg!(test) { 0 } else { 1 });
 }
 
-/// How many formats are older than today's.
+/// The number of older formats.
 const OLDER: usize = (JournalFormat::CURRENT.0 - JournalFormat::OLDEST.0) as usize;
 
-/// A step for each older format, oldest first; without one for each, this does not build.
+/// One step per older format, oldest first. A missing step fails to compile.
 const STEPS: [Upcaster; OLDER] = [
     #[cfg(test)]
     tests::from_format_0,
 ];
 
-/// An event's text as today's format has it; today's own is left alone.
+/// Upgrades an event's text to the current format, if needed.
 pub(super) fn upcast(text: &str, format: JournalFormat) -> Result<Cow<'_, str>, String> {
     upcast_with(&STEPS, text, format.0.saturating_sub(JournalFormat::OLDEST.0) as usize)
 }
 
-/// Applies all steps but the first few.
+/// Applies all steps after the first `passed`.
 fn upcast_with<'a>(steps: &[Upcaster], text: &'a str, passed: usize) -> Result<Cow<'a, str>, String> {
     let Some(steps @ [_, ..]) = steps.get(passed..) else { return Ok(Cow::Borrowed(text)) };
     let mut event = serde_json::from_str(text).map_err(|error| error.to_string())?;

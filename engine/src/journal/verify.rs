@@ -8,44 +8,44 @@ use super::scan::Scanner;
 use super::segment::{self, Position};
 use super::{JournalError, JournalReader};
 
-/// What a journal's log holds, and whether it is sound.
+/// A summary of a journal's log and its integrity.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct VerifyReport {
-    /// How many records are good, from the first on.
+    /// The number of intact records before any damage.
     pub records: u64,
     /// How many runs they belong to.
     pub runs: usize,
     /// How many segment files there are.
     pub segments: usize,
-    /// The hash of the last good record, in hex; it stands for everything before it.
+    /// The hex hash of the last intact record, which covers all earlier ones.
     pub head: String,
-    /// The first record that is not good, if there is one.
+    /// The first damaged record, if any.
     pub damage: Option<Damage>,
 }
 
-/// The first record that is not good.
+/// The first damaged record.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Damage {
     /// Its number, from 1.
     pub record: u64,
     /// The segment file's name.
     pub segment: String,
-    /// Where in the file it begins.
+    /// The record's byte offset in the file.
     pub offset: u64,
-    /// What is wrong.
+    /// A description of the damage.
     pub detail: String,
-    /// Whether it belongs to the last commit, so that it may be the trace of a crash, which opening for writing cuts off.
+    /// Whether it is in the last commit, and so may be a torn write that opening for writing truncates.
     pub at_tail: bool,
 }
 
-/// Checks each record's checksum, place and event, and the chain of hashes.
+/// Checks each record's checksum, position and event, and the hash chain.
 ///
-/// Damage is part of the report; an error means that the log could not be read, or that a newer windlass wrote it.
+/// Damage is part of the report. An error means that the log is unreadable or from a newer windlass.
 pub fn verify(dir: &Path) -> Result<VerifyReport, JournalError> {
     undisturbed(&dir.join("log"), || verified_heads(dir)).map(|(report, _)| report)
 }
 
-/// As [`verify`], with where each run stands at the last good record.
+/// Like [`verify`], plus each run's head at the last intact record.
 pub(crate) fn verified_heads(dir: &Path) -> Result<(VerifyReport, Heads), JournalError> {
     JournalReader::open(dir)?;
     let log_dir = dir.join("log");
@@ -58,7 +58,7 @@ pub(crate) fn verified_heads(dir: &Path) -> Result<(VerifyReport, Heads), Journa
         match check_next(&mut scan, &mut heads) {
             Ok(true) => records += 1,
             Ok(false) => match tail_damage(&scan, records) {
-                // A worker may be writing these bytes just now; then they are more, or whole, at a second look.
+                // A worker may be writing these bytes; a second read then finds them longer or complete.
                 Some(damage) if grown == scan.torn().map_or(0, |torn| torn.bytes) => break Some(damage),
                 Some(_) => grown = scan.torn().map_or(0, |torn| torn.bytes),
                 None => break None,
@@ -85,7 +85,7 @@ pub(super) fn check_next(scan: &mut Scanner, heads: &mut Heads) -> Result<bool, 
         if header.seq != 1 && heads.get(header.run).is_none() {
             return Err(scan.damage_here(format!("run {:#} starts with event {}", header.run, header.seq)));
         }
-        // Last: a repair goes on from these heads, so they know of no record that is not good.
+        // Last, because a repair continues from these heads, which must exclude damaged records.
         heads.absorb(header, scan.begins()).map_err(|detail| scan.damage_here(detail))?;
     }
     Ok(true)

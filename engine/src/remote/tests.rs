@@ -29,7 +29,7 @@ fn approve(gate: &str) -> Action {
     Action::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None }
 }
 
-/// A worker of cluster `here` that answers in `dir`.
+/// A worker for cluster `here` that listens in `dir`.
 fn serve(dir: &Path) -> WorkerHandle {
     let registry = Registry::new().workflow("gated", 1, gated);
     let options = WorkerOptions { until: Until::Stopped, ..WorkerOptions::default() };

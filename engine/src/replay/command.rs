@@ -1,4 +1,4 @@
-//! What workflow code can ask for, and how an answer reaches it.
+//! Workflow commands and their outcomes.
 
 use std::borrow::Cow;
 use std::panic::Location;
@@ -10,14 +10,13 @@ use crate::json::Json;
 use crate::time::Timestamp;
 use crate::workflow::RequestedActivity;
 
-/// Something that workflow code asked for.
+/// A command issued by workflow code.
 pub(crate) struct WorkflowCommand {
     pub(crate) id: CommandId,
     pub(crate) kind: CommandKind,
     pub(crate) site: &'static Location<'static>,
 }
 
-/// The kinds of commands.
 pub(crate) enum CommandKind {
     Activity(RequestedActivity),
     Timer { due_at: Timestamp, why: Option<String>, is_deadline: bool },
@@ -30,7 +29,7 @@ pub(crate) enum CommandKind {
 }
 
 impl CommandKind {
-    /// What it is called in words, and the name that tells it from others of its kind, if it has one.
+    /// Its kind for display, and its name, if any.
     pub(crate) fn label(&self) -> (&'static str, Cow<'static, str>) {
         match self {
             Self::Activity(asked) => ("activity", Cow::Borrowed(asked.name)),
@@ -57,7 +56,7 @@ pub(crate) enum CommandOutcome {
 }
 
 impl WorkflowCommand {
-    /// One line: what, which, and where in the source.
+    /// One line: kind, name and source location.
     pub(crate) fn describe(&self) -> String {
         let (kind, name) = self.kind.label();
         let site = place(self.site);
@@ -73,7 +72,7 @@ impl WorkflowCommand {
         }
     }
 
-    /// The event that records the asking.
+    /// The event that records the command.
     pub(crate) fn to_event(&self) -> Event {
         let command = self.id;
         let site = || place(self.site);
@@ -104,7 +103,7 @@ impl WorkflowCommand {
     }
 }
 
-/// A place in the source as events and messages have it.
+/// Formats a source location for events and messages.
 pub(crate) fn place(site: &Location<'_>) -> String {
     format!("{}:{}", site.file(), site.line())
 }

@@ -1,4 +1,4 @@
-//! The part of a history that a replay has not come to.
+//! The part of a history that is not replayed yet.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::Receiver;
@@ -6,24 +6,23 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::event::{Event, Record};
 
-/// What lies ahead in a history. Clones share it: the machine takes from it, and `ctx.patched` looks into it.
+/// The remaining history, shared by clones: the machine consumes it, and `ctx.patched` peeks into it.
 #[derive(Clone)]
 pub(crate) struct Lookahead(Arc<Mutex<HistoryBuffer>>);
 
-/// The records in hand, and the rest that is being read beside the replay.
+/// The buffered records, and the rest that is being read concurrently.
 struct HistoryBuffer {
     read: VecDeque<Record>,
     rest: Option<Receiver<Vec<Record>>>,
 }
 
 impl Lookahead {
-    /// A history that another thread reads, part by part, and closes at its end. Only the parts on their way are in memory,
-    /// unless a look ahead needs all of it.
+    /// A history that another thread streams in batches. Only batches in transit are in memory, unless a lookahead needs it all.
     pub(crate) fn arriving(rest: Receiver<Vec<Record>>) -> Self {
         Self(Arc::new(Mutex::new(HistoryBuffer { read: VecDeque::new(), rest: Some(rest) })))
     }
 
-    /// Looks at the next record.
+    /// Peeks at the next record.
     pub(crate) fn first<T>(&self, look: impl FnOnce(&Record) -> T) -> Option<T> {
         let mut parts = self.lock();
         parts.fill();
@@ -37,7 +36,7 @@ impl Lookahead {
         parts.read.pop_front()
     }
 
-    /// Whether code on the new side of a change may run: its marker is on record, or nothing is but `asked` commands.
+    /// Whether patched code may run: its marker is recorded, or at most `asked` commands remain.
     pub(crate) fn allows_patch(&self, name: &str, asked: usize) -> bool {
         let mut parts = self.lock();
         if let Some(rest) = parts.rest.take() {
@@ -48,7 +47,7 @@ impl Lookahead {
         commands.clone().any(marks) || commands.nth(asked).is_none()
     }
 
-    /// Whether the command or end that is recorded after `asked` others is there and passes a test.
+    /// Whether a command or end is recorded after `asked` others and passes `test`.
     pub(crate) fn has_command(&self, asked: usize, test: impl FnOnce(&Event) -> bool) -> bool {
         let mut parts = self.lock();
         loop {
@@ -67,7 +66,7 @@ impl Lookahead {
 }
 
 impl HistoryBuffer {
-    /// Waits for the next part if there is nothing in hand.
+    /// Waits for the next batch if the buffer is empty.
     fn fill(&mut self) {
         while self.read.is_empty()
             && let Some(rest) = &self.rest

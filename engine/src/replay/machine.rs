@@ -1,4 +1,4 @@
-//! The machine that drives one workflow function along a history, and past its end.
+//! The machine that replays one workflow function and drives it past the end of its history.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -21,29 +21,29 @@ use crate::time::Timestamp;
 use crate::workflow::{Registry, WorkflowFuture};
 use crate::workflow_error::WorkflowResult;
 
-/// What replaying a history leads to.
+/// The result of replaying a history.
 #[derive(Debug)]
 pub struct Step {
-    /// The commands that the code gives next and that are not on record, as the events that would record them.
+    /// The next, unrecorded commands, as the events that would record them.
     pub asked: Vec<Event>,
     /// How the workflow ended, if it did.
     pub ended: Option<WorkflowResult<Json>>,
-    /// What is open.
+    /// The run's state after the replay.
     pub state: OpenRun,
 }
 
 /// Replays a history with the workflow that it names; a pure function.
 ///
 /// # Errors
-/// A [`Mismatch`] when the code does not ask for what is recorded, in order: kind, name and input.
+/// A [`Mismatch`] if the code's commands differ from the recorded ones in order, kind, name or input.
 pub fn replay(history: Vec<Record>, registry: &Registry) -> Result<Step, Mismatch> {
     replay_with(history, registry, DeterminismCheck::default())
 }
 
-/// As [`replay`], as closely as asked.
+/// Like [`replay`], with the given determinism check.
 ///
 /// # Errors
-/// A [`Mismatch`], also when the code asks differently from one replay to the next and is watched for that.
+/// A [`Mismatch`], also if the check finds that two replays issue different commands.
 pub fn replay_with(history: Vec<Record>, registry: &Registry, check: DeterminismCheck) -> Result<Step, Mismatch> {
     let mut machine = ReplayMachine::load(history, registry, check)?;
     Ok(Step {
@@ -53,7 +53,7 @@ pub fn replay_with(history: Vec<Record>, registry: &Registry, check: Determinism
     })
 }
 
-/// One run's workflow, polled along its history.
+/// One run's workflow, driven by its history.
 pub(crate) struct ReplayMachine {
     pub(crate) state: OpenRun,
     pub(super) program: Program,
@@ -61,13 +61,13 @@ pub(crate) struct ReplayMachine {
     future: Option<WorkflowFuture>,
     pub(super) ended: Option<WorkflowResult<Json>>,
     provenance: Provenance,
-    /// Led along the same records, to see whether the code asks for the same again.
+    /// A shadow that replays the same records to check determinism.
     pub(super) shadow: Option<Box<ReplayMachine>>,
     sentinel: Arc<Sentinel>,
     waker: Waker,
 }
 
-/// The waker that workflow futures are polled with. Ours never keep it, so a kept clone betrays a foreign future.
+/// The waker for workflow futures. Ours never keep it, so a retained clone reveals a foreign future.
 struct Sentinel;
 
 impl Wake for Sentinel {
@@ -133,7 +133,7 @@ impl ReplayMachine {
         Ok(machine)
     }
 
-    /// Takes in the next record of the history, or one that the worker has just recorded.
+    /// Applies the next record, replayed or newly written.
     pub(crate) fn apply(&mut self, record: Record) -> Result<(), Mismatch> {
         match self.shadow.take() {
             None => self.apply_record(record),
@@ -141,7 +141,7 @@ impl ReplayMachine {
         }
     }
 
-    /// Takes in a record, without a look at the twin.
+    /// Applies a record without checking the shadow.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are not commands or answer nothing")]
     pub(super) fn apply_record(&mut self, mut record: Record) -> Result<(), Mismatch> {
         if let Some(command) = record.event.asked() {
@@ -188,7 +188,7 @@ impl ReplayMachine {
         }
     }
 
-    /// The commands that are not on record yet.
+    /// Takes the unrecorded commands.
     pub(crate) fn take_commands(&mut self) -> VecDeque<WorkflowCommand> {
         if let Some(shadow) = &mut self.shadow {
             shadow.take_commands();
@@ -196,7 +196,7 @@ impl ReplayMachine {
         std::mem::take(&mut self.shared.lock().asked)
     }
 
-    /// How the workflow ended, once.
+    /// Takes the workflow's result; returns it only once.
     pub(crate) fn take_end(&mut self) -> Option<WorkflowResult<Json>> {
         if let Some(shadow) = &mut self.shadow {
             shadow.take_end();
@@ -204,12 +204,12 @@ impl ReplayMachine {
         self.ended.take()
     }
 
-    /// What the workflow last said it was doing.
+    /// Takes the workflow's latest status line.
     pub(crate) fn take_status(&mut self) -> Option<String> {
         self.shared.lock().status.take()
     }
 
-    /// The options of an open activity, as the code gives them today.
+    /// An open activity's options, as set by the current code.
     pub(crate) fn options(&self, command: CommandId) -> Policy {
         match self.shared.lock().slots.get(&command).map(|slot| &slot.wait) {
             Some(super::shared::SlotWait::Activity(options)) => *options,
@@ -217,7 +217,7 @@ impl ReplayMachine {
         }
     }
 
-    /// From when on an attempt in doubt may be probed.
+    /// The earliest time for the outcome check of an attempt in doubt.
     pub(crate) fn settles_at(&self, command: CommandId) -> Option<Timestamp> {
         let doubted_at = self.shared.lock().slots.get(&command)?.doubted_at?;
         Some(doubted_at.plus(self.options(command).settle))
@@ -238,7 +238,7 @@ impl ReplayMachine {
         self.poll(seq)
     }
 
-    /// Ends what a cancellation ends, by the same fold that readers use.
+    /// Applies a cancellation, using the same fold as readers.
     fn cancel(&mut self, record: &Record) -> Result<(), Mismatch> {
         let before: Vec<CommandId> = self.state.open.keys().copied().collect();
         self.state.apply(record);
@@ -282,7 +282,7 @@ impl ReplayMachine {
         Err(self.deviation(record.seq, &Deviation { recorded, asked, differs }))
     }
 
-    /// The history says that the run ended here: the code asks for nothing more, and ends as well as it did.
+    /// At the recorded end, the code must issue no more commands and end the same way.
     fn check_end(&mut self, record: &Record) -> Result<(), Mismatch> {
         let inner = self.shared.lock();
         let completed = matches!(record.event, Event::RunCompleted { .. });
@@ -335,13 +335,13 @@ impl ReplayMachine {
         }
     }
 
-    /// Ends the workflow in favour of its next run, or says which rule that would break.
+    /// Ends the workflow in favour of its next run, or returns the rule that this would break.
     fn continue_as_new(&mut self) -> Option<String> {
         let workflow = self.shared.lock().continued.as_ref()?.0;
         if workflow != self.state.workflow {
             return Some(format!("it continues as {workflow}, but a run can only continue as its own workflow"));
         }
-        // What it still has open is given up, as if it had returned.
+        // Open commands are cancelled, as if it had returned.
         self.future = None;
         self.ended = Some(Ok(Json::field("continued_as", &successor(self.state.run).to_string())));
         None
@@ -367,7 +367,7 @@ impl ReplayMachine {
         Mismatch::deviates(self, seq, self.provenance.build(), found)
     }
 
-    /// Drops the workflow's future; what it still had open is not given up by its own will.
+    /// Drops the workflow's future without issuing cancellations for its open commands.
     fn drop_future(&mut self) {
         self.shared.lock().ending = true;
         self.future = None;

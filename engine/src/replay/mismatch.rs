@@ -1,4 +1,4 @@
-//! Comparing what a history records with what the code asks for now, and saying so in words.
+//! Compares recorded commands with the code's, and explains differences.
 
 use std::fmt;
 
@@ -8,12 +8,12 @@ use crate::replay::ReplayMachine;
 use crate::replay::command::{CommandKind, WorkflowCommand};
 use crate::state::OpenRun;
 
-/// Why a history and the code do not go together; the text is complete and ready to print.
+/// Why a history does not match the code. The text is ready to print.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Mismatch {
-    /// What kind: the run asks for something else, or cannot be driven by this binary at all.
+    /// `true` if the commands differ; `false` if this binary can't drive the run at all.
     pub nondeterminism: bool,
-    /// What was recorded, what is asked, the field, both places in the source, what to do.
+    /// The recorded and issued commands, the field, both source locations, and advice.
     pub message: String,
 }
 
@@ -25,7 +25,7 @@ impl fmt::Display for Mismatch {
 
 impl std::error::Error for Mismatch {}
 
-/// Two sides that should be alike and are not, each in one line.
+/// The two differing sides, one line each.
 pub(crate) struct Deviation {
     pub(crate) recorded: String,
     pub(crate) asked: String,
@@ -38,7 +38,7 @@ impl Mismatch {
         Self { nondeterminism: false, message }
     }
 
-    /// The code asks for something else than what event `seq` records; `build` recorded it.
+    /// The code's command differs from event `seq`, which `build` recorded.
     pub(crate) fn deviates(machine: &ReplayMachine, seq: u64, build: &str, found: &Deviation) -> Self {
         let OpenRun { run, workflow, revision, .. } = &machine.state;
         let resume = machine.program.resume(*run);
@@ -51,7 +51,7 @@ impl Mismatch {
         Self { nondeterminism: true, message }
     }
 
-    /// The same code asked for one thing and then, led along the same events, for another.
+    /// The same code issued different commands for the same events.
     pub(crate) fn nondeterministic(machine: &ReplayMachine, seq: u64, first: &str, again: &str, differs: &str) -> Self {
         let OpenRun { run, workflow, revision, .. } = &machine.state;
         let resume = machine.program.resume(*run);
@@ -72,7 +72,7 @@ pub(crate) struct FieldDifference {
 }
 
 impl FieldDifference {
-    /// As a sentence, with what the two sides are called.
+    /// Describes the difference, using the given labels for the two sides.
     pub(crate) fn describe(&self, left: &str, right: &str) -> String {
         format!("{}: {left} {}, {right} {}", self.name, self.left, self.right)
     }
@@ -109,7 +109,7 @@ fn differing<T: PartialEq + fmt::Display + ?Sized>(name: &str, left: &T, right: 
     (left != right).then(|| FieldDifference { name: name.to_owned(), left: left.to_string(), right: right.to_string() })
 }
 
-/// What the command that an event records is called; the same words as [`CommandKind::label`] has.
+/// The kind of a recorded command, matching [`CommandKind::label`].
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are not commands")]
 pub(crate) fn kind_of(event: &Event) -> &'static str {
     match event {

@@ -1,10 +1,10 @@
-//! Where in the source a history stood when it was recorded, for messages: not every event carries its place.
+//! Tracks recorded source locations for messages, since not every event has one.
 
 use crate::event::Event;
 use crate::ids::CommandId;
 use crate::replay::mismatch::kind_of;
 
-/// The build that recorded last, and the last command with a place that it recorded.
+/// The last recording build, and its last command with a source location.
 #[derive(Default)]
 pub(crate) struct Provenance {
     build: String,
@@ -23,7 +23,7 @@ impl Provenance {
         &self.build
     }
 
-    /// Takes in a command that was recorded, and gives its place; taken out of the event, as nothing else has a use for it.
+    /// Tracks a recorded command and returns its location, moved out of the event since nothing else needs it.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other commands have no place")]
     pub(crate) fn passed(&mut self, command: CommandId, event: &mut Event) -> Option<String> {
         let kind = kind_of(event);
@@ -39,8 +39,7 @@ impl Provenance {
         Some(site)
     }
 
-    /// What an event records, in one line: what, which, and where in the source it was asked for, or the nearest place before.
-    /// `given_up` is the place of the command that a cancellation is about.
+    /// One line for an event: kind, name, and its own or the nearest earlier source location. `given_up` is the location of a cancellation's target.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are not commands")]
     pub(crate) fn describe(&self, event: &Event, given_up: Option<&str>) -> String {
         let kind = kind_of(event);
@@ -59,7 +58,7 @@ impl Provenance {
         }
     }
 
-    /// Where the history stands: behind which command, and where that was asked for.
+    /// Describes the history's position: its last command and source location.
     pub(crate) fn after(&self) -> String {
         match self.last {
             Some((command, kind)) => format!("after {kind} {command} at {}", self.last_site),

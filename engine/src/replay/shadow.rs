@@ -1,15 +1,15 @@
-//! Two machines led along the same records: code that is not deterministic betrays itself on its first run, not weeks later.
+//! Replays the same records on a shadow machine, so that nondeterminism shows on the first run, not weeks later.
 
 use crate::event::Record;
 use crate::replay::ReplayMachine;
 use crate::replay::mismatch::{Mismatch, compare};
 
-/// How closely a replay looks at the code.
+/// Whether a replay also checks for nondeterminism.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DeterminismCheck {
-    /// The code is led along the history once.
+    /// The history is replayed once.
     Once,
-    /// A second instance of the workflow is led along beside it, and must ask for exactly the same after each event.
+    /// A shadow instance replays it too, and must issue identical commands after each event.
     Twice,
 }
 
@@ -21,14 +21,14 @@ impl Default for DeterminismCheck {
 }
 
 impl ReplayMachine {
-    /// Takes a twin that stands where this machine stands.
+    /// Attaches a shadow at the same position as this machine.
     pub(super) fn attach_shadow(&mut self, shadow: Self, seq: u64) -> Result<(), Mismatch> {
         self.refuse_difference(&shadow, seq, 0)?;
         self.shadow = Some(Box::new(shadow));
         Ok(())
     }
 
-    /// Leads both along one record. What either had asked for before was compared then.
+    /// Applies one record to both. Earlier commands were already compared.
     pub(super) fn apply_with_shadow(&mut self, mut shadow: Box<Self>, record: Record) -> Result<(), Mismatch> {
         let (seq, is_command) = (record.seq, record.event.asked().is_some());
         let known = self.shared.lock().asked.len();
@@ -41,7 +41,7 @@ impl ReplayMachine {
         Ok(())
     }
 
-    /// Compares what both have asked for from a place of their queues on, and their ends.
+    /// Compares both command queues from index `known`, and both results.
     fn refuse_difference(&self, shadow: &Self, seq: u64, known: usize) -> Result<(), Mismatch> {
         let (ours, theirs) = (self.shared.lock(), shadow.shared.lock());
         let nondeterministic =

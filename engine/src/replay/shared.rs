@@ -23,7 +23,7 @@ pub(crate) struct ReplayState {
     pub(crate) run: RunId,
     /// The time of the event that is being processed; a workflow's only clock.
     pub(crate) now: Timestamp,
-    /// Asked for by the code, not yet matched with the history nor taken for recording.
+    /// Issued commands not yet matched with the history or taken for recording.
     pub(crate) asked: VecDeque<WorkflowCommand>,
     pub(crate) slots: BTreeMap<CommandId, CommandSlot>,
     pub(crate) next_command: u32,
@@ -31,41 +31,41 @@ pub(crate) struct ReplayState {
     /// Decisions about gates that are not open yet.
     early_decisions: BTreeMap<String, CommandOutcome>,
     pub(crate) early_signals: BTreeMap<String, VecDeque<Json>>,
-    /// A cancellation that found nothing to end; the next wait takes it.
+    /// A cancellation that found nothing to end; the next wait receives it.
     pub(crate) cancel_undelivered: bool,
     pub(crate) is_cancelled: bool,
-    /// Whether this is the second instance, which only checks the first.
+    /// Whether this is the shadow instance, which only checks the first.
     is_shadow: bool,
     /// The workflow and the input that the run continues as.
     pub(crate) continued: Option<(&'static str, Json)>,
-    /// The answers to queries, or why one can't be written.
+    /// Query results, or their serialization errors.
     pub(crate) published: BTreeMap<String, Result<Json, String>>,
-    /// What of the history is not replayed yet.
+    /// The history not yet replayed.
     ahead: Lookahead,
     patches: BTreeMap<String, bool>,
     draws: u64,
     pub(crate) status: Option<String>,
     /// A rule that the workflow broke; ends the replay.
     pub(crate) violation: Option<String>,
-    /// The machine is being dropped: futures that go with it ask for nothing any more.
+    /// The machine is being dropped, so its futures issue no more commands.
     pub(crate) ending: bool,
 }
 
-/// A command that has not been answered, or whose answer has not been read.
+/// A command whose outcome is pending or unread.
 pub(crate) struct CommandSlot {
     pub(crate) answer: Option<CommandOutcome>,
     pub(crate) wait: SlotWait,
-    /// Where in the source the history says that it was asked for.
+    /// Its recorded source location.
     pub(crate) recorded_at: Option<String>,
     /// Whether it is a step that must not happen twice.
     pub(crate) is_once: bool,
-    /// Since when its attempt is in doubt.
+    /// When its attempt became in doubt.
     pub(crate) doubted_at: Option<Timestamp>,
     /// Whether the run was cancelled while it was open.
     pub(crate) is_cancelled: bool,
 }
 
-/// The command that the code asked for last.
+/// The last command issued.
 struct LastCommand {
     kind: &'static str,
     name: Cow<'static, str>,
@@ -112,7 +112,7 @@ impl SharedReplayState {
 }
 
 impl ReplayState {
-    /// Asks for something that will be answered; `Err` is an answer at once, without a command.
+    /// Issues a command that expects an outcome. `Err` is an immediate outcome, without a command.
     pub(crate) fn issue(&mut self, kind: CommandKind, site: &'static Location<'static>) -> Result<CommandId, CommandOutcome> {
         if !matches!(kind, CommandKind::Timer { is_deadline: true, .. }) && std::mem::take(&mut self.cancel_undelivered) {
             return Err(CommandOutcome::Cancelled);
@@ -132,7 +132,7 @@ impl ReplayState {
         Ok(id)
     }
 
-    /// Asks for something that only needs to be on record.
+    /// Issues a command that only needs recording.
     pub(crate) fn mark(&mut self, kind: CommandKind, site: &'static Location<'static>) -> CommandId {
         let id = CommandId(self.next_command);
         self.next_command += 1;
@@ -142,7 +142,7 @@ impl ReplayState {
         id
     }
 
-    /// Where the code stands: what it asked for last.
+    /// Describes the code's position by its last command.
     pub(crate) fn position(&self) -> String {
         match &self.last_asked {
             Some(LastCommand { kind, name, site }) if name.is_empty() => {
@@ -153,20 +153,20 @@ impl ReplayState {
         }
     }
 
-    /// Whether the code asks for what an event records, but after something else.
+    /// Whether the code issues the recorded command, but later.
     pub(crate) fn issues_later(&self, event: &Event) -> Option<String> {
         let later = self.asked.iter().find(|command| compare(event, command).is_none())?;
         Some(format!("order: the recorded command now comes later, at {}", place(later.site)))
     }
 
-    /// Takes the answer of a command, if there is one.
+    /// Takes a command's outcome, if any.
     pub(crate) fn take_answer(&mut self, id: CommandId) -> Option<CommandOutcome> {
         let answer = self.slots.get_mut(&id)?.answer.take()?;
         self.slots.remove(&id);
         Some(answer)
     }
 
-    /// A future was dropped before its answer came.
+    /// Handles a future dropped before its outcome arrived.
     pub(crate) fn give_up(&mut self, id: CommandId, site: &'static Location<'static>) {
         if self.ending {
             return;
@@ -178,9 +178,9 @@ impl ReplayState {
     }
 
     pub(crate) fn answer(&mut self, id: CommandId, outcome: CommandOutcome) {
-        // A command that the workflow gave up has no slot any more; its answer is history and nothing else.
+        // A cancelled command has no slot, so its outcome is ignored.
         let Some(slot) = self.slots.get_mut(&id) else { return };
-        // A cancellation that went on to a child comes back with its end.
+        // A cancellation forwarded to a child is delivered when the child ends.
         let is_back = slot.is_cancelled && matches!(&outcome, CommandOutcome::Failed(error) if error.code == CHILD_CANCELLED);
         self.cancel_undelivered &= !is_back;
         slot.answer.get_or_insert(if is_back { CommandOutcome::Cancelled } else { outcome });
@@ -200,7 +200,7 @@ impl ReplayState {
         }
     }
 
-    /// A person says what came of a step.
+    /// Applies a step result supplied by a user.
     pub(crate) fn assume(&mut self, id: CommandId, output: Json) {
         let timer = matches!(self.slots.get(&id).map(|slot| &slot.wait), Some(SlotWait::Timer { .. }));
         self.answer(id, if timer { CommandOutcome::Fired } else { CommandOutcome::Completed(output) });
@@ -220,7 +220,7 @@ impl ReplayState {
         }
     }
 
-    /// Whether code on the new side of a change runs; the rule is in docs/architecture.md.
+    /// Whether the patched path runs; the rule is in docs/architecture.md.
     pub(crate) fn patched(&mut self, name: &str, site: &'static Location<'static>) -> bool {
         if let Some(known) = self.patches.get(name) {
             return *known;
@@ -256,7 +256,7 @@ impl ReplayState {
         bytes
     }
 
-    /// Whether anything that was asked for can still be answered.
+    /// Whether any issued command can still complete.
     pub(crate) fn waits(&self) -> bool {
         self.slots.values().any(|slot| slot.answer.is_none())
     }

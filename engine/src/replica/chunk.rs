@@ -1,5 +1,4 @@
-//! A run's history in small pieces, for places that take no large ones. The digest of each stands for its place and for all
-//! before it, so that one that was changed, removed or put elsewhere is found.
+//! A run's history in small chunks, for size-limited storage. Each digest covers the chunk's position and all earlier chunks, which detects changes, removal and reordering.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,28 +9,28 @@ use crate::journal::{DecodeFailure, JournalFormat, decode_event};
 use crate::json::Json;
 use crate::time::Timestamp;
 
-/// Stands for a chunk and all before it.
+/// Covers a chunk and all earlier ones.
 pub type ChunkDigest = [u8; 32];
 
 /// Consecutive events of one run, a JSON object each. An event that is larger than a chunk fills several.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Chunk {
-    /// The run.
+    /// The run that the events belong to.
     pub run: RunId,
-    /// Its place, from 1.
+    /// Its position, from 1.
     pub number: u32,
     /// The digest of the one before; zeros for the first.
     pub before: ChunkDigest,
-    /// The objects, one a line.
+    /// The objects, one per line.
     pub text: Vec<u8>,
 }
 
-/// What is to be written so that chunks hold more events.
+/// The chunks to write in order to append events.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Growth {
-    /// The last chunk, if something of it fits there; whole events only.
+    /// The extended last chunk, if any whole events fit there.
     pub grown: Option<Chunk>,
-    /// Those behind it; they count all together or not at all, for an event may go through several.
+    /// The following chunks. They take effect atomically, because an event may span several.
     pub new: Vec<Chunk>,
 }
 
@@ -39,16 +38,16 @@ pub struct Growth {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{detail}")]
 pub struct ChunkError {
-    /// The first that is not good.
+    /// The first invalid chunk.
     pub number: u32,
-    /// What is wrong with it.
+    /// A description of the damage.
     pub detail: String,
 }
 
-/// An event as it stands in a chunk.
+/// An event as stored in a chunk.
 #[derive(Serialize, Deserialize)]
 struct ChunkLine {
-    /// The journal's, in which the event is written; a chunk may be begun by one build and go on under another.
+    /// The event's journal format; different builds may write to one chunk.
     format: u32,
     seq: u64,
     at: Timestamp,
@@ -77,7 +76,7 @@ impl Chunk {
     }
 }
 
-/// What to write so that the chunks of a run, of which `last` is the last, hold these records too; none is larger than `limit`.
+/// The chunks to write to append `records` after `last`. None exceeds `limit`.
 pub fn grow(run: RunId, last: Option<&Chunk>, records: &[Record], limit: usize) -> Result<Growth, ReplicaError> {
     let mut growth = Growth::default();
     for record in records {
@@ -86,7 +85,7 @@ pub fn grow(run: RunId, last: Option<&Chunk>, records: &[Record], limit: usize) 
             && let Some(mut grown) = growth.grown.take().or_else(|| last.cloned())
         {
             let fits = grown.takes(&line, limit);
-            // What nothing was added to need not be written.
+            // An unchanged chunk need not be written.
             growth.grown = (fits || Some(&grown) != last).then_some(grown);
             if fits {
                 continue;
@@ -104,7 +103,7 @@ pub fn grow(run: RunId, last: Option<&Chunk>, records: &[Record], limit: usize) 
     Ok(growth)
 }
 
-/// The events in all chunks of a run, each of which has to stand in its place behind the one before.
+/// Decodes a run's events, verifying that each chunk follows the previous one.
 pub fn events(run: RunId, chunks: &[Chunk]) -> Result<Vec<Record>, ChunkError> {
     let mut text = Vec::new();
     let mut last: Option<&Chunk> = None;
@@ -117,7 +116,7 @@ pub fn events(run: RunId, chunks: &[Chunk]) -> Result<Vec<Record>, ChunkError> {
         last = Some(chunk);
     }
     let number = last.map_or(1, |last| last.number);
-    // A recorded value may have newlines of its own, so lines are for people only.
+    // A recorded value may contain newlines, so lines are only for readability.
     let lines = serde_json::Deserializer::from_slice(&text).into_iter::<ChunkLine>();
     let line = |line: Result<ChunkLine, _>| line.map_err(|error| format!("an event can't be read: {error}"));
     lines.map(|read| line(read).and_then(|line| record(run, line)).map_err(|detail| ChunkError { number, detail })).collect()
@@ -138,6 +137,6 @@ fn record(run: RunId, ChunkLine { format, seq, at, event }: ChunkLine) -> Result
         DecodeFailure::Unknown(name) => format!("event {seq} is a {name}, from a newer windlass"),
         DecodeFailure::Malformed(detail) => format!("event {seq} can't be read: {detail}"),
     })?;
-    // The number in a journal is that journal's own.
+    // Global numbers are local to each journal.
     Ok(Record { global: 0, run, seq, at, event })
 }

@@ -1,30 +1,30 @@
-//! What a place holds of each run, in a form that is equal only for equal histories.
+//! Per-run digests of a replica's content, equal only for equal histories.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::event::Record;
 use crate::ids::RunId;
 
-/// How much of a run is there.
+/// The replicated part of a run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReplicatedRun {
-    /// The last event's place in the run.
+    /// The last event's sequence number.
     pub last_seq: u64,
-    /// Stands for all events up to that one: their places, times and contents.
+    /// Covers the sequence numbers, times and contents of all events up to that one.
     pub digest: [u8; 32],
 }
 
-/// What a mirror holds.
+/// A summary of a replica's content.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ReplicaContents {
-    /// How much it has of each run.
+    /// The replicated part of each run.
     pub runs: BTreeMap<RunId, ReplicatedRun>,
-    /// Ended runs that it had and let go; they are not brought again.
+    /// Ended runs that it dropped; they are not replicated again.
     pub let_go: BTreeSet<RunId>,
 }
 
 impl ReplicaContents {
-    /// Takes in the next record of a run; one that leaves a gap is refused in words.
+    /// Applies a run's next record; fails on a gap.
     pub fn absorb(&mut self, record: &Record) -> Result<(), String> {
         let held = self.runs.entry(record.run).or_insert(ReplicatedRun { last_seq: 0, digest: [0; 32] });
         if record.seq != held.last_seq + 1 {
@@ -42,7 +42,7 @@ impl ReplicaContents {
         Ok(())
     }
 
-    /// How far it has a run; 0 if it has nothing of it.
+    /// The run's last replicated sequence number; 0 if none.
     pub fn last_seq(&self, run: RunId) -> u64 {
         self.runs.get(&run).map_or(0, |held| held.last_seq)
     }

@@ -1,4 +1,4 @@
-//! A mirror in a directory: a share, a stick, another disk. Every call is made beside the event loop, because a share may hang.
+//! A replica in a directory: a network share, USB drive or other disk. All I/O runs off the event loop, because a share may hang.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::Write as _;
@@ -19,10 +19,10 @@ use crate::time::Clock;
 /// As in a journal.
 const SEGMENT_BYTES: u64 = 64 << 20;
 
-/// What the mirror says of itself.
+/// The replica's metadata file.
 pub(super) const MANIFEST: &str = "mirror.json";
 
-/// A mirror in a directory; each journal has a folder of its own in it, named by the journal's id.
+/// A replica in a directory, with one subdirectory per journal id.
 pub struct Directory {
     root: PathBuf,
     journal: String,
@@ -31,28 +31,28 @@ pub struct Directory {
     open: Option<OpenDirectory>,
 }
 
-/// What a mirror says of itself.
+/// A replica's metadata.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct DirectoryManifest {
     /// The journal's id.
     pub(super) journal: String,
-    /// Whether nothing was changed outside before the mirror had the intent.
+    /// Whether every intent was replicated before its external change.
     pub(super) required: bool,
 }
 
 struct OpenDirectory {
     log: Log,
-    // Two windlasses with copies of one journal must not write here both.
+    // Keeps two processes with copies of one journal from both writing here.
     _lock: WorkerLock,
 }
 
 impl Directory {
-    /// The mirror of a journal in a directory that exists.
+    /// A journal's replica in an existing directory.
     pub fn new(root: &Path, journal: &str, clock: Arc<dyn Clock>) -> Self {
         Self { root: root.to_owned(), journal: journal.to_owned(), media: Arc::new(FileSystem), clock, open: None }
     }
 
-    /// Writes the log through something else than the file system, for tests.
+    /// Replaces the file system for log writes, for tests.
     #[must_use]
     pub fn on(mut self, media: Arc<dyn Media>) -> Self {
         self.media = media;
@@ -66,7 +66,7 @@ impl ReplicaTarget for Directory {
     }
 
     fn open(&mut self, required: bool) -> BoxFuture<'_, Result<ReplicaContents, ReplicaError>> {
-        // The lock goes back before it is taken again.
+        // Release the lock before reacquiring it.
         self.open = None;
         let (root, journal, media, clock) = (self.root.clone(), self.journal.clone(), self.media.clone(), self.clock.clone());
         async move {
@@ -90,7 +90,7 @@ impl ReplicaTarget for Directory {
     }
 
     fn put(&mut self, records: Vec<Record>) -> BoxFuture<'_, Result<(), ReplicaError>> {
-        // Whatever goes wrong, it is opened and read again: what is on a disk after an error is not to be guessed.
+        // After any error, reopen and reread rather than guess what is on disk.
         let open = self.open.take();
         async move {
             let mut open = open.ok_or_else(|| ReplicaError::trouble("it is not open"))?;
@@ -124,7 +124,7 @@ fn open(
     make(&dir, &log_dir, root, media.as_ref())?;
     let lock = WorkerLock::take(&dir, clock.now()).map_err(|error| replica_error(&error))?;
     let mut opened = Log::open(log_dir.clone(), Arc::clone(media), SEGMENT_BYTES).map_err(|error| replica_error(&error))?;
-    // The log of a mirror has one writer for ever, so its records need not tell the starts of it apart.
+    // A replica's log only ever has one writer, so it needs no distinct incarnations.
     opened.log.set_incarnation(1);
     let held = read(log_dir, &opened.log)?;
     let vouches = read_manifest(&dir.join(MANIFEST)).is_some_and(|manifest| manifest.required);
@@ -132,7 +132,7 @@ fn open(
     Ok((OpenDirectory { log: opened.log, _lock: lock }, held))
 }
 
-/// Reads the whole mirror, its chain too.
+/// Reads the whole replica and verifies its hash chain.
 fn read(log_dir: PathBuf, log: &Log) -> Result<ReplicaContents, ReplicaError> {
     let mut scan = Scanner::new(log_dir, crate::journal::Position::START).checking_chain().until(log.durable().end);
     let mut held = ReplicaContents::default();
@@ -154,7 +154,7 @@ fn make(dir: &Path, log_dir: &Path, root: &Path, media: &dyn Media) -> Result<()
     media.sync_dir(dir).and_then(|()| media.sync_dir(root)).map_err(failed)
 }
 
-/// Makes durable what the mirror says of itself, unless it says so already.
+/// Writes the replica's metadata durably, if it changed.
 fn write_manifest(dir: &Path, manifest: &DirectoryManifest, media: &dyn Media) -> Result<(), ReplicaError> {
     let path = dir.join(MANIFEST);
     if read_manifest(&path).is_some_and(|known| known == *manifest) {
@@ -172,7 +172,7 @@ pub(super) fn read_manifest(path: &Path) -> Option<DirectoryManifest> {
     serde_json::from_slice(&fs::read(path).ok()?).ok()
 }
 
-/// Damage is a person's to look at; whatever else a file system says may pass.
+/// Damage needs an operator; other file system errors may be transient.
 fn replica_error(error: &JournalError) -> ReplicaError {
     match error {
         JournalError::Corrupt { .. }

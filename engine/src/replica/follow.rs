@@ -1,4 +1,4 @@
-//! Brings every record that is durable here to the mirror, in order, for as long as the journal is open.
+//! Replicates every durable record, in order, while the journal is open.
 
 use std::collections::{BTreeSet, HashSet};
 use std::pin::pin;
@@ -14,31 +14,31 @@ use crate::ids::RunId;
 use crate::journal::{Durable, JournalError, LogTail};
 use crate::time::Clock;
 
-/// As many records go in one commit of the mirror: what gathers in a busy second.
+/// Records per replica commit: about one busy second's worth.
 const BATCH_RECORDS: usize = 1_024;
 
-/// And so many bytes, about; a single record may be larger.
+/// Approximate bytes per commit; a single record may be larger.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// The first pause after an error.
+/// The initial backoff after an error.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// A mirror that comes back is noticed within a minute.
+/// A recovered replica is noticed within a minute.
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
-/// A place that is silent for so long is said to be in trouble; it is waited for all the same, so that nothing is written twice.
+/// A target silent for this long is reported as failing. The call is still awaited, to avoid duplicate writes.
 const SLOW_AFTER: Duration = Duration::from_secs(10);
 
-/// Which runs a mirror keeps.
+/// Which runs a replica keeps.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Selection {
-    /// All.
+    /// Every run in the journal.
     All,
-    /// Those that are bound to this cluster or to none, as a worker on it drives them.
+    /// Runs bound to this cluster or to none: the ones its worker drives.
     OfCluster(String),
 }
 
-/// Brings records to a mirror.
+/// Copies records to a replica.
 pub struct Follower {
     tail: Option<LogTail>,
     durable: watch::Receiver<Durable>,
@@ -52,7 +52,7 @@ pub struct Follower {
 }
 
 impl Follower {
-    /// Sets a follower up; `known` is how the mirror stood when it was last seen. [`Follower::run`] starts it.
+    /// Creates a follower; `known` is the replica's last known state. [`Follower::run`] starts it.
     pub fn new(
         tail: LogTail,
         target: Box<dyn ReplicaTarget>,
@@ -73,19 +73,19 @@ impl Follower {
         }
     }
 
-    /// Lets the mirror say that nothing was changed outside before it had the intent.
+    /// Lets the replica guarantee that every intent was replicated before its external change.
     #[must_use]
     pub fn required(mut self, required: bool) -> Self {
         self.required = required;
         self
     }
 
-    /// Follows how the mirror stands.
+    /// Watches the replica's state.
     pub fn watch(&self) -> ReplicaWatch {
         self.publisher.watch()
     }
 
-    /// Runs until the journal is closed and the mirror has everything, or until it refuses.
+    /// Runs until the journal is closed and fully replicated, or the replica refuses.
     pub async fn run(mut self) {
         while let Err(error) = self.session().await {
             self.publisher.failed(&error, self.clock.now());
@@ -98,7 +98,7 @@ impl Follower {
         }
     }
 
-    /// From opening the mirror to the first error, or to the end of the journal.
+    /// Opens the replica and copies until the first error or the journal's end.
     async fn session(&mut self) -> Result<(), ReplicaError> {
         let held = warn_if_slow(&self.publisher, &self.clock, self.target.open(self.required)).await?;
         let ended = self.verify(&held).await?;
@@ -129,7 +129,7 @@ impl Follower {
         }
     }
 
-    /// Lets the mirror let go of runs that have ended.
+    /// Lets the replica drop ended runs.
     async fn without(&mut self, mut ended: BTreeSet<RunId>, mut held: ReplicaContents) -> Result<ReplicaContents, ReplicaError> {
         ended.retain(|run| !held.let_go.contains(run));
         if !ended.is_empty() {
@@ -139,9 +139,9 @@ impl Follower {
         Ok(held)
     }
 
-    /// Refuses a mirror that has what this journal does not have, and says which of the runs that it wants have ended here.
+    /// Refuses a replica with records that this journal lacks. Returns the selected runs that have ended here.
     async fn verify(&mut self, held: &ReplicaContents) -> Result<BTreeSet<RunId>, ReplicaError> {
-        // A share that is not mounted is an empty folder.
+        // An unmounted share looks like an empty directory.
         let had = self.publisher.runs();
         if had > 0 && held.runs.is_empty() && held.let_go.is_empty() {
             return Err(ReplicaError::refused(format!(
@@ -160,7 +160,7 @@ impl Follower {
                 if record.event.ends_run() {
                     ended.insert(record.run);
                 }
-                // Only a look, so that it is known which runs are not wanted.
+                // Called only to learn which runs are excluded.
                 self.wants(record);
                 if record.seq <= held.last_seq(record.run) {
                     ours.absorb(record).map_err(ReplicaError::refused)?;
@@ -192,7 +192,7 @@ impl Follower {
         self.tail.as_ref().is_none_or(|tail| tail.read_to() >= self.durable.borrow().global)
     }
 
-    /// The next durable records; the files are read beside the event loop.
+    /// The next durable records, read off the event loop.
     async fn read(&mut self) -> Result<Vec<Record>, ReplicaError> {
         let Some(mut tail) = self.tail.take() else {
             return Err(ReplicaError::refused("reading the journal crashed; this is a bug in windlass, please report it"));
@@ -206,7 +206,7 @@ impl Follower {
         records.map_err(|error: JournalError| ReplicaError::refused(format!("the journal can't be read: {error}")))
     }
 
-    /// Those that the mirror wants and does not have.
+    /// The selected records that the replica lacks.
     fn missing(&mut self, records: Vec<Record>, held: &ReplicaContents) -> Vec<Record> {
         let mut missing = records;
         missing
@@ -214,7 +214,7 @@ impl Follower {
         missing
     }
 
-    /// Whether a record is of the mirror's concern; a run says at its start which cluster it is bound to.
+    /// Whether a record belongs in the replica. A run's first event names its cluster.
     fn wants(&mut self, record: &Record) -> bool {
         if let (Event::RunStarted { cluster: Some(bound), .. }, Selection::OfCluster(ours)) = (&record.event, &self.selection)
             && bound != ours
@@ -225,7 +225,7 @@ impl Follower {
     }
 }
 
-/// Refuses a mirror whose history of a run is not this journal's, at the last event that it has.
+/// Refuses a replica whose history of a run differs from ours, as of its last event.
 fn check_common_prefix(record: &Record, ours: &ReplicaContents, held: &ReplicaContents) -> Result<(), ReplicaError> {
     let run = record.run;
     if record.seq == held.last_seq(run) && ours.runs.get(&run) != held.runs.get(&run) {
@@ -234,7 +234,7 @@ fn check_common_prefix(record: &Record, ours: &ReplicaContents, held: &ReplicaCo
     Ok(())
 }
 
-/// Waits for a place, and says so when it takes long.
+/// Waits for the target, and reports if it is slow.
 async fn warn_if_slow<T>(publisher: &StatePublisher, clock: &Arc<dyn Clock>, answer: impl Future<Output = T>) -> T {
     let mut answer = pin!(answer);
     let asked = clock.now();

@@ -1,5 +1,4 @@
-//! Every committed record in a second place, so that a machine may be lost: the follower that brings records there, what it
-//! promises to the worker, and the places. A mirror only ever has what the journal has made durable.
+//! Replicates committed records to survive the loss of a machine: the follower, its guarantees to the worker, and the targets. A replica only holds records that are durable in the journal.
 
 mod chunk;
 mod contents;
@@ -23,17 +22,15 @@ use futures::future::BoxFuture;
 use crate::event::Record;
 use crate::ids::RunId;
 
-/// A place that keeps the records of a journal.
+/// Storage for a journal's replica.
 pub trait ReplicaTarget: Send + 'static {
-    /// What it is called: a path, `cluster`.
+    /// Its display name: a path, or `cluster`.
     fn name(&self) -> String;
 
-    /// Opens it, or opens it again after an error, and says what it holds. When this returns, a mirror that vouched and is not
-    /// `required` any more vouches no longer.
+    /// Opens it, or reopens it after an error, and returns what it holds. Unless `required`, any earlier guarantee is withdrawn before this returns.
     fn open(&mut self, required: bool) -> BoxFuture<'_, Result<ReplicaContents, ReplicaError>>;
 
-    /// Learns which runs have ended, once it was found to be this journal's. A place with little room lets them go: it keeps
-    /// that they have ended, and nothing else; those that it returns are not brought again.
+    /// Reports the ended runs, once the replica is verified as this journal's. A size-limited target drops them and keeps only the fact that they ended. The returned runs are not replicated again.
     fn release_ended(&mut self, ended: BTreeSet<RunId>) -> BoxFuture<'_, Result<BTreeSet<RunId>, ReplicaError>> {
         #[expect(deprecated, reason = "targets that implement the former name must still be called")]
         self.let_go(ended)
@@ -46,32 +43,31 @@ pub trait ReplicaTarget: Send + 'static {
         async { Ok(BTreeSet::new()) }.boxed()
     }
 
-    /// Vouches from now on, to whoever adopts from it, that nothing was changed outside before it had the intent. Said when it
-    /// has every record: what was recorded before it was required may have been acted on already.
+    /// Guarantees to adopters, from now on, that every intent was replicated before its external change. Called once fully caught up: records from before it was required may already have been acted on.
     fn vouch(&mut self) -> BoxFuture<'_, Result<(), ReplicaError>>;
 
     /// Makes the records durable there, in the order given. After an error it is opened again.
     fn put(&mut self, records: Vec<Record>) -> BoxFuture<'_, Result<(), ReplicaError>>;
 }
 
-/// Why a mirror does not take records.
+/// Why a replica does not accept records.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ReplicaError {
-    /// It may take them later: full, not reachable, no answer.
+    /// Transient: it is full, unreachable or not responding.
     #[error("{0}")]
     Trouble(String),
-    /// It has what this journal does not have, or is damaged; a person must look.
+    /// It is damaged or has records that this journal lacks; needs an operator.
     #[error("{0}")]
     Refused(String),
 }
 
 impl ReplicaError {
-    /// It may work later.
+    /// A transient error.
     pub fn trouble(error: impl std::fmt::Display) -> Self {
         Self::Trouble(error.to_string())
     }
 
-    /// A person must look.
+    /// An error that needs an operator.
     pub fn refused(error: impl std::fmt::Display) -> Self {
         Self::Refused(error.to_string())
     }

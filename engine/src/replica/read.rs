@@ -1,4 +1,4 @@
-//! Reads mirrors, for whoever adopts from them; changes nothing in them.
+//! Read-only access to replicas, for adoption.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,34 +10,34 @@ use crate::event::{Event, Record};
 use crate::ids::RunId;
 use crate::journal::{JournalError, Position, Scanner};
 
-/// The mirror of one journal.
+/// The replica of one journal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReplicaCopy {
     /// The journal's id.
     pub journal: String,
-    /// Whether nothing was changed outside before the mirror had the intent.
+    /// Whether every intent was replicated before its external change.
     pub required: bool,
     /// The histories of the runs that have not ended.
     pub open: BTreeMap<RunId, Vec<Record>>,
-    /// The runs that have.
+    /// The runs that have ended.
     pub ended: BTreeSet<RunId>,
 }
 
-/// An open run, from the mirror that has it as it went on last.
+/// An open run, from the replica with its latest history.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Adoptable {
-    /// The run.
+    /// The run's id.
     pub run: RunId,
-    /// Whose mirror it is in: the id of the journal that drove it last.
+    /// The id of the journal that drove it last, whose replica holds it.
     pub journal: String,
-    /// Whether nothing was changed outside before the mirror had the intent.
+    /// Whether every intent was replicated before its external change.
     pub required: bool,
     /// Its whole history there.
     pub records: Vec<Record>,
 }
 
 impl ReplicaCopy {
-    /// Gathers the records of one journal, in order; the first that does not follow on the one before is named.
+    /// Collects one journal's records in order; reports the first one out of sequence.
     pub fn of(
         journal: String,
         required: bool,
@@ -59,10 +59,9 @@ impl ReplicaCopy {
     }
 }
 
-/// The runs that have ended in none of the mirrors, each as it went on last, oldest first.
+/// The latest history of each run that has not ended in any replica, oldest run first.
 ///
-/// A run that was adopted stands in two of them. Its former worker may have recorded something after it lost the run, so the history
-/// with more adoptions counts, and then the longer one. Two that parted without an adoption are nobody's to choose between.
+/// An adopted run is in two replicas, and its former worker may have written after losing it. So the history with more adoptions wins, then the longer one. Histories that diverged without an adoption are an error.
 pub fn adoptable(copies: &[ReplicaCopy]) -> Result<Vec<Adoptable>, ReplicaError> {
     let mut found: BTreeMap<RunId, Adoptable> = BTreeMap::new();
     let open = copies.iter().flat_map(|copy| copy.open.iter().map(move |(run, records)| (copy, *run, records)));
@@ -90,7 +89,7 @@ fn latest(one: Adoptable, other: Adoptable) -> Result<Adoptable, ReplicaError> {
     Ok(more)
 }
 
-/// Reads what a directory holds: the mirrors of journals, or a single journal's folder.
+/// Reads a directory of replicas, or a single journal's subdirectory.
 pub fn read_directory(root: &Path) -> Result<Vec<ReplicaCopy>, ReplicaError> {
     if root.join("log").is_dir() {
         return Ok(vec![read_one(root)?]);

@@ -1,4 +1,4 @@
-//! How a mirror stands, for the status, and the barrier that holds a worker back until the mirror has what is on record.
+//! Replica status, and the barrier that holds a worker back until its records are replicated.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,26 +11,26 @@ use crate::event::Record;
 use crate::ids::RunId;
 use crate::time::Timestamp;
 
-/// How a mirror stands.
+/// A replica's progress and health.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct ReplicaState {
-    /// Every record of the journal up to this number is there, or is none of this mirror's concern.
+    /// All records up to this number are replicated or excluded.
     pub held_to: u64,
-    /// How many runs it has something of.
+    /// The number of runs it holds, fully or in part.
     #[serde(default)]
     pub runs: usize,
-    /// Why it does not take more, if it does not.
+    /// Why replication is stalled, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// Since when it does not.
+    /// When replication stalled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
-    /// Whether a person must look before it takes anything again.
+    /// Whether an operator must intervene before replication resumes.
     #[serde(default)]
     pub refused: bool,
 }
 
-/// Follows how a mirror stands; cheap to clone.
+/// Watches a replica's state; cheap to clone.
 #[derive(Clone)]
 pub struct ReplicaWatch {
     known: Arc<Mutex<PublishedState>>,
@@ -47,20 +47,20 @@ pub(super) struct StatePublisher {
 struct PublishedState {
     state: ReplicaState,
     runs: HashMap<RunId, u64>,
-    /// Whether it was found to be a mirror of this journal, and says itself whether it is required.
+    /// Whether it is verified as this journal's replica, and records whether it is required.
     attached: bool,
 }
 
-/// What must be so before a worker changes anything outside.
+/// The precondition for a worker's external changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BarrierCondition {
-    /// The mirror has every event of the run.
+    /// The replica has every event of the run.
     Holds,
-    /// The mirror knows that it is not required any more: until then it vouches for more than it has.
+    /// The replica is no longer marked as required. Until then it would guarantee more than it holds.
     KnowsItIsNotRequired,
 }
 
-/// Holds a worker back from changing anything outside.
+/// Holds back a worker's external changes.
 #[derive(Clone)]
 pub struct Barrier {
     watch: ReplicaWatch,
@@ -77,7 +77,7 @@ impl StatePublisher {
         ReplicaWatch { known: Arc::clone(&self.known), changes: self.changes.subscribe() }
     }
 
-    /// How many runs it is known to have had something of.
+    /// The number of runs it is known to have held.
     pub(super) fn runs(&self) -> usize {
         lock(&self.known).state.runs
     }
@@ -121,17 +121,17 @@ impl StatePublisher {
 }
 
 impl ReplicaWatch {
-    /// How the mirror stands now.
+    /// The replica's current state.
     pub fn state(&self) -> ReplicaState {
         lock(&self.known).state.clone()
     }
 
-    /// Whether it was found to be a mirror of this journal.
+    /// Whether it is verified as this journal's replica.
     pub fn is_attached(&self) -> bool {
         lock(&self.known).attached
     }
 
-    /// Whether it has the run's events up to a place.
+    /// Whether it has the run's events up to `seq`.
     pub fn holds(&self, run: RunId, seq: u64) -> bool {
         lock(&self.known).runs.get(&run).is_some_and(|held| *held >= seq)
     }
@@ -148,7 +148,7 @@ impl ReplicaWatch {
 }
 
 impl Barrier {
-    /// Whether a run whose last event is `seq` may change something outside now.
+    /// Whether a run whose last event is `seq` may make an external change now.
     pub(crate) fn allows(&self, run: RunId, seq: u64) -> bool {
         match self.demand {
             BarrierCondition::Holds => self.watch.holds(run, seq),
@@ -156,7 +156,7 @@ impl Barrier {
         }
     }
 
-    /// What is waited for, and why not yet.
+    /// Describes the wait and its cause.
     pub(crate) fn why(&self) -> String {
         let what = match self.demand {
             BarrierCondition::Holds => "waiting for the mirror to catch up",
@@ -166,7 +166,7 @@ impl Barrier {
         format!("{what}{error}")
     }
 
-    /// Waits for a change; for ever once the follower has ended.
+    /// Waits for a change; never completes once the follower has ended.
     pub(crate) async fn changed(&mut self) {
         if !self.watch.changed().await {
             std::future::pending::<()>().await;

@@ -15,16 +15,16 @@ use serde_json::Value;
 use crate::activity::{ActivityError, OutcomeCheck};
 use crate::json::Json;
 
-/// What stands in the place of a secret.
+/// The placeholder for a secret.
 pub const REDACTED: &str = "REDACTED";
 
-/// The text without what looks like a secret.
+/// Redacts anything that looks like a secret.
 pub fn scrub(text: &str) -> Cow<'_, str> {
     let spans = patterns::find(text);
     if spans.is_empty() { Cow::Borrowed(text) } else { Cow::Owned(replace(text, spans, |_| REDACTED.to_owned())) }
 }
 
-/// Scrubs every string in a value, and returns whether any changed. Keys, numbers and the shape stay, so that it reads as the same type.
+/// Scrubs every string in a value, and returns whether any changed. Keys, numbers and shape are kept, so it deserializes as the same type.
 pub fn scrub_value(value: &mut Value) -> bool {
     match value {
         Value::String(text) => {
@@ -38,12 +38,12 @@ pub fn scrub_value(value: &mut Value) -> bool {
     }
 }
 
-/// As [`scrub_value`]; a value without secrets keeps its spelling.
+/// Like [`scrub_value`]; a value without secrets keeps its exact text.
 pub fn scrub_json(json: Json) -> Json {
     json.scrubbed()
 }
 
-/// What an activity reports.
+/// Activity output that can be scrubbed.
 pub(crate) trait Scrub {
     fn scrubbed(self) -> Self;
 }
@@ -56,7 +56,7 @@ impl Scrub for String {
 
 impl Scrub for Json {
     fn scrubbed(self) -> Self {
-        // Without escapes its strings stand in its text as they are.
+        // Without escapes, its strings appear verbatim in the text.
         if !self.as_str().contains('\\') && patterns::find(self.as_str()).is_empty() {
             return self;
         }
@@ -93,7 +93,7 @@ pub(crate) fn replace(text: &str, spans: Vec<Range<usize>>, mut placeholder: imp
     masked + &text[end..]
 }
 
-/// Overlapping spans as one, in order.
+/// Sorts spans and merges overlapping ones.
 fn merged(mut spans: Vec<Range<usize>>) -> Vec<Range<usize>> {
     spans.sort_unstable_by_key(|span| (span.start, span.end));
     let mut merged: Vec<Range<usize>> = Vec::with_capacity(spans.len());

@@ -1,4 +1,4 @@
-//! What looks like a secret.
+//! Patterns that detect secrets.
 
 use std::ops::Range;
 use std::sync::LazyLock;
@@ -7,54 +7,54 @@ use regex::{Regex, RegexSet};
 
 use super::REDACTED;
 
-/// Each marks one kind of secret in a text: the last group that took part, or the whole match if it has none.
+/// Each matches one kind of secret: the last participating group, or the whole match if it has none.
 const PATTERNS: &[&str] = &[
-    // Private keys, also where their newlines are spelled out; to the end of the text if their own end is missing.
+    // Private keys, even with escaped newlines; to the end of the text if the END line is missing.
     r"(?s)-----BEGIN [A-Z0-9 ]*PRIVATE KEY(?: BLOCK)?-----.*?(?:-----END [A-Z0-9 ]*PRIVATE KEY(?: BLOCK)?-----|\z)",
     // Authorization headers.
     r"(?i)\b(?:bearer|basic)\s+([a-z0-9._~+/-]{16,}=*)",
-    // JSON web tokens, and the tokens of OpenShift.
+    // JSON web tokens and OpenShift tokens.
     r"\beyJ[0-9A-Za-z_-]{5,}\.[0-9A-Za-z_-]{5,}(?:\.[0-9A-Za-z_-]*)?",
     r"\bsha256~[0-9A-Za-z_-]{16,}",
     // `password=…`, quoted or up to the next separator.
     r#"(?i)(?:NAMES)\s*=\s*(?:\\?"([^"\\]+)|'([^']+)|([^\s"'&,;)\]}]+))"#,
-    // The same in JSON that stands inside of a text, its quotes escaped or not.
+    // The same in embedded JSON, with or without escaped quotes.
     r#"(?i)\\?"(?:auth|[0-9a-z_.-]*(?:NAMES))\\?"\s*:\s*\\?"([^"\\]+)"#,
-    // The same in YAML; only for words that say nothing else.
+    // The same in YAML; only for unambiguous names.
     r#"(?i)\b(?:password|passwd|passphrase):\s+["']?([^\s"']+)"#,
-    // What stands before the host in an address: the password, or all of it.
+    // URL userinfo: the password, or all of it.
     r#"://(?:[^\s/@:"]*:)?([^\s/@"]+)@"#,
-    // Keys and signatures in the query of an address.
+    // Keys and signatures in a URL query.
     r#"(?i)[?&](?:key|code|sig|(?:x-[a-z]+-)?(?:signature|credential))=([^\s"'&#]{6,})"#,
     // Webhooks, whose path is the secret: Slack, Teams, Discord, Mattermost, Telegram, Healthchecks.
     r"(?:hooks\.slack\.com|webhook\.office\.com|api\.telegram\.org|hc-ping\.com)/([0-9A-Za-z_/@:-]{8,})",
     r#"://[^\s"]*?/(?:web)?hooks?/((?:[0-9]+/)?[0-9A-Za-z_@-]{24,}[0-9A-Za-z_/@-]*)"#,
-    // Options of commands. `--secret NAME` names an object as often as not.
+    // Command options. `--secret NAME` often just names an object.
     r#"(?i)--(?:[a-z-]*(?:password|passwd|token|api-?key)|client-secret|pass)[ =]["']?([^\s"'-][^\s"']*)"#,
     r#"\s(?:-u ?|--user[ =])["']?[A-Za-z][^\s:"']*:([^\s"'/][^\s"']*)"#,
     r#"\b(?:(?:mysql|mariadb)[a-z-]* (?:[^\n]* )?-p|sshpass -p ?)([^\s"']+)"#,
-    // Other headers that log in.
+    // Other authentication headers.
     r#"(?i)\b(?:cookie|x-auth-token|x-api-key|private-token): ?([^\s"'][^\r\n"']*)"#,
 ];
 
-/// The names under which secrets stand, in patterns.
+/// Key names that indicate a secret, for use in patterns.
 const NAMES: &str = r"password|passwd|passphrase|token|secret|api[_-]?key|access[_-]?key|private[_-]?key";
 
-/// The ends of field names under which secrets stand, in lower case, without `-` and `_`.
+/// Field name suffixes that indicate a secret, in lower case, without `-` and `_`.
 const FIELDS: &[&str] = &["password", "passwd", "passphrase", "token", "secret", "apikey", "accesskey", "privatekey"];
 
 const TESTED: &str = "the patterns are constants that a test compiles";
 
-/// Most texts have no secret, which one pass tells.
+/// A one-pass precheck, since most texts have no secret.
 static ANY: LazyLock<RegexSet> = LazyLock::new(|| RegexSet::new(sources()).expect(TESTED));
 static EACH: LazyLock<Vec<Regex>> = LazyLock::new(|| sources().map(|source| Regex::new(&source).expect(TESTED)).collect());
 
-/// Word boundaries of ASCII keep the search on its fast path in any text.
+/// ASCII word boundaries keep the search on its fast path for any text.
 fn sources() -> impl Iterator<Item = String> {
     PATTERNS.iter().map(|pattern| pattern.replace("NAMES", NAMES).replace(r"\b", r"(?-u:\b)"))
 }
 
-/// Where a text has secrets; the places may overlap.
+/// The spans of secrets in a text; they may overlap.
 pub(crate) fn find(text: &str) -> Vec<Range<usize>> {
     if !ANY.is_match(text) {
         return Vec::new();
@@ -64,7 +64,7 @@ pub(crate) fn find(text: &str) -> Vec<Range<usize>> {
     values.filter(|value| !is_placeholder(value.as_str())).map(|value| value.range()).collect()
 }
 
-/// Whether a value only stands in for a secret: our placeholder, or what a shell replaces.
+/// Whether a value is only our placeholder or a shell expansion.
 fn is_placeholder(value: &str) -> bool {
     let is_expanded = |name: &str| name.starts_with(['(', '{']) || name.chars().all(|c| c.is_ascii_uppercase() || c == '_');
     value.starts_with(REDACTED) || value.strip_prefix('$').is_some_and(is_expanded)

@@ -1,4 +1,4 @@
-//! The fold over a history that finds what is open, shared by the worker, the offline commands and the status.
+//! Folds a history into a run's open state. Shared by the worker, the offline commands and the status.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::state::{OpenActivity, OpenCommand, OpenRun, Pause, PendingRevert, Pha
 use crate::time::Timestamp;
 
 impl OpenRun {
-    /// Begins with a history's first record; `None` if that is no `RunStarted`.
+    /// Starts from a history's first record; `None` unless it is `RunStarted`.
     pub fn begin(record: &Record) -> Option<Self> {
         let Event::RunStarted { workflow, revision, input, cluster, .. } = &record.event else {
             return None;
@@ -46,7 +46,7 @@ impl OpenRun {
         Some(state)
     }
 
-    /// Takes in the next record.
+    /// Applies the next record.
     pub fn apply(&mut self, record: &Record) {
         self.next_seq = record.seq + 1;
         self.last_at = record.at;
@@ -111,7 +111,7 @@ impl OpenRun {
         }
     }
 
-    /// Takes in the record of a command and keeps its texts instead of copying them: a long replay is mostly this.
+    /// Applies a command record, moving its strings instead of copying. This dominates long replays.
     pub(crate) fn keep(&mut self, record: Record) {
         let Event::ActivityScheduled { command, activity, class, input, summary, approval, .. } = record.event else {
             return self.apply(&record);
@@ -180,8 +180,7 @@ impl OpenRun {
         }
     }
 
-    /// A cancellation ends every wait and everything that only a retry or a person could move; an attempt in flight that
-    /// changes the world is left to finish, because half a change helps nobody.
+    /// Ends every wait, and every step that needs a retry or a user. A mutating attempt in flight may finish, to avoid a half-made change.
     fn cancel(&mut self) {
         self.cancelling = true;
         self.paused = None;
@@ -207,7 +206,7 @@ impl OpenRun {
         self.parked = Some(why.clone());
     }
 
-    /// What waits begins now; a wait that runs starts over. What is in doubt stays so: it is checked again, not repeated.
+    /// A pending step starts now, and a running wait restarts. A step in doubt is checked again, not repeated.
     fn retry(&mut self, command: CommandId, at: Timestamp) {
         self.with_activity(command, |activity| {
             activity.failures = 0;

@@ -1,4 +1,4 @@
-//! What is open in a run: a light fold over its history.
+//! A run's open state: a light fold over its history.
 
 mod fold;
 mod open;

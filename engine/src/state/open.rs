@@ -1,4 +1,4 @@
-//! The open ends of a run, and what can be asked of them.
+//! A run's open state, and queries on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,10 +9,10 @@ use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::time::Timestamp;
 
-/// The open ends of one run. Finished steps leave nothing behind, so a run of a hundred thousand steps stays small.
+/// The open state of one run. Finished steps leave nothing behind, so a run of 100,000 steps stays small.
 #[derive(Clone, Debug)]
 pub struct OpenRun {
-    /// Which run.
+    /// The run's id.
     pub run: RunId,
     /// Its workflow's registered name.
     pub workflow: String,
@@ -26,50 +26,50 @@ pub struct OpenRun {
     pub started_at: Timestamp,
     /// When its last event was recorded.
     pub last_at: Timestamp,
-    /// The place that its next event takes.
+    /// The sequence number of its next event.
     pub next_seq: u64,
-    /// What was asked for and has not ended.
+    /// The commands that have not ended.
     pub open: BTreeMap<CommandId, OpenCommand>,
     /// Gates decided before they were opened.
     pub(super) decided_early: BTreeSet<String>,
-    /// Signals told before they were asked for, counted.
+    /// Counts of signals received before they were awaited.
     pub(super) early_signals: BTreeMap<String, u32>,
     /// Gates that a person has approved so far.
     pub approved: BTreeSet<String>,
-    /// Temporary changes that are still out, by key.
+    /// Unreverted temporary changes, by key.
     pub held: BTreeMap<String, PendingRevert>,
     /// Why it waits for a person, if it is parked.
     pub parked: Option<ParkReason>,
-    /// Who wants nothing new to begin in it, if anyone does. A run can be parked as well.
+    /// The active pause, if any. A run can be both paused and parked.
     pub paused: Option<Pause>,
-    /// Whether a person asked to cancel it.
+    /// Whether cancellation was requested.
     pub cancelling: bool,
     /// How it ended, if it has.
     pub ended: Option<RunEnd>,
 }
 
-/// Something asked for that has not ended.
+/// A command that has not ended.
 #[derive(Clone, Debug)]
 pub enum OpenCommand {
-    /// An activity.
+    /// An unfinished activity.
     Activity(OpenActivity),
-    /// A timer, due then.
+    /// A pending timer.
     Timer {
-        /// When.
+        /// When it fires.
         due_at: Timestamp,
     },
-    /// A signal that has not come.
+    /// An awaited signal.
     Signal {
-        /// Its name.
+        /// The signal's name.
         signal: String,
     },
-    /// A gate that nobody has decided.
+    /// An undecided gate.
     Gate {
-        /// Its name.
+        /// The gate's name.
         gate: String,
-        /// What the person is asked.
+        /// The question shown to the approver.
         text: String,
-        /// Since when.
+        /// When the gate opened.
         opened_at: Timestamp,
     },
 }
@@ -79,23 +79,23 @@ pub enum OpenCommand {
 pub struct OpenActivity {
     /// Its registered name.
     pub name: String,
-    /// Its class.
+    /// Its effect class.
     pub class: Effect,
-    /// Its input.
+    /// Its recorded input.
     pub input: Json,
-    /// What it does.
+    /// A human-readable description.
     pub summary: String,
-    /// When it was asked for.
+    /// When the workflow scheduled it.
     pub scheduled_at: Timestamp,
     /// The gate that permits it.
     pub approval: Option<String>,
-    /// The attempt that began last, from 1.
+    /// The latest attempt, from 1.
     pub attempt: u32,
-    /// Failures in a row since it was scheduled or a person let it go on.
+    /// Consecutive failures since it was scheduled or a user resumed it.
     pub failures: u32,
-    /// Where that attempt stands.
+    /// The state of that attempt.
     pub phase: Phase,
-    /// The limit of an attempt that a person set, in place of the workflow's.
+    /// The user's override of the workflow's attempt timeout.
     pub timeout: Option<Duration>,
 }
 
@@ -112,43 +112,43 @@ impl OpenActivity {
     }
 }
 
-/// Where an attempt stands.
+/// The state of an attempt.
 #[derive(Clone, Debug)]
 pub enum Phase {
-    /// It began; if the worker that began it is gone, its end is unknown.
+    /// It started. If its worker is gone, the outcome is unknown.
     Began,
-    /// It failed; the next one is due then.
+    /// It failed and a retry is scheduled.
     RetryDue {
-        /// When.
+        /// When the next attempt starts.
         due_at: Timestamp,
         /// Why the last one failed.
         error: ActivityError,
     },
-    /// Its end is unknown and a probe is needed.
+    /// Its outcome is unknown and must be checked.
     InDoubt,
-    /// A probe found no effect; the next attempt may begin.
+    /// The outcome check found no effect; the next attempt may start.
     Cleared,
 }
 
-/// A person's wish that nothing new begins.
+/// A user's request to start nothing new.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pause {
-    /// Who.
+    /// The user who paused the run.
     pub by: String,
-    /// Why.
+    /// The stated reason.
     pub reason: String,
-    /// Since when.
+    /// When the run was paused.
     pub since: Timestamp,
 }
 
-/// A temporary change that has not been given back.
+/// A temporary change that has not been reverted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingRevert {
-    /// What is changed and how to give it back by hand.
+    /// The change, and how to revert it by hand.
     pub text: String,
-    /// The value before.
+    /// The value before the change.
     pub prior: Json,
-    /// Since when.
+    /// When the change was recorded.
     pub since: Timestamp,
 }
 
@@ -157,7 +157,7 @@ pub struct PendingRevert {
 pub enum RunEnd {
     /// The workflow returned this.
     Completed(Json),
-    /// The workflow gave up.
+    /// The workflow returned an error.
     Failed(String),
     /// It was cancelled.
     Cancelled(String),
@@ -172,7 +172,7 @@ impl OpenRun {
         }
     }
 
-    /// The names of the gates that wait for a person.
+    /// The names of the gates awaiting approval.
     pub fn open_gates(&self) -> impl Iterator<Item = &str> {
         self.open.values().filter_map(|command| match command {
             OpenCommand::Gate { gate, .. } => Some(gate.as_str()),
@@ -180,13 +180,12 @@ impl OpenRun {
         })
     }
 
-    /// Whether nothing may begin until a person says so.
+    /// Whether the run is parked or paused, so that nothing may start.
     pub fn is_suspended(&self) -> bool {
         self.parked.is_some() || self.paused.is_some()
     }
 
-    /// Whether nothing but a person or the outside can move this run. A timer beside a gate is the gate's deadline; a
-    /// timer without a gate moves the run by itself.
+    /// Whether only a user or an external signal can advance this run. A timer alongside a gate is its deadline; any other timer advances the run by itself.
     pub fn needs_input(&self) -> bool {
         let (mut gates, mut timers) = (false, false);
         for open in self.open.values() {

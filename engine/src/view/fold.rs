@@ -10,7 +10,7 @@ use crate::time::Timestamp;
 use crate::view::{Decision, GateView, ResumeView, RunView, StepKind, StepState, StepView};
 
 impl RunView {
-    /// Begins with a history's first record; `None` if that is no `RunStarted`.
+    /// Starts from a history's first record; `None` unless it is `RunStarted`.
     pub fn begin(record: &Record) -> Option<Self> {
         let Event::RunStarted { build, by, .. } = &record.event else {
             return None;
@@ -37,7 +37,7 @@ impl RunView {
         Some(view)
     }
 
-    /// Takes in the next record.
+    /// Applies the next record.
     pub fn apply(&mut self, record: &Record) {
         self.state.apply(record);
         match &record.event {
@@ -112,7 +112,7 @@ impl RunView {
             }
             _ => return,
         };
-        // What was told early answers at once; the shared fold knows.
+        // An early signal or decision resolves it at once; the shared fold tracks that.
         let open = self.state.open.contains_key(&command);
         let running = matches!(kind, StepKind::Activity { .. });
         if open {
@@ -211,7 +211,7 @@ impl RunView {
         }
     }
 
-    /// Dealing with the step that a run was parked for lets the run go on; the shared fold knows.
+    /// Resolving the step that parked a run unparks it; the shared fold tracks that.
     fn unparked(&mut self) {
         if self.state.parked.is_none() {
             self.parked_at = None;
@@ -258,7 +258,7 @@ impl RunView {
         self.live.remove(&command);
     }
 
-    /// Closes what the shared fold has closed because of something that was told to the run.
+    /// Closes the steps that the shared fold closed after an external request.
     fn close_answered(&mut self, state: StepState, at: Timestamp) {
         let open = &self.state.open;
         let answered: Vec<CommandId> = self.live.keys().filter(|command| !open.contains_key(command)).copied().collect();

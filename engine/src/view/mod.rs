@@ -1,7 +1,6 @@
-//! A run as a person reads it: the steps in their order, the gates, what is owed, how it ended.
+//! A run for display: its steps in order, gates, pending reverts and result.
 //!
-//! What is open is [`crate::OpenRun`]'s to say, so that worker, replay and display never disagree about it; the fold here only
-//! remembers what `OpenRun` forgets.
+//! [`crate::OpenRun`] decides what is open, so that worker, replay and display always agree. This fold only keeps what `OpenRun` discards.
 
 mod fold;
 mod parts;

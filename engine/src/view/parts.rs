@@ -1,4 +1,4 @@
-//! What a run consists of for a person who reads it.
+//! The parts of a run view.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,73 +11,73 @@ use crate::state::OpenRun;
 use crate::time::Timestamp;
 use crate::view::RunStatus;
 
-/// A run as a person reads it.
+/// A run with all its steps and gates, for display.
 #[derive(Clone, Debug)]
 pub struct RunView {
-    /// What is open in it.
+    /// Its open state.
     pub state: OpenRun,
     /// The build that created it.
     pub build: String,
     /// Who created it.
     pub by: String,
-    /// What the workflow asked for, in order.
+    /// The workflow's steps, in order.
     pub steps: Vec<StepView>,
     /// The gates that were opened, approved or rejected, in the order of their first mention.
     pub gates: Vec<GateView>,
-    /// Since when it is parked.
+    /// When it was parked.
     pub parked_at: Option<Timestamp>,
-    /// Who asked to cancel it, if anyone did.
+    /// The cancellation request, if any.
     pub cancel: Option<Decision>,
     /// When it ended.
     pub ended_at: Option<Timestamp>,
-    /// The workers that took it up.
+    /// The workers that resumed it.
     pub resumes: Vec<ResumeView>,
-    /// Where the open commands stand in `steps`.
+    /// The indices of open commands in `steps`.
     pub(super) live: BTreeMap<CommandId, usize>,
 }
 
-/// Something that the workflow asked for.
+/// One step of a workflow.
 #[derive(Clone, Debug)]
 pub struct StepView {
-    /// Its number.
+    /// The command's number within the run.
     pub command: CommandId,
-    /// What it is.
+    /// Activity, timer, signal or gate.
     pub kind: StepKind,
-    /// What it does, for people.
+    /// A human-readable description.
     pub summary: String,
-    /// Where it stands.
+    /// The step's current state.
     pub state: StepState,
-    /// The attempt that began last; 0 for what has no attempts.
+    /// The latest attempt; 0 for steps without attempts.
     pub attempts: u32,
-    /// When it was asked for.
+    /// When it was scheduled.
     pub started_at: Timestamp,
-    /// When it was over.
+    /// When it ended.
     pub ended_at: Option<Timestamp>,
     /// The last error.
     pub error: Option<ActivityError>,
-    /// What a probe saw, or what shows that it is done as a person attested.
+    /// Evidence from an outcome check, or from the user who marked it done.
     pub evidence: Option<String>,
-    /// Who said that it is over, if a person did.
+    /// The override that ended it, if any.
     pub decided: Option<Decision>,
-    /// The limit of an attempt that a person set, in place of the workflow's.
+    /// The user's override of the workflow's attempt timeout.
     pub timeout: Option<Duration>,
-    /// Its result.
+    /// Its result, once available.
     pub output: Option<Json>,
 }
 
-/// What a step is.
+/// The kind of a step.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum StepKind {
-    /// An activity.
+    /// A call of an activity.
     Activity {
         /// Its registered name.
         name: String,
-        /// Its class.
+        /// Its effect class.
         class: Effect,
-        /// Its input.
+        /// Its recorded input.
         input: Json,
     },
-    /// A timer.
+    /// A durable timer.
     Timer {
         /// When it is due.
         due_at: Timestamp,
@@ -87,34 +87,34 @@ pub enum StepKind {
         /// The signal's name.
         name: String,
     },
-    /// A wait for a person.
+    /// A wait for approval.
     Gate {
         /// The gate's name.
         name: String,
     },
 }
 
-/// Where a step stands.
+/// The state of a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StepState {
-    /// An attempt is being made, or was when the worker went.
+    /// An attempt is running, or was when the worker exited.
     Running,
-    /// The last attempt failed; the next one is due then.
+    /// The last attempt failed and a retry is scheduled.
     RetryDue {
-        /// When.
+        /// When the next attempt starts.
         due_at: Timestamp,
     },
-    /// An attempt's end is unknown.
+    /// An attempt's outcome is unknown.
     InDoubt,
-    /// A timer, a signal or a gate is waited for.
+    /// Waiting for a timer, a signal or a gate.
     Waiting,
-    /// It is over, well.
+    /// It succeeded.
     Done,
-    /// It is over because a person said so: not done, and counted as done.
+    /// A user skipped it, so it counts as done.
     Skipped,
-    /// It is over, badly.
+    /// It ended with an error.
     Failed,
-    /// It was dropped before its end.
+    /// It was cancelled before it finished.
     GivenUp,
 }
 
@@ -128,9 +128,9 @@ impl StepState {
 /// A point where a person decides.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GateView {
-    /// Its name.
+    /// The gate's name.
     pub name: String,
-    /// What the person is asked; empty until it opens.
+    /// The question shown to the approver; empty until it opens.
     pub text: String,
     /// When it opened, if it has.
     pub opened_at: Option<Timestamp>,
@@ -139,27 +139,27 @@ pub struct GateView {
 }
 
 impl GateView {
-    /// What stands for its text in an approval.
+    /// The digest that identifies its text in an approval.
     pub fn digest(&self) -> String {
         text_digest(&self.text)
     }
 
-    /// Whether it waits for a person now.
+    /// Whether it is awaiting approval.
     pub fn is_open(&self) -> bool {
         self.opened_at.is_some() && self.decision.is_none()
     }
 }
 
-/// What a person decided.
+/// A user's decision.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Decision {
     /// `false` for a rejected gate and for a cancellation.
     pub approved: bool,
-    /// Who.
+    /// The user who decided.
     pub by: String,
-    /// Why.
+    /// The stated reason, if any.
     pub reason: Option<String>,
-    /// When.
+    /// When it was recorded.
     pub at: Timestamp,
     /// The digest of the gate's text that was seen.
     pub seen: Option<String>,
@@ -167,38 +167,38 @@ pub struct Decision {
     pub plan: Option<String>,
 }
 
-/// A worker that took a run up.
+/// A worker that resumed a run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ResumeView {
-    /// The worker's start, unique in a journal.
+    /// The worker's start counter, unique per journal.
     pub incarnation: u64,
-    /// Its build.
+    /// The worker's build.
     pub build: String,
-    /// Its machine.
+    /// The worker's hostname.
     pub host: String,
     /// Its process id.
     pub pid: u32,
-    /// When.
+    /// When it resumed the run.
     pub at: Timestamp,
 }
 
 impl RunView {
-    /// Where the run stands.
+    /// The run's current status.
     pub fn status(&self) -> RunStatus {
         RunStatus::of(&self.state)
     }
 
-    /// The steps that are not over, in order.
+    /// The open steps, in order.
     pub fn current(&self) -> impl Iterator<Item = &StepView> {
         self.live.values().filter_map(|at| self.steps.get(*at))
     }
 
-    /// The gates that wait for a person.
+    /// The gates awaiting approval.
     pub fn open_gates(&self) -> impl Iterator<Item = &GateView> {
         self.gates.iter().filter(|gate| gate.is_open())
     }
 
-    /// How many steps are over.
+    /// The number of finished steps.
     pub fn steps_done(&self) -> usize {
         self.steps.len() - self.live.len()
     }

@@ -1,12 +1,12 @@
-//! Where a run stands, in one word.
+//! A run's one-word status.
 
 use crate::state::{OpenCommand, OpenRun, RunEnd};
 
-/// Where a run stands, in one word.
+/// A run's one-word status.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RunStatus {
-    /// Something is being done, or would be if a worker drove it.
+    /// Work is in progress, or would be if a worker drove it.
     Running,
     /// It waits at gates, signals and timers only.
     Waiting,
@@ -14,14 +14,14 @@ pub enum RunStatus {
     Parked,
     /// The workflow returned.
     Completed,
-    /// The workflow gave up.
+    /// The workflow returned an error.
     Failed,
     /// It was cancelled.
     Cancelled,
 }
 
 impl RunStatus {
-    /// Reads the word off a run's open ends.
+    /// Derives the status from a run's open state.
     pub fn of(state: &OpenRun) -> Self {
         match &state.ended {
             Some(RunEnd::Completed(_)) => Self::Completed,
@@ -34,7 +34,7 @@ impl RunStatus {
         }
     }
 
-    /// The word itself.
+    /// The status as text.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Running => "running",

@@ -174,7 +174,7 @@ fn a_gate_keeps_who_decided_and_why() {
     check(vec![approved(true)], false, Some((true, "bo", None)));
     check(vec![approved(true), gate(0)], false, Some((true, "bo", None)));
     check(vec![gate(0), rejected()], false, Some((false, "bo", Some("not tonight"))));
-    // Decided once, opened twice: a person is asked again.
+    // Decided once, opened twice: it needs a new decision.
     check(vec![gate(0), approved(false), gate(1)], true, None);
 }
 

@@ -1,4 +1,4 @@
-//! Starting attempts and probes, and bounding them in time.
+//! Starts attempts and outcome checks, and enforces their timeouts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,11 +16,11 @@ use crate::worker::hook::{AttemptInfo, Before};
 use crate::worker::{Message, PostCommit, RunningAttempt, Worker, WorkerError};
 use crate::workflow::{ActivityEntry, AttemptSetting, catching};
 
-/// After a stop is asked for, attempts that change the world get this long to say how they ended, which spares a probe.
+/// On stop, mutating attempts get this long to finish, which avoids an outcome check.
 const STOP_GRACE: Duration = Duration::from_secs(5);
 
 impl Worker {
-    /// Begins the attempt that is on record.
+    /// Starts the recorded attempt.
     pub(super) fn start_attempt(&mut self, run: RunId, command: CommandId) {
         let Some((entry, info, input)) = self.find_attempt(run, command) else { return };
         self.forget_progress(run, command);
@@ -34,7 +34,7 @@ impl Worker {
                 Before::Fail(error) => Err(error),
                 Before::Proceed => guarded(make).await,
                 Before::Repeat => {
-                    // The first result is what a repeat must not depend on.
+                    // A repeat must not depend on the first result.
                     drop(guarded(make).await);
                     guarded(make).await
                 }
@@ -43,14 +43,14 @@ impl Worker {
                 Some(hook) => hook.after(&info, result),
                 None => result,
             };
-            // A worker that is gone learns of it by a probe when it comes back.
+            // If the worker is gone, an outcome check finds the result after a restart.
             let _ = sender.send(Message::AttemptEnded { run, command, number, result });
         };
         let task = tokio::spawn(attempt.instrument(span)).abort_handle();
         self.track_attempt(run, command, number, false, task);
     }
 
-    /// Looks whether the attempt in doubt took effect, once it has had its time to settle.
+    /// Checks whether the attempt in doubt took effect, after its settle time.
     pub(super) fn start_outcome_check(&mut self, run: RunId, command: CommandId) {
         let Some((entry, info, input)) = self.find_attempt(run, command) else { return };
         let settles_at = self.runs[&run].machine.as_ref().and_then(|machine| machine.settles_at(command));
@@ -135,7 +135,7 @@ impl Worker {
         }
     }
 
-    /// A person changed the limit of an attempt that may be in flight; its time counts from its begin.
+    /// Applies a changed timeout to any attempt in flight, counted from its start.
     pub(super) fn move_timeout(&mut self, run: RunId, command: CommandId) {
         let speed = self.clock.speed();
         let Some(driven) = self.runs.get_mut(&run) else { return };
@@ -148,7 +148,7 @@ impl Worker {
         self.deadlines.insert(next, run, command, Due::Timeout);
     }
 
-    /// Takes an attempt out of flight and drops its deadlines.
+    /// Removes an in-flight attempt and its deadlines.
     pub(super) fn untrack_attempt(&mut self, run: RunId, command: CommandId) -> Option<RunningAttempt> {
         let running = self.runs.get_mut(&run)?.attempts.remove(&command)?;
         for (at, due) in [(running.timeout_at, Due::Timeout), (running.heartbeat_at, Due::Heartbeat)] {
@@ -159,7 +159,7 @@ impl Worker {
         Some(running)
     }
 
-    /// A retry's time has come: the begin goes on record before the attempt is made.
+    /// Starts a due retry, recording the start before the attempt runs.
     pub(super) fn begin_next_attempt(&mut self, run: RunId, command: CommandId) {
         let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else { return };
         if state.is_suspended() {
@@ -170,7 +170,7 @@ impl Worker {
         self.after.push(PostCommit::Attempt { run, command });
     }
 
-    /// Moves the end of an attempt's permitted silence.
+    /// Extends an attempt's heartbeat deadline.
     pub(super) fn extend_heartbeat(&mut self, run: RunId, command: CommandId) {
         let (now, speed) = (self.now, self.clock.speed());
         let Some(driven) = self.runs.get_mut(&run) else { return };
@@ -183,7 +183,7 @@ impl Worker {
         self.deadlines.insert(next, run, command, Due::Heartbeat);
     }
 
-    /// Breaks off what only waits, and gives what changes the world a moment to finish and be recorded.
+    /// Aborts waits, and gives mutating attempts a moment to finish and be recorded.
     pub(super) async fn shut_down(&mut self) -> Result<(), WorkerError> {
         self.stopping = true;
         for driven in self.runs.values_mut() {
@@ -218,7 +218,7 @@ impl Worker {
     }
 }
 
-/// Makes an attempt or a probe.
+/// Runs an attempt or an outcome check.
 async fn guarded<T, F>(make: impl FnOnce() -> Result<F, serde_json::Error>) -> Result<T, ActivityError>
 where
     F: Future<Output = Result<T, ActivityError>>,

@@ -1,4 +1,4 @@
-//! Holding back what would change the world until a second place has what is on record. Everything else goes on meanwhile.
+//! Holds back external changes until their records are replicated. Everything else continues.
 
 use crate::activity::Effect;
 use crate::ids::{CommandId, RunId};
@@ -7,7 +7,7 @@ use crate::worker::progress::LastProgress;
 use crate::worker::{PostCommit, Progress, Update, Worker};
 
 impl Worker {
-    /// Whether something that waits for the commit must wait for the barrier too. While a run stands still nothing begins in it.
+    /// Whether a post-commit action must also wait for the barrier. Nothing starts in a parked or paused run.
     pub(super) fn is_blocked(&self, after: &PostCommit) -> bool {
         let (Some(barrier), PostCommit::Attempt { run, command }) = (&self.options.barrier, after) else { return false };
         let Some(state) = self.runs.get(run).and_then(|driven| driven.state()) else { return false };
@@ -15,7 +15,7 @@ impl Worker {
         changes && (state.is_suspended() || !barrier.allows(*run, state.next_seq - 1))
     }
 
-    /// Lets whoever watches know what is held back and why.
+    /// Reports to watchers what is held back and why.
     pub(super) fn report_blocked(&mut self) {
         let Some(why) = self.options.barrier.as_ref().filter(|_| !self.after.is_empty()).map(Barrier::why) else { return };
         let held_back: Vec<(RunId, CommandId)> = self.after.iter().filter_map(PostCommit::attempt).collect();
@@ -40,7 +40,7 @@ impl PostCommit {
     }
 }
 
-/// Waits until the barrier may let more pass; for ever if nothing waits for it.
+/// Waits for the barrier to advance; never completes if nothing is held back.
 pub(super) async fn moved(barrier: Option<&mut Barrier>) {
     match barrier {
         Some(barrier) => barrier.changed().await,

@@ -1,4 +1,4 @@
-//! Names a workflow that blocks: all workflows share the worker's thread.
+//! Reports a workflow that blocks, since all workflows share the worker's thread.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use crate::worker::{Metric, Worker};
 /// Workflow code takes microseconds from one command to the next.
 const LIMIT: Duration = Duration::from_millis(500);
 
-/// How often the watchdog looks, and from when on it takes a workflow to hang.
+/// The watchdog's interval, and its threshold for a hung workflow.
 const WATCHDOG_INTERVAL: Duration = Duration::from_secs(2);
 
 const ADVICE: &str = "and every other run with it; move what waits or computes into a step";
@@ -61,7 +61,7 @@ impl Worker {
         }
     }
 
-    /// Starts a thread that names a workflow which does not come back at all. It ends with the worker.
+    /// Starts a thread that reports workflows that never yield. It ends with the worker.
     pub(crate) fn start_watchdog(&self) -> std::io::Result<()> {
         let (busy, logs) = (Arc::downgrade(&self.busy), tracing::dispatcher::get_default(Clone::clone));
         let patrol = move || {

@@ -1,4 +1,4 @@
-//! The worker's side of a [`Client`](crate::Client). Changes join the turn's commit; every answer is given after it.
+//! The worker's side of a [`Client`](crate::Client). Changes join the turn's commit; all responses follow it.
 
 use std::collections::HashMap;
 
@@ -14,7 +14,7 @@ use crate::replay::{DeterminismCheck, ReplayMachine};
 use crate::time::Timestamp;
 use crate::worker::Worker;
 
-/// Those who wait for an answer.
+/// Callers waiting for a response.
 #[derive(Default)]
 pub(super) struct Callers {
     decided: Vec<(CallResult, Sender<CallResult>)>,
@@ -23,7 +23,7 @@ pub(super) struct Callers {
 }
 
 impl Callers {
-    /// Those who wait for a run look again after an event that may concern them.
+    /// Rechecks a run's waiters after an event that may affect them.
     pub(super) fn notice(&mut self, run: RunId, event: &Event) {
         if event.ends_run() || matches!(event, Event::RunParked { .. } | Event::GateOpened { .. }) {
             let woken = self.waiting.remove(&run).into_iter().flatten();
@@ -46,13 +46,13 @@ impl Worker {
         }
     }
 
-    /// A caller may have gone, so answers that can't be sent are dropped.
+    /// A caller may be gone, so undeliverable responses are dropped.
     pub(super) fn answer_callers(&mut self) {
         for (answer, caller) in self.callers.decided.drain(..) {
             let _ = caller.send(answer);
         }
         let mut reading = std::mem::take(&mut self.callers.reading);
-        // Whoever waits for a run gets its result before it is pruned.
+        // Waiters get a run's result before it is pruned.
         reading.sort_by_key(|(call, _)| matches!(call, ClientCall::Prune(_)));
         for (call, caller) in reading {
             if let ClientCall::Wait { run, goal } = &call
@@ -84,7 +84,7 @@ impl Worker {
         }
     }
 
-    /// A run as it stands, from memory or else from the journal.
+    /// A run's current state, from memory or else from the journal.
     pub(super) fn find(&mut self, run: RunId) -> Result<Option<StoredRun>, JournalError> {
         match self.runs.get(&run) {
             Some(driven) => Ok(driven.state().map(|state| StoredRun { state: state.clone(), origin: driven.origin.clone() })),

@@ -1,26 +1,25 @@
-//! Every point in time that the worker waits for, in one ordered set.
+//! All of the worker's deadlines, in one ordered set.
 
 use std::collections::BTreeSet;
 
 use crate::ids::{CommandId, RunId};
 use crate::time::Timestamp;
 
-/// What is due.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Due {
     /// A durable timer of the workflow.
     Timer,
     /// The next attempt.
     Retry,
-    /// The next probe.
+    /// The next outcome check.
     ProbeRetry,
-    /// The end of an attempt's time.
+    /// An attempt's timeout.
     Timeout,
-    /// The end of an attempt's silence.
+    /// An attempt's heartbeat deadline.
     Heartbeat,
 }
 
-/// The set; entries are removed when they lose their meaning, so it never outgrows what is open.
+/// Obsolete entries are removed, so the set never outgrows the open commands.
 #[derive(Default)]
 pub(super) struct Deadlines {
     by_time: BTreeSet<(Timestamp, RunId, CommandId, Due)>,
@@ -49,7 +48,7 @@ impl Deadlines {
         Some((run, command, due))
     }
 
-    /// Forgets what is due for those commands of a run.
+    /// Removes the deadlines of a run's matching commands.
     pub(super) fn forget(&mut self, run: RunId, gone: impl Fn(CommandId) -> bool) {
         let first = (run, CommandId(0), Due::Timer, Timestamp::from_micros(i64::MIN));
         let of_run = self.by_run.range(first..).take_while(|entry| entry.0 == run);

@@ -1,4 +1,4 @@
-//! The loop: wait, take in what came, commit once, act.
+//! The event loop: wait, process messages, commit once, act.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,21 +16,21 @@ use crate::worker::family::{SuccessorError, without_children};
 use crate::worker::{Message, Metric, PostCommit, Until, Update, Worker, WorkerError, WorkerReport};
 use crate::workflow_error::{WorkflowError, WorkflowResult};
 
-/// Taken in before a commit at the most, so that one turn stays short while ten thousand runs knock.
+/// Maximum messages per commit, so that a turn stays short when many runs are ready at once.
 const TURN_LIMIT: usize = 4096;
 
-/// So many ended runs are kept for the report of a worker that runs until it is stopped.
+/// Ended runs kept for the report of a worker that runs until stopped.
 const ENDED_KEPT: usize = 64;
 
 impl Worker {
-    /// Loads the open runs and drives them until [`super::WorkerOptions::until`] is reached or it is told to stop.
+    /// Loads the open runs and drives them until [`super::WorkerOptions::until`] is reached or it is stopped.
     ///
     /// # Errors
-    /// The journal's, at once: an event that could not be made durable ends the worker.
+    /// Any journal error, at once: an event that can't be made durable ends the worker.
     pub async fn run(mut self) -> Result<WorkerReport, WorkerError> {
         self.now = self.clock.now();
         self.load_runs()?;
-        // Requests that wait already share the first commit, unless attempts are to begin before them.
+        // Queued requests share the first commit, unless attempts must start before them.
         if self.mailbox.is_empty() || !self.after.is_empty() {
             self.flush()?;
         }
@@ -47,7 +47,7 @@ impl Worker {
         Ok(WorkerReport { runs, foreign })
     }
 
-    /// Waits for something to happen, then takes in everything that has.
+    /// Waits for input, then processes everything pending.
     async fn wait(&mut self) -> Result<(), WorkerError> {
         let due = self.deadlines.next();
         let held_back = !self.after.is_empty();
@@ -73,7 +73,7 @@ impl Worker {
         Ok(())
     }
 
-    /// From here on the journal answers for them.
+    /// Evicts ended runs; later queries read the journal.
     fn forget_ended(&mut self) {
         let surplus = if self.options.until == Until::Stopped { self.ended.len().saturating_sub(ENDED_KEPT) } else { 0 };
         for run in self.ended.drain(..surplus) {
@@ -99,7 +99,7 @@ impl Worker {
 
     fn on_due(&mut self, run: RunId, command: CommandId, due: Due) {
         match due {
-            // It is set again when a person lets the run go on.
+            // It is rearmed when a user resumes the run.
             Due::Timer if self.is_suspended(run) => {}
             Due::Timer => {
                 self.record(run, Event::TimerFired { command });
@@ -112,9 +112,9 @@ impl Worker {
         }
     }
 
-    /// Makes this turn's events durable, then does what waited for that.
+    /// Commits this turn's events, then runs the post-commit actions.
     pub(super) fn flush(&mut self) -> Result<(), WorkerError> {
-        // Acting may need another event on record first (an activity that this build does not have parks its run).
+        // An action may record another event (an unknown activity parks its run).
         while !self.batch.is_empty() || self.after.iter().any(|after| !self.is_blocked(after)) {
             if !self.batch.is_empty() {
                 let started = Instant::now();
@@ -122,7 +122,7 @@ impl Worker {
                 let open_runs = self.runs.len() - self.ended.len();
                 self.measure(Metric::Committed { events: self.batch.len(), duration: started.elapsed(), open_runs });
                 self.announce();
-                // What the disk took is not taken from the time of the attempts that begin now.
+                // Disk time must not count against the attempts that start now.
                 self.now = self.clock.now();
             }
             for after in std::mem::take(&mut self.after) {
@@ -135,7 +135,7 @@ impl Worker {
                     PostCommit::Attempt { run, command } => self.start_attempt(run, command),
                     PostCommit::Probe { run, command } => self.start_outcome_check(run, command),
                     PostCommit::Reply { reply, answer } => {
-                        // Whoever asked may have gone; the event is on record all the same.
+                        // The caller may be gone; the event is recorded anyway.
                         let _ = reply.send(answer);
                     }
                 }
@@ -151,7 +151,7 @@ impl Worker {
             return;
         }
         for NewEvent { run, seq, at, event } in self.batch.drain(..) {
-            // The global number is the reader's to know.
+            // Only journal readers know the global number.
             self.updates.send(Update::Recorded(Arc::new(Record { global: 0, run, seq, at, event })));
         }
     }
@@ -160,7 +160,7 @@ impl Worker {
         self.journal.stored_bytes(event) <= MAX_PAYLOAD_BYTES
     }
 
-    /// Puts an event into this turn's batch and lets the run take it in. One that is too large costs only its own run.
+    /// Adds an event to this turn's batch and applies it. An oversized event affects only its own run.
     pub(super) fn record(&mut self, run: RunId, event: Event) {
         let is_park = matches!(event, Event::RunParked { .. });
         let event = if self.fits(&event) { Some(event) } else { oversize::substitute(event, |event| self.fits(event)) };
@@ -205,9 +205,9 @@ impl Worker {
         }
     }
 
-    /// Takes what the workflow asks for now, records it, and arranges for it to be done.
+    /// Records and schedules the workflow's new commands.
     pub(super) fn advance(&mut self, run: RunId) {
-        // While winding down nothing new is put on record: an intent whose effect can't follow would be in doubt for nothing.
+        // Record nothing new during shutdown: an intent that can't run would be needlessly in doubt.
         while !self.stopping {
             let Some(driven) = self.runs.get_mut(&run) else { return };
             let Some(machine) = driven.machine.as_mut() else { return };
@@ -234,7 +234,7 @@ impl Worker {
         }
     }
 
-    /// Records one command and arranges for it; `false` when the run had to be parked instead.
+    /// Records and schedules one command; `false` if the run was parked instead.
     fn record_command(&mut self, run: RunId, command: &WorkflowCommand) -> bool {
         if let CommandKind::Activity(asked) = &command.kind
             && asked.class == crate::activity::Effect::Irreversible
@@ -252,7 +252,7 @@ impl Worker {
             }
         }
         if let CommandKind::Cancel { target } = command.kind {
-            // The child first: if the commit is torn, the parent asks again.
+            // The child first: if the commit is torn, the parent reissues the command.
             self.cancel_child(run, target);
         }
         self.record(run, command.to_event());
@@ -272,7 +272,7 @@ impl Worker {
         true
     }
 
-    /// The workflow dropped a command, or a person overrode it: its attempt is broken off.
+    /// Aborts the attempt of a command that was dropped or overridden.
     pub(super) fn give_up(&mut self, run: RunId, target: CommandId) {
         let Some(driven) = self.runs.get_mut(&run) else { return };
         driven.attempts.remove(&target);
@@ -340,7 +340,7 @@ impl Worker {
         self.park(run, why);
     }
 
-    /// Stops driving a run until a person decides. What is in flight may finish and is recorded.
+    /// Stops driving a run until a user decides. Attempts in flight may finish and are recorded.
     pub(super) fn park(&mut self, run: RunId, why: ParkReason) {
         let known = self.runs.get(&run).and_then(|driven| driven.state()).and_then(|state| state.parked.as_ref());
         if known != Some(&why) {
@@ -348,7 +348,7 @@ impl Worker {
         }
     }
 
-    /// Whether nothing may begin in a run until a person says so.
+    /// Whether the run is parked or paused, so that nothing may start.
     pub(super) fn is_suspended(&self, run: RunId) -> bool {
         self.runs.get(&run).and_then(|driven| driven.state()).is_some_and(crate::state::OpenRun::is_suspended)
     }
@@ -367,7 +367,7 @@ impl Worker {
                     state.needs_input() || without_children(state).is_some_and(|rest| rest.open.is_empty() || rest.needs_input())
                 })
         };
-        // What is in the mailbox may begin or move a run.
+        // A queued message may start or advance a run.
         let quiet = self.mailbox.is_empty() && !(self.awaits_first_run && self.runs.is_empty());
         match self.options.until {
             Until::Stopped => false,
@@ -377,7 +377,7 @@ impl Worker {
     }
 }
 
-/// Waits until something is due; for ever if nothing is.
+/// Waits for the deadline; never completes without one.
 async fn due_at(clock: &dyn Clock, at: Option<Timestamp>) {
     match at {
         Some(at) => clock.sleep_until(at).await,

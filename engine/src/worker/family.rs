@@ -1,6 +1,6 @@
-//! Runs that start runs: children, and the successor of a run that continues as new.
+//! Child runs, and successors of runs that continue as new.
 //!
-//! A power cut may keep any beginning of a commit, so each change here can be made again from what the journal has.
+//! A power cut may keep any prefix of a commit, so each change here can be redone from the journal.
 
 use std::ops::ControlFlow;
 
@@ -31,7 +31,7 @@ impl Worker {
         Some((self.lineages.newest(RunId::of_key(&child.workflow, &child.key)), child))
     }
 
-    /// Brings a step and its child in line: starts the child, passes a cancellation on, or takes its result.
+    /// Reconciles a step with its child: starts it, forwards a cancellation, or takes its result.
     pub(super) fn start_child(&mut self, parent: RunId, command: CommandId) -> Result<(), JournalError> {
         let Some((run, child)) = self.child(parent, command) else {
             self.fail(parent, command, 1, oversize::error("the input"));
@@ -88,7 +88,7 @@ impl Worker {
         }
     }
 
-    /// Hands the end of a run to the step that waits for it.
+    /// Delivers a child's result to the waiting step.
     pub(super) fn notify_parent(&mut self, run: RunId) {
         let Some((parent, command)) = self.runs[&run].origin.parent else { return };
         if self.child(parent, command).is_some_and(|(awaited, _)| awaited == run)
@@ -135,7 +135,7 @@ impl Worker {
         for (signal, payload) in signals.skip(carried) {
             self.record(next, Event::SignalReceived { signal, payload, by: sender.clone() });
         }
-        // It came after the workflow had decided to continue.
+        // The cancellation arrived after the workflow decided to continue.
         if is_cancelled && self.state(next).is_some_and(|state| !state.cancelling) {
             self.record(next, Event::CancelRequested { by: sender, reason: None });
         }
@@ -148,7 +148,7 @@ impl Worker {
     }
 }
 
-/// A run without the steps that wait for children, which are judged as runs of their own; none if it has no such step.
+/// The state without steps that wait for children, which are evaluated separately; `None` if it has no such step.
 pub(super) fn without_children(state: &OpenRun) -> Option<OpenRun> {
     let is_child = |open: &OpenCommand| matches!(open, OpenCommand::Activity(activity) if activity.name == CHILD);
     state.open.values().any(is_child).then(|| {

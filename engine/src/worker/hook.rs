@@ -1,39 +1,39 @@
-//! A place between the worker and each attempt, where tests repeat, fail or cut off what they like.
+//! A test hook around each attempt, to repeat, fail or interrupt it.
 
 use crate::activity::{ActivityError, Attempt, Effect};
 use crate::json::Json;
 
-/// What a hook is told of an attempt.
+/// Describes an attempt to a hook.
 #[derive(Clone, Debug)]
 pub struct AttemptInfo {
-    /// Which attempt.
+    /// The attempt's run, command and number.
     pub attempt: Attempt,
     /// The activity's registered name.
     pub activity: String,
-    /// Its class.
+    /// Its effect class.
     pub class: Effect,
 }
 
-/// What becomes of an attempt before it begins.
+/// A hook's decision before an attempt starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Before {
-    /// It is made.
+    /// Run it normally.
     Proceed,
-    /// It is made twice in a row; the second result counts.
+    /// Run it twice and use the second result.
     Repeat,
-    /// It is not made, and fails with this.
+    /// Fail with this error without running it.
     Fail(ActivityError),
 }
 
-/// Stands between the worker and each attempt.
+/// Intercepts each attempt.
 pub trait AttemptHook: Send + Sync + 'static {
-    /// Asked before an attempt.
+    /// Called before an attempt.
     fn before(&self, info: &AttemptInfo) -> Before {
         let _ = info;
         Before::Proceed
     }
 
-    /// May change an attempt's result on its way to the worker: a reply that is lost.
+    /// May replace an attempt's result, for example to simulate a lost reply.
     fn after(&self, info: &AttemptInfo, result: Result<Json, ActivityError>) -> Result<Json, ActivityError> {
         let _ = info;
         result

@@ -1,4 +1,4 @@
-//! What reaches the worker from outside: requests, questions, and what attempts say of themselves.
+//! Handles incoming requests, queries and progress reports.
 
 use tokio::sync::oneshot;
 
@@ -21,7 +21,7 @@ impl Worker {
         reply: oneshot::Sender<Result<(), Refusal>>,
     ) -> Result<(), JournalError> {
         let answer = self.apply_request(request)?;
-        // The answer leaves after the events are on disk.
+        // Reply only after the events are on disk.
         self.after.push(PostCommit::Reply { reply, answer });
         Ok(())
     }
@@ -107,7 +107,7 @@ impl Worker {
         }
     }
 
-    /// An override changed what is in flight for a step.
+    /// Updates a step's in-flight work after an override.
     fn overrode(&mut self, run: RunId, command: CommandId, what: &Action) {
         if matches!(what, Action::SetTimeout { .. }) {
             self.move_timeout(run, command);
@@ -116,7 +116,7 @@ impl Worker {
         }
     }
 
-    /// Whether an attempt is in flight or about to be made; a probe changes nothing.
+    /// Whether an attempt is in flight or about to start. Outcome checks are read-only and don't count.
     fn under_way(&self, run: RunId, command: CommandId) -> bool {
         let begun =
             self.runs.get(&run).and_then(|driven| driven.attempts.get(&command)).is_some_and(|running| !running.checking_outcome);
@@ -127,14 +127,14 @@ impl Worker {
                 .any(|after| matches!(after, PostCommit::Attempt { run: r, command: c } if (*r, *c) == (run, command)))
     }
 
-    /// Nothing holds the run up any more, or a step of it: everything open is set in motion again.
+    /// Restarts all open commands once the run or a step is unblocked.
     fn resume_run(&mut self, run: RunId) {
         if !self.is_suspended(run) {
             self.resume_open_commands(run);
         }
     }
 
-    /// A cancellation ended some commands by the fold; their attempts and deadlines go with them.
+    /// Drops the attempts and deadlines of commands that a cancellation ended.
     pub(super) fn abort_ended_attempts(&mut self, run: RunId, was_suspended: bool) {
         let Some(driven) = self.runs.get_mut(&run) else { return };
         let open: Vec<CommandId> = driven.state().map(|state| state.open.keys().copied().collect()).unwrap_or_default();
@@ -144,7 +144,7 @@ impl Worker {
         if was_suspended {
             return self.resume_open_commands(run);
         }
-        // Looking at a child again passes the cancellation on.
+        // Reconciling a child forwards the cancellation.
         for command in open {
             if self.is_child(run, command) {
                 self.after.push(PostCommit::Attempt { run, command });
@@ -178,12 +178,12 @@ impl Worker {
                 })
                 .collect()
         };
-        // Whoever asked may have gone.
+        // The caller may be gone.
         let _ = reply.send(self.runs.iter().flat_map(of_run).collect());
     }
 }
 
-/// The step that an override is about.
+/// The step that an override targets.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other events do not override a step")]
 fn overridden(event: &Event) -> Option<CommandId> {
     match event {

@@ -1,4 +1,4 @@
-//! Taking up the runs that an earlier worker left, each at the exact step that it reached.
+//! Resumes an earlier worker's runs, each at the exact step it reached.
 
 use std::ops::ControlFlow;
 use std::panic::resume_unwind;
@@ -12,13 +12,13 @@ use crate::replay::{Lookahead, ReplayMachine};
 use crate::state::{OpenCommand, OpenRun, Phase};
 use crate::worker::{ActiveRun, PostCommit, Worker, WorkerError};
 
-/// From so many events on, a thread costs less than it saves.
+/// The history length at which a reader thread pays off.
 const LONG_HISTORY: u64 = 1_000;
 
-/// How many records a reader hands over at once.
+/// Records per batch from the reader.
 const PART_RECORDS: usize = 256;
 
-/// How many parts a reader may be ahead of the replay: memory stays bounded, and neither waits for the other's hiccups.
+/// Batches the reader may be ahead of the replay. Bounds memory and absorbs brief stalls on either side.
 const PARTS_IN_FLIGHT: usize = 4;
 
 impl Worker {
@@ -64,7 +64,7 @@ impl Worker {
         Ok(())
     }
 
-    /// Hands a run's history to its replay. A long one is read and decoded on a thread of its own, beside the replay.
+    /// Passes a run's history to its replay. A long one is read and decoded concurrently on its own thread.
     fn with_history<T>(&mut self, head: RunHead, replay: impl FnOnce(Lookahead) -> T) -> Result<T, WorkerError> {
         if head.last_seq < LONG_HISTORY {
             return Ok(replay(self.history(head)?.into()));
@@ -88,7 +88,7 @@ impl Worker {
         Ok(history)
     }
 
-    /// Records that this worker has the run now, and goes on from where it stands.
+    /// Records that this worker resumed the run, and continues it.
     fn resume_loaded(&mut self, run: RunId) {
         let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else { return };
         let replayable_now = matches!(state.parked, Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. }));
@@ -113,7 +113,7 @@ impl Worker {
         self.advance(run);
     }
 
-    /// Sets everything open in motion again: timers, retries, and the attempts whose end nobody knows.
+    /// Restarts timers, retries, and attempts with an unknown outcome.
     pub(super) fn resume_open_commands(&mut self, run: RunId) {
         let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else { return };
         let open: Vec<(CommandId, Phase, bool, bool, u32)> = state
@@ -147,7 +147,7 @@ impl Worker {
     }
 }
 
-/// Reads a run's records in parts, for as long as somebody takes them.
+/// Reads a run's records in batches until the receiver is dropped.
 fn read_parts(journal: &mut dyn Journal, run: RunId, parts: &SyncSender<Vec<Record>>) -> Result<(), JournalError> {
     let mut part = Vec::with_capacity(PART_RECORDS);
     journal.replay(run, &mut |record| {
@@ -160,12 +160,12 @@ fn read_parts(journal: &mut dyn Journal, run: RunId, parts: &SyncSender<Vec<Reco
             Err(_) => ControlFlow::Break(()),
         }
     })?;
-    // A replay that failed takes nothing more.
+    // A failed replay stops receiving.
     let _ = parts.send(part);
     Ok(())
 }
 
-/// Whether a run is bound to another cluster than ours; `None` if this is no run's first record.
+/// Whether a run is bound to another cluster; `None` if this is not a run's first record.
 #[expect(clippy::wildcard_enum_match_arm, reason = "only one event starts a run")]
 fn is_foreign(first: &Record, ours: Option<&str>) -> Option<bool> {
     match &first.event {

@@ -1,4 +1,4 @@
-//! What a worker tells logs and metrics. Replays tell nothing, and neither inputs nor results are told.
+//! Worker logs and metrics. Replays emit nothing, and inputs and results are never included.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,9 +23,9 @@ pub enum Metric<'a> {
     RunEnded {
         /// The workflow's name.
         workflow: &'a str,
-        /// How.
+        /// The final status.
         status: RunStatus,
-        /// Since its start.
+        /// The time since the run started.
         duration: Duration,
     },
     /// A run needs a person: the one to alert on.
@@ -33,7 +33,7 @@ pub enum Metric<'a> {
     RunParked {
         /// The workflow's name.
         workflow: &'a str,
-        /// Which run.
+        /// The run's id.
         run: RunId,
     },
     /// A step gave the workflow its result or its error.
@@ -45,7 +45,7 @@ pub enum Metric<'a> {
         step: &'a str,
         /// Whether it succeeded.
         ok: bool,
-        /// Of all its attempts, with the delays between them.
+        /// The total over all attempts, including retry delays.
         duration: Duration,
     },
     /// An attempt failed, and another is due.
@@ -58,7 +58,7 @@ pub enum Metric<'a> {
         /// The error's code.
         code: &'a str,
     },
-    /// An attempt's end is unknown, and it will be probed.
+    /// An attempt's outcome is unknown and will be checked.
     #[non_exhaustive]
     StepInDoubt {
         /// The workflow's name.
@@ -71,17 +71,17 @@ pub enum Metric<'a> {
     WorkflowBlocked {
         /// The workflow's name.
         workflow: &'a str,
-        /// Which run.
+        /// The run's id.
         run: RunId,
-        /// For how long.
+        /// How long it blocked.
         duration: Duration,
     },
     /// Events were made durable.
     #[non_exhaustive]
     Committed {
-        /// How many.
+        /// The number of events in the commit.
         events: usize,
-        /// What writing and syncing took.
+        /// The time spent writing and syncing.
         duration: Duration,
         /// How many runs are open now.
         open_runs: usize,
@@ -104,7 +104,7 @@ impl Worker {
         }
     }
 
-    /// Tells of an event that its run is about to take in.
+    /// Reports an event just before it is applied.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are only for the history")]
     pub(super) fn observe(&self, run: RunId, event: &Event) {
         if let Event::RunStarted { workflow, .. } = event {

@@ -44,42 +44,42 @@ use deadlines::Deadlines;
 use progress::LastProgress;
 use updates::Updates;
 
-/// Why a worker stopped before its time. Nothing that was acknowledged is lost.
+/// Why a worker stopped early. Nothing acknowledged is lost.
 #[derive(Debug, thiserror::Error)]
 pub enum WorkerError {
-    /// The journal failed; nothing was done that is not on record.
+    /// The journal failed; no unrecorded action was taken.
     #[error(transparent)]
     Journal(#[from] JournalError),
 }
 
-/// Something that a worker did, for whoever watches.
+/// A worker's notification to its watchers.
 #[derive(Clone, Debug)]
 pub enum Update {
-    /// An event is on record.
+    /// An event was committed.
     Recorded(Arc<Record>),
-    /// An attempt says how it goes.
+    /// An attempt reported progress.
     Progress(Progress),
-    /// The workflow says what it is doing.
+    /// The workflow set its status line.
     Status {
-        /// Which run.
+        /// The run's id.
         run: RunId,
-        /// What it says.
+        /// The new status line.
         text: String,
     },
 }
 
-/// How an attempt goes.
+/// An attempt's progress report.
 #[derive(Clone, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Progress {
-    /// Which run.
+    /// The run's id.
     pub run: RunId,
-    /// Which command.
+    /// The attempt's command.
     pub command: CommandId,
-    /// What is waited for, and why not yet.
+    /// What the attempt is waiting for, and why.
     pub text: String,
-    /// Since when it says so, whatever its numbers were meanwhile.
+    /// When this text was first reported, ignoring changes in its numbers.
     pub at: Timestamp,
-    /// The same for programs, if the activity reports it; what it holds is between the activity and its readers.
+    /// Machine-readable details, if any. The activity defines their schema.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub details: Option<Json>,
 }
@@ -91,13 +91,13 @@ pub struct WorkerHandle {
     updates: Updates,
 }
 
-/// The worker is gone; what was asked is not recorded.
+/// The worker is gone; the request was not recorded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the worker has stopped")]
 pub struct WorkerGone;
 
 impl WorkerHandle {
-    /// Tells something to a run; returns once it is on disk. That needs [`Worker::run`] to be running: spawn it first.
+    /// Sends a request to a run; returns once it is on disk. Spawn [`Worker::run`] first.
     pub async fn send(&self, request: Request) -> Result<Result<(), Refusal>, WorkerGone> {
         let (reply, answer) = oneshot::channel();
         self.mailbox.send(Message::Request { request, reply }).map_err(|_| WorkerGone)?;
@@ -110,7 +110,7 @@ impl WorkerHandle {
         answer.await.map_err(|_| WorkerGone)
     }
 
-    /// What the attempts in flight last said.
+    /// The latest progress of in-flight attempts.
     pub async fn progress(&self) -> Result<Vec<Progress>, WorkerGone> {
         let (reply, answer) = oneshot::channel();
         self.mailbox.send(Message::AskProgress { reply }).map_err(|_| WorkerGone)?;
@@ -123,7 +123,7 @@ impl WorkerHandle {
         let _ = self.mailbox.send(Message::Stop);
     }
 
-    /// Watches what the worker does from now on; a slow watcher loses the oldest updates, never the worker's time.
+    /// Subscribes to future updates. A slow watcher loses the oldest ones and never delays the worker.
     pub fn watch(&self) -> broadcast::Receiver<Update> {
         self.updates.subscribe()
     }
@@ -144,12 +144,12 @@ pub struct Worker {
     deadlines: Deadlines,
     /// Events of this turn, not yet on disk.
     batch: Vec<NewEvent>,
-    /// What waits for the batch to be on disk.
+    /// Actions waiting for the batch to be on disk.
     after: Vec<PostCommit>,
     /// The time of this turn.
     now: Timestamp,
     stopping: bool,
-    /// Whether it stays until it has a run, or was asked to start one.
+    /// Whether to keep running until it has a run or gets a start request.
     awaits_first_run: bool,
     /// The ended runs among `runs`, oldest first.
     ended: VecDeque<RunId>,
@@ -202,16 +202,16 @@ impl Worker {
     }
 }
 
-/// What a worker leaves behind.
+/// A worker's final report.
 #[derive(Debug)]
 pub struct WorkerReport {
-    /// The runs that it drove, as they stand; ended ones too, but with [`Until::Stopped`] only the last 64 of those.
+    /// The final state of the runs it drove. With [`Until::Stopped`], only the last 64 ended runs are included.
     pub runs: Vec<OpenRun>,
     /// Open runs that it left alone because they are bound to another cluster.
     pub foreign: Vec<RunId>,
 }
 
-/// A run in the worker's hands.
+/// A run that the worker drives.
 struct ActiveRun {
     /// `None` while this binary cannot replay it.
     machine: Option<ReplayMachine>,
@@ -235,7 +235,7 @@ impl ActiveRun {
         self.machine.as_ref().map(|machine| &machine.state).or(self.bare.as_ref())
     }
 
-    /// How an attempt is bounded: as the workflow says, unless a person said otherwise; a probe as the workflow says.
+    /// The workflow's limits. A user's override applies to attempts, but not to outcome checks.
     fn options(&self, command: CommandId, checking_outcome: bool) -> ActivityOptions {
         let mut options = self.policy(command).limits;
         let set = self.state().and_then(|state| state.activity(command)).and_then(|activity| activity.timeout);
@@ -246,11 +246,11 @@ impl ActiveRun {
     }
 }
 
-/// An attempt or a probe in flight.
+/// An attempt or outcome check in flight.
 struct RunningAttempt {
     number: u32,
     checking_outcome: bool,
-    /// A reply was lost while this worker lived, so the next attempt keeps a distance.
+    /// This worker lost a reply, so the next attempt backs off.
     lost_reply: bool,
     check_failures: u32,
     task: Option<tokio::task::AbortHandle>,
@@ -267,7 +267,6 @@ impl Drop for RunningAttempt {
     }
 }
 
-/// What arrives at the loop.
 enum Message {
     AttemptEnded { run: RunId, command: CommandId, number: u32, result: Result<Json, crate::activity::ActivityError> },
     OutcomeCheckEnded { run: RunId, command: CommandId, number: u32, result: outcome::OutcomeCheckResult },
@@ -280,7 +279,7 @@ enum Message {
     Stop,
 }
 
-/// What is done once the batch is on disk.
+/// An action to run once the batch is on disk.
 enum PostCommit {
     Attempt { run: RunId, command: CommandId },
     Probe { run: RunId, command: CommandId },
@@ -288,7 +287,7 @@ enum PostCommit {
 }
 
 impl PostCommit {
-    /// Whether it begins an attempt or a probe of that command.
+    /// Whether it starts an attempt or outcome check for that command.
     fn is_of(&self, run: RunId, command: CommandId) -> bool {
         match self {
             Self::Attempt { run: r, command: c } | Self::Probe { run: r, command: c } => (*r, *c) == (run, command),

@@ -1,4 +1,4 @@
-//! How a worker is set up.
+//! Worker configuration.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use crate::replay::DeterminismCheck;
 use crate::replica::Barrier;
 use crate::worker::AttemptHook;
 
-/// The mark of a job. Released programs write out every field of the options and may match on [`Until`], so neither can grow.
+/// Marks a job. Released programs list every options field and may match on [`Until`], so neither can grow.
 const AWAITS_FIRST_RUN: RunId = RunId::from_bytes(*b"awaits first run");
 
 /// How a [`Worker`](crate::Worker) is set up. Start from [`service`](Self::service) or [`job`](Self::job): the default is for a command
@@ -21,8 +21,7 @@ const AWAITS_FIRST_RUN: RunId = RunId::from_bytes(*b"awaits first run");
 /// ```
 #[derive(Clone)]
 pub struct WorkerOptions {
-    /// Names the build, for the history. Written as `PROGRAM@VERSION` it also names the program in messages, which otherwise speak of
-    /// `windlass`. Default: the engine's version.
+    /// The build name for the history. `PROGRAM@VERSION` also sets the program name in messages, otherwise `windlass`. Default: the engine's version.
     pub build: String,
     /// The machine's name, for the history. Default: `localhost`.
     pub host: String,
@@ -32,15 +31,15 @@ pub struct WorkerOptions {
     pub cluster: Option<String>,
     /// Drives only this run; `None`, the default, drives all.
     pub only: Option<RunId>,
-    /// Leaves these runs alone: another journal goes on with them. Default: none. A [`job`](Self::job) keeps a mark here, so add to it.
+    /// Runs to skip because another journal adopted them. Default: none. A [`job`](Self::job) keeps a marker here, so extend it rather than replace it.
     pub leave: BTreeSet<RunId>,
     /// The epoch of the cluster's lease that this worker holds, for the history. Default: none.
     pub epoch: Option<u64>,
-    /// How closely a workflow is watched for asking differently when replayed. Default: twice in a debug build, else once.
+    /// The determinism check. Default: replay twice in a debug build, otherwise once.
     pub scrutiny: DeterminismCheck,
-    /// What must hold before anything is changed outside. Default: nothing.
+    /// The precondition for external changes. Default: none.
     pub barrier: Option<Barrier>,
-    /// Stands between the worker and each attempt, for tests. Default: none.
+    /// Intercepts each attempt, for tests. Default: none.
     pub hook: Option<Arc<dyn AttemptHook>>,
 }
 
@@ -73,7 +72,7 @@ impl WorkerOptions {
         Self { until: Until::Ended, leave: [AWAITS_FIRST_RUN].into(), ..Self::service() }
     }
 
-    /// Says what messages and histories call the program and this build of it.
+    /// Sets the program and build names for messages and histories.
     #[must_use]
     pub fn named(self, program: &str, build: &str) -> Self {
         Self { build: format!("{program}@{build}"), ..self }
@@ -92,7 +91,7 @@ impl WorkerOptions {
 /// When a worker returns by itself.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Until {
-    /// Never; it is told to stop.
+    /// Only when explicitly stopped.
     Stopped,
     /// When every run that it drives has ended, is parked or paused.
     Ended,

@@ -1,4 +1,4 @@
-//! What an attempt's end means: completed, tried again, in doubt, handed to the workflow, or parked.
+//! Handles an attempt's outcome: complete, retry, mark in doubt, fail, or park.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ impl Worker {
         self.untrack_attempt(run, command);
         self.forget_progress(run, command);
         if result.as_ref().is_err_and(|error| error.code == ActivityError::FENCED) {
-            // Somebody else acts now. The attempt stays open, as after a crash: its end is theirs to find out, or the next worker's.
+            // Another worker took over. Leave the attempt open, as after a crash, for it or the next worker to resolve.
             self.stopping = true;
             return;
         }
@@ -33,7 +33,7 @@ impl Worker {
         }
     }
 
-    /// An attempt's time, or its permitted silence, is over.
+    /// Handles an attempt's timeout or missed heartbeat.
     pub(super) fn on_timeout(&mut self, run: RunId, command: CommandId, silent: bool) {
         let Some(running) = self.untrack_attempt(run, command) else { return };
         let limit = self.runs.get(&run).map(|driven| driven.options(command, running.checking_outcome)).unwrap_or_default();
@@ -158,14 +158,14 @@ impl Worker {
         self.park(run, ParkReason::InDoubt { command, summary, evidence });
     }
 
-    /// Remembers that the coming probe follows a reply that was lost just now.
+    /// Notes that the next outcome check follows a reply that was just lost.
     fn mark_lost_reply(&mut self, run: RunId, command: CommandId, number: u32) {
         if let Some(waiting) = self.await_outcome_check(run, command, number) {
             waiting.lost_reply = true;
         }
     }
 
-    /// Keeps a command's place in flight until its probe starts.
+    /// Keeps a command in flight until its outcome check starts.
     pub(super) fn await_outcome_check(&mut self, run: RunId, command: CommandId, number: u32) -> Option<&mut RunningAttempt> {
         let waiting = RunningAttempt {
             number,
@@ -184,7 +184,7 @@ impl Worker {
         self.runs.get(&run)?.state()?.activity(command)
     }
 
-    /// Whether a message is about what is in flight now, not about something broken off meanwhile.
+    /// Whether a message is about the current attempt rather than an aborted one.
     fn is_current(&self, run: RunId, command: CommandId, number: u32, checking_outcome: bool) -> bool {
         self.runs
             .get(&run)

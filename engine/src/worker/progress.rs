@@ -1,46 +1,46 @@
-//! What attempts say of themselves, and what of it is news.
+//! Deduplicates progress reports.
 
 use std::time::Duration;
 
 use crate::json::Json;
 use crate::time::Timestamp;
 
-/// A wait whose numbers change all the time is noted so often at the most.
+/// Minimum interval between notes for a wait whose numbers keep changing.
 const RENOTE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What an attempt said last.
+/// An attempt's latest progress report.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct LastProgress {
     pub(super) text: String,
-    /// The same for programs.
+    /// The machine-readable form.
     pub(super) details: Option<Json>,
-    /// Since when it says so, whatever its numbers were meanwhile.
+    /// When this text was first reported, ignoring changes in its numbers.
     pub(super) since: Timestamp,
-    /// When it was noted last.
+    /// When a note was last written.
     pub(super) noted: Timestamp,
 }
 
 impl LastProgress {
-    /// Said for the first time, and noted.
+    /// A first report, which is always noted.
     pub(super) fn new(text: String, details: Option<Json>, at: Timestamp) -> Self {
         Self { text, details, since: at, noted: at }
     }
 
-    /// What is known after an attempt said something, and whether it is to be noted; none if it had said just that.
+    /// The updated state and whether to write a note; `None` for an identical report.
     pub(super) fn update(known: Option<&Self>, text: &str, details: Option<&Json>, at: Timestamp) -> Option<(Self, bool)> {
         let new = Self::new(text.to_owned(), details.cloned(), at);
         let Some(known) = known.filter(|known| is_alike(&known.text, text)) else { return Some((new, true)) };
         if known.text == text && known.details == new.details {
             return None;
         }
-        // Only words are noted, so details alone are no reason.
+        // Notes hold only text, so changed details don't trigger one.
         let is_due = known.text != text && at.since(known.noted) >= RENOTE_INTERVAL;
         let noted = if is_due { at } else { known.noted };
         Some((Self { since: known.since, noted, ..new }, is_due))
     }
 }
 
-/// Whether two texts have the same words, and other numbers at most. A name or an address that has digits in it is a word.
+/// Whether two texts are equal apart from numbers. Names and addresses with digits count as words.
 fn is_alike(one: &str, other: &str) -> bool {
     words(one).eq(words(other))
 }
@@ -69,7 +69,7 @@ mod tests {
         check("0 pods", "none pods", false);
     }
 
-    /// Seen to fail with: the time of the newest numbers kept.
+    /// Catches: changed numbers reset the start time.
     #[test]
     fn a_wait_that_counts_is_noted_once_a_minute_and_says_since_when() {
         let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);

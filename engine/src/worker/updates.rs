@@ -1,4 +1,4 @@
-//! The way from a worker to its watchers.
+//! The channel from a worker to its watchers.
 
 use std::sync::{Arc, OnceLock};
 
@@ -9,7 +9,7 @@ use crate::worker::Update;
 /// How many updates a slow watcher may lag behind.
 const BACKLOG: usize = 4096;
 
-/// A channel that is made for the first watcher: its backlog takes 400 KiB, used or not.
+/// Created for the first watcher, since its backlog takes 400 KiB even when unused.
 #[derive(Clone, Default)]
 pub(super) struct Updates(Arc<OnceLock<broadcast::Sender<Update>>>);
 
@@ -24,7 +24,7 @@ impl Updates {
 
     pub(super) fn send(&self, update: Update) {
         if let Some(sender) = self.0.get() {
-            // Nobody watching any more is no failure.
+            // Having no watchers is fine.
             let _ = sender.send(update);
         }
     }

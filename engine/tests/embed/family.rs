@@ -97,7 +97,7 @@ async fn a_long_chain_of_children_needs_no_stack() {
     assert_eq!(EngineHarness::new().open(registry).await.start(&FLOW, "a", 3000).await.unwrap().result().await, Ok(3000));
 }
 
-/// Appends one signalled digit in each run, until it is told 0.
+/// Appends one signalled digit per run, until it receives 0.
 fn digits() -> Registry {
     Registry::new().define(&FLOW, async |ctx, number| {
         ctx.sleep(HOUR).await?;

@@ -11,7 +11,7 @@ pub const HOUR: Duration = Duration::from_secs(3600);
 /// The workflow under test.
 pub const FLOW: WorkflowDef<u32, u32> = WorkflowDef::new("flow", 1);
 
-/// Writes its input into [`EngineHarness::echoed`].
+/// Records its input in the fixture.
 pub const ECHO_STEP: StepDef<String, ()> = StepDef::new("say", Effect::Declare);
 
 #[derive(Default)]
@@ -57,7 +57,7 @@ impl EngineHarness {
         self.open(registry).await
     }
 
-    /// What a power cut can leave: every beginning of the journal, torn commits too.
+    /// Every journal prefix that a power cut can leave, including torn commits.
     pub fn cuts(&self) -> impl Iterator<Item = Self> {
         let records = self.journal.records();
         (1..records.len()).map(move |count| Self {

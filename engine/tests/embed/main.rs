@@ -1,4 +1,4 @@
-//! The engine as a program that embeds it uses it.
+//! Tests of the embedding API.
 
 mod changes;
 mod family;

@@ -1,4 +1,4 @@
-//! A journal on disk, reached as another process reaches it.
+//! A journal on disk, accessed as if from another process.
 
 use std::path::Path;
 

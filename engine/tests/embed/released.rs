@@ -1,4 +1,4 @@
-//! Programs that put a worker together themselves, as all did before there was an `Engine`.
+//! Programs that assemble their own worker, as all did before `Engine` existed.
 
 #![expect(deprecated, reason = "released programs use the former names")]
 

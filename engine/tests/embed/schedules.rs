@@ -5,7 +5,7 @@ use windlass_engine::{EngineError, Filter, Registry, Schedule, WorkflowError};
 
 use crate::harness::{ECHO_STEP, EngineHarness, FLOW, HOUR};
 
-/// Says when it started, takes as many hours as its input, and fails.
+/// Records its start time, takes as many hours as its input, and fails.
 fn registry() -> Registry {
     Registry::new().define(&FLOW, async |ctx, hours| {
         ctx.call(&ECHO_STEP, ctx.now().to_datetime().format("%a %H:%M").to_string()).await?;

@@ -87,7 +87,7 @@ async fn used_up_attempts_park_unless_the_workflow_wants_the_error() {
     }
 }
 
-/// A bank that books `takes` after a request, whatever becomes of its sender, and never answers.
+/// A bank that books a charge `takes` after the request, even if the sender dies, and never responds.
 fn slow_bank(harness: &EngineHarness, takes: Duration) -> Registry {
     let ledger = Arc::new(harness.echoed.clone());
     Registry::new()

@@ -1,4 +1,4 @@
-//! The examples: the shop is killed again and again, and the hello is the one on the front page.
+//! The examples: the shop survives repeated kills, and hello matches the front page.
 
 #[path = "../../examples/order.rs"]
 #[expect(dead_code, reason = "its main is not called")]
@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Set where this test is the shop that gets killed.
+/// Set in the child process that acts as the shop.
 const SHOP: &str = "WINDLASS_TEST_SHOP";
 
 fn open_shop(dir: &Path) -> Child {

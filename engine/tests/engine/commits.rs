@@ -1,4 +1,4 @@
-//! What durability costs, counted on the medium: one write and one sync a step, and one for all the runs that knock together.
+//! The I/O cost of durability: one write and one sync per step, shared by runs that are ready together.
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ async fn steps(ctx: WorkflowContext, count: u32) -> WorkflowResult<()> {
     Ok(())
 }
 
-/// Writes and syncs of the log while so many runs of so many steps each are driven to their ends.
+/// Log writes and syncs needed to complete `runs` runs of `each` steps.
 async fn cost(runs: u16, each: u32) -> (u64, u64) {
     let dir = tempfile::tempdir().unwrap();
     let media = Counting::default();
@@ -74,7 +74,7 @@ fn start(run: u16, each: u32) -> Request {
     Request { run, by: "test".to_owned(), reason: None, what }
 }
 
-// Seen to fail with a second sync in each append.
+// Catches: a second sync per append.
 #[tokio::test]
 async fn a_sequential_step_is_one_write_and_one_sync() {
     for count in [1, 2, 100] {
@@ -83,14 +83,14 @@ async fn a_sequential_step_is_one_write_and_one_sync() {
     }
 }
 
-// Seen to fail with one message taken in a turn: 210 syncs for 200 steps.
+// Catches: only one message is handled per turn (210 syncs for 200 steps).
 #[tokio::test]
 async fn runs_that_knock_together_share_a_sync() {
     for runs in [10, 100] {
         let each = 20;
         let (writes, syncs) = cost(runs, each).await;
         assert_eq!(writes, syncs);
-        // All runs move in step. A round is one commit, or two where the runtime polls the worker in the midst of it.
+        // Runs move in lockstep. A round is one commit, or two if the runtime polls the worker midway.
         assert!(syncs <= 2 * (u64::from(each) + 2), "{syncs} syncs for {} steps", u32::from(runs) * each);
     }
 }

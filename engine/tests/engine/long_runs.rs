@@ -1,4 +1,4 @@
-//! A long run is replayed while it is read: in bounded memory, with the same answers, and not past what can't be read.
+//! A long run is replayed while it is read: in bounded memory, with the same results, and never past a read error.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use windlass_engine::{
 
 const STEPS: u32 = 10_000;
 
-/// What a reader may have in hand ahead of the replay: sixteen parts under way, its own, the one that is being replayed, and some.
+/// Read-ahead bound: the queued batches, the reader's own, the one being replayed, and slack.
 const MAX_AHEAD: u64 = 256 * 20;
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -35,7 +35,7 @@ impl Activity for Observe {
     }
 }
 
-/// Counts what is read, and can fail at a record.
+/// Counts reads, and can fail at a record.
 struct Watched {
     journal: MemoryJournal,
     replayed: Arc<AtomicU64>,
@@ -88,7 +88,7 @@ impl Journal for Watched {
     }
 }
 
-/// A run that stands before its last step, as a journal would hold it.
+/// A journal with a run just before its last step.
 fn recorded(workflow: &str, events: impl IntoIterator<Item = Event>) -> MemoryJournal {
     let run = RunId::new(Timestamp::from_micros(1), [7; 10]);
     let started = Event::RunStarted {
@@ -136,7 +136,7 @@ struct Outcome {
     most_ahead: u64,
 }
 
-/// Resumes what is recorded and drives it as far as it goes.
+/// Resumes the recorded run and drives it as far as possible.
 async fn resume(journal: &MemoryJournal, unreadable: Option<u64>) -> Outcome {
     let (replayed, most_ahead, looks) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)), Arc::default());
     let progress = replayed.clone();
@@ -155,7 +155,7 @@ async fn resume(journal: &MemoryJournal, unreadable: Option<u64>) -> Outcome {
 async fn steps(ctx: &WorkflowContext, progress: &AtomicU64) -> WorkflowResult<u32> {
     for i in 0..STEPS {
         ctx.run(Observe(i)).await?;
-        // Its start, and two events a step.
+        // Its start, and two events per step.
         progress.fetch_max(u64::from(i) * 2 + 3, Ordering::Relaxed);
     }
     Ok(STEPS)
@@ -163,7 +163,7 @@ async fn steps(ctx: &WorkflowContext, progress: &AtomicU64) -> WorkflowResult<u3
 
 const WIDTH: u32 = 600;
 
-/// Asks for many things at once, and comes to a code change behind them.
+/// Issues many commands at once, followed by a patch.
 async fn wide(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
     let looks = (0..WIDTH).map(|i| {
         let ctx = ctx.clone();
@@ -188,7 +188,7 @@ fn end(outcome: &Outcome) -> String {
     }
 }
 
-// Seen to fail with the whole history read before its replay began: 20000 ahead.
+// Catches: the whole history is read before the replay starts (20000 ahead).
 #[tokio::test(start_paused = true)]
 async fn a_long_run_is_replayed_as_it_is_read() {
     let outcome = resume(&one_step_left(), None).await;
@@ -197,7 +197,7 @@ async fn a_long_run_is_replayed_as_it_is_read() {
     assert!(outcome.most_ahead <= MAX_AHEAD, "{} records were read ahead of the replay", outcome.most_ahead);
 }
 
-// Seen to fail with the reader's error ignored: the run then went on from where the reading had stopped.
+// Catches: the read error is ignored, so the run continues from where reading stopped.
 #[tokio::test(start_paused = true)]
 async fn a_run_that_cannot_be_read_to_its_end_is_not_driven() {
     let journal = one_step_left();
@@ -217,7 +217,7 @@ async fn a_long_run_of_other_code_is_parked_before_it_is_read_to_its_end() {
     assert_eq!((end(&outcome).as_str(), outcome.looks), ("another course", 0));
 }
 
-// Seen to fail with the look ahead ended at what was read: 256 records say nothing of the 600th command.
+// Catches: the lookahead stops at the 256 buffered records and misses the 600th command.
 #[tokio::test(start_paused = true)]
 async fn a_code_change_is_looked_for_in_all_that_lies_ahead() {
     let looks = |last: u32, command_of: fn(u32) -> u32| {

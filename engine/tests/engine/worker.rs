@@ -100,7 +100,7 @@ async fn a_result_and_the_next_intent_share_one_commit() {
     let run = harness.start("three").await;
     assert_eq!(harness.state(run), "completed 3");
     assert_eq!(harness.touched(), ["a", "b", "c"]);
-    // One for the start with the first intent, one a step.
+    // One for the start with the first intent, then one per step.
     assert_eq!(harness.commits(), 4);
     insta::assert_snapshot!(harness.history(run), @"
     RunStarted
@@ -128,7 +128,7 @@ async fn nothing_happens_that_is_not_on_record() {
     for crash_at in 1..=4 {
         let harness = harness().crash_at_append(crash_at);
         harness.start("three").await;
-        // The append that failed carried the intent of the next step, so that step was not made.
+        // The failed append carried the next step's intent, so that step did not run.
         assert_eq!(harness.touched().len() as u64, crash_at - 1, "crash at append {crash_at}");
     }
 }
@@ -165,7 +165,7 @@ async fn a_silent_attempt_is_broken_off() {
 
 #[tokio::test(start_paused = true)]
 async fn an_attempt_in_doubt_is_probed_and_never_repeated() {
-    // What the crash left, what the probe says, how the run goes on, and how often the effect took place.
+    // Each case: the crash state, the outcome check's result, how the run continues, and the effect count.
     let check = async |left: Mode, expect: &str, touched: usize| {
         let harness = harness();
         harness.world.set_once(left);

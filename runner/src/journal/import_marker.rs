@@ -1,4 +1,4 @@
-//! Marks a journal while the history of a run is taken into it: cut off in the middle, that run would look open.
+//! Marks a journal during an import. Otherwise an interrupted import would look like an open run.
 
 use std::fs;
 use std::io::Write as _;
@@ -11,30 +11,30 @@ use windlass_engine::{Record, RunId};
 
 use crate::failure::{Failure, FailureClass};
 
-/// The file beside the journal.
+/// The marker file in the journal directory.
 const FILE: &str = "import.json";
 
-/// A run whose history is being taken in.
+/// A run being imported.
 #[derive(Serialize, Deserialize)]
 struct PendingImport {
     run: RunId,
-    /// The command that goes on with it.
+    /// The command that finishes the import.
     finish: String,
 }
 
-/// The mark, for as long as the history is not whole.
+/// The marker, kept until the import is complete.
 pub(crate) struct ImportMarker {
     path: PathBuf,
-    /// Whether an earlier import of the same run was cut off.
+    /// Whether an earlier import of this run was interrupted.
     is_resumed: bool,
 }
 
 impl ImportMarker {
-    /// Marks the journal, durably, before the first event; whoever calls holds its lock.
+    /// Writes the marker durably before the first event. The caller holds the journal lock.
     pub(crate) fn begin(dir: &Path, run: RunId, finish: String) -> Result<Self, Failure> {
         let path = dir.join(FILE);
         if let Some(mark) = read(dir)? {
-            // One history at a time: another one's mark must not be lost.
+            // One import at a time: never overwrite another's marker.
             return if mark.run == run { Ok(Self { path, is_resumed: true }) } else { Err(unfinished(&mark)) };
         }
         let text = serde_json::to_vec(&PendingImport { run, finish })
@@ -67,18 +67,18 @@ impl ImportMarker {
         }
     }
 
-    /// Nothing was taken in now, so what an earlier import left is all there is.
+    /// Nothing was imported, so only an earlier import's marker is kept.
     fn abandon(&self) -> Result<(), Failure> {
         if self.is_resumed { Ok(()) } else { self.end() }
     }
 
-    /// The history is whole.
+    /// Marks the import as complete.
     pub(crate) fn end(&self) -> Result<(), Failure> {
         fs::remove_file(&self.path).map_err(|e| Failure::io("removing", &self.path, &e))
     }
 }
 
-/// Refuses to drive a run of which only the beginning was taken in.
+/// Refuses to drive a partially imported run.
 pub(crate) fn refuse_unfinished_import(dir: &Path, driven: Option<RunId>) -> Result<(), Failure> {
     match read(dir)? {
         Some(mark) if driven.is_none_or(|driven| driven == mark.run) => Err(unfinished(&mark)),
@@ -92,7 +92,7 @@ fn read(dir: &Path) -> Result<Option<PendingImport>, Failure> {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         outcome => outcome.map_err(|e| Failure::io("reading", &path, &e))?,
     };
-    // It is synced before the first event is written: not whole, nothing was taken in.
+    // The marker is synced before the first event, so a torn one means nothing was imported.
     Ok(serde_json::from_slice(&bytes).ok())
 }
 

@@ -1,4 +1,4 @@
-//! What ended runs of a journal left paused on a cluster, for the run that continues.
+//! Pools that ended runs left paused, for a follow-up run to take over.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use super::view::JournalView;
 
 /// The pools that runs of this journal left paused and that no later run took over.
 pub(crate) fn left_paused(dir: &Path, cluster: &ClusterId) -> Vec<PoolName> {
-    // Without a journal no run of ours left anything; what is damaged is told by whoever opens it to write.
+    // No journal means no leftovers. Damage is reported when it is opened for writing.
     let Ok(journal) = JournalView::open(dir) else { return Vec::new() };
     let (runs, cluster) = (journal.runs().runs, cluster.to_string());
     let has_left = |run: &&windlass_engine::OpenRun| {

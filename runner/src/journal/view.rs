@@ -1,4 +1,4 @@
-//! The journal as commands read it: without its lock, beside a running worker, and as far as it is readable.
+//! Read-only journal access for commands: lock-free, alongside a running worker, and as far as it is readable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ pub struct JournalView {
     reader: JournalReader,
 }
 
-/// The runs that could be read, oldest first, and what stopped the reading.
+/// The readable runs, oldest first, and any error that stopped the read.
 pub struct ReadRuns {
     pub runs: Vec<OpenRun>,
     pub damage: Option<JournalError>,
@@ -29,10 +29,10 @@ pub struct ReadRun {
     pub damage: Option<JournalError>,
 }
 
-/// Stands for the run that was created last.
+/// An alias for the most recently created run.
 pub const LATEST: &str = "latest";
 
-/// Shorter parts of a run's id are too likely to mean another run tomorrow.
+/// Shorter ID fragments are too likely to match a future run.
 const SHORTEST_PART: usize = 4;
 
 impl JournalView {
@@ -41,7 +41,7 @@ impl JournalView {
         Ok(Self { dir: dir.to_owned(), reader: JournalReader::open(dir)? })
     }
 
-    /// All runs, each folded to its open ends.
+    /// All runs, each reduced to its outstanding state.
     pub fn runs(&self) -> ReadRuns {
         let mut runs: BTreeMap<RunId, OpenRun> = BTreeMap::new();
         let mut damage = None;
@@ -56,7 +56,7 @@ impl JournalView {
         ReadRuns { runs, damage }
     }
 
-    /// Which run held each change of a cluster last, by cluster and key: what a run leaves, a later one may take over.
+    /// The last run to own each temporary change, by cluster and key. A later run may take over an earlier one's.
     pub fn last_holders(&self, runs: &[OpenRun]) -> BTreeMap<(Option<String>, String), RunId> {
         let clusters: BTreeMap<RunId, Option<String>> = runs.iter().map(|run| (run.run, run.cluster.clone())).collect();
         let mut holders = BTreeMap::new();
@@ -86,8 +86,7 @@ impl JournalView {
         }
     }
 
-    /// How many records there are behind one, and when the first of them was recorded; as far as the journal is readable. Of a
-    /// cluster, those of its own runs and of runs that are bound to none.
+    /// The count and first timestamp of readable records after `global`. With a cluster, counts only its runs and unbound ones.
     pub(crate) fn records_after(&self, global: u64, of: Option<&str>) -> (u64, Option<Timestamp>) {
         let last: u64 = self.reader.runs().runs.iter().map(|head| head.last_seq).sum();
         if last <= global {
@@ -112,12 +111,12 @@ impl JournalView {
         self.reader.records_of(run)
     }
 
-    /// The plan that a run was told last.
+    /// The plan last sent to the run.
     pub fn plan_of(&self, run: RunId) -> Option<Plan> {
         self.records_of(run).map_while(Result::ok).filter_map(|record| plan_in(&record.event)).last()
     }
 
-    /// The run that is meant where none is named: the only open one.
+    /// The default run: the only open one.
     pub fn only_open(&self) -> Result<RunId, Failure> {
         let readable = self.reader.runs();
         let open: Vec<RunId> = readable.runs.iter().filter(|head| !head.ended).map(|head| head.run).collect();
@@ -137,9 +136,9 @@ impl JournalView {
         text.map_or_else(|| self.only_open(), |text| self.resolve(text))
     }
 
-    /// The run that a full id, or a unique beginning or end of one, means.
+    /// Resolves a full run ID, or a unique prefix or suffix.
     pub fn resolve(&self, text: &str) -> Result<RunId, Failure> {
-        // As copied from a line of ours: `run …708192a3`.
+        // Accept text copied from our output: `run …708192a3`.
         let text = text.trim().trim_start_matches("run").trim_start_matches([' ', '/', '…', '.']);
         if let Ok(run) = text.parse::<RunId>() {
             return Ok(run);
@@ -165,27 +164,27 @@ impl JournalView {
         }
     }
 
-    /// The worker that holds the journal, if one answers.
+    /// The worker that holds the journal, if it responds.
     pub async fn worker(&self) -> Option<LockOwner> {
         find_worker(&self.dir).await
     }
 }
 
-/// The worker that holds the journal in a directory, if one answers.
+/// The worker that holds a directory's journal, if it responds.
 pub async fn find_worker(dir: &Path) -> Option<LockOwner> {
-    // The lock file outlives its worker; the socket answers only while it lives.
+    // The lock file outlives its worker; the socket responds only while it is alive.
     Remote::connect(dir).await.ok()?;
     let text = std::fs::read_to_string(dir.join("worker.lock")).ok()?;
     serde_json::from_str(&text).ok()
 }
 
-/// Whether a text is the beginning or the end of a run's id, or the beginning of its short one.
+/// Whether `part` is a prefix or suffix of the run ID, or a prefix of the short ID.
 pub(crate) fn matches_id(run: RunId, part: &str) -> bool {
     let id = run.to_string();
     id.starts_with(part) || id.ends_with(part) || format!("{run:#}").starts_with(part)
 }
 
-/// What to call runs that stand side by side: their short ids, longer ones for those that share theirs.
+/// Display names for runs: short IDs, lengthened where they collide.
 pub fn short_ids(runs: &[RunId]) -> Vec<String> {
     let ids: Vec<String> = runs.iter().map(ToString::to_string).collect();
     let name = |(run, id): (&RunId, &String)| {
@@ -197,16 +196,16 @@ pub fn short_ids(runs: &[RunId]) -> Vec<String> {
     runs.iter().zip(&ids).map(name).collect()
 }
 
-/// Whether a run should be under way and is driven by no worker: it was stopped, it crashed, or its machine was restarted.
+/// Whether an active run has no worker, after a stop, crash or reboot.
 pub fn is_interrupted(run: &OpenRun, worker: Option<&LockOwner>) -> bool {
-    // A worker records that it takes a run up; one that has not is there for another run.
+    // A worker records picking up a run; without that record, it is serving another run.
     worker.is_none_or(|worker| run.last_at < worker.since) && run.ended.is_none() && !run.needs_input()
 }
 
-/// The signal under which a run is told the plan that a person agreed to.
+/// The signal that delivers the approved plan to a run.
 pub const PLAN_SIGNAL: &str = "plan";
 
-/// The plan that an event tells a run, if it does.
+/// The plan that an event carries, if any.
 pub fn plan_in(event: &Event) -> Option<Plan> {
     let Event::SignalReceived { signal, payload, .. } = event else { return None };
     if signal == PLAN_SIGNAL { payload.to().ok() } else { None }
@@ -223,7 +222,7 @@ fn no_run_yet() -> Failure {
     Failure::not_found("there is no run in this journal yet", "`windlass start` creates one")
 }
 
-/// What to say of a run that the journal does not have.
+/// The error for an unknown run.
 pub fn no_such_run(text: &str) -> Failure {
     Failure::not_found(format!("there is no run {text} in this journal"), "`windlass list` shows the runs")
 }

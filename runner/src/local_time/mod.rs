@@ -20,17 +20,17 @@ pub fn day(at: Timestamp) -> String {
     local(at).format("%Y-%m-%d").to_string()
 }
 
-/// The local time of day, where the zone is named beside it: see [`zone()`].
+/// The local time of day, for use where [`zone()`] is shown separately.
 pub fn clock(at: Timestamp) -> String {
     local(at).format("%H:%M:%S").to_string()
 }
 
-/// What the local zone is called at a time: `CET`.
+/// The local zone's abbreviation at a given time: `CET`.
 pub fn zone(at: Timestamp) -> String {
     zone::abbreviation(&local(at))
 }
 
-/// The local day and time, where the zone is named beside it.
+/// The local date and time, without the zone.
 pub fn minute(at: Timestamp) -> String {
     local(at).format("%Y-%m-%d %H:%M").to_string()
 }
@@ -40,7 +40,7 @@ pub fn moment(at: Timestamp) -> String {
     format!("{} {}", minute(at), zone(at))
 }
 
-/// A time beside another one that stands in full: only the time of day if both are on one day.
+/// Formats `at`, omitting the date if it is the same as for `near`.
 pub fn moment_near(at: Timestamp, near: Timestamp) -> String {
     if day(at) == day(near) { clock(at) } else { moment(at) }
 }

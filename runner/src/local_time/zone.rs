@@ -1,11 +1,11 @@
-//! The time zone of this machine, under the name that people know it by.
+//! The local time zone and its common name.
 
 use std::sync::LazyLock;
 
 use chrono::{DateTime, Local, Offset as _, TimeZone as _};
 use chrono_tz::{OffsetName as _, Tz};
 
-/// The zone as `TZ` or the machine names it; `None` if neither names one of the IANA database.
+/// The zone from `TZ` or the system; `None` unless it is an IANA zone.
 static ZONE: LazyLock<Option<Tz>> = LazyLock::new(|| match std::env::var("TZ") {
     Ok(name) => named(&name),
     Err(_) => iana_time_zone::get_timezone().ok()?.parse().ok(),
@@ -22,14 +22,14 @@ pub fn name() -> &'static str {
     ZONE.map_or("UTC", Tz::name)
 }
 
-/// What the zone is called at a time: `CET`, `EDT`; `UTC+05:45` where it has no letters of its own.
+/// `CET` or `EDT`; `UTC+05:45` for a zone without an abbreviation.
 pub(crate) fn abbreviation(at: &DateTime<Local>) -> String {
     abbreviation_in(*ZONE, at)
 }
 
 fn abbreviation_in(zone: Option<Tz>, at: &DateTime<Local>) -> String {
     let offset = at.offset().fix();
-    // The clock on the wall is right; a name that does not fit it is not.
+    // Trust the system's offset over a zone name that contradicts it.
     let known = zone.map(|zone| zone.offset_from_utc_datetime(&at.naive_utc())).filter(|known| known.fix() == offset);
     let name = known.as_ref().and_then(|known| known.abbreviation()).filter(|name| name.starts_with(char::is_alphabetic));
     match (name, offset.local_minus_utc()) {
@@ -59,7 +59,7 @@ mod tests {
         let at = Local.timestamp_opt(1_800_000_000, 0).unwrap();
         let right = abbreviation_in(None, &at);
         assert!(right.starts_with("UTC"), "{right}");
-        // No zone is as far from any clock as these two from one another.
+        // These zones are so far apart that no local offset matches both.
         let far = [Tz::Pacific__Kiritimati, Tz::Pacific__Pago_Pago].map(|zone| abbreviation_in(Some(zone), &at));
         assert!(far.contains(&right), "{far:?}");
     }

@@ -1,4 +1,4 @@
-//! The input of a run, whichever workflow it is for: what was asked, and what the plan pinned.
+//! The input of any workflow: the user's arguments and the values pinned by the plan.
 
 use windlass_activities::ovn::check::CheckCentral;
 use windlass_activities::update::estimate::Estimates;
@@ -24,29 +24,19 @@ use windlass_workflows::{
 
 use crate::failure::{Failure, FailureClass};
 
-/// The input of a run.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum WorkflowInput {
-    /// Of an EUS-to-EUS update.
     Eus(EusUpdate),
-    /// Of a cluster update.
     Cluster(ClusterUpdate),
-    /// Of a member of ovn-central that leaves.
     Remove(OvnCentralRemove),
-    /// Of a node that joins ovn-central.
     Add(OvnCentralAdd),
-    /// Of an exchange of a member of ovn-central.
     Replace(OvnCentralReplace),
-    /// Of a migration to OVN-Kubernetes.
     ToOvn(NetworkMigration),
-    /// Of a migration to OpenShift SDN.
     ToSdn(NetworkMigration),
-    /// Of a migration from Kuryr.
     FromKuryr(KuryrMigration),
 }
 
 impl WorkflowInput {
-    /// Reads the input of a workflow.
     pub fn read(workflow: &str, json: &Json) -> Result<Self, Failure> {
         let unreadable = |e: serde_json::Error| {
             Failure::usage(format!("the input of {workflow} can't be read: {e}"), "plan again with this build")
@@ -70,7 +60,7 @@ impl WorkflowInput {
         Ok(input)
     }
 
-    /// The registered name of the workflow that it is for.
+    /// The workflow's registered name.
     pub(crate) fn workflow(&self) -> &'static str {
         match self {
             Self::Eus(_) => EUS_UPDATE,
@@ -84,7 +74,7 @@ impl WorkflowInput {
         }
     }
 
-    /// As it is recorded.
+    /// The recorded form.
     pub(crate) fn json(&self) -> Result<Json, Failure> {
         let written = match self {
             Self::Eus(input) => Json::of(input),
@@ -113,12 +103,12 @@ impl WorkflowInput {
         }
     }
 
-    /// What it does on this machine.
+    /// Its effects on the local machine.
     pub fn local_use(&self) -> Result<LocalUse, Failure> {
         Ok(LocalUse::of(self.workflow(), &self.json()?))
     }
 
-    /// An input is recorded as it is, and would not work with its secrets replaced.
+    /// Input is recorded verbatim and would not work with its secrets redacted.
     pub fn refuse_secrets(&self) -> Result<(), Failure> {
         let Some(line) = self.local_use()?.lines().into_iter().find(|line| scrub(line) != *line) else { return Ok(()) };
         Err(Failure::usage(
@@ -127,7 +117,7 @@ impl WorkflowInput {
         ))
     }
 
-    /// What was settled for an update besides where it goes.
+    /// An update's settings other than its target.
     pub(crate) fn terms(&self) -> Option<&Terms> {
         match self {
             Self::Eus(input) => Some(&input.terms),
@@ -136,7 +126,7 @@ impl WorkflowInput {
         }
     }
 
-    /// When disruptive steps may begin, if not at any time.
+    /// When disruptive steps may start; `None` means any time.
     pub(crate) fn calendar(&self) -> Option<&Calendar> {
         match self {
             Self::Eus(EusUpdate { terms, .. }) | Self::Cluster(ClusterUpdate { terms, .. }) => terms.windows.as_ref(),
@@ -156,7 +146,7 @@ impl WorkflowInput {
         }
     }
 
-    /// Takes over what the cluster tells about itself, where the person said nothing.
+    /// Fills unspecified settings with values from the cluster.
     pub(crate) fn fill_defaults(&mut self, now: Timestamp, estimates: Estimates, layered: Option<Vec<String>>) {
         let Some(terms) = self.terms_mut() else { return };
         terms.deadlines = true;
@@ -176,7 +166,7 @@ impl WorkflowInput {
         }
     }
 
-    /// Without the pins of a plan: what a new plan begins with.
+    /// Removes the pinned values, as the basis for a new plan.
     pub(crate) fn unpinned(mut self) -> Self {
         match &mut self {
             Self::Eus(input) => input.planned = None,
@@ -189,7 +179,7 @@ impl WorkflowInput {
         self
     }
 
-    /// With what a run was foreseen to find.
+    /// Pins the values found by the dry run.
     #[expect(clippy::wildcard_enum_match_arm, reason = "other results pin nothing")]
     pub(crate) fn pinned(mut self, foresight: &DryRun) -> Self {
         for deed in &foresight.deeds {
@@ -212,14 +202,14 @@ impl WorkflowInput {
     }
 }
 
-/// The commands run here, and a probe that can't be started would stop the run in the middle of a night.
+/// Probe commands run locally, and a missing one would stop the run mid-maintenance.
 pub fn refuse_missing_programs(probes: &HealthProbes) -> Result<(), Failure> {
     probes
         .check_programs()
         .map_err(|error| Failure::with_advice(FailureClass::Usage, &error, "correct the probes, then plan again"))
 }
 
-/// What the cluster tells, with what a person expects in its place.
+/// The cluster's estimates, overridden by the user's.
 fn merged(mut found: Estimates, given: Option<Estimates>) -> Estimates {
     let Some(given) = given else { return found };
     if given.hop.p90_seconds > 0 {

@@ -1,5 +1,4 @@
-//! The open run of a cluster. It comes before everything else: no other run can start beside it, and the checks of a new plan would only
-//! find what it has changed.
+//! A cluster's open run takes precedence: no other run can start, and a new plan's checks would only flag its changes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,7 +26,7 @@ pub struct BlockingRun {
     kind: FailureClass,
 }
 
-/// The checks that fail because a run is at work.
+/// The checks that fail because a run is in progress.
 const CHECKS_AFFECTED_BY_RUN: [&str; 9] =
     ["acknowledgements", "cordons", "health-checks", "leftovers", "nodes", "operators", "pools", "upgradeable", "version"];
 
@@ -49,7 +48,7 @@ impl Runner {
         }
         let dir = self.journal_dir()?;
         let elsewhere = match ownership::existing_holder(dir)? {
-            // If the lease can't be read, what the journal says counts.
+            // If the lease is unreadable, trust the journal.
             Some(holder) => lease::adopted_by_others(&cluster, &holder).await.unwrap_or_default(),
             None => BTreeSet::new(),
         };
@@ -61,7 +60,7 @@ impl Runner {
     }
 }
 
-/// The runs that have not ended, oldest first. A journal that can't be read is the business of commands that need it.
+/// The open runs, oldest first. An unreadable journal is left for the commands that need it to report.
 fn open_runs(runner: &Runner) -> Vec<OpenRun> {
     let runs = runner.view().map(|journal| journal.runs().runs).unwrap_or_default();
     runs.into_iter().filter(|run| run.ended.is_none()).collect()
@@ -102,17 +101,16 @@ impl BlockingRun {
         Self { run: id, summary, next, kind }
     }
 
-    /// Another run can't start beside it.
+    /// The error for starting a second run.
     pub(crate) fn refusal(self) -> Failure {
         Failure::new(self.kind, self.summary, self.next)
     }
 
-    /// The run.
     pub fn id(&self) -> RunId {
         self.run
     }
 
-    /// What fails while the run is open mostly fails because of it, so the way on is the run's, not that of the check.
+    /// The open run causes most failures, so its next command replaces the check's advice.
     pub fn with_next_step(&self, failure: Failure) -> Failure {
         Failure { next: self.next.clone(), ..failure }
     }

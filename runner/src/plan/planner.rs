@@ -1,4 +1,4 @@
-//! From an input to a plan: the cluster is read, every fact resolved, nothing changed.
+//! Builds a plan from an input. Reads the cluster and resolves every fact; changes nothing.
 
 use std::sync::Arc;
 
@@ -55,7 +55,7 @@ impl Planner {
             }
             refuse_bad_upstream(&input)?;
             if let Some(calendar) = input.calendar() {
-                // Said at once instead of once for each step that would never begin.
+                // Report this once, not for each step that could never start.
                 calendar
                     .first_from(clock.now())
                     .map_err(|e| Failure::with_advice(FailureClass::Usage, &e.to_string(), "correct the windows"))?;
@@ -73,7 +73,7 @@ impl Planner {
         })
     }
 
-    /// Makes the plan of an input whose terms are settled.
+    /// Plans an input whose terms are resolved.
     pub fn replan(&self, input: WorkflowInput) -> RunnerFuture<'_, PreparedRun> {
         Box::pin(async move {
             let Self { cluster, clock } = self;
@@ -143,7 +143,7 @@ pub(super) fn refuse_bad_upstream(input: &WorkflowInput) -> Result<(), Failure> 
     })
 }
 
-/// The update service that a person named does not answer: another channel on the cluster would not help.
+/// The error for an unreachable user-specified update service. Changing the channel would not help.
 fn upstream_failure(input: &WorkflowInput, error: &DryRunError<ActivityError>) -> Option<Failure> {
     let named = input.terms()?.upstream.as_ref()?;
     let DryRunError::Oracle(error) = error else { return None };

@@ -13,7 +13,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::runner::RunnerFuture;
 
 impl Planner {
-    /// Judges whether the cluster is fit for it; changes nothing.
+    /// Checks whether the cluster is ready; changes nothing.
     pub fn preflight(&self, mut input: WorkflowInput) -> RunnerFuture<'_, PreflightReport> {
         Box::pin(async move {
             let Self { cluster, clock } = self;
@@ -32,7 +32,7 @@ impl Planner {
             input.fill_defaults(clock.now(), estimates.clone(), None);
             input.inherit_paused_pools(cluster.left_paused());
             match &input {
-                // Judged before the way is looked up: what keeps the update service away is a finding, too.
+                // Check before resolving the update path: the cause of an unreachable update service is a finding too.
                 WorkflowInput::Eus(eus) => survey.read(eus.terms.preflight(eus.target, eus.pause_days, clock.now())).await,
                 WorkflowInput::Cluster(_)
                 | WorkflowInput::Remove(_)
@@ -52,14 +52,14 @@ impl Planner {
     }
 }
 
-/// What the look at ovn-central says, as checks.
+/// Converts the ovn-central report to checks.
 fn central_checks(report: &CentralReport) -> Vec<Check> {
     let members = report.central.node_ips.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     let passed = format!("both databases are healthy, with the members {members}");
     checks("ovn-central", "ovn-central and both of its databases", (&report.blockers, &report.warnings), passed)
 }
 
-/// What the look at the network says, as checks.
+/// Converts the network report to checks.
 fn migration_checks(report: &MigrationReport) -> Vec<Check> {
     let nodes: u32 = report.pools.iter().map(|pool| pool.nodes).sum();
     let passed = format!("the network can be migrated on {nodes} nodes in {} pools", report.pools.len());

@@ -15,7 +15,7 @@ pub struct PreparedRun {
 }
 
 impl PreparedRun {
-    /// Stops when something on the cluster blocks the run, and names it.
+    /// Fails with the list of blockers, if any.
     pub fn refuse_blocked(&self) -> Result<(), Failure> {
         match self.plan.blockers.as_slice() {
             [] => Ok(()),
@@ -26,7 +26,7 @@ impl PreparedRun {
         }
     }
 
-    /// The same after the plan was printed, which names what blocks.
+    /// The same, when the printed plan already lists the blockers.
     pub fn refuse_blocked_as_printed(&self) -> Result<(), Failure> {
         let workflow = &self.plan.workflow;
         let message = match self.plan.blockers.len() {
@@ -51,15 +51,15 @@ impl PreparedRun {
     }
 }
 
-/// What blocks, in one line as long as it needs no more.
+/// The blockers, on one line if they fit.
 fn join_blockers(blockers: &[String]) -> String {
     let between = if blockers.iter().any(|blocker| blocker.contains('\n')) { "\n" } else { " | " };
     blockers.join(between)
 }
 
-/// What to do about a plan with blockers.
+/// Advice for a plan with blockers.
 const RESOLVE: &str = "resolve the blockers, then plan again";
 
-/// The same where another worker left the cluster in the middle of something.
+/// Advice when another worker left its run unfinished.
 const LEFT_BEHIND: &str = "another windlass may have left its run unfinished: `windlass resume` on its machine, or `windlass adopt` here; \
                            else resolve the blockers, then plan again";

@@ -9,10 +9,10 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, Attempt, Clock, 
 
 use crate::failure::{Failure, FailureClass};
 
-/// How often a read is tried before the plan is given up: an API server that restarts is back within half a minute.
+/// Attempts per read before planning fails. A restarting API server is back within 30 s.
 const READ_ATTEMPTS: u32 = 7;
 
-/// A server may ask for a delay, but nobody waits for a plan for long.
+/// Caps a server's requested delay, since the user is waiting for the plan.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(10);
 
 /// Reads the cluster with the activities that the run itself will use, outside of any run.
@@ -53,7 +53,7 @@ pub(super) fn draft_failure(error: DryRunError<ActivityError>) -> Failure {
 fn survey_failure(error: &ActivityError) -> Failure {
     let other = ["forbidden", "unreadable", "not-found", "refused"];
     let kind = match error.kind {
-        // What was asked for can't be had on this cluster.
+        // The request is impossible on this cluster.
         FailureKind::Permanent if !other.contains(&error.code.as_str()) => FailureClass::Usage,
         FailureKind::Permanent | FailureKind::Transient | FailureKind::Unknown => FailureClass::Failed,
     };

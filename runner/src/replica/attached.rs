@@ -1,4 +1,4 @@
-//! The second place for every record: a directory, or the cluster itself.
+//! The journal's replica, in a directory or in the cluster itself.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
 use crate::runner::Runner;
 
-/// The state is written down so often at the most.
+/// Minimum interval between state saves.
 const SAVED_EVERY: Duration = Duration::from_secs(1);
 
-/// A mirror that follows the journal of this process.
+/// A replica of this process's journal.
 pub(crate) struct AttachedReplica {
     dir: PathBuf,
     saved: SavedReplica,
@@ -30,13 +30,13 @@ pub(crate) struct AttachedReplica {
     clock: Arc<dyn Clock>,
 }
 
-/// Whether what holds for mirrors can't be settled without a write to a cluster, and so not without its lease.
+/// Whether applying the replica settings writes to a cluster, and so needs its lease.
 pub(crate) fn needs_lease(dir: &Path, options: &ReplicaOptions) -> Result<bool, Failure> {
     let known = SavedReplica::read(dir)?.is_some_and(|known| known.cluster.is_some() || !known.elsewhere.is_empty());
     Ok(known || options.target.as_deref() == Some(IN_CLUSTER))
 }
 
-/// Attaches the mirror that is named or remembered to a journal that is held, before anything is driven.
+/// Attaches the given or saved replica to a locked journal, before any run is driven.
 pub(crate) async fn attach(
     runner: &Runner,
     dir: &Path,
@@ -63,7 +63,7 @@ pub(crate) async fn attach(
     Ok(Some(replica))
 }
 
-/// Writes down how the mirror stands, for whoever asks without a worker.
+/// Saves the replica's state so that it can be read without a worker.
 async fn keep_saving(dir: PathBuf, saved: SavedReplica, mut watch: ReplicaWatch, clock: Arc<dyn Clock>) {
     while watch.changed().await {
         save_state(&dir, &saved, &watch).await;
@@ -77,14 +77,13 @@ async fn save_state(dir: &Path, saved: &SavedReplica, watch: &ReplicaWatch) {
     let now = SavedReplica { state: watch.state(), vouches, ..saved.clone() };
     let dir = dir.to_owned();
     let written = tokio::task::spawn_blocking(move || now.save(&dir)).await;
-    // What is written here is only shown; the mirror itself is asked before anything rests on it.
+    // This state is for display only; decisions query the replica itself.
     if let Ok(Err(error)) = written {
         tracing::warn!(%error, "could not save the state of the mirror");
     }
 }
 
 impl AttachedReplica {
-    /// What a worker must wait for.
     pub(crate) fn barrier(&self) -> Option<Barrier> {
         let demand = match (self.saved.required, self.saved.vouches) {
             (true, _) => BarrierCondition::Holds,
@@ -94,7 +93,7 @@ impl AttachedReplica {
         Some(self.watch.barrier(demand))
     }
 
-    /// A mirror that was just named must work; a remembered one may come back later, unless it refuses.
+    /// A newly specified replica must work. A saved one may be unreachable for now, but must not refuse.
     async fn await_attached(&self, runner: &Runner, options: &ReplicaOptions) -> Result<(), Failure> {
         let mut watch = self.watch.clone();
         let answered = async { while !watch.is_attached() && watch.state().error.is_none() && watch.changed().await {} };
@@ -128,7 +127,7 @@ impl AttachedReplica {
         self.saving.abort();
     }
 
-    /// Lets the mirror have what was recorded last, within reason; the journal is closed.
+    /// Flushes the last records to the replica, with a timeout. The journal is already closed.
     pub(crate) async fn finish(self, runner: &Runner) {
         let Self { dir, saved, watch, mut following, saving, clock } = self;
         tokio::select! {

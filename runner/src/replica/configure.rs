@@ -1,4 +1,4 @@
-//! From what was said of mirrors and what is remembered to what holds now.
+//! Resolves the effective replica settings from options and saved state.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,19 +14,15 @@ use super::options::{IN_CLUSTER, NONE, ReplicaOptions};
 use super::saved::{LastKnownReplica, SavedReplica};
 use crate::failure::{Failure, FailureClass};
 
-/// What a mirror is told of.
+/// The journal and cluster that a replica belongs to.
 pub(super) struct ReplicaSetup<'a> {
-    /// The journal's directory.
     pub(super) dir: &'a Path,
-    /// The journal's id.
     pub(super) id: &'a str,
-    /// The cluster that is worked on.
     pub(super) cluster: &'a Arc<Cluster>,
     pub(super) clock: &'a Arc<dyn Clock>,
 }
 
 impl ReplicaSetup<'_> {
-    /// The mirror of that name.
     pub(super) fn open(&self, target: &str) -> Box<dyn ReplicaTarget> {
         if target == IN_CLUSTER {
             return Box::new(ClusterReplica::new(self.cluster, self.id));
@@ -34,7 +30,7 @@ impl ReplicaSetup<'_> {
         Box::new(Directory::new(Path::new(target), self.id, self.clock.clone()))
     }
 
-    /// What holds now is remembered before anything is done with it.
+    /// Saves the effective settings before they are used.
     pub(super) async fn configure(&self, options: &ReplicaOptions) -> Result<Option<SavedReplica>, Failure> {
         let known = SavedReplica::read(self.dir)?;
         let named = options.target.as_deref().map(absolute).transpose()?;
@@ -54,7 +50,7 @@ impl ReplicaSetup<'_> {
         };
         let required = options.required || (named.is_none() && was_required);
         let vouches = required || same.as_ref().is_some_and(|last_known| last_known.vouches);
-        // Named anew, it may begin anew; remembered, it must have what it had.
+        // A replica specified again may start over; a saved one must still have its records.
         let state = same.filter(|_| named.is_none()).map(|last_known| last_known.state).unwrap_or_default();
         let cluster = (target == IN_CLUSTER).then(|| self.cluster.id().to_string());
         let now = SavedReplica { target, required, vouches, state, cluster, elsewhere };
@@ -62,8 +58,7 @@ impl ReplicaSetup<'_> {
         Ok(Some(now).filter(|now| now.target != NONE))
     }
 
-    /// Leaves the mirror that there was for the one that there is to be: how that one was seen last, and the mirrors in other
-    /// clusters. One that still vouches for what happens here has to be told first.
+    /// Switches to `target`. Returns its last known state and the replicas in other clusters. An old replica still marked as required for this cluster is unmarked first.
     async fn switch_to(
         &self,
         known: SavedReplica,
@@ -74,7 +69,7 @@ impl ReplicaSetup<'_> {
         let here = self.cluster.id().as_str();
         let mut same = None;
         match cluster {
-            // Of no concern to the runs of this cluster, and not to be reached from here.
+            // Irrelevant to this cluster's runs, and unreachable from here.
             Some(other) if other != here => drop(elsewhere.insert(other, last_known)),
             Some(_) => drop(elsewhere.insert(here.to_owned(), last_known)),
             None if was == target => same = Some(last_known),
@@ -89,7 +84,7 @@ impl ReplicaSetup<'_> {
         Ok((same, elsewhere))
     }
 
-    /// A mirror that says that it is required would vouch for more than it gets from now on.
+    /// Clears the required mark of a replica that will no longer receive every record.
     async fn withdraw(&self, from: &str) -> Result<(), Failure> {
         let mut target = self.open(from);
         let why = tokio::select! {
@@ -116,7 +111,7 @@ fn absolute(named: &str) -> Result<String, Failure> {
     Ok(path.display().to_string())
 }
 
-/// So long a command waits for the first answer of a mirror, and for its last.
+/// Timeout for the replica's first and last response.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn sleep_real_time(clock: &Arc<dyn Clock>, pause: Duration) {

@@ -15,8 +15,8 @@ impl ReplicaOptions {
     }
 }
 
-/// The mirror in the cluster that is worked on; a directory of that name is `./cluster`.
+/// Selects the replica in the target cluster. Use `./cluster` for a directory of that name.
 pub const IN_CLUSTER: &str = "cluster";
 
-/// Ends a mirror.
+/// Stops replication.
 pub(super) const NONE: &str = "none";

@@ -1,4 +1,4 @@
-//! What is remembered of mirrors beside the journal, in `mirror.json`.
+//! Replica settings and state, saved with the journal in `mirror.json`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,38 +12,36 @@ use windlass_engine::replica::ReplicaState;
 use super::options::{IN_CLUSTER, NONE};
 use crate::failure::{Failure, FailureClass};
 
-/// What is remembered beside the journal.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct SavedReplica {
-    /// The directory, or `cluster`; `none` if there are only mirrors in other clusters to be remembered.
+    /// A directory or `cluster`; `none` if only replicas in other clusters remain.
     pub(crate) target: String,
-    /// Whether nothing is changed on the cluster before the mirror has the intent.
+    /// Whether each intent must be replicated before the cluster is changed.
     pub(crate) required: bool,
-    /// Whether the mirror says of itself that it is required, or may say so.
+    /// Whether the replica is, or may be, marked as required.
     pub(super) vouches: bool,
-    /// How it stood when it was last seen.
+    /// The last known state.
     pub(super) state: ReplicaState,
-    /// The cluster in which the mirror is.
+    /// The cluster that stores the replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) cluster: Option<String>,
-    /// The mirrors in other clusters, by their ids. Each has the runs of its own cluster only.
+    /// Replicas in other clusters, by cluster id. Each holds only its own cluster's runs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) elsewhere: BTreeMap<String, LastKnownReplica>,
 }
 
-/// A mirror as it was seen last.
+/// A replica's last known state.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct LastKnownReplica {
-    /// Whether the mirror says of itself that it is required, or may say so.
+    /// Whether the replica is, or may be, marked as required.
     pub(super) vouches: bool,
-    /// How it stood.
     pub(crate) state: ReplicaState,
 }
 
 const FILE: &str = "mirror.json";
 
 impl SavedReplica {
-    /// Reads what is remembered, also of a mirror that was ended.
+    /// Reads the saved state, even if replication was stopped.
     pub(super) fn read(dir: &Path) -> Result<Option<Self>, Failure> {
         let path = dir.join(FILE);
         let text = match fs::read(&path) {
@@ -57,19 +55,19 @@ impl SavedReplica {
         })
     }
 
-    /// The mirror that the journal has.
+    /// The journal's active replica.
     pub(crate) fn current(dir: &Path) -> Result<Option<Self>, Failure> {
         Ok(Self::read(dir)?.filter(|known| known.target != NONE))
     }
 
-    /// How the mirror of a run's cluster was seen last; a directory has the runs of all clusters.
+    /// The last known state of a cluster's replica. A directory holds the runs of all clusters.
     pub(crate) fn last_known(&self, cluster: Option<&str>) -> LastKnownReplica {
         let other = cluster.filter(|cluster| self.target == IN_CLUSTER && self.cluster.as_deref() != Some(cluster));
         let here = || LastKnownReplica { vouches: self.vouches, state: self.state.clone() };
         other.map_or_else(here, |other| self.elsewhere.get(other).cloned().unwrap_or_default())
     }
 
-    /// Makes it durable; what says nothing is removed.
+    /// Saves durably, or removes the file if there is nothing to save.
     pub(super) fn persist(&self, dir: &Path) -> Result<(), Failure> {
         let path = dir.join(FILE);
         if self.target != NONE || !self.elsewhere.is_empty() {

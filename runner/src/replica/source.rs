@@ -1,4 +1,4 @@
-//! The mirror that runs are adopted from.
+//! The replica that runs are adopted from.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,16 +11,15 @@ use windlass_engine::replica::{Adoptable, ReplicaError, adoptable, read_director
 use super::options::IN_CLUSTER;
 use crate::failure::{Failure, FailureClass};
 
-/// Where the mirrors of lost journals are.
+/// The location of a lost journal's replica.
 pub(crate) enum ReplicaSource {
-    /// In a directory.
     Directory(PathBuf),
-    /// In the cluster that the runs are about.
+    /// In the runs' target cluster.
     Cluster(Arc<Cluster>),
 }
 
 impl ReplicaSource {
-    /// What it is called, wherever one stands.
+    /// A name independent of the working directory.
     pub(crate) fn name(&self) -> String {
         match self {
             Self::Directory(path) => std::path::absolute(path).unwrap_or_else(|_| path.clone()).display().to_string(),
@@ -28,7 +27,7 @@ impl ReplicaSource {
         }
     }
 
-    /// The runs that have not ended. A directory is read beside the event loop, for a share may hang.
+    /// The open runs. Reads a directory off the event loop, because a network share may hang.
     pub(crate) async fn open_runs(&self) -> Result<Vec<Adoptable>, Failure> {
         let copies = match self {
             Self::Cluster(cluster) => read_cluster(cluster).await,
@@ -65,7 +64,7 @@ impl ReplicaSource {
         }
     }
 
-    /// What to do if there is nothing in it.
+    /// The error for an empty replica.
     pub(crate) fn no_open_run(&self) -> Failure {
         let next = match self {
             Self::Directory(_) => "use the directory that was given to --mirror",

@@ -10,7 +10,7 @@ use super::saved::SavedReplica;
 use crate::failure::Failure;
 use crate::journal::JournalView;
 
-/// The mirror of a run, and what the journal has that it lacks.
+/// A run's replica and its lag.
 pub struct ReplicaStatus {
     pub target: String,
     pub required: bool,
@@ -20,7 +20,7 @@ pub struct ReplicaStatus {
 }
 
 impl ReplicaStatus {
-    /// Compares what the mirror was last seen to have with what the journal has, as far as it is of the mirror's concern.
+    /// Compares the replica's last known position with the journal records that it should hold.
     pub fn read(journal: &JournalView, run_of: Option<&str>) -> Result<Option<Self>, Failure> {
         let Some(saved) = SavedReplica::current(&journal.dir)? else { return Ok(None) };
         let state = saved.last_known(run_of).state;

@@ -1,27 +1,24 @@
-//! How a client wants its reply.
+//! Content negotiation.
 
 use super::query::QueryParams;
 use crate::store::ApiError;
 
-/// The rendering that a client prefers among those that there are.
+/// The client's preferred supported rendering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Accept {
     /// The object itself.
     Object,
-    /// A table for people.
+    /// A human-readable table.
     Table(RowObject),
     /// The metadata alone.
     Metadata,
 }
 
-/// What each row of a table carries besides its cells.
+/// The object included with each table row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RowObject {
-    /// Nothing.
     None,
-    /// The metadata.
     Metadata,
-    /// The whole object.
     Whole,
 }
 

@@ -8,7 +8,7 @@ use http::{HeaderMap, header};
 use super::request::header_text;
 use crate::store::ApiError;
 
-/// Who may talk to the server: everybody in memory, holders of the token over HTTP.
+/// Admits all in-memory clients, and HTTP clients with the token.
 #[derive(Debug, Default)]
 pub(crate) struct Authenticator(Mutex<Option<AcceptedToken>>);
 
@@ -20,7 +20,7 @@ struct AcceptedToken {
 }
 
 impl Authenticator {
-    /// Asks for this token from now on; a new one in `file` takes its place.
+    /// Requires this token from now on; a new one in `file` replaces it.
     pub(crate) fn require(&self, token: String, file: PathBuf) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(AcceptedToken { current: token, file });
     }

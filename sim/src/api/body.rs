@@ -8,7 +8,6 @@ use bytes::Bytes;
 use futures::stream::{BoxStream, Stream};
 use http_body::{Body, Frame, SizeHint};
 
-/// The body of a reply.
 pub struct SimBody(BodyKind);
 
 enum BodyKind {
@@ -22,7 +21,7 @@ impl SimBody {
         Self(BodyKind::Whole(Some(bytes.into()).filter(|b| !b.is_empty())))
     }
 
-    /// A body that goes on; an error in it breaks the connection.
+    /// A streaming body; an error in it breaks the connection.
     pub fn stream(stream: impl Stream<Item = io::Result<Bytes>> + Send + 'static) -> Self {
         Self(BodyKind::Stream(Box::pin(stream)))
     }

@@ -1,4 +1,4 @@
-//! Discovery: what the server serves, in the old form and the aggregated one.
+//! API discovery, in the legacy and aggregated forms.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::reply::{self, Reply};
 use super::request::subresources;
 use crate::store::{ResourceType, resources};
 
-/// Groups that only answer reviews and keep no objects: group, version, resource, kind.
+/// Groups that only serve reviews and store no objects: group, version, resource, kind.
 pub(super) const REVIEWS: &[(&str, &str, &str, &str)] = &[
     ("authentication.k8s.io", "v1", "selfsubjectreviews", "SelfSubjectReview"),
     ("authorization.k8s.io", "v1", "selfsubjectaccessreviews", "SelfSubjectAccessReview"),
@@ -19,7 +19,7 @@ pub(super) const REVIEWS: &[(&str, &str, &str, &str)] = &[
 const OBJECT_VERBS: &[&str] = &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
 const PART_VERBS: &[&str] = &["get", "patch", "update"];
 
-/// Answers a discovery path; none when it is another path.
+/// Serves a discovery path; `None` for other paths.
 pub(super) fn answer(path: &str, accept: &str) -> Option<Reply> {
     let parts: Vec<&str> = path.split('/').filter(|p| !p.is_empty()).collect();
     match parts.as_slice() {
@@ -62,7 +62,7 @@ fn api_group(group: &str) -> Value {
     json!({ "kind": "APIGroup", "apiVersion": "v1", "name": group, "versions": versions, "preferredVersion": versions.first() })
 }
 
-/// The kind that a subresource takes and answers: group, version, kind.
+/// The group, version and kind that a subresource accepts and returns.
 fn part_kind(r: &ResourceType, part: &str) -> (&'static str, &'static str, &'static str) {
     match part {
         "scale" => ("autoscaling", "v1", "Scale"),
@@ -112,7 +112,7 @@ fn resource_list(group: &str, version: &str) -> Option<Reply> {
     (list["resources"] != json!([])).then(|| reply::json(200, &list))
 }
 
-/// The aggregated form, when the client asks for it.
+/// The aggregated form, if requested.
 fn aggregated(accept: &str, core: bool) -> Option<Reply> {
     let version = accept.split(',').find_map(|media| {
         let has = |part: &str| media.split(';').any(|p| p.trim() == part);

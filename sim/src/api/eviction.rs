@@ -1,4 +1,4 @@
-//! Evictions and the budgets that they spend.
+//! Evictions and disruption budgets.
 
 use std::sync::Arc;
 
@@ -13,12 +13,12 @@ use crate::store::{ApiError, ResourceType, StatusCause, Store, resources};
 use crate::world::json::condition;
 use crate::world::virtual_machines::refuse_eviction;
 
-/// What a disruption budget allows now.
+/// A disruption budget's current counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BudgetAllowance {
-    /// Pods that there should be.
+    /// The expected number of pods.
     pub expected: i64,
-    /// Pods that are ready and stay.
+    /// Pods that are ready and not terminating.
     pub healthy: i64,
     /// Pods that must stay ready.
     pub desired: i64,
@@ -30,7 +30,7 @@ impl BudgetAllowance {
         if self.expected == 0 { 0 } else { (self.healthy - self.desired).max(0) }
     }
 
-    /// Works a budget out from the pods that are there and the sizes of the sets that own them.
+    /// Computes a budget from the existing pods and their owners' replica counts.
     pub fn of(store: &Store, pdb: &Value) -> Result<Self, ApiError> {
         let ns = pdb["metadata"]["namespace"].as_str();
         let selector = Selector::of_object(&pdb["spec"]["selector"])?;
@@ -66,7 +66,7 @@ fn share(value: &Value, whole: i64) -> i64 {
     value.as_i64().or(percent.map(|p| (p * whole + 99) / 100)).unwrap_or(0)
 }
 
-/// The sum of the replicas of all sets that own these pods; pods that no set owns count for themselves.
+/// The total replicas of these pods' owners; an unowned pod counts as one.
 fn expected(store: &Store, ns: Option<&str>, pods: &[Arc<Value>]) -> i64 {
     let mut owners = std::collections::BTreeMap::new();
     let mut alone = 0;
@@ -106,14 +106,14 @@ fn is_over(pod: &Value) -> bool {
     matches!(pod["status"]["phase"].as_str(), Some("Succeeded" | "Failed"))
 }
 
-/// Virtualization asks to be told of evictions.
+/// The webhook with which KubeVirt intercepts evictions.
 const INTERCEPTOR: &str = "virt-launcher-eviction-interceptor.kubevirt.io";
 
 /// Evicts the pod that the path names, if its budget allows. The caller lets one eviction run at a time.
 pub(super) fn evict(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {
     let (ns, name) = (request.target.ns(), request.target.name()?);
     let eviction = request.json()?;
-    // The path says what the body is, so a body that does not say is fine.
+    // The path implies the kind, so the body may omit it.
     let kind = eviction["kind"].as_str().unwrap_or("Eviction");
     let version = eviction["apiVersion"].as_str().unwrap_or("policy/v1");
     if !eviction.is_object() || kind != "Eviction" || !matches!(version, "policy/v1" | "policy/v1beta1") {
@@ -142,7 +142,7 @@ pub(super) fn evict(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErr
     Ok(reply::success(201, &json!({})))
 }
 
-/// The one budget that guards a pod, unless the pod is past guarding.
+/// The one budget that covers a pod, unless the pod no longer needs protection.
 fn guarding(store: &Store, ns: Option<&str>, pod: &Value) -> Result<Option<Arc<Value>>, ApiError> {
     if is_over(pod) || is_terminating(pod) || pod["status"]["phase"] == "Pending" {
         return Ok(None);
@@ -172,7 +172,7 @@ fn check(store: &Store, pdb: &Value, pod: &Value) -> Result<(), ApiError> {
     }
     let budget = BudgetAllowance::of(store, pdb)?;
     if !is_ready(pod) {
-        // An unready pod costs nothing while the budget is met, or always when the budget says so.
+        // An unready pod is free to evict while the budget is met, or always with `AlwaysAllow`.
         let always = pdb["spec"]["unhealthyPodEvictionPolicy"] == "AlwaysAllow";
         if always || budget.healthy >= budget.desired && budget.desired > 0 {
             return Ok(());

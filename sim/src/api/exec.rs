@@ -29,10 +29,10 @@ const STDOUT: u8 = 1;
 const STDERR: u8 = 2;
 const STATUS: u8 = 3;
 
-/// Bytes a message, as kubelets send them.
+/// Bytes per message, as kubelets send them.
 pub(super) const CHUNK_BYTES: usize = 32 << 10;
 
-/// A command that a client asks for.
+/// A client's exec request.
 pub(super) struct ExecSession {
     pod: Arc<Value>,
     container: String,
@@ -41,7 +41,7 @@ pub(super) struct ExecSession {
     accept_key: String,
 }
 
-/// Whether a request asks for another protocol on its connection.
+/// Whether this is a protocol upgrade request.
 pub(super) fn is_upgrade(parts: &Parts) -> bool {
     header_text(&parts.headers, header::UPGRADE).eq_ignore_ascii_case("websocket")
 }
@@ -52,7 +52,7 @@ pub(super) fn words(parts: &Parts) -> Vec<String> {
 }
 
 impl ExecSession {
-    /// Reads what is asked for; refuses what a kubelet would.
+    /// Parses the request, rejecting what a kubelet would.
     pub(super) fn parse(parts: &Parts, target: &RequestedResource, store: &Store) -> Result<Self, ApiError> {
         let name = target.name()?;
         let pod = store.get(&PODS, target.ns(), name).ok_or_else(|| ApiError::not_found(&PODS, name))?;
@@ -91,12 +91,12 @@ impl ExecSession {
         Ok(Self { pod, container, words, protocol, accept_key })
     }
 
-    /// Runs it without an audience: its answer is lost.
+    /// Runs it and discards the response.
     pub(super) async fn run_detached(self, containers: &dyn Containers) {
         containers.exec(self.pod, self.container, self.words).await;
     }
 
-    /// Switches the connection over, runs the command and tells its end there.
+    /// Upgrades the connection, runs the command and sends its result.
     pub(super) fn serve(self, parts: Parts, containers: Arc<dyn Containers>) -> Reply {
         let mut request = Request::from_parts(parts, ());
         let upgrade = hyper::upgrade::on(&mut request);
@@ -140,7 +140,7 @@ where
     }
     socket.feed(message(STATUS, status(output.code).to_string().as_bytes())).await?;
     socket.close(None).await?;
-    // The other side closes, too; whatever it still says is not for us.
+    // Discard messages until the peer closes too.
     while let Some(Ok(_)) = socket.next().await {}
     Ok(())
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::store::StatusCause;
 
-/// What a field may hold.
+/// A field's expected type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FieldType {
     Bool,
@@ -21,7 +21,7 @@ pub(super) enum FieldType {
 }
 
 impl FieldType {
-    /// What is wrong with a value of this type.
+    /// Why the value is invalid for this type, if it is.
     pub(super) fn refuse(self, field: &str, value: &Value) -> Option<StatusCause> {
         let (good, want) = match self {
             Self::MicroTime => return value.as_str().and_then(imprecise),
@@ -47,7 +47,7 @@ impl FieldType {
     }
 }
 
-/// What the decoder says to a time without exactly six digits after the second.
+/// The decoder's error for a time without exactly six fractional digits.
 fn imprecise(time: &str) -> Option<StatusCause> {
     const LAYOUT: &str = "2006-01-02T15:04:05.000000Z07:00";
     let rest = time.get("2006-01-02T15:04:05".len()..).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The hosts under the cluster, for whoever reaches them past its API: under a path of its own, and also while the API is away.
+//! Direct access to the cluster's hosts under a separate path, even while the API is down.
 
 use bytes::Bytes;
 use http::request::Parts;
@@ -14,14 +14,14 @@ use crate::containers::Output;
 use crate::faults::{FaultDecision, FaultEffect};
 use crate::store::ApiError;
 
-/// What is asked of a host.
+/// A request to a host.
 enum HostCall {
     Port(u16),
     Command(Vec<String>),
 }
 
 impl ApiService {
-    /// Answers what is asked of a host; a command that only looks is no write.
+    /// Serves a host request. A read-only command does not count as a write.
     pub(super) fn host(&self, parts: &Parts, body: &Bytes, mut incoming: IncomingRequest) -> Result<Reply, ConnectionLost> {
         let Some((address, asked)) = read(&incoming.path, body) else { return Ok(reply::error(&ApiError::no_such_path())) };
         if let Err(error) = self.auth().check(&parts.headers, false) {
@@ -39,7 +39,7 @@ impl ApiService {
                 return Ok(reply::error(&scripted(*code, *retry_after_seconds)));
             }
             Some(FaultEffect::ResetAfter | FaultEffect::Status { .. }) => true,
-            // The rest are troubles of the API, which has no part in this.
+            // The other faults affect only the API.
             Some(_) | None => false,
         };
         let reply = self.call_host(&address, &asked);

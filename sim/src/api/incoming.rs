@@ -1,4 +1,4 @@
-//! What is known of a request before anything is decided.
+//! An incoming request's attributes, before it is handled.
 
 use http::header;
 use http::request::Parts;
@@ -6,7 +6,7 @@ use http::request::Parts;
 use super::request::{RequestedResource, Verb, header_text};
 use crate::faults::Subject;
 
-/// `GET …/ADDRESS/PORT` says whether a port answers, `POST …/ADDRESS/commands` runs a command as root.
+/// `GET …/ADDRESS/PORT` checks a port; `POST …/ADDRESS/commands` runs a command as root.
 pub(super) const HOSTS: &str = "/sim/hosts/";
 
 /// Whether a path is a host's.
@@ -14,7 +14,6 @@ pub(super) fn is_host(path: &str) -> bool {
     path.starts_with(HOSTS)
 }
 
-/// A request that arrived.
 pub(super) struct IncomingRequest {
     pub(super) path: String,
     pub(super) target: Option<RequestedResource>,
@@ -30,7 +29,7 @@ impl IncomingRequest {
         let target = RequestedResource::parse(&path);
         let query = super::query::QueryParams::parse(parts.uri.query());
         let known = target.as_ref().and_then(|t| super::request::verb(&parts.method, t, &query).ok());
-        // Whatever the method, a command is something that is made.
+        // Exec counts as `create`, whatever the HTTP method.
         let known = if target.as_ref().is_some_and(is_exec) { Some(Verb::Create) } else { known };
         let label = target.as_ref().map(RequestedResource::label).unwrap_or_default();
         let paged = query.get("limit").is_some() || query.get("continue").is_some();

@@ -7,7 +7,7 @@ use super::discovery::{groups, of_group};
 use super::reply::{self, Reply};
 use crate::store::ResourceType;
 
-/// Answers an OpenAPI path; none when it is another path.
+/// Serves an OpenAPI path; `None` for other paths.
 pub(super) fn answer(path: &str, accept: &str) -> Option<Reply> {
     if path == "/openapi/v2" {
         return Some(v2(accept));
@@ -27,7 +27,7 @@ pub(super) fn answer(path: &str, accept: &str) -> Option<Reply> {
 /// An empty document: with no schemas here kubectl uses those it was built with.
 fn v2(accept: &str) -> Reply {
     if accept.contains("protobuf") {
-        // No bytes are an empty message.
+        // Zero bytes encode an empty message.
         let media = HeaderValue::from_static("application/com.github.proto-openapi.spec.v2.v1.0+protobuf");
         return reply::raw(200, Vec::new(), media);
     }

@@ -1,4 +1,4 @@
-//! The monitoring API beside the Kubernetes one: `alerts`, and instant queries of the few series that the simulation has.
+//! The monitoring API: `alerts`, and instant queries of the few simulated series.
 
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
@@ -13,7 +13,7 @@ use super::reply::{self, Reply};
 use super::request::header_text;
 use crate::store::ApiError;
 
-/// The path under which Prometheus answers.
+/// The path prefix of the Prometheus API.
 pub const PROMETHEUS_PATH: &str = "/prometheus";
 
 /// Where the alerts and the series come from.
@@ -23,7 +23,7 @@ pub(crate) struct Monitoring {
     token: Mutex<Option<String>>,
 }
 
-/// Whether the risk of this name applies; none when nothing is known of it.
+/// Whether the named risk applies; `None` if unknown.
 type Verdicts = dyn Fn(&str) -> Option<bool> + Send + Sync;
 
 impl fmt::Debug for Monitoring {
@@ -40,12 +40,12 @@ impl Monitoring {
         Self { alerts: Box::new(alerts), risk: Box::new(risk), token: Mutex::new(None) }
     }
 
-    /// Asks for this bearer token from now on.
+    /// Requires this bearer token from now on.
     pub(crate) fn require(&self, token: &str) {
         *self.token.lock().unwrap_or_else(PoisonError::into_inner) = Some(token.to_owned());
     }
 
-    /// Answers a request under [`PROMETHEUS_PATH`].
+    /// Serves a request under [`PROMETHEUS_PATH`].
     pub(super) fn answer(&self, path: &str, parts: &Parts, body: &Bytes, now: DateTime<Utc>) -> Result<Reply, ApiError> {
         self.admit(parts)?;
         let path = path.trim_start_matches(PROMETHEUS_PATH).trim_end_matches('/');
@@ -93,7 +93,7 @@ impl Monitoring {
                 });
                 series.filter(|l| selector.selects(l)).map(|labels| json!({ "metric": labels, "value": at("1") })).collect()
             }
-            // A risk of which nothing is known has no series, which is what leaves its verdict open.
+            // An unknown risk has no series, which leaves its verdict open.
             "windlass_sim_risk" => {
                 let named = selector.matchers.iter().find(|m| m.label == "name").map_or("", |m| m.value.as_str());
                 let value = (self.risk)(named).map(|applies| if applies { "1" } else { "0" });
@@ -112,7 +112,7 @@ fn failure(error: &str) -> Reply {
     reply::json(400, &json!({ "status": "error", "errorType": "bad_data", "error": error }))
 }
 
-/// The one form of query that is understood: a metric with label matchers, plain or inside one `group(…)`.
+/// The only supported query: a metric with label matchers, plain or inside one `group(…)`.
 #[derive(Debug, PartialEq, Eq)]
 struct MetricSelector {
     metric: String,
@@ -179,7 +179,7 @@ fn matchers_of(text: &str) -> Result<Vec<Matcher>, String> {
 
 impl Matcher {
     fn holds(&self, value: &str) -> bool {
-        // Of regular expressions, alternatives are understood, and `.*` and `.+` at their ends.
+        // Supported regex syntax: alternatives, with `.*` or `.+` at their ends.
         let one_of = || self.value.split('|').any(|pattern| alternative(pattern, value));
         match self.operator {
             MatchOperator::Is => self.value == value,

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::store::ApiError;
 
-/// What such a body starts with.
+/// The prefix of a protobuf body.
 pub(super) const MAGIC: &[u8] = b"k8s\0";
 
 /// A field of a message: number, JSON name, type. Numbers are those of the generated.proto files of k8s.io/api.
@@ -18,9 +18,9 @@ enum ProtoType {
     Texts,
     Int,
     Bool,
-    /// Text by text.
+    /// A map of strings.
     Map,
-    /// Bytes by text; base64 in JSON.
+    /// A map of bytes; base64 in JSON.
     BytesMap,
     Message(&'static [ProtoField]),
 }
@@ -72,7 +72,7 @@ const SECRET: &[ProtoField] = &[
     ProtoField(5, "immutable", ProtoType::Bool),
 ];
 
-/// The kinds that are read; the others are too large to be worth it.
+/// The supported kinds; the others are too large to be worth it.
 const KINDS: &[(&str, &[ProtoField])] = &[
     ("ConfigMap", CONFIG_MAP),
     ("DeleteOptions", DELETE_OPTIONS),
@@ -84,7 +84,7 @@ const KINDS: &[(&str, &[ProtoField])] = &[
     ("ServiceAccount", BARE),
 ];
 
-/// Reads a protobuf body as the JSON that it stands for.
+/// Decodes a protobuf body to JSON.
 pub(super) fn decode(body: &[u8]) -> Result<Value, ApiError> {
     let broken = || ApiError::bad_request("the protobuf body is malformed");
     let envelope = body.strip_prefix(MAGIC).ok_or_else(broken)?;
@@ -117,7 +117,7 @@ enum WireValue<'a> {
     Bytes(&'a [u8]),
 }
 
-/// The fields of a message in their order; none when it is cut off or uses what Kubernetes does not.
+/// A message's fields in order; `None` if it is truncated or uses wire types that Kubernetes does not.
 fn wire(mut bytes: &[u8]) -> Option<Vec<(u64, WireValue<'_>)>> {
     let mut fields = Vec::new();
     while !bytes.is_empty() {

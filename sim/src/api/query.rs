@@ -2,7 +2,6 @@
 
 use crate::store::ApiError;
 
-/// The query parameters.
 #[derive(Clone, Debug, Default)]
 pub(super) struct QueryParams(Vec<(String, String)>);
 

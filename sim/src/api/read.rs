@@ -97,7 +97,7 @@ fn position(object: &Value) -> (&str, &str) {
     (meta["namespace"].as_str().unwrap_or_default(), meta["name"].as_str().unwrap_or_default())
 }
 
-/// Which part of a collection, as of when.
+/// A page of a collection at a given revision.
 struct PageCursor {
     limit: Option<usize>,
     at: Option<u64>,

@@ -7,7 +7,6 @@ use serde_json::Value;
 use super::body::SimBody;
 use crate::store::ApiError;
 
-/// What a handler answers.
 pub(super) type Reply = Response<SimBody>;
 
 pub(super) fn json<T: Serialize + ?Sized>(code: u16, value: &T) -> Reply {
@@ -48,7 +47,7 @@ pub(super) fn error(error: &ApiError) -> Reply {
     reply
 }
 
-/// A `metav1.Status` that says that all went well.
+/// A successful `metav1.Status`.
 pub(super) fn success(code: u16, details: &Value) -> Reply {
     let status = serde_json::json!({
         "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": code, "details": details,

@@ -1,4 +1,4 @@
-//! What a request asks for.
+//! Request parsing.
 
 use std::fmt;
 
@@ -25,25 +25,17 @@ pub(super) struct ApiRequest {
     pub(super) body: Bytes,
 }
 
-/// What a request does, as role-based access control names it.
+/// A request's RBAC verb.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verb {
-    /// Read one object.
     Get,
-    /// Read a collection.
     List,
-    /// Follow a collection.
     Watch,
-    /// Make an object.
     Create,
-    /// Replace an object.
     Update,
-    /// Change an object.
     Patch,
-    /// Delete an object.
     Delete,
-    /// Delete a collection.
     DeleteCollection,
 }
 
@@ -69,7 +61,7 @@ impl fmt::Display for Verb {
     }
 }
 
-/// What a path names: a collection, an object or a part of an object.
+/// A path's target: a collection, an object or a subresource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RequestedResource {
     pub(super) resource: &'static ResourceType,
@@ -96,7 +88,7 @@ impl RequestedResource {
         self.name.as_deref().ok_or_else(|| ApiError::bad_request("a name must be provided"))
     }
 
-    /// Reads a path below `/api/v1` or `/apis/GROUP/VERSION`; none when nothing is served there.
+    /// Parses a path under `/api/v1` or `/apis/GROUP/VERSION`; `None` if nothing is served there.
     pub(super) fn parse(path: &str) -> Option<Self> {
         let mut parts: Vec<&str> = path.split('/').filter(|p| !p.is_empty()).collect();
         let (group, version) = match *parts.first()? {
@@ -133,7 +125,6 @@ impl RequestedResource {
     }
 }
 
-/// The subresources of a resource.
 pub(super) fn subresources(r: &ResourceType) -> Vec<&'static str> {
     let mut subs = Vec::new();
     if r.status {
@@ -162,7 +153,7 @@ impl ApiRequest {
         Ok(Self { verb, target, query, accept, content_type, user_agent: text(header::USER_AGENT), body })
     }
 
-    /// Who writes, as managedFields name it: the stated field manager, or the program of the user agent.
+    /// The name for managedFields: the given field manager, or the user agent's program.
     pub(super) fn manager(&self) -> String {
         let program = self.user_agent.split(['/', ' ']).next().filter(|p| !p.is_empty()).unwrap_or("unknown");
         self.query.get("fieldManager").unwrap_or(program).to_owned()

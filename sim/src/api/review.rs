@@ -9,10 +9,10 @@ use crate::clock::rfc3339;
 use crate::faults::{FaultInjector, Subject};
 use crate::store::{ApiError, Store};
 
-/// The user that every client is: the first administrator, who is no member of `system:masters`.
+/// Every client's identity: the initial administrator, who is not in `system:masters`.
 pub(super) const USER: &str = "kube:admin";
 
-/// Answers a review; none when the path is another.
+/// Serves a review; `None` for other paths.
 pub(super) fn answer(
     path: &str,
     body: &[u8],
@@ -31,7 +31,7 @@ pub(super) fn answer(
                 json!({ "userInfo": { "username": USER, "groups": ["system:cluster-admins", "system:authenticated"] } })
             }
             "selfsubjectaccessreviews" => access(&review["spec"], faults, agent),
-            // Rules can't say "everything but".
+            // Rules can't express "everything but".
             _ if faults.forbids_any() => json!({ "resourceRules": [], "nonResourceRules": [], "incomplete": true }),
             _ => json!({
                 "resourceRules": [{ "verbs": ["*"], "apiGroups": ["*"], "resources": ["*"] }],

@@ -4,7 +4,6 @@ use serde_json::{Value, json};
 
 use crate::store::{ApiError, ResourceType, StatusCause};
 
-/// The scale of an object.
 pub(super) fn of(r: &ResourceType, object: &Value) -> Value {
     let meta = &object["metadata"];
     let mut scale_meta = json!({});
@@ -26,7 +25,7 @@ pub(super) fn of(r: &ResourceType, object: &Value) -> Value {
     })
 }
 
-/// Gives the object the scale's replicas.
+/// Sets the object's replicas from the scale.
 pub(super) fn set(r: &ResourceType, object: &mut Value, scale: &Value) -> Result<(), ApiError> {
     let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
     let version = scale["metadata"]["resourceVersion"].as_str().unwrap_or_default();

@@ -33,12 +33,12 @@ struct FieldTerm {
 }
 
 impl Selector {
-    /// Reads the query form of both selectors.
+    /// Parses the query form of both selectors.
     pub fn parse(r: &ResourceType, labels: Option<&str>, fields: Option<&str>) -> Result<Self, ApiError> {
         Ok(Self { labels: parse_labels(labels.unwrap_or_default())?, fields: parse_fields(r, fields.unwrap_or_default())? })
     }
 
-    /// Reads the object form: `matchLabels` and `matchExpressions`; one that is empty selects everything.
+    /// Parses `matchLabels` and `matchExpressions`. An empty selector matches everything.
     pub fn of_object(selector: &Value) -> Result<Self, ApiError> {
         let mut labels = Vec::new();
         for (key, value) in selector["matchLabels"].as_object().into_iter().flatten() {
@@ -58,14 +58,13 @@ impl Selector {
         Ok(Self { labels, fields: Vec::new() })
     }
 
-    /// Whether the object is selected.
     pub fn matches(&self, object: &Value) -> bool {
         let labels = &object["metadata"]["labels"];
         self.labels.iter().all(|r| r.matches(labels.get(&r.key).and_then(Value::as_str)))
             && self.fields.iter().all(|t| t.matches(object))
     }
 
-    /// The few objects that can be selected at all, where an index finds them.
+    /// The candidate objects, if an index can narrow them down.
     pub fn narrows<'a>(&'a self, r: &ResourceType, ns: Option<&'a str>) -> Option<IndexFilter<'a>> {
         let exact = |pointer: &str| self.fields.iter().find(|t| t.equal && t.pointer == pointer).map(|t| t.value.as_str());
         let name = exact("/metadata/name").filter(|_| ns.is_some() || !r.namespaced);

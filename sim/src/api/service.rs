@@ -41,7 +41,7 @@ pub enum ConnectionLost {
     /// The server closed it.
     #[error("connection reset by peer")]
     Reset,
-    /// Nobody answers.
+    /// Nothing is listening.
     #[error("connection refused")]
     Refused,
 }
@@ -69,10 +69,10 @@ struct ApiServerState {
     containers: RwLock<Option<ContainerRuntime>>,
 }
 
-/// The path at which update services answer, the vendor's own too.
+/// The path that update services use, including the vendor's.
 pub const UPDATE_SERVICE_PATH: &str = "/api/upgrades_info/v1/graph";
 
-/// Makes the update graph's document of a channel and an architecture.
+/// Builds the update graph for a channel and architecture.
 struct UpdateService(Box<Documents>);
 
 type Documents = dyn Fn(&str, &str) -> Option<Value> + Send + Sync;
@@ -83,7 +83,7 @@ impl fmt::Debug for UpdateService {
     }
 }
 
-/// What runs in containers.
+/// The backend for commands in containers.
 struct ContainerRuntime(Arc<dyn Containers>);
 
 impl fmt::Debug for ContainerRuntime {
@@ -93,12 +93,12 @@ impl fmt::Debug for ContainerRuntime {
 }
 
 impl ApiService {
-    /// A server of this store, without faults.
+    /// A server for this store, without faults.
     pub fn new(store: Store) -> Self {
         Self::with_faults(store, FaultScript::default(), 0)
     }
 
-    /// A server of this store, with faults; `seed` decides those that come with a probability.
+    /// A server for this store, with faults; `seed` drives the probabilistic ones.
     pub fn with_faults(store: Store, script: FaultScript, seed: u64) -> Self {
         let faults = FaultInjector::new(store.clock().clone(), script, seed);
         let inner = ApiServerState {
@@ -118,33 +118,31 @@ impl ApiService {
         Self { inner: Arc::new(inner) }
     }
 
-    /// The objects.
     pub fn store(&self) -> &Store {
         &self.inner.store
     }
 
-    /// What clients did.
+    /// The log of client requests.
     pub fn audit(&self) -> &Audit {
         &self.inner.audit
     }
 
-    /// The faults, to add to or to end.
+    /// A handle for adding or clearing faults.
     pub fn faults(&self) -> &FaultInjector {
         &self.inner.faults
     }
 
-    /// Sets the version that `/version` tells, e.g. `v1.29.6`.
+    /// Sets the version that `/version` reports, e.g. `v1.29.6`.
     pub fn set_version(&self, git_version: &str) {
         git_version.clone_into(&mut self.inner.version.write().unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// Serves the update graph too, at [`UPDATE_SERVICE_PATH`]: real clusters ask another server, which a rehearsal does not have.
-    /// The document is one of a channel and an architecture; without one the service is out of reach.
+    /// Also serves the update graph at [`UPDATE_SERVICE_PATH`], since a rehearsal has no separate server. `document` takes a channel and an architecture; `None` makes the service unreachable.
     pub fn serve_updates(&self, document: impl Fn(&str, &str) -> Option<Value> + Send + Sync + 'static) {
         self.inner.updates.get_or_init(|| UpdateService(Box::new(document)));
     }
 
-    /// Lets these run the commands in the containers of pods, instead of what did before; without any, `pods/exec` is not served.
+    /// Sets or replaces the backend for `pods/exec`, which is not served without one.
     pub fn run_containers(&self, containers: Arc<dyn Containers>) {
         *self.inner.containers.write().unwrap_or_else(PoisonError::into_inner) = Some(ContainerRuntime(containers));
     }
@@ -159,15 +157,14 @@ impl ApiService {
         self.inner.openstack.get_or_init(|| openstack);
     }
 
-    /// Lets the monitoring API ask for a bearer token of its own.
+    /// Makes the monitoring API require its own bearer token.
     pub(crate) fn guard_monitoring(&self, token: &str) {
         if let Some(monitoring) = self.inner.monitoring.get() {
             monitoring.require(token);
         }
     }
 
-    /// Whether the server runs. When it stops, open watches break and connections are refused; when it starts again, it answers 403
-    /// to everything for some seconds.
+    /// Stops or starts the server. Stopping breaks watches and refuses connections. After a start, every request gets 403 for a few seconds.
     pub fn set_reachable(&self, reachable: bool) {
         self.inner.uptime.run(reachable, self.inner.store.clock().now());
     }
@@ -178,12 +175,12 @@ impl ApiService {
         self.set_reachable(true);
     }
 
-    /// Delays each answer by this time of the client's clock, as a network does.
+    /// Delays each response on the client's clock, to simulate network latency.
     pub fn set_latency(&self, latency: Duration) {
         self.inner.latency_micros.store(u64::try_from(latency.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    /// Cuts the way to the server, to the hosts under it and to their cloud, or gives it back: a network in between that is gone.
+    /// Starts or ends a network partition from the server, its hosts and their cloud.
     pub fn cut_off(&self, cut: bool) {
         self.inner.uptime.cut_off(cut);
     }
@@ -192,7 +189,7 @@ impl ApiService {
         &self.inner.auth
     }
 
-    /// Answers one request.
+    /// Handles one request.
     pub async fn handle<B>(&self, request: Request<B>) -> Result<Response<SimBody>, ConnectionLost>
     where
         B: Body<Data = Bytes> + Send,
@@ -212,7 +209,7 @@ impl ApiService {
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
         let (parts, body) = request.into_parts();
-        // The cloud and the hosts are other machines: they answer whatever happens to the cluster.
+        // The cloud and the hosts are separate machines, so they respond regardless of the cluster's state.
         let openstack = self.inner.openstack.get().filter(|_| openstack::serves(parts.uri.path()));
         let is_host = is_host(parts.uri.path());
         let uptime = &self.inner.uptime;
@@ -250,12 +247,12 @@ impl ApiService {
         reply.map(|reply| self.stamped(reply))
     }
 
-    /// What runs the commands in containers, if anything does.
+    /// The exec backend, if any.
     pub fn containers(&self) -> Option<Arc<dyn Containers>> {
         self.inner.containers.read().unwrap_or_else(PoisonError::into_inner).as_ref().map(|running| Arc::clone(&running.0))
     }
 
-    /// Answers a request to run a command in a container.
+    /// Handles an exec request.
     async fn exec(
         &self,
         parts: Parts,
@@ -289,9 +286,9 @@ impl ApiService {
         }
     }
 
-    /// Whether the client may ask now.
+    /// Checks whether the request is allowed now.
     fn admit(&self, parts: &Parts, incoming: &IncomingRequest, expired: bool) -> Result<(), ApiError> {
-        // Prometheus stands behind its own door.
+        // Prometheus has its own authentication.
         if incoming.path.starts_with(PROMETHEUS_PATH) {
             return Ok(());
         }
@@ -416,7 +413,7 @@ impl ApiService {
         Ok(reply::with_body(200, SimBody::stream(watch.into_stream()), media))
     }
 
-    /// Answers what is not about objects.
+    /// Handles non-resource requests.
     fn answer_beside(&self, parts: &Parts, body: &Bytes, incoming: &IncomingRequest) -> Result<Reply, ApiError> {
         let accept = header_text(&parts.headers, header::ACCEPT);
         let path = incoming.path.as_str();
@@ -530,7 +527,7 @@ fn forbidden(incoming: &IncomingRequest) -> ApiError {
     ApiError::new(403, "Forbidden", message).about(r, name, &[])
 }
 
-/// Takes a request to the service over a connection in memory, because only a connection can be switched over.
+/// Sends a request over an in-memory connection, because only a connection can be upgraded.
 async fn serve_in_memory<B>(service: ApiService, request: Request<B>) -> Result<Reply, ConnectionLost>
 where
     B: Body<Data = Bytes> + Send + 'static,

@@ -1,4 +1,4 @@
-//! What a client is told about fields that its object does not have.
+//! Errors and warnings for unknown fields.
 
 use http::{HeaderName, HeaderValue};
 use serde_json::Value;
@@ -11,7 +11,7 @@ use crate::store::{ApiError, StatusCause};
 
 const WARNING: HeaderName = HeaderName::from_static("warning");
 
-/// Refuses unknown fields when the client asks for that; server-side apply always does.
+/// Rejects unknown fields if the client requests it; server-side apply always does.
 pub(super) fn evaluate(request: &ApiRequest, object: &Value, unknown: &[String]) -> Result<(), ApiError> {
     let (r, is_apply) = (request.target.resource, request.content_type == patch::APPLY);
     let Some(first) = unknown.first() else { return Ok(()) };
@@ -31,13 +31,13 @@ pub(super) fn evaluate(request: &ApiRequest, object: &Value, unknown: &[String])
     if request.verb != Verb::Patch {
         return Err(undecodable(r, &why));
     }
-    // The server has no name for what a patch made.
+    // For a patch, the server's error has an empty object name.
     let message = format!("Invalid value: {:?}: {why}", object.to_string());
     let error = ApiError::new(422, "Invalid", format!(" \"\" is invalid: patch: {message}"));
     Err(error.because(&[StatusCause::new("FieldValueInvalid", "patch", message)]))
 }
 
-/// The reply with a warning for each unknown field, unless the client does not want to know.
+/// Adds a warning for each unknown field, unless the client opted out.
 pub(super) fn warned(request: &ApiRequest, mut reply: Reply, unknown: &[String]) -> Reply {
     if request.query.get("fieldValidation") != Some("Ignore") {
         let warnings = unknown.iter().map(|field| format!("299 - \"unknown field \\\"{field}\\\"\""));

@@ -3,7 +3,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use tokio::sync::watch;
 
-/// A server that has just started answers before it has read its roles: until then everybody but `system:masters` gets 403.
+/// A new server responds before it has loaded its roles. Until then all but `system:masters` get 403.
 const READS_ROLES: TimeDelta = TimeDelta::seconds(3);
 
 /// The state of the server's process, and of the network in front of it.
@@ -38,7 +38,7 @@ impl Uptime {
         });
     }
 
-    /// Cuts the network in front of the server, or mends it.
+    /// Cuts or restores the network in front of the server.
     pub(super) fn cut_off(&self, cut: bool) {
         self.0.send_if_modified(|state| {
             let changed = state.cut_off != cut;
@@ -62,7 +62,7 @@ impl Uptime {
         self.0.borrow().started.is_some_and(|started| now - started < READS_ROLES)
     }
 
-    /// A connection that is made now.
+    /// Opens a connection.
     pub(super) fn connect(&self) -> ClientConnection {
         let state = self.0.subscribe();
         let breaks = state.borrow().breaks;
@@ -80,7 +80,7 @@ impl ClientConnection {
     /// Returns when the connection breaks.
     pub(super) async fn broken(&mut self) {
         let breaks = self.breaks;
-        // A server that is gone with its simulation has no connections either.
+        // Dropping the simulation also breaks the connection.
         let _ = self.state.wait_for(|state| state.breaks != breaks).await;
     }
 }

@@ -1,4 +1,4 @@
-//! What the API server checks before it stores an object.
+//! Validation before an object is stored.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -55,7 +55,7 @@ pub(super) fn same_place(r: &ResourceType, target: &RequestedResource, new: &mut
     Ok(())
 }
 
-/// A patch can't give an object another uid. The server checks twice, and says so twice.
+/// A patch can't change the uid. The server checks and reports this twice.
 pub(super) fn same_uid(r: &ResourceType, current: &Value, new: &Value) -> Result<(), ApiError> {
     match new["metadata"]["uid"].as_str().filter(|uid| !uid.is_empty() && current["metadata"]["uid"] != **uid) {
         None => Ok(()),
@@ -108,7 +108,7 @@ const TYPES: &[(&ResourceType, &str, FieldType)] = &[
     (&resources::LEASES, "spec.renewTime", FieldType::MicroTime),
 ];
 
-/// Types of known fields, metadata, and the rules of single resources.
+/// Validates known field types, metadata, and per-resource rules.
 pub(crate) fn object(r: &ResourceType, object: &Value) -> Result<(), ApiError> {
     let name = object["metadata"]["name"].as_str().unwrap_or_default();
     let mut causes = Vec::new();
@@ -140,7 +140,7 @@ pub(crate) fn object(r: &ResourceType, object: &Value) -> Result<(), ApiError> {
     if causes.is_empty() { Ok(()) } else { Err(ApiError::invalid(r, name, &causes)) }
 }
 
-/// A body that is no object of the resource.
+/// The error for a body that does not decode as the resource.
 pub(super) fn undecodable(r: &ResourceType, why: &str) -> ApiError {
     ApiError::bad_request(format!("{} in version {:?} cannot be handled as a {}: {why}", r.kind, r.version, r.kind))
 }
@@ -188,14 +188,14 @@ fn lease_numbers(r: &ResourceType, object: &Value) -> Vec<StatusCause> {
     causes.into_iter().flatten().collect()
 }
 
-/// What a secret may hold, all values together.
+/// The maximum total size of a secret's values.
 const MAX_SECRET_BYTES: usize = 1024 * 1024;
 
 fn values(secret: &Value) -> impl Iterator<Item = (&String, &str)> {
     secret["data"].as_object().into_iter().flatten().filter_map(|(key, value)| Some((key, value.as_str()?)))
 }
 
-/// The first value of a secret that is not base64, or no text at all.
+/// The first value of a secret that is not a base64 string.
 fn encoding(secret: &Value) -> Option<StatusCause> {
     let illegal = |(key, value): (&String, &str)| {
         BASE64

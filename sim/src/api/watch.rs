@@ -21,21 +21,20 @@ use super::uptime::ClientConnection;
 use crate::audit::WatchGuard;
 use crate::store::{ApiError, ChangeKind, ResourceType, StatusCause, Store, StoreChange};
 
-/// How long a watch lasts when the client does not say; the real server draws 30 to 60 minutes.
+/// The default watch timeout; the real server picks 30 to 60 minutes at random.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(45 * 60);
 /// Virtual time between two bookmarks.
 const BOOKMARK_EVERY: TimeDelta = TimeDelta::minutes(1);
 /// Changes read at once, so that a slow watcher never copies the whole log.
 const BATCH: usize = 512;
 
-/// One open watch.
 pub(super) struct WatchStream {
     store: Store,
     resource: &'static ResourceType,
     namespace: Option<String>,
     selector: Selector,
     accept: Accept,
-    /// Everything up to this resourceVersion was looked at.
+    /// Everything up to this resourceVersion was processed.
     cursor: u64,
     /// The newest resourceVersion that the client knows.
     sent_revision: u64,
@@ -49,15 +48,14 @@ pub(super) struct WatchStream {
     _open: WatchGuard,
 }
 
-/// What ends a watch before its time.
+/// Conditions that end a watch early.
 pub(super) struct WatchLimits {
     /// Events after which the connection breaks.
     pub(super) drop_after: Option<u64>,
     /// A scripted outage that breaks every connection.
     pub(super) outage_at: Option<DateTime<Utc>>,
-    /// What it comes over.
     pub(super) connection: ClientConnection,
-    /// Whether to tell the client at once that its resourceVersion is too old.
+    /// Whether to report at once that the client's resourceVersion is too old.
     pub(super) expired: bool,
 }
 
@@ -144,7 +142,7 @@ impl WatchStream {
         }
     }
 
-    /// Queues what is new; false when there is nothing.
+    /// Queues new changes; `false` if there are none.
     fn read_on(&mut self) -> bool {
         let changes = match self.store.changes_since(self.cursor, BATCH) {
             Ok(changes) => changes,
@@ -174,7 +172,7 @@ impl WatchStream {
             (true, true) => self.send("MODIFIED", &change.object),
             (true, false) if change.kind == ChangeKind::Deleted => self.send("DELETED", &change.object),
             (true, false) => {
-                // The object lives on but left the selection: the watcher sees the state that it knew vanish.
+                // The object still exists but no longer matches, so the watcher sees its last known state deleted.
                 let mut known = change.previous.as_deref().cloned().unwrap_or_default();
                 known["metadata"]["resourceVersion"] = json!(change.revision.to_string());
                 self.send("DELETED", &Arc::new(known));
@@ -196,7 +194,7 @@ impl WatchStream {
                 }
             }
         };
-        // A bookmark that says nothing new would only keep virtual time busy.
+        // A redundant bookmark would only keep virtual time busy.
         let bookmark_at = self.bookmark_at.filter(|_| self.cursor > self.sent_revision);
         let state = tokio::select! {
             alive = self.revisions.changed() => if alive.is_err() { WatchPhase::Closing } else { WatchPhase::Open },
@@ -246,7 +244,7 @@ impl WatchStream {
         let rendered = match self.accept {
             Accept::Table(rows) => {
                 let mut rendered = self.row(rows, object, now);
-                // The columns come once; clients keep them.
+                // Columns are sent once; clients keep them.
                 if std::mem::replace(&mut self.headed, true) {
                     rendered.as_object_mut().map(|t| t.remove("columnDefinitions"));
                 }

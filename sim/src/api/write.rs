@@ -88,7 +88,7 @@ pub(super) fn patch(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErr
         }
         validate::is_of(r, &body)?;
     }
-    // Asked before the lock is taken, for it looks at the namespace.
+    // Checked before taking the lock, because it reads the namespace.
     let can_create = if kind == PatchKind::Apply { may_create_by_apply(store, request, &body) } else { Ok(()) };
     write(store, request, |current| {
         if kind == PatchKind::Apply && sub != Some("scale") {
@@ -110,7 +110,7 @@ pub(super) fn patch(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErr
     })
 }
 
-/// Whether an apply may make the object when there is none.
+/// Whether an apply may create a missing object.
 fn may_create_by_apply(store: &Store, request: &ApiRequest, body: &Value) -> Result<(), ApiError> {
     let r = request.target.resource;
     let name = request.target.name()?;
@@ -130,7 +130,7 @@ fn may_create_by_apply(store: &Store, request: &ApiRequest, body: &Value) -> Res
     }
 }
 
-/// Runs a change of one object under the store's lock, with all that holds for every kind of change.
+/// Changes one object under the store's lock, with the rules common to all writes.
 fn write(
     store: &Store,
     request: &ApiRequest,
@@ -229,7 +229,7 @@ fn deletion_details(r: &ResourceType, object: &Value) -> Value {
     details
 }
 
-/// A namespace takes all that is in it along, and waits for what does not go at once.
+/// Deleting a namespace deletes its contents, and waits for objects that linger.
 fn empty_namespace(store: &Store, ns: &str, how: &Removal) -> Result<(), ApiError> {
     let namespace = store.get(&resources::NAMESPACES, None, ns).ok_or_else(|| ApiError::not_found(&resources::NAMESPACES, ns))?;
     how.preconditions.check(&resources::NAMESPACES, ns, &namespace)?;

@@ -1,4 +1,4 @@
-//! What must hold of the cloud after a cluster left Kuryr.
+//! Cloud invariants after a migration away from Kuryr.
 
 use std::collections::BTreeMap;
 
@@ -8,23 +8,22 @@ use super::Violation;
 use crate::openstack::{CloudKind, CloudObject, CloudOwner, OpenStack};
 use crate::world::json::text;
 
-/// What was in the cloud before the maintenance began.
+/// The cloud's state before the maintenance.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CloudBaseline {
     objects: BTreeMap<String, CloudObject>,
-    /// How many objects had been lost before.
+    /// Number of objects already lost.
     lost: usize,
 }
 
 impl CloudBaseline {
-    /// Remembers the cloud as it is now.
+    /// Captures the current cloud state.
     pub fn of(cloud: &OpenStack) -> Self {
         let lost = cloud.lock().lost.len();
         Self { lost, objects: cloud.objects().into_iter().map(|object| (object.id.clone(), object)).collect() }
     }
 
-    /// That everything that is not this cluster's Kuryr's is as it was. A trunk of the cluster's own may lose Kuryr's sub-ports, and
-    /// only those. A floating IP may leave a port of Kuryr's. What the cloud controller has made since must not have been deleted.
+    /// Checks that objects not owned by this cluster's Kuryr are unchanged. The cluster's trunks may lose only Kuryr's sub-ports. A floating IP may be detached from a Kuryr port. Objects the cloud controller has created since must not have been deleted.
     pub fn check_others(&self, cloud: &OpenStack) -> Vec<Violation> {
         let now = Self::of(cloud);
         let others = self.objects.values().filter(|object| object.owner != Some(CloudOwner::Kuryr));
@@ -35,9 +34,9 @@ impl CloudBaseline {
         broken.into_iter().map(Violation).collect()
     }
 
-    /// The objects of this cluster's Kuryr that are still there: what they are and their names.
+    /// Kind and name of this cluster's remaining Kuryr objects.
     ///
-    /// Floating IPs and rules in the machines' security groups may stay, and are not listed.
+    /// Floating IPs and rules in the machines' security groups may remain, and are not listed.
     pub fn left_of_kuryr(cloud: &OpenStack) -> Vec<String> {
         let kuryrs = cloud
             .objects()
@@ -54,7 +53,7 @@ impl CloudBaseline {
         let Some(now) = now else {
             return Some(format!("{} of {:?} is gone", described(then), then.owner));
         };
-        // A server of the cluster's own says when it was last rebooted.
+        // The cluster's own servers record their last reboot.
         let is_own_server = then.kind == CloudKind::Server && then.owner == Some(CloudOwner::Cluster);
         if is_own_server
             || now.object == then.object

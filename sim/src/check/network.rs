@@ -1,4 +1,4 @@
-//! What must hold after a migration of the network.
+//! Invariants after a network migration.
 
 use serde_json::Value;
 
@@ -9,11 +9,11 @@ use crate::world::json::{condition_is, has_annotation, name, node_ready, text};
 use crate::world::network::{CLUSTER, IN_PROGRESS, LIVE_ANNOTATION};
 use crate::world::shape::CniPlugin;
 
-/// Offline: one rollout, and one reboot to take the new plugin. Live: two rollouts.
+/// Offline: one rollout, and one reboot into the new plugin. Live: two rollouts.
 const REBOOTS: usize = 2;
 
 impl ClusterBaseline {
-    /// Everything that a migration to this plugin must have kept and done.
+    /// Checks all invariants of a migration to this plugin.
     pub fn check_migration(&self, sim: &Sim, to: CniPlugin) -> Vec<Violation> {
         let (store, ledger) = (sim.store(), sim.ledger());
         let mut found = vec![];

@@ -1,4 +1,4 @@
-//! The backup that the operator of etcd takes before a minor update: up to 4.14 the version operator waits for it.
+//! The etcd operator's backup before a minor update. Up to 4.14 the version operator waits for it.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
@@ -10,18 +10,18 @@ use crate::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, PODS};
 use crate::world::json::{ConditionValue, condition, name, set_condition, text};
 use crate::world::operators::ordinal_of;
 
-/// The last minor release whose operator takes it.
+/// The last minor release that takes the backup.
 pub(crate) const LAST: u64 = 14;
-/// The condition that tells of it.
+/// The condition that reports the backup.
 pub(crate) const CONDITION: &str = "RecentBackup";
 
 const NAMESPACE: &str = "openshift-etcd";
 const POD: &str = "cluster-backup";
 const DIRECTORY: &str = "/etc/kubernetes/cluster-backup";
-/// The median of the minutes that a backup takes, and its spread.
+/// Backup duration: median in minutes, and spread.
 const TAKES: (f64, f64) = (2.0, 0.3);
 
-/// What the operator says before anybody asked for a backup.
+/// The condition before any backup is requested.
 pub(crate) fn not_asked_yet() -> ConditionValue {
     let message =
         "The etcd backup controller is starting, and will decide if recent backups are available or if a backup is required";
@@ -39,7 +39,7 @@ impl BackupController {
         Self { rng, done_at: None }
     }
 
-    /// Starts the pod that takes it.
+    /// Starts the backup pod.
     fn begin(&mut self, cx: &ReconcileContext<'_>, version: &str) -> Option<ConditionValue> {
         let is_master = |node: &Value| !node["metadata"]["labels"]["node-role.kubernetes.io/master"].is_null();
         let node = cx.informer.nodes.values().find(|node| is_master(node))?;
@@ -89,7 +89,7 @@ fn pod(node: &str, version: &str, now: DateTime<Utc>) -> Value {
     })
 }
 
-/// Ends the pod, which stays, and says where the backup lies.
+/// Completes the pod, which remains, and reports the backup's location.
 fn finish(cx: &ReconcileContext<'_>, pod: &Value) -> ConditionValue {
     cx.modify(&PODS, Some(NAMESPACE), POD, |p| p["status"]["phase"] = json!("Succeeded"));
     let (node, directory) = (text(pod, "/spec/nodeName"), text(pod, "/spec/containers/0/env/0/value"));

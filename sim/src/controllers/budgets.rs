@@ -11,13 +11,13 @@ use super::{Controller, ReconcileContext};
 use crate::store::resources::{PDBS, POSTGRESQLCLUSTERS, REPLICASETS, STATEFULSETS};
 use crate::world::json::{ConditionValue, name, namespace, selects, set_condition};
 
-/// The reason of a budget whose pods can't be counted.
+/// Condition reason for a budget whose pods can't be counted.
 pub(crate) const SYNC_FAILED: &str = "SyncFailed";
 
-/// The controller that keeps the status of every budget.
+/// Maintains the status of every budget.
 #[derive(Default)]
 pub(super) struct BudgetController {
-    /// Whether every budget was looked at once.
+    /// Whether the initial sync is done.
     has_looked: bool,
 }
 
@@ -58,10 +58,9 @@ impl Controller for BudgetController {
     }
 }
 
-/// The number of pods that should be there, or why nobody can tell.
+/// The expected number of pods, or why it is unknown.
 ///
-/// A whole `minAvailable` needs no more than the pods that are there. For all else their controllers are asked how many they make;
-/// pods without a controller don't count then.
+/// An integer `minAvailable` uses the existing pods. Anything else uses the scale of their controllers and ignores pods without one.
 fn expected(cx: &ReconcileContext<'_>, ns: &str, spec: &Value, pods: &[&CachedPod]) -> Result<usize, String> {
     if spec["maxUnavailable"].is_null() && !spec["minAvailable"].is_string() {
         return Ok(pods.len());
@@ -75,7 +74,7 @@ fn expected(cx: &ReconcileContext<'_>, ns: &str, spec: &Value, pods: &[&CachedPo
     Ok(owners.values().sum())
 }
 
-/// How many pods a controller makes.
+/// A controller's desired replica count.
 fn scale(cx: &ReconcileContext<'_>, ns: &str, kind: &str, owner: &str) -> Result<usize, String> {
     let (resource, replicas) = match kind {
         "ReplicaSet" => (&REPLICASETS, "/spec/replicas"),
@@ -87,19 +86,19 @@ fn scale(cx: &ReconcileContext<'_>, ns: &str, kind: &str, owner: &str) -> Result
     Ok(object.and_then(|o| o.pointer(replicas)?.as_u64()).and_then(|n| usize::try_from(n).ok()).unwrap_or(0))
 }
 
-/// Writes that the pods can't be counted, so that none may be evicted.
+/// Reports that the pods can't be counted, which blocks all evictions.
 fn fail(budget: &mut Value, why: &str, now: DateTime<Utc>) {
     budget["status"]["disruptionsAllowed"] = json!(0);
     set_condition(budget, "DisruptionAllowed", &ConditionValue::new("False", SYNC_FAILED, why), now);
 }
 
-/// Writes the status of a budget when `expected` pods should be there and `healthy` are.
+/// Writes a budget's status from the `expected` and `healthy` pod counts.
 pub(crate) fn apply(budget: &mut Value, expected: usize, healthy: usize, now: DateTime<Utc>) {
     let desired = desired_healthy(&budget["spec"], expected);
     let allowed = if expected > 0 { healthy.saturating_sub(desired) } else { 0 };
     let generation = budget["metadata"]["generation"].as_u64().unwrap_or(1);
     let status = &mut budget["status"];
-    // What the eviction API has just granted is settled by this count.
+    // This count accounts for evictions that were just granted.
     *status = json!({ "conditions": status["conditions"], "currentHealthy": healthy, "desiredHealthy": desired,
         "disruptionsAllowed": allowed, "expectedPods": expected, "observedGeneration": generation });
     let (word, reason) = if allowed > 0 { ("True", "SufficientPods") } else { ("False", "InsufficientPods") };

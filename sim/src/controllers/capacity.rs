@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::world::json::text;
 
-/// Processor and memory: what a pod asks for, or what a node has.
+/// CPU and memory: a pod's requests or a node's capacity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Amount {
     pub(super) cpu_millis: u64,
@@ -12,7 +12,7 @@ pub(super) struct Amount {
 }
 
 impl Amount {
-    /// What the containers of a pod ask for together.
+    /// The total requests of a pod's containers.
     pub(super) fn requested(pod: &Value) -> Self {
         let containers = pod["spec"]["containers"].as_array().into_iter().flatten();
         containers.map(|c| Self::read(&c["resources"]["requests"])).fold(Self::default(), Self::plus)
@@ -27,23 +27,19 @@ impl Amount {
     }
 }
 
-/// The pods of a node, added up.
+/// Totals over a node's pods.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct NodeLoad {
-    /// What they ask for.
     pub(super) requested: Amount,
-    /// How many there are.
     pub(super) pods: u64,
 }
 
 impl NodeLoad {
-    /// Counts one more pod.
     pub(super) fn add(&mut self, requests: Amount) {
         self.requested = self.requested.plus(requests);
         self.pods += 1;
     }
 
-    /// Counts one pod less.
     pub(super) fn remove(&mut self, requests: Amount) {
         self.requested.cpu_millis = self.requested.cpu_millis.saturating_sub(requests.cpu_millis);
         self.requested.memory_mib = self.requested.memory_mib.saturating_sub(requests.memory_mib);
@@ -51,7 +47,7 @@ impl NodeLoad {
     }
 }
 
-/// Processors as objects write them: `2`, `1500m`.
+/// Parses a CPU quantity: `2`, `1500m`.
 fn cpu_millis(text: &str) -> u64 {
     match text.strip_suffix('m') {
         Some(millis) => millis.parse().unwrap_or(0),
@@ -59,7 +55,7 @@ fn cpu_millis(text: &str) -> u64 {
     }
 }
 
-/// Memory as objects write it, in whole MiB: `1Gi`, `128Mi`, `30981228Ki`, or bytes.
+/// Parses a memory quantity into whole MiB: `1Gi`, `128Mi`, `30981228Ki`, or bytes.
 fn memory_mib(text: &str) -> u64 {
     let (number, mib): (&str, fn(u64) -> u64) = match text.char_indices().find(|(_, c)| c.is_ascii_alphabetic()) {
         None => (text, |n| n / 1024 / 1024),

@@ -1,4 +1,4 @@
-//! The kubelets' part in ovn-central: containers are started, probed, and started again when they end.
+//! Kubelet behavior for ovn-central: starts, probes and restarts containers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -19,18 +19,17 @@ use crate::world::json::{label, text};
 use crate::world::nodes::address_of;
 use crate::world::workloads::mark_ready;
 
-/// How often a container is looked at while something goes on; a real readiness probe is slower.
+/// Poll interval for a container in transition. A real readiness probe is slower.
 const POLL_INTERVAL: TimeDelta = TimeDelta::seconds(2);
-/// How often one is probed that is as it should be.
+/// Probe interval for a healthy container.
 const PROBE_INTERVAL: TimeDelta = TimeDelta::seconds(15);
-/// How long a probe must fail before a pod that was ready is not: three times in a row.
+/// How long until a ready pod turns unready: three consecutive probe failures.
 const FAILS_FOR: TimeDelta = TimeDelta::seconds(45);
-/// How long a kubelet waits before it starts a container again: twice as long each time.
+/// Initial restart back-off; doubles each time.
 const FIRST_BACK_OFF: TimeDelta = TimeDelta::seconds(10);
-/// The longest it waits.
+/// Maximum back-off.
 const MAX_BACK_OFF: TimeDelta = TimeDelta::seconds(300);
 
-/// The containers of ovn-central.
 pub(super) struct CentralController {
     backend: Arc<dyn Backend>,
     disks: Arc<Disks>,
@@ -39,16 +38,15 @@ pub(super) struct CentralController {
     containers: BTreeMap<PodKey, CentralContainer>,
 }
 
-/// One container.
 struct CentralContainer {
     member: Member,
     restarts: u64,
-    /// When it is started again.
+    /// When it restarts.
     back_at: Option<DateTime<Utc>>,
     suspended: bool,
-    /// Whether it was ready when it was last shown.
+    /// The last reported readiness.
     ready: bool,
-    /// Since when its probe fails, while it still counts as ready.
+    /// When its probe started failing, while it still counts as ready.
     failing: Option<DateTime<Utc>>,
     /// Whether its node is off.
     is_off: bool,
@@ -71,7 +69,7 @@ impl CentralController {
         }
     }
 
-    /// What a pod's container is started with; none if its environment tells nothing.
+    /// A container's start parameters; `None` if its environment lacks them.
     fn member(&self, cx: &ReconcileContext<'_>, key: &PodKey, pod: &CachedPod) -> Option<Member> {
         let node = cx.informer.nodes.get(&pod.node)?;
         Some(Member {
@@ -84,7 +82,7 @@ impl CentralController {
         })
     }
 
-    /// Starts the containers of new pods, and ends those of pods that go.
+    /// Starts the containers of new pods and stops those of deleted pods.
     fn follow_pods(&mut self, cx: &ReconcileContext<'_>) {
         let wanted: BTreeSet<PodKey> = cx
             .informer
@@ -105,7 +103,7 @@ impl CentralController {
         }
     }
 
-    /// Lets containers stand still where a kubelet is silent, and end where a node is off.
+    /// Suspends containers on unresponsive nodes and stops them on nodes that are off.
     fn follow_hosts(&mut self, cx: &ReconcileContext<'_>) {
         for container in self.containers.values_mut() {
             let host = cx.shared.hosts.get(&container.member.node);
@@ -130,7 +128,7 @@ impl CentralController {
         }
     }
 
-    /// Carries how a container is to its pod; says when to look again.
+    /// Copies a container's health to its pod; returns the next probe time.
     fn probe(&mut self, cx: &ReconcileContext<'_>, key: &PodKey) -> Option<DateTime<Utc>> {
         let container = self.containers.get_mut(key)?;
         if container.is_off || container.suspended {
@@ -185,12 +183,12 @@ impl Controller for CentralController {
     }
 }
 
-/// Whether a pod is one of ovn-central.
+/// Whether this is an ovn-central pod.
 pub(super) fn is_central(pod: &Value) -> bool {
     label(pod, "app") == Some(CENTRAL)
 }
 
-/// Whether the start script of a pod of ovn-central would not find a node's address in `NODE_IPS`.
+/// Whether an ovn-central pod's start script would not find the node's address in `NODE_IPS`.
 pub(super) fn crashes_on(pod: &Value, node: &Value) -> bool {
     !address_of(node).parse().is_ok_and(|address| node_ips(pod).contains(&address))
 }
@@ -203,11 +201,11 @@ fn node_ips(pod: &Value) -> Vec<Ipv4Addr> {
     value.split(',').filter_map(|ip| ip.trim().parse().ok()).collect()
 }
 
-/// What a pod's status says of its container.
+/// The container state reported in a pod's status.
 struct ContainerReport {
     ready: bool,
     restarts: u64,
-    /// What it said when it ended, and how long until it is started again.
+    /// Its termination message and restart delay.
     ended: Option<(String, TimeDelta)>,
 }
 

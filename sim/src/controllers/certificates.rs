@@ -1,4 +1,4 @@
-//! The signers whose certificates kubelets know their clients by: each is replaced in time, and the old one listed until it ends.
+//! The signers of the kubelets' client CA. Each is rotated on schedule, and the old certificate stays listed until it expires.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +11,14 @@ use crate::world::json::{name, time};
 use crate::world::operators::ordinal_of;
 use crate::world::signers::{Certificate, SIGNERS};
 
-/// Replaces the signers' certificates.
+/// Rotates the signers' certificates.
 #[derive(Default)]
 pub(super) struct Certificates {
-    /// What is planned for the current certificate of each signer.
+    /// The renewal plan for each signer's current certificate.
     plans: BTreeMap<usize, Renewal>,
 }
 
-/// When a certificate is to be replaced, as its operator's release has it.
+/// When a certificate is rotated; depends on its operator's release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Renewal {
     ends: DateTime<Utc>,
@@ -27,7 +27,7 @@ struct Renewal {
 }
 
 impl Renewal {
-    /// A certificate whose time to be replaced has passed is one whose rotation is broken: it just ends.
+    /// A certificate already past its rotation time has broken rotation: it just expires.
     fn of(certificate: &Certificate, ordinal: u64, now: DateTime<Utc>) -> Self {
         let due = certificate.renewal(ordinal).filter(|_| certificate.last_renewal() > now);
         Self { ends: certificate.ends, ordinal, due }
@@ -57,7 +57,7 @@ impl Controller for Certificates {
 }
 
 impl Certificates {
-    /// Replaces a signer's certificate if it is time, and returns when the next one is due.
+    /// Rotates a signer's certificate if due; returns the next due time.
     fn rotate(
         &mut self,
         cx: &mut ReconcileContext<'_>,
@@ -82,7 +82,7 @@ impl Certificates {
     }
 }
 
-/// Shows the bundle in the pools that list it. Their nodes get it without being rolled, paused or not.
+/// Publishes the bundle to the pools that list it. Their nodes get it without a rollout, even if paused.
 fn publish(cx: &ReconcileContext<'_>) {
     let expirys = cx.shared.client_ca.expirys();
     for pool in cx.store.list(&MACHINECONFIGPOOLS).iter().filter(|pool| pool["status"]["certExpirys"].is_array()) {

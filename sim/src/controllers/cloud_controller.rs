@@ -15,7 +15,7 @@ use crate::world::network::Network;
 use crate::world::shape::CniPlugin;
 
 const FINALIZER: &str = "service.kubernetes.io/load-balancer-cleanup";
-/// How the description of a floating IP starts that the controller allocated. It deletes no other.
+/// Description prefix of floating IPs that the controller allocated. It deletes only those.
 const DESCRIPTION: &str = "Floating IP for Kubernetes external service";
 /// How long the controller takes to restart with load balancers enabled.
 const RESTART: TimeDelta = TimeDelta::minutes(2);
@@ -36,7 +36,7 @@ impl CloudController {
         Self { openstack, enabled_at: None, created: 0 }
     }
 
-    /// Gives a service a balancer and returns its external address; `None` while the one that it names is not available.
+    /// Gives a service a balancer and returns its external address; `None` while the requested address is unavailable.
     fn ensure(&mut self, service: &Value, at: DateTime<Utc>) -> Option<String> {
         let mut state = self.openstack.lock();
         let called = balancer_name(service);

@@ -1,4 +1,4 @@
-//! DaemonSets: one pod on every node that lets it in, and new pods for old ones as the strategy lets them.
+//! DaemonSets: one pod on every eligible node, replaced according to the update strategy.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +15,9 @@ use crate::store::resources::{DAEMONSETS, PODS};
 use crate::world::json::{label, name, namespace, text};
 use crate::world::workloads::{REVISION_HASH, pod_of, template_hash};
 
-/// The DaemonSet controller.
 pub(super) struct DaemonSetController {
     rng: Rng,
-    /// Nothing to do, for as long as nobody changes a set.
+    /// Idle until a DaemonSet changes.
     asleep: bool,
 }
 
@@ -27,7 +26,7 @@ impl DaemonSetController {
         Self { rng, asleep: false }
     }
 
-    /// For a cluster whose sets are all rolled out, and may stay so for ever.
+    /// For a cluster whose DaemonSets are all rolled out and may never change.
     pub(super) fn asleep(rng: Rng) -> Self {
         Self { rng, asleep: true }
     }
@@ -114,7 +113,7 @@ impl DaemonSetController {
         }
     }
 
-    /// Exchanges old pods for new ones, as many at a time as the strategy lets it.
+    /// Replaces old pods, as many at a time as the strategy allows.
     fn roll(&mut self, cx: &ReconcileContext<'_>, set: &Value, hash: &str, nodes: &BTreeMap<&str, NodePods<'_>>) {
         let strategy = &set["spec"]["updateStrategy"]["rollingUpdate"];
         let set_to = |field: &str, unset: usize| {

@@ -15,10 +15,9 @@ use crate::world::json::{cordoned, label, name, namespace};
 /// Seconds that a switchover takes.
 const SWITCHOVER_SECONDS: std::ops::Range<u64> = 15..60;
 
-/// The operator of the databases.
 pub(super) struct Databases {
     rng: Rng,
-    /// Clusters whose primary is about to change: when it does.
+    /// When each cluster's pending switchover happens.
     switching: BTreeMap<PodKey, DateTime<Utc>>,
 }
 
@@ -54,7 +53,7 @@ impl Databases {
         let wanted = cluster["spec"]["instances"].as_u64().and_then(|n| usize::try_from(n).ok()).unwrap_or(0);
         for number in 1..=wanted {
             let pod = (ns.to_owned(), format!("{}-{number}", name(cluster)));
-            // Its volume, and with it its name, is free when the old pod is gone.
+            // Its volume and name are free once the old pod is gone.
             if cx.informer.pod(&pod).is_none() {
                 cx.create(&PODS, instance(cluster, number, "replica"));
             }

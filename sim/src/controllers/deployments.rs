@@ -1,4 +1,4 @@
-//! Deployments: a replica set for each template, and pods moved from the old ones to the new one as the strategy lets them.
+//! Deployments: one replica set per template, rolled from old to new according to the strategy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,17 +12,16 @@ use crate::store::resources::{DEPLOYMENTS, REPLICASETS};
 use crate::world::json::{ConditionValue, annotate, annotation, name, namespace, set_condition, text};
 use crate::world::workloads::{DESIRED_REPLICAS, REVISION, TEMPLATE_HASH, revision_of};
 
-/// How long a rollout may stand still, unless the deployment says otherwise.
+/// The default progress deadline.
 const DEADLINE_SECONDS: i64 = 600;
 
-/// What is remembered of rollouts.
+/// Rollout tracking state.
 #[derive(Debug, Default)]
 pub(super) struct Deployments {
-    /// How far each was when it last got further, and when that was.
+    /// The counts and time of each rollout's last progress.
     progress: BTreeMap<PodKey, (Counts, DateTime<Utc>)>,
 }
 
-/// The counts of a deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Counts {
     wanted: usize,
@@ -42,7 +41,7 @@ struct DeploymentSync<'a> {
 }
 
 impl Deployments {
-    /// Brings every deployment further that changed, or whose sets did; says when to look again.
+    /// Advances deployments that changed or whose sets changed; returns the next reconcile time.
     pub(super) fn follow(&mut self, cx: &ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let mut touched: BTreeSet<PodKey> = cx.change_set.keys(&DEPLOYMENTS).cloned().collect();
         for (ns, set) in cx.change_set.keys(&REPLICASETS) {
@@ -142,7 +141,7 @@ impl<'a> DeploymentSync<'a> {
         self.old.iter().chain(&self.current)
     }
 
-    /// Takes the next step, and the news of it brings the one after; says whether the template was looked at, too.
+    /// Takes one step, whose change event triggers the next. Returns whether the template was also observed.
     fn advance(&self, cx: &ReconcileContext<'_>) -> bool {
         if self.rescale(cx) {
             return false;
@@ -162,7 +161,7 @@ impl<'a> DeploymentSync<'a> {
         true
     }
 
-    /// Follows a change of the number of replicas before anything else; says whether it did.
+    /// Applies a replica count change first; returns whether there was one.
     fn rescale(&self, cx: &ReconcileContext<'_>) -> bool {
         let noted = |set: &Arc<Value>| annotation(set, DESIRED_REPLICAS).parse::<usize>().ok();
         let active: Vec<&Arc<Value>> = self.sets().filter(|set| spec_replicas(set) > 0).collect();
@@ -186,7 +185,7 @@ impl<'a> DeploymentSync<'a> {
         true
     }
 
-    /// Makes the set of a new template.
+    /// Creates the replica set for a new template.
     fn begin(&self, cx: &ReconcileContext<'_>) {
         let newest = self.old.iter().map(|set| revision(set)).max().unwrap_or(0);
         let status = json!({ "replicas": 0, "readyReplicas": 0, "availableReplicas": 0 });
@@ -221,7 +220,7 @@ impl<'a> DeploymentSync<'a> {
         if size >= self.wanted { self.wanted } else { size + room.min(self.wanted - size) }
     }
 
-    /// Takes pods from the old sets: those that are not available first, then as many as may be missing.
+    /// Scales down old sets: unavailable pods first, then as many as may be unavailable.
     fn shrink_old(&self, cx: &ReconcileContext<'_>, current: &Value) {
         let total: usize = self.sets().map(|set| spec_replicas(set)).sum();
         let least = self.wanted.saturating_sub(self.unavailable);
@@ -252,7 +251,7 @@ impl<'a> DeploymentSync<'a> {
     }
 }
 
-/// Whether a set's pods are made of what the deployment says now.
+/// Whether a set matches the deployment's current template.
 fn same_template(deployment: &Value, set: &Value) -> bool {
     let mut template = set["spec"]["template"].clone();
     if let Some(labels) = template["metadata"]["labels"].as_object_mut() {
@@ -281,7 +280,7 @@ fn available(set: &Value) -> usize {
     status(set, "availableReplicas")
 }
 
-/// A number of pods, or a percentage of them; a quarter if nothing is said.
+/// Resolves a pod count or percentage; defaults to 25%.
 pub(super) fn share(value: &Value, of: usize, up: bool) -> usize {
     let percent = |percent: usize| if up { (of * percent).div_ceil(100) } else { of * percent / 100 };
     match value {

@@ -1,4 +1,4 @@
-//! The scripted faults of the cluster: when they begin, what they change, when they end.
+//! Scripted cluster faults: their start, effect and end.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::json;
@@ -17,10 +17,10 @@ use crate::world::shape::PodRequests;
 use crate::world::signers::{SIGNERS, TO_KUBELET};
 use crate::world::workloads::{SimWorkload, budget_object};
 
-/// How long a drain goes on before another actor undoes its cordon: between two questions of the operator, who would undo that at once.
+/// How far into a drain another actor uncordons the node. Falls between two polls by the operator, which would cordon it again immediately.
 const INTERFERES_AFTER: TimeDelta = TimeDelta::seconds(62);
 
-/// Begins and ends the scripted faults.
+/// Starts and ends the scripted faults.
 pub(super) struct Disruptions;
 
 impl Controller for Disruptions {
@@ -29,7 +29,7 @@ impl Controller for Disruptions {
     }
 
     fn concerns(&self, change_set: &ChangeSet) -> bool {
-        // Another actor meddles with nodes that are being drained.
+        // Another actor interferes with draining nodes.
         !change_set.nodes.is_empty()
     }
 
@@ -38,7 +38,7 @@ impl Controller for Disruptions {
         for index in 0..cx.shared.faults.slots.len() {
             let (fault, state) = cx.shared.faults.slots[index].clone();
             let next = step(cx, &fault, state);
-            // A fault that was used up meanwhile stays so.
+            // A fault consumed in the meantime stays consumed.
             if cx.shared.faults.slots[index].1 == state {
                 cx.shared.faults.slots[index].1 = next;
             }
@@ -59,7 +59,7 @@ fn step(cx: &mut ReconcileContext<'_>, fault: &WorldFault, state: FaultPhase) ->
     match state {
         FaultPhase::Waiting if begins(cx, fault.when()).is_some_and(|at| at <= cx.now) => {
             begin(cx, fault);
-            // A refusal counts its minutes from the first try.
+            // A refusal's duration counts from the first attempt.
             let counted = !matches!(fault, WorldFault::UpdateRefused { .. } | WorldFault::NodeStuck { .. });
             FaultPhase::Active { until: fault.minutes().filter(|_| counted).map(|m| cx.now + minutes(m)) }
         }
@@ -132,7 +132,7 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::RaftCrashes { .. }
         | WorldFault::RaftRejoins { .. }
         | WorldFault::ApiAway { .. } => incidents::begin(cx, fault),
-        // These wait until somebody runs into them.
+        // These wait to be triggered.
         WorldFault::NodeStuck { .. }
         | WorldFault::NodeRebootsTwice { .. }
         | WorldFault::NodeUncordoned { .. }
@@ -175,7 +175,7 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::NodeUncordoned { .. } => {
             incidents::end(cx, fault);
         }
-        // The hosts bring a silent node back, and the others have nothing to take back.
+        // The hosts controller recovers a silent node; the others need no revert.
         WorldFault::NodeSilent { .. }
         | WorldFault::NodeOff { .. }
         | WorldFault::NodeStuck { .. }
@@ -211,7 +211,7 @@ fn blocker(node: &str) -> SimWorkload {
     }
 }
 
-/// Puts a pod on a node whose budget allows no disruption.
+/// Places a pod on a node, with a budget that allows no disruption.
 fn block_drain(cx: &ReconcileContext<'_>, node: &str) {
     let workload = blocker(node);
     if pin_workload(cx, &workload, node, &[]).is_some()
@@ -221,7 +221,7 @@ fn block_drain(cx: &ReconcileContext<'_>, node: &str) {
     }
 }
 
-/// Lets the first settled node of a pool report an error.
+/// Makes a pool's first settled node report an error.
 fn break_node(cx: &ReconcileContext<'_>, pool: &str, reason: &str) {
     let prefix = format!("rendered-{pool}-");
     let settled = cx

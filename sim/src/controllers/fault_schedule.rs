@@ -11,14 +11,14 @@ use crate::scenario::{PayloadFailure, WorldFault};
 /// The file that an added machine config writes.
 pub(super) const ADDED_FILE: &str = "/etc/sysctl.d/99-added.conf";
 
-/// All scripted faults and how far each is.
+/// All scripted faults and their states.
 #[derive(Debug)]
 pub(super) struct FaultSchedule {
     pub(super) slots: Vec<(WorldFault, FaultPhase)>,
     pub(super) deleted: BTreeSet<String>,
 }
 
-/// How a reboot is scripted to go.
+/// The scripted outcome of a reboot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ScriptedReboot {
     AsUsual,
@@ -38,12 +38,12 @@ impl FaultSchedule {
         Self { slots: faults.into_iter().map(|fault| (fault, FaultPhase::Waiting)).collect(), deleted: BTreeSet::new() }
     }
 
-    /// Adds a fault to those that were scripted from the start.
+    /// Adds a fault to the initial script.
     pub(super) fn add(&mut self, fault: WorldFault) {
         self.slots.push((fault, FaultPhase::Waiting));
     }
 
-    /// Notes a machine that the scenario deleted.
+    /// Records a machine that the scenario deleted.
     pub(super) fn note_deleted(&mut self, machine: &str) {
         self.deleted.insert(machine.to_owned());
     }
@@ -57,7 +57,7 @@ impl FaultSchedule {
         self.slots.iter_mut().filter(|(_, state)| matches!(state, FaultPhase::Active { .. }))
     }
 
-    /// How a reboot that starts now is scripted to go.
+    /// The scripted outcome of a reboot that starts now.
     pub(super) fn reboot(&mut self, node: &str, now: DateTime<Utc>) -> ScriptedReboot {
         let found = self.active().find_map(|(fault, state)| {
             let WorldFault::NodeStuck { node: stuck, minutes: scripted, .. } = fault else { return None };
@@ -69,7 +69,7 @@ impl FaultSchedule {
         found.unwrap_or(ScriptedReboot::AsUsual)
     }
 
-    /// How much longer an operator's update takes that starts now.
+    /// The slowdown of an operator update that starts now.
     pub(super) fn slowness(&mut self, operator: &str) -> (f64, TimeDelta) {
         let (mut factor, mut extra) = (1.0, TimeDelta::zero());
         for (fault, state) in self.active() {
@@ -92,7 +92,7 @@ impl FaultSchedule {
             if only.as_ref().is_some_and(|v| v != version) {
                 return None;
             }
-            // The first try starts its clock, and a later one may find that it has run out.
+            // The first attempt starts the timer; a later one may find it expired.
             match (*state, *scripted) {
                 (FaultPhase::Active { until: Some(until) }, _) if until <= now => {
                     *state = FaultPhase::Over;
@@ -105,7 +105,7 @@ impl FaultSchedule {
         })
     }
 
-    /// Whether a node that has just booted is scripted to boot once more; asked, it is used up.
+    /// Whether a freshly booted node is scripted to reboot again. Consumes the fault.
     pub(super) fn boots_again(&mut self, node: &str) -> bool {
         let found = self
             .active()
@@ -113,7 +113,7 @@ impl FaultSchedule {
         found.map(|(_, state)| *state = FaultPhase::Over).is_some()
     }
 
-    /// Whether the pods of a node that has just booted into another plugin are scripted to find no network; asked, it is used up.
+    /// Whether the pods of a node freshly booted into another plugin are scripted to have no network. Consumes the fault.
     pub(super) fn strands_pods(&mut self, node: &str) -> bool {
         let found = self
             .active()
@@ -121,7 +121,7 @@ impl FaultSchedule {
         found.map(|(_, state)| *state = FaultPhase::Over).is_some()
     }
 
-    /// Whether the API server is scripted to be away now.
+    /// Whether the API server is scripted to be down now.
     pub(super) fn api_away(&self) -> bool {
         self.slots.iter().any(|(fault, state)| matches!((fault, state), (WorldFault::ApiAway { .. }, FaultPhase::Active { .. })))
     }
@@ -135,7 +135,7 @@ impl FaultSchedule {
     }
 }
 
-/// Whether two rendered configs differ in nothing but the files of machine configs that a scenario added.
+/// Whether two rendered configs differ only in files from machine configs that a scenario added.
 pub(super) fn differ_by_script(old: &Value, new: &Value) -> bool {
     let without = |rendered: &Value| {
         let mut spec = rendered["spec"].clone();
@@ -147,7 +147,7 @@ pub(super) fn differ_by_script(old: &Value, new: &Value) -> bool {
     old["spec"] != new["spec"] && without(old) == without(new)
 }
 
-/// A node as scripts name it: `worker/0` is the first of its pool.
+/// Resolves a script's node reference: `worker/0` is the pool's first node.
 pub(super) fn node_name(text: &str) -> String {
     text.replacen('/', "-", 1)
 }

@@ -1,4 +1,4 @@
-//! Operators that forbid the next minor update for reasons of their own: OLM, and those of the credentials and the API server.
+//! Operators that can block the next minor update: OLM, and the credential and API server operators.
 
 use chrono::{DateTime, Utc};
 use semver::Version;
@@ -11,12 +11,12 @@ use crate::world::config::PROPERTIES;
 use crate::world::graph::{kubernetes, ordinal, parse, release};
 use crate::world::json::{ConditionValue, annotation, name, namespace, set_condition, text};
 
-/// The minor release since which OLM names the largest release that an operator supports.
+/// The first minor release in which OLM reports an operator's maximum supported release.
 const NAMES_LARGEST_SINCE: u64 = 18;
-/// Nodes that are named one by one.
+/// Maximum number of nodes listed by name.
 const FEW: usize = 3;
 
-/// Keeps `Upgradeable` of the operators that judge other objects.
+/// Maintains `Upgradeable` on operators that check other objects.
 pub(super) struct UpgradeableController;
 
 impl Controller for UpgradeableController {
@@ -39,7 +39,7 @@ impl Controller for UpgradeableController {
     }
 }
 
-/// Sets `Upgradeable` of an operator by what `verdict` says of the version it runs; an objection of the shape stays.
+/// Sets an operator's `Upgradeable` from `verdict` on its version. Keeps a blocker scripted in the shape.
 fn sync_upgradeable(cx: &ReconcileContext<'_>, operator: &str, verdict: impl Fn(&Version) -> Option<ConditionValue>) {
     let scripted = cx.shared.shape.not_upgradeable.iter().any(|o| o.operator == operator);
     let Some(object) = cx.store.get(&CLUSTEROPERATORS, None, operator).filter(|_| !scripted) else { return };
@@ -49,7 +49,7 @@ fn sync_upgradeable(cx: &ReconcileContext<'_>, operator: &str, verdict: impl Fn(
     cx.modify(&CLUSTEROPERATORS, None, operator, |o| set_condition(o, "Upgradeable", &reported, cx.now));
 }
 
-/// What OLM installed may name the largest release that it supports; a limit that can't be read counts as one that is reached.
+/// OLM operators may declare a maximum supported release. An unparsable limit counts as reached.
 fn olm(cx: &ReconcileContext<'_>, version: &Version) -> Option<ConditionValue> {
     let running = ordinal(version);
     let newer = running >= NAMES_LARGEST_SINCE;
@@ -79,7 +79,7 @@ fn olm(cx: &ReconcileContext<'_>, version: &Version) -> Option<ConditionValue> {
     Some(ConditionValue::new("False", "IncompatibleOperatorsInstalled", message))
 }
 
-/// The `olm.maxOpenShiftVersion` of a ClusterServiceVersion, which has two numbers; or why it is none.
+/// A ClusterServiceVersion's `olm.maxOpenShiftVersion` (major.minor), or why it is invalid.
 fn limit(csv: &Value) -> Option<Result<Version, String>> {
     let known: Value = serde_json::from_str(annotation(csv, PROPERTIES)).ok()?;
     let max = known["properties"].as_array()?.iter().find(|p| p["type"] == "olm.maxOpenShiftVersion")?;
@@ -115,13 +115,13 @@ fn credentials(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
     Some(ConditionValue::new("False", "MissingUpgradeableAnnotation", message))
 }
 
-/// Major and minor version of a text with or without a `v` and a patch version; none when it has no such beginning.
+/// Parses a leading major.minor, with optional `v` and patch version; `None` if there is none.
 fn minor_release(text: &str) -> Option<(u64, u64)> {
     let mut numbers = text.trim_start_matches('v').split('.').map(str::parse);
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }
 
-/// The operator can't make or hand on credentials without the cloud's own.
+/// The operator can't mint or pass through credentials without the root credentials.
 fn missing_root(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
     let secret = cx.shared.shape.platform.root_secret()?;
     cx.store.get(&SECRETS, Some("kube-system"), secret).is_none().then(|| {
@@ -130,8 +130,7 @@ fn missing_root(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
     })
 }
 
-/// How many minor versions kubelets may be behind the API server of a release: as many as lie between it and the last release
-/// with extended support.
+/// How many minor versions kubelets may lag a release's API server: the distance to the previous EUS release.
 fn supported_skew(major: u64, minor: u64) -> u64 {
     match (major, minor % 2) {
         (4, 0) => 2,
@@ -140,7 +139,7 @@ fn supported_skew(major: u64, minor: u64) -> u64 {
     }
 }
 
-/// The next release must support the kubelets that there are.
+/// The next release must support the current kubelets.
 fn kubelets(cx: &ReconcileContext<'_>, version: &Version) -> Option<ConditionValue> {
     let api = kubernetes(ordinal(version));
     let behind = |limit: u64| -> Vec<&str> {
@@ -172,7 +171,7 @@ fn kubelets(cx: &ReconcileContext<'_>, version: &Version) -> Option<ConditionVal
     Some(ConditionValue::new("False", reason, format!("KubeletMinorVersionUpgradeable: {message}")))
 }
 
-/// Few nodes by name, many by their number.
+/// Names the nodes if few, otherwise counts them.
 fn listed(nodes: &[&str]) -> String {
     match nodes {
         [first @ .., last] if !first.is_empty() && nodes.len() <= FEW => {

@@ -1,4 +1,4 @@
-//! Makes the guards of static pods again on control-plane nodes that take pods.
+//! Recreates static pods' guard pods on schedulable control-plane nodes.
 
 use chrono::{DateTime, Utc};
 
@@ -23,7 +23,7 @@ impl Controller for Guards {
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         for node in cx.informer.facts.values().filter(|node| (node.is_master || node.is_arbiter) && node.ready && !node.cordoned)
         {
-            // An arbiter runs etcd alone.
+            // An arbiter runs only etcd.
             let runs = |ns: &str| node.is_master || ns == "openshift-etcd";
             let node = &node.name;
             for (ns, operand) in STATIC_PODS.into_iter().filter(|(ns, _)| runs(ns)) {

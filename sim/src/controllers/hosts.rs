@@ -1,4 +1,4 @@
-//! The hardware under the nodes and the kubelets on it.
+//! Node hardware and kubelets.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
@@ -18,13 +18,13 @@ use crate::world::pools::{mco, prepared_for};
 use crate::world::shape::CniPlugin;
 use crate::world::workloads::{is_probed, mark_ready};
 
-/// How long the control plane waits for a silent kubelet before it calls the node NotReady (`node-monitor-grace-period`).
+/// How long a kubelet may be unresponsive before its node is marked NotReady (`node-monitor-grace-period`).
 const GRACE: TimeDelta = TimeDelta::seconds(40);
 /// How long pods tolerate an unreachable node.
 const TOLERATION: TimeDelta = TimeDelta::seconds(300);
-/// How long clients find no API when the control-plane node that they talked to reboots.
+/// How long clients lose the API when the control-plane node serving them reboots.
 const FAILOVER: TimeDelta = TimeDelta::seconds(150);
-/// How long a host takes to end what runs on it, before its kernel starts anew.
+/// How long a host takes to shut down before its kernel restarts.
 const SHUTDOWN: TimeDelta = TimeDelta::seconds(30);
 /// The spread of reboot times.
 const SIGMA: f64 = 0.3;
@@ -32,36 +32,36 @@ const SIGMA: f64 = 0.3;
 /// The state of one node's hardware.
 #[derive(Clone, Debug, Default)]
 pub(super) enum SimHost {
-    /// The kubelet speaks.
+    /// The kubelet is reporting.
     #[default]
     Up,
-    /// The kubelet is silent.
+    /// The kubelet is unresponsive.
     Down(KubeletOutage),
-    /// The kubelet speaks, and finds no pod network that its host is prepared for; only another boot or plugin can help.
+    /// The kubelet is up, but its host is not prepared for any deployed pod network. Only a reboot or another plugin fixes this.
     Stranded,
-    /// The kubelet speaks and waits for the pod network.
+    /// The kubelet is up and waiting for the pod network.
     Starting {
         /// When it is ready.
         ready_at: DateTime<Utc>,
     },
 }
 
-/// Why and until when a kubelet is silent.
+/// Cause and end of a kubelet outage.
 #[derive(Clone, Debug)]
 pub(super) struct KubeletOutage {
     since: DateTime<Utc>,
     back_at: Option<DateTime<Utc>>,
     cause: OutageCause,
-    /// Whether the scenario has it boot.
+    /// Whether the scenario caused the reboot.
     scripted: bool,
     shown: bool,
     evicted: bool,
 }
 
-/// Why a kubelet is silent.
+/// Why a kubelet is unresponsive.
 #[derive(Clone, Debug)]
 enum OutageCause {
-    /// Nobody knows; what runs on its node stands still.
+    /// Unknown cause; the node's processes are frozen.
     Silence,
     /// Its node boots into this release.
     Reboot(SimRelease),
@@ -74,12 +74,12 @@ impl KubeletOutage {
         Self { since, back_at, cause: OutageCause::Silence, scripted: false, shown: false, evicted: false }
     }
 
-    /// Whether what ran on the node has ended, and is not only silent.
+    /// Whether the node's processes have stopped, rather than frozen.
     pub(super) fn is_off(&self) -> bool {
         !matches!(self.cause, OutageCause::Silence)
     }
 
-    /// Whether nobody told what ran there to end.
+    /// Whether the node lost power, with no graceful shutdown.
     pub(super) fn is_unpowered(&self) -> bool {
         matches!(self.cause, OutageCause::NoPower)
     }
@@ -108,21 +108,21 @@ impl WorldState {
         self.silence(node, KubeletOutage::new(now, back_at));
     }
 
-    /// Takes a node's power away until `back_at`.
+    /// Cuts a node's power until `back_at`.
     pub(super) fn lose_power(&mut self, node: &str, now: DateTime<Utc>, back_at: Option<DateTime<Utc>>) {
         self.silence(node, KubeletOutage { cause: OutageCause::NoPower, ..KubeletOutage::new(now, back_at) });
         self.wake("central");
     }
 
     fn silence(&mut self, node: &str, outage: KubeletOutage) {
-        // Where the only node is silent, nobody is left to notice.
+        // If the only node is down, nothing is left to detect it.
         let alone = self.hosts.len() == 1;
         let outage = KubeletOutage { shown: alone, evicted: alone, ..outage };
         self.hosts.insert(node.to_owned(), SimHost::Down(outage));
         self.wake("kubelets");
     }
 
-    /// Starts the reboots that nodes were told to make by themselves; a unit that names another boot does nothing.
+    /// Starts reboots scheduled on the nodes themselves. A unit for another boot id does nothing.
     fn reboot_by_units(&mut self, cx_now: DateTime<Utc>, informer: &Informer, rng: &mut Rng) {
         for (node, unit) in self.units.take_due(cx_now) {
             let Some(object) = informer.nodes.get(&node) else { continue };
@@ -142,7 +142,7 @@ impl WorldState {
         known.unwrap_or_else(|| SimRelease::unlisted(&self.shape.version))
     }
 
-    /// Whether a node's kubelet speaks.
+    /// Whether a node's kubelet is reporting.
     pub(super) fn is_up(&self, node: &str) -> bool {
         matches!(self.hosts.get(node), Some(SimHost::Up))
     }
@@ -151,7 +151,7 @@ impl WorldState {
 /// All kubelets, and the control plane's view of them.
 pub(super) struct Kubelets {
     rng: Rng,
-    /// Whether the API is away.
+    /// Whether the API is down.
     api_away: bool,
 }
 
@@ -160,7 +160,7 @@ impl Kubelets {
         Self { rng, api_away: false }
     }
 
-    /// Takes the API away while control-plane nodes reboot, where the shape says so, and brings it back.
+    /// Takes the API down during control-plane reboots, if the shape enables that, and restores it.
     fn follow_api(&mut self, cx: &mut ReconcileContext<'_>) {
         let single = cx.shared.shape.control_plane == 1;
         let takes = single || cx.shared.shape.api_outage_on_master_reboot;
@@ -172,7 +172,7 @@ impl Kubelets {
             SimHost::Up | SimHost::Stranded => false,
         };
         let masters = || cx.informer.masters.iter().filter_map(|node| cx.shared.hosts.get(node));
-        // Without most of its members, etcd answers nobody.
+        // etcd is unavailable without quorum.
         let down = masters().filter(|host| matches!(host, SimHost::Down(outage) if outage.is_off())).count();
         let away = (takes && masters().any(away)) || down * 2 > masters().count() || cx.shared.faults.api_away();
         if away == self.api_away {
@@ -270,7 +270,7 @@ impl Kubelets {
     }
 }
 
-/// Whether a policy of the hosts' network configures the interface of a host's default route, on which `br-ex` can't be made then.
+/// Whether a node network policy configures the host's default-route interface, which prevents creating `br-ex` on it.
 fn is_held_by_policy(cx: &ReconcileContext<'_>, node: &str) -> bool {
     let Some(state) = cx.store.get(&NODENETWORKSTATES, None, node) else { return false };
     let routes = state.pointer("/status/currentState/routes/running").and_then(Value::as_array).into_iter().flatten();
@@ -282,7 +282,7 @@ fn is_held_by_policy(cx: &ReconcileContext<'_>, node: &str) -> bool {
     })
 }
 
-/// Whether a node rebooted for nothing but a machine config that the scenario added.
+/// Whether a node rebooted only for a machine config that the scenario added.
 fn for_added_config(cx: &ReconcileContext<'_>, node: &Value) -> bool {
     let config = |key: &str| cx.store.get(&MACHINECONFIGS, None, annotation(node, &mco(key)));
     let (Some(old), Some(new)) = (config("currentConfig"), config("desiredConfig")) else { return false };
@@ -295,7 +295,7 @@ impl Controller for Kubelets {
     }
 
     fn concerns(&self, change_set: &ChangeSet) -> bool {
-        // Pods that were placed on a node are started by it.
+        // A node starts the pods scheduled on it.
         !change_set.nodes.is_empty()
     }
 
@@ -359,7 +359,7 @@ fn show_ready(cx: &ReconcileContext<'_>, node: &str) {
 
 fn mark_pods(cx: &ReconcileContext<'_>, node: &str, ready: bool) {
     for ((ns, name), pod) in cx.informer.pods_on(node) {
-        // Whether a probe passes is found out by whoever probes.
+        // The prober decides the readiness of probed pods.
         let shows = !ready || (!is_probed(&pod.object) && cx.finds_network(node, &pod.object));
         if shows && !pod.terminating && pod.ready != ready && pod.object["status"]["phase"] == "Running" {
             cx.modify(&PODS, Some(ns), name, |p| mark_ready(p, ready, cx.now));
@@ -367,7 +367,7 @@ fn mark_pods(cx: &ReconcileContext<'_>, node: &str, ready: bool) {
     }
 }
 
-/// Deletes what does not tolerate an unreachable node; the pods stay until their kubelet confirms, or their node is gone.
+/// Deletes pods that do not tolerate an unreachable node. They remain until the kubelet confirms or the node is gone.
 fn evict_all(cx: &ReconcileContext<'_>, node: &str) {
     for ((ns, name), pod) in cx.informer.pods_on(node) {
         let leaves = pod.evictable() && !tolerates_indefinitely(&pod.object);
@@ -377,7 +377,7 @@ fn evict_all(cx: &ReconcileContext<'_>, node: &str) {
     }
 }
 
-/// Whether a pod stays bound to an unreachable node however long it is.
+/// Whether a pod tolerates an unreachable node indefinitely.
 fn tolerates_indefinitely(pod: &Value) -> bool {
     let fits = |given: &Value, wanted: &str| given.is_null() || given == wanted;
     let tolerations = pod["spec"]["tolerations"].as_array().into_iter().flatten();
@@ -396,7 +396,7 @@ fn collect_pods(cx: &ReconcileContext<'_>, node: &str) {
     }
 }
 
-/// Adds a taint that is not there yet.
+/// Adds a taint if it is missing.
 pub(super) fn add_taint(node: &mut Value, key: &str, effect: &str) {
     if !node["spec"]["taints"].is_array() {
         node["spec"]["taints"] = json!([]);
@@ -407,7 +407,7 @@ pub(super) fn add_taint(node: &mut Value, key: &str, effect: &str) {
     }
 }
 
-/// Removes all taints of a key, and the list with the last one.
+/// Removes all taints with a key, and the list if it becomes empty.
 pub(super) fn remove_taints(node: &mut Value, key: &str) {
     let Some(spec) = node["spec"].as_object_mut() else { return };
     let Some(taints) = spec.get_mut("taints").and_then(Value::as_array_mut) else { return };

@@ -1,4 +1,4 @@
-//! Builds the operating system images of pools in image mode, also while their pool is paused.
+//! Builds OS images for pools in image mode, even while they are paused.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +15,9 @@ use crate::world::json::{name, text};
 /// Seconds that a build takes.
 const BUILD_SECONDS: std::ops::Range<u64> = 480..900;
 
-/// The build controller.
 pub(super) struct Images {
     rng: Rng,
-    /// Builds that run: when they end.
+    /// End times of running builds.
     running: BTreeMap<String, DateTime<Utc>>,
 }
 
@@ -63,7 +62,7 @@ impl Controller for Images {
                 _ => {}
             }
         }
-        // Nobody waits for the build of a config that its pool no longer wants.
+        // Drop builds for configs that their pool no longer wants.
         let wanted = |build: &String| configs.iter().any(|config| build.starts_with(&format!("{}-", name(config))));
         self.running.retain(|build, at| wanted(build) && *at > cx.now);
         self.running.values().fold(None, |due, at| earlier(due, Some(*at)))

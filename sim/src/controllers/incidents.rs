@@ -1,4 +1,4 @@
-//! What the rarer scripted faults do to the cluster.
+//! Effects of the less common scripted faults.
 
 use serde_json::{Value, json};
 
@@ -21,10 +21,10 @@ use crate::world::workloads::{SimWorkload, deployment_objects, pod_of, start};
 /// The namespace of the pods that block drains.
 pub(super) const LEGACY: &str = "legacy";
 
-/// The finalizer of a pod that does not end.
+/// The finalizer of a pod stuck terminating.
 const FINALIZER: &str = "example.com/flush-before-exit";
 
-/// Begins a fault.
+/// Starts a fault.
 pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
     match fault {
         WorldFault::NodeOff { node, minutes, .. } => {
@@ -47,7 +47,7 @@ pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::RaftCrashes { node, .. }
         | WorldFault::RaftRejoins { node, .. } => disturb(cx, fault, &node_name(node), true),
         WorldFault::ApiAway { .. } => cx.shared.wake("kubelets"),
-        // The disruptions themselves begin these.
+        // The disruptions controller starts these.
         WorldFault::DrainBlocked { .. }
         | WorldFault::NodeStuck { .. }
         | WorldFault::NodeCordoned { .. }
@@ -68,7 +68,7 @@ pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
     }
 }
 
-/// Ends a fault that lasted its minutes; another actor's work is only done then.
+/// Ends a fault after its duration. Another actor's change happens only at this point.
 pub(super) fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
     if let WorldFault::NodePressure { node, of, .. } = fault {
         set_pressure(cx, &node_name(node), *of, false);
@@ -92,7 +92,7 @@ pub(super) fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
     }
 }
 
-/// Disturbs what runs in a node's pod of ovn-central, or leaves it alone again.
+/// Applies or clears a fault in a node's ovn-central pod.
 fn disturb(cx: &ReconcileContext<'_>, fault: &WorldFault, node: &str, on: bool) {
     let Some(kube_ovn) = &cx.shared.kube_ovn else { return };
     if matches!(fault, WorldFault::RaftCut { .. }) {
@@ -108,7 +108,7 @@ fn disturb(cx: &ReconcileContext<'_>, fault: &WorldFault, node: &str, on: bool) 
     }
 }
 
-/// Whether another actor's moment has come: its node is being drained, or nodes are prepared for another plugin.
+/// Whether another actor should act: its node is draining, or nodes are prepared for another plugin.
 pub(super) fn may_interfere(cx: &ReconcileContext<'_>, fault: &WorldFault) -> bool {
     if matches!(fault, WorldFault::MigrationTakenBack { .. }) {
         return Network::read(cx.store).prepared.is_some();
@@ -183,7 +183,7 @@ fn stuck(node: &str) -> SimWorkload {
 fn delete_machine(cx: &mut ReconcileContext<'_>, node: &str) {
     let machines = cx.store.list(&MACHINES);
     let Some(machine) = machines.iter().find(|m| text(m, "/status/nodeRef/name") == node) else { return };
-    // A machine that somebody deletes already is not the scenario's.
+    // Don't attribute a deletion already in progress to the scenario.
     let untouched = !machine["metadata"]["deletionTimestamp"].is_string();
     match cx.store.delete(&MACHINES, Some(MACHINE_API), name(machine), &Preconditions::default()) {
         Ok(_) if untouched => cx.shared.faults.note_deleted(name(machine)),
@@ -191,7 +191,7 @@ fn delete_machine(cx: &mut ReconcileContext<'_>, node: &str) {
     }
 }
 
-/// Runs a workload of one pod, with these finalizers, on one node and nowhere else; says what the pod is called.
+/// Pins a single-pod workload with these finalizers to a node; returns the pod's name.
 pub(super) fn pin_workload(cx: &ReconcileContext<'_>, workload: &SimWorkload, node: &str, finalizers: &[&str]) -> Option<String> {
     let (mut deployment, mut set) = deployment_objects(workload);
     for object in [&mut deployment, &mut set] {

@@ -1,4 +1,4 @@
-//! Nodes and pods as the controllers see them, kept up to date from the store's changes instead of by searching it.
+//! The controllers' cache of nodes and pods, updated from the store's changes to avoid scans.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,13 +11,13 @@ use crate::store::resources::{NODES, PODS};
 use crate::store::{ChangeKind, ResourceType, Store, StoreChange};
 use crate::world::json::{condition_is, has_annotation, name, namespace, text};
 
-/// Changes that are read from the store at a time.
+/// Number of changes read from the store per batch.
 const BATCH: usize = 1_000;
 
 /// Namespace and name of a pod.
 pub(super) type PodKey = (String, String);
 
-/// A pod, as far as controllers care.
+/// The pod fields that controllers use.
 #[derive(Clone, Debug)]
 pub(super) struct CachedPod {
     pub(super) object: Arc<Value>,
@@ -26,9 +26,9 @@ pub(super) struct CachedPod {
     pub(super) owner: Option<(String, String)>,
     pub(super) ready: bool,
     pub(super) terminating: bool,
-    /// A static pod, which only its node's kubelet can end.
+    /// A static pod, which only its kubelet can stop.
     pub(super) is_static: bool,
-    /// What it asks for.
+    /// Resource requests.
     pub(super) requests: Amount,
 }
 
@@ -52,13 +52,13 @@ impl CachedPod {
     }
 }
 
-/// What changed since the last look.
+/// Changes since the last pass.
 #[derive(Debug, Default)]
 pub(super) struct ChangeSet {
     tables: BTreeMap<(&'static str, &'static str), BTreeSet<PodKey>>,
-    /// Nodes that changed, came or went.
+    /// Nodes added, changed or removed.
     pub(super) nodes: BTreeSet<String>,
-    /// Pods that changed, came or went.
+    /// Pods added, changed or removed.
     pub(super) pods: BTreeSet<PodKey>,
     /// Replica sets whose pods changed: namespace and name.
     pub(super) owners: BTreeSet<PodKey>,
@@ -79,7 +79,6 @@ impl ChangeSet {
         self.tables.entry((r.group, r.plural)).or_default().insert(key(object));
     }
 
-    /// Whether nothing changed.
     pub(super) fn is_empty(&self) -> bool {
         self.tables.is_empty()
     }
@@ -90,9 +89,9 @@ impl ChangeSet {
 pub(super) struct Informer {
     revision: u64,
     pub(super) nodes: BTreeMap<String, Arc<Value>>,
-    /// The same nodes.
+    /// Parsed facts for each node.
     pub(super) facts: BTreeMap<String, NodeFacts>,
-    /// Those of them that are control-plane nodes.
+    /// The control-plane nodes.
     pub(super) masters: BTreeSet<String>,
     pods: BTreeMap<PodKey, CachedPod>,
     by_node: BTreeMap<String, BTreeSet<PodKey>>,
@@ -101,14 +100,14 @@ pub(super) struct Informer {
 }
 
 impl Informer {
-    /// A mirror of what is stored now.
+    /// Caches the store's current contents.
     pub(super) fn new(store: &Store) -> Self {
         let mut informer = Self::default();
         informer.rebuild(store, &mut ChangeSet::default());
         informer
     }
 
-    /// Takes in what changed, and shows each change to `see`.
+    /// Applies pending changes and passes each to `see`.
     pub(super) fn catch_up(&mut self, store: &Store, mut see: impl FnMut(&StoreChange)) -> ChangeSet {
         let mut change_set = ChangeSet::default();
         loop {
@@ -125,12 +124,11 @@ impl Informer {
         }
     }
 
-    /// The pods of a node.
     pub(super) fn pods_on(&self, node: &str) -> impl Iterator<Item = (&PodKey, &CachedPod)> {
         self.pick(self.by_node.get(node))
     }
 
-    /// What runs on a node, added up.
+    /// The total load on a node.
     pub(super) fn load(&self, node: &str) -> NodeLoad {
         self.loads.get(node).copied().unwrap_or_default()
     }
@@ -140,13 +138,11 @@ impl Informer {
         self.pick(self.by_owner.get(owner))
     }
 
-    /// The pods of a namespace.
     pub(super) fn pods_in(&self, namespace: &str) -> impl Iterator<Item = (&PodKey, &CachedPod)> {
         let from = (namespace.to_owned(), String::new());
         self.pods.range(from..).take_while(move |(key, _)| key.0 == namespace)
     }
 
-    /// The pod of this key.
     pub(super) fn pod(&self, key: &PodKey) -> Option<&CachedPod> {
         self.pods.get(key)
     }
@@ -156,7 +152,7 @@ impl Informer {
     }
 
     fn rebuild(&mut self, store: &Store, change_set: &mut ChangeSet) {
-        // The revision is read first: what changes while the lists are read is seen again, and does no harm.
+        // Read the revision first: changes made during listing are replayed, which is harmless.
         *self = Self { revision: store.revision(), ..Self::default() };
         for r in crate::store::resources::ALL {
             for object in store.list(r) {

@@ -1,6 +1,6 @@
-//! Kuryr's controller: gives pods their ports and takes them back, for as long as Kuryr connects the cluster's pods.
+//! Kuryr's controller: allocates and releases pod ports while Kuryr is the network plugin.
 //!
-//! Once another plugin does, nobody takes Kuryr's finalizers off any more, and what has one stays.
+//! After a plugin switch, nothing removes Kuryr's finalizers, so objects that have one remain.
 
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
@@ -17,7 +17,6 @@ use crate::world::json::{name, namespace, text};
 use crate::world::network::Network;
 use crate::world::shape::CniPlugin;
 
-/// Kuryr's controller.
 pub(super) struct Kuryr {
     openstack: OpenStack,
 }
@@ -27,7 +26,7 @@ impl Kuryr {
         Self { openstack }
     }
 
-    /// Gives a pod that came a port, if its namespace has not enough of them already, and takes that of one that goes.
+    /// Allocates a port for a new pod, up to its namespace's limit, or releases a deleted pod's port.
     fn on_pod_changed(&self, cx: &ReconcileContext<'_>, key: &PodKey) {
         match cx.informer.pod(key) {
             Some(pod) if pod.terminating => self.release_pod(cx, key, &pod.object),
@@ -51,7 +50,7 @@ impl Kuryr {
         });
     }
 
-    /// Takes the port of a pod away, in the cluster and in the cloud.
+    /// Deletes a pod's port from the cluster and the cloud.
     fn forget(&self, cx: &ReconcileContext<'_>, key: &PodKey) {
         let Some(port) = cx.store.get(&KURYRPORTS, Some(&key.0), &key.1) else { return };
         let id = text(&port, "/status/vifs/eth0/vif/versioned_object.data/id").to_owned();

@@ -22,13 +22,13 @@ use crate::world::workloads::daemon_pods;
 /// The machine-api controllers.
 pub(super) struct MachineController {
     rng: Rng,
-    /// Machines that go away: when their instance is gone.
+    /// Machines being deleted, and when each instance will be gone.
     leaving: BTreeMap<String, DateTime<Utc>>,
-    /// Machines that come up: when their node joins.
+    /// Machines being provisioned, and when each node joins.
     joining: BTreeMap<String, DateTime<Utc>>,
     /// Machines that a health check deleted.
     remediated: Vec<String>,
-    /// Whether every machine was looked at once.
+    /// Whether the initial sync is done.
     has_looked: bool,
 }
 
@@ -67,12 +67,12 @@ impl Controller for MachineController {
 }
 
 impl MachineController {
-    /// Deletes machines whose node has been unhealthy for too long; returns when the next one will have been.
+    /// Deletes machines whose node has been unhealthy for too long; returns the next deadline.
     fn check_health(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let mut due = None;
         let checks = cx.store.list(&MACHINEHEALTHCHECKS);
         let active = checks.iter().filter(|check| !has_annotation(check, HEALTH_CHECK_PAUSED));
-        // Nobody asks for machines whose nodes are well.
+        // Machines with healthy nodes need no check.
         let any_unwell = cx.informer.facts.values().any(|node| !node.ready);
         for check in active.filter(|_| any_unwell) {
             let machines = cx.store.list(&MACHINES);
@@ -81,7 +81,7 @@ impl MachineController {
             let unhealthy: Vec<(&Value, DateTime<Utc>)> =
                 watched.iter().filter_map(|m| Some((&***m, unhealthy_from(cx, check, m)?))).collect();
             if unhealthy.len() > max_unhealthy(check, watched.len()) {
-                // Too many at once looks like the network; the check waits until a person or time has helped.
+                // Too many at once suggests a network fault. Wait for recovery or a manual fix.
                 continue;
             }
             for (machine, at) in unhealthy {
@@ -95,7 +95,7 @@ impl MachineController {
         due
     }
 
-    /// Notices machines that are being deleted.
+    /// Tracks machines that are being deleted.
     fn follow(&mut self, cx: &mut ReconcileContext<'_>, machine: &Value) {
         let machine_name = name(machine).to_owned();
         if !machine["metadata"]["deletionTimestamp"].is_string() || self.leaving.contains_key(&machine_name) {
@@ -166,7 +166,7 @@ impl MachineController {
         }
     }
 
-    /// Lets the nodes of new machines join, with the config that their pool has rolled out.
+    /// Joins the nodes of new machines, with their pool's rolled-out config.
     fn join(&mut self, cx: &mut ReconcileContext<'_>) {
         let ready: Vec<String> = self.joining.iter().filter(|(_, at)| **at <= cx.now).map(|(m, _)| m.clone()).collect();
         for machine in ready {
@@ -199,7 +199,7 @@ impl MachineController {
     }
 }
 
-/// When a machine counts as unhealthy: now, later, or never as things are.
+/// When a machine counts as unhealthy: now, later, or never in its current state.
 fn unhealthy_from(cx: &ReconcileContext<'_>, check: &Value, machine: &Value) -> Option<DateTime<Utc>> {
     if machine["metadata"]["deletionTimestamp"].is_string() {
         return None;
@@ -225,7 +225,7 @@ fn max_unhealthy(check: &Value, machines: usize) -> usize {
     }
 }
 
-/// Reads a duration as Go writes it: `300s`, `10m`, `1h30m`.
+/// Parses a Go duration: `300s`, `10m`, `1h30m`.
 pub(super) fn duration(text: &str) -> TimeDelta {
     let (mut total, mut number) = (0.0, String::new());
     for c in text.chars() {

@@ -58,22 +58,21 @@ use hosts::SimHost;
 use informer::{ChangeSet, Informer};
 use ledger::Ledger;
 
-/// Passes after which a round of controllers is given up for a second; only a defect makes them chase each other for so long.
+/// After this many passes, controllers pause for a second. Only a bug makes them trigger each other for that long.
 const MAX_PASSES: u32 = 10_000;
 
-/// One controller.
 trait Controller: Send {
-    /// Its name, by which others wake it.
+    /// The name that other controllers wake it by.
     fn name(&self) -> &'static str;
 
-    /// Whether any of the news is for it.
+    /// Whether any of the changes are relevant to it.
     fn concerns(&self, change_set: &ChangeSet) -> bool;
 
-    /// Brings the cluster nearer to what it should be; returns when to look again though nothing changes.
+    /// Moves the cluster toward the desired state; returns when to requeue if nothing changes.
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>>;
 }
 
-/// What a controller works with.
+/// A controller's context.
 struct ReconcileContext<'a> {
     store: &'a Store,
     informer: &'a Informer,
@@ -82,33 +81,33 @@ struct ReconcileContext<'a> {
     now: DateTime<Utc>,
 }
 
-/// What controllers know beside the stored objects: the hardware, the faults, the update service.
+/// Controller state outside the store: hardware, faults and the update service.
 struct WorldState {
     api: ApiService,
     shape: ClusterShape,
     /// OVN's databases, on a cluster with Kube-OVN.
     kube_ovn: Option<KubeOvn>,
     graph: SimGraph,
-    /// How often the update service changed what it says.
+    /// Number of changes to the update graph.
     graph_changes: usize,
-    /// The same graph, where the update service reads it.
+    /// The update service's copy of the graph.
     published: Arc<Mutex<SimGraph>>,
     faults: FaultSchedule,
-    /// The certificates that kubelets know their clients by.
+    /// The kubelets' client CA bundle.
     client_ca: ClientCa,
     hosts: BTreeMap<String, SimHost>,
-    /// The plugin that the pods of each node talk over since its last boot.
+    /// The plugin that each node's pods have used since its last boot.
     plugins: BTreeMap<String, CniPlugin>,
     /// Whether OpenShift SDN and OVN-Kubernetes are both deployed and connected, as in a live migration.
     both_plugins: bool,
-    /// Nodes whose pods are scripted to find no network until their next boot.
+    /// Nodes whose pods are scripted to have no network until the next boot.
     stranded: BTreeSet<String>,
-    /// What the nodes' systemd was told.
+    /// The nodes' systemd units.
     units: Arc<Units>,
     ledger: Arc<Mutex<Ledger>>,
     started: DateTime<Utc>,
     accepted: Vec<DateTime<Utc>>,
-    /// When the network's plugin was exchanged for another.
+    /// When the network plugin was switched.
     switched: Option<DateTime<Utc>>,
     wake: BTreeSet<&'static str>,
 }
@@ -118,7 +117,7 @@ impl WorldState {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes what the update service says.
+    /// Changes the published update graph.
     fn republish(&mut self, change: impl Fn(&mut SimGraph)) {
         change(&mut self.graph);
         change(&mut self.published.lock().unwrap_or_else(PoisonError::into_inner));
@@ -126,14 +125,14 @@ impl WorldState {
         self.wake("cvo");
     }
 
-    /// Lets a controller run in the next pass.
+    /// Schedules a controller for the next pass.
     fn wake(&mut self, controller: &'static str) {
         self.wake.insert(controller);
     }
 }
 
 impl ReconcileContext<'_> {
-    /// Changes an object; an object that is gone needs no change.
+    /// Modifies an object if it still exists.
     fn modify(&self, r: &ResourceType, ns: Option<&str>, name: &str, f: impl FnOnce(&mut Value)) -> Option<Arc<Value>> {
         match self.store.modify(r, ns, name, f) {
             Ok(object) => Some(object),
@@ -144,7 +143,7 @@ impl ReconcileContext<'_> {
         }
     }
 
-    /// Creates an object; one that is there already is left alone.
+    /// Creates an object unless it already exists.
     fn create(&self, r: &ResourceType, object: Value) -> Option<Arc<Value>> {
         match self.store.create(r, object) {
             Ok(object) => Some(object),
@@ -155,7 +154,7 @@ impl ReconcileContext<'_> {
         }
     }
 
-    /// Whether a pod that starts on a node finds its network: not on one that still runs the plugin that was exchanged.
+    /// Whether a pod starting on a node gets a network. False if the node still runs the old plugin.
     fn finds_network(&self, node: &str, pod: &Value) -> bool {
         if self.shared.switched.is_none() || !is_connected(pod) {
             return true;
@@ -170,7 +169,7 @@ impl ReconcileContext<'_> {
     }
 }
 
-/// The earlier of two moments that may never come.
+/// The earlier of two times; `None` means never.
 fn earlier(a: Option<DateTime<Utc>>, b: Option<DateTime<Utc>>) -> Option<DateTime<Utc>> {
     match (a, b) {
         (Some(a), Some(b)) => Some(a.min(b)),
@@ -214,17 +213,17 @@ fn plain(rng: &Rng, kube_ovn: &KubeOvn) -> Vec<Box<dyn Controller>> {
     ]
 }
 
-/// All controllers and what they share.
+/// All controllers and their shared state.
 pub(crate) struct Controllers {
     store: Store,
     informer: Informer,
     shared: WorldState,
     slots: Vec<ControllerSlot>,
-    /// What shall go wrong besides what was scripted from the start.
+    /// Faults injected in addition to the initial script.
     more_faults: mpsc::UnboundedReceiver<WorldFault>,
 }
 
-/// The bundle as the cluster was built with it.
+/// The cluster's initial CA bundle.
 fn client_ca(store: &Store, shape: &ClusterShape) -> ClientCa {
     let built = store.get(&NAMESPACES, None, "kube-system").and_then(|ns| time(&ns, "/metadata/creationTimestamp"));
     let installed = built.unwrap_or_else(|| store.clock().now() - CLUSTER_AGE);
@@ -237,7 +236,7 @@ struct ControllerSlot {
 }
 
 impl Controllers {
-    /// The controllers of a cluster whose objects are stored already.
+    /// Creates the controllers for an already populated store.
     pub(crate) fn new(
         api: ApiService,
         shape: ClusterShape,
@@ -259,7 +258,7 @@ impl Controllers {
             all.push(Box::new(kuryr::Kuryr::new(openstack.clone())));
             all.push(Box::new(cloud_controller::CloudController::new(openstack.clone())));
         }
-        // Everybody looks once at the start.
+        // Every controller runs once at startup.
         let slots = all.into_iter().map(|controller| ControllerSlot { controller, due: Some(started) }).collect();
         let informer = Informer::new(&store);
         let faults = FaultSchedule::new(faults);
@@ -288,7 +287,7 @@ impl Controllers {
         Self { store, informer, shared, slots, more_faults }
     }
 
-    /// Runs for ever.
+    /// Runs indefinitely.
     pub(crate) async fn run(mut self) {
         let mut changes = self.store.changes();
         let clock = self.store.clock().clone();
@@ -314,7 +313,7 @@ impl Controllers {
         }
     }
 
-    /// Lets controllers react to each other until none has anything to do now; returns when the next one has.
+    /// Runs controllers until all are idle; returns when the next one is due.
     fn settle(&mut self) -> Option<DateTime<Utc>> {
         let mut change_set = self.catch_up();
         for _ in 0..MAX_PASSES {

@@ -1,4 +1,4 @@
-//! Namespaces that are being deleted: they stay for as long as something in them does, and say what.
+//! Terminating namespaces: they remain until empty, and report what is left.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,6 @@ use crate::store::Store;
 use crate::store::resources::{self, NAMESPACES};
 use crate::world::json::{ConditionValue, set_condition};
 
-/// The namespace controller.
 #[derive(Default)]
 pub(super) struct Namespaces {
     terminating: BTreeSet<String>,
@@ -46,7 +45,7 @@ impl Controller for Namespaces {
     }
 }
 
-/// How many objects are left in a namespace, by resource and by what keeps them.
+/// Counts of a namespace's remaining objects, by resource and by finalizer.
 #[derive(Default)]
 struct RemainingContent {
     objects: BTreeMap<String, usize>,
@@ -68,7 +67,7 @@ impl RemainingContent {
         left
     }
 
-    /// Writes it into the namespace; one in which nothing is left goes with this write.
+    /// Writes the counts to the namespace. This write removes an empty namespace.
     fn write_status(&self, ns: &mut Value, now: DateTime<Utc>) {
         if self.objects.is_empty() {
             ns["spec"]["finalizers"] = json!([]);

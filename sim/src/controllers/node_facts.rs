@@ -1,11 +1,11 @@
-//! What controllers ask of every node again and again: read once for each change of a node, not for each question.
+//! Frequently used node properties, parsed once per node change instead of on every use.
 
 use serde_json::Value;
 
 use crate::world::json::{annotation, cordoned, label, name, node_ready, text};
 use crate::world::pools::mco;
 
-/// A node, as far as it is counted, compared and sorted.
+/// The fields used to count, compare and sort nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a question about the node by itself")]
 pub(super) struct NodeFacts {
@@ -18,9 +18,9 @@ pub(super) struct NodeFacts {
     pub(super) is_arbiter: bool,
     pub(super) ready: bool,
     pub(super) cordoned: bool,
-    /// Whether its machine-config daemon has nothing to do.
+    /// Whether its machine-config daemon is idle.
     pub(super) done: bool,
-    /// What its machine-config daemon reports, if it is degraded.
+    /// The machine-config daemon's error, if degraded.
     pub(super) failure: Option<String>,
     pub(super) current_config: String,
     pub(super) desired_config: String,
@@ -51,7 +51,7 @@ impl NodeFacts {
         }
     }
 
-    /// Whether it takes pods, and nothing is done to it.
+    /// Whether it is schedulable and not being updated.
     pub(super) fn is_available(&self) -> bool {
         self.ready && !self.cordoned && self.done
     }

@@ -1,4 +1,4 @@
-//! NodeHealthChecks: nodes that stay unhealthy are rebooted, unless somebody asked for a pause.
+//! NodeHealthChecks: reboot nodes that stay unhealthy, unless a pause is requested.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,19 +32,19 @@ impl RemediationController {
     }
 }
 
-/// What a version of the operator looks at before it remediates.
+/// The checks that an operator version makes before remediating.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RemediationPolicy {
     /// Nothing: before 0.2.
     None,
     /// Whether the control plane is being updated, and whether MachineHealthChecks watch the same nodes.
     ControlPlane,
-    /// That, and whether an unhealthy node is on its way to another config: since 0.10.
+    /// Since 0.10: also whether an unhealthy node is switching configs.
     Nodes,
 }
 
 impl RemediationPolicy {
-    /// That of the installed operator; of one before 0.10 if none is known.
+    /// The installed operator's checks; assumes pre-0.10 if unknown.
     fn installed(cx: &ReconcileContext<'_>) -> Self {
         let operators = cx.store.list(&CLUSTERSERVICEVERSIONS);
         let version = operators.iter().find_map(|csv| name(csv).strip_prefix("node-healthcheck-operator.v"));
@@ -65,7 +65,7 @@ impl RemediationPolicy {
         (self != Self::None && updating) || (self == Self::Nodes && unhealthy.iter().any(|node| moves(&node)))
     }
 
-    /// Whether MachineHealthChecks disable the operator: any but the one for machines that the cloud takes back.
+    /// Whether a MachineHealthCheck disables the operator. All do, except the one for machines the cloud reclaims.
     fn yields(self, cx: &ReconcileContext<'_>) -> bool {
         let checks = cx.store.list(&MACHINEHEALTHCHECKS);
         let of_cloud = |check: &Value| {
@@ -100,7 +100,7 @@ impl Controller for RemediationController {
 }
 
 impl RemediationController {
-    /// Remediates what a check finds unhealthy for long enough; returns when to look again.
+    /// Remediates nodes that have been unhealthy long enough; returns the next reconcile time.
     fn follow(&mut self, cx: &mut ReconcileContext<'_>, check: &Value) -> Option<DateTime<Utc>> {
         let watched: Vec<(String, Arc<Value>)> = cx
             .informer
@@ -166,7 +166,7 @@ impl RemediationController {
     }
 }
 
-/// Says that MachineHealthChecks watch the nodes instead.
+/// Reports that MachineHealthChecks watch the nodes instead.
 fn disable(cx: &ReconcileContext<'_>, check: &Value) {
     let message = "Custom MachineHealthCheck(s) detected, disabling NodeHealthCheck to avoid conflicts";
     cx.modify(&NODEHEALTHCHECKS, None, name(check), |c| {
@@ -176,7 +176,7 @@ fn disable(cx: &ReconcileContext<'_>, check: &Value) {
     });
 }
 
-/// When a node counts as unhealthy; none as long as no condition says so.
+/// When a node counts as unhealthy; `None` while no condition matches.
 fn unhealthy_from(check: &Value, node: &Value) -> Option<DateTime<Utc>> {
     let rules = check["spec"]["unhealthyConditions"].as_array()?;
     let matching = rules.iter().filter_map(|rule| {

@@ -21,7 +21,7 @@ use crate::world::workloads::{is_probed, mark_ready, pod_of, start_on};
 /// Deployments, replica sets and the scheduler in one.
 pub(super) struct ReplicaSetController {
     rng: Rng,
-    /// Pods that were placed on a node: when they are ready.
+    /// When each scheduled pod becomes ready.
     starting: BTreeMap<PodKey, DateTime<Utc>>,
     /// Pods for which no node was found.
     unplaced: BTreeSet<PodKey>,
@@ -67,7 +67,7 @@ impl Controller for ReplicaSetController {
         for key in &cx.change_set.pods {
             self.on_pod_changed(cx, key);
         }
-        // What changed may have made room.
+        // The change may have freed capacity.
         if !cx.change_set.nodes.is_empty() || !cx.change_set.pods.is_empty() {
             for key in self.unplaced.clone() {
                 self.place(cx, &key);
@@ -99,7 +99,7 @@ impl ReplicaSetController {
         report(cx, &object, alive.len().max(wanted), ready);
     }
 
-    /// Looks at a pod that changed: places it when it is new, forgets it when it is gone.
+    /// Handles a pod change: schedules a new pod, drops a deleted one.
     fn on_pod_changed(&mut self, cx: &ReconcileContext<'_>, key: &PodKey) {
         match cx.informer.pod(key) {
             None => {
@@ -108,7 +108,7 @@ impl ReplicaSetController {
             }
             Some(pod) if pod.terminating || pod.object["status"]["phase"] != "Pending" => {}
             Some(pod) if pod.node.is_empty() => self.place(cx, key),
-            // Daemon sets' pods are made for their node.
+            // DaemonSet pods already have a node.
             Some(_) if !self.starting.contains_key(key) => {
                 self.starting.insert(key.clone(), cx.in_seconds(self.rng.range(6..20)));
             }
@@ -212,7 +212,7 @@ fn report(cx: &ReconcileContext<'_>, set: &Value, total: usize, ready: usize) {
     cx.modify(&REPLICASETS, ns, name(set), counts);
 }
 
-/// The pods that a set gives up first: those that do not run, are not ready, cost least to delete, share their node, or are newest.
+/// The pods to delete first: not running, not ready, lowest deletion cost, sharing a node, or newest.
 fn surplus(alive: &[(&PodKey, &CachedPod)], wanted: usize) -> Vec<PodKey> {
     let together = |pod: &CachedPod| alive.iter().filter(|(_, other)| other.node == pod.node).count();
     let rank = |key: &PodKey, pod: &CachedPod| {

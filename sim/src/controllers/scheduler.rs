@@ -1,4 +1,4 @@
-//! The scheduler: which node takes a pod, and why none does.
+//! The scheduler: picks a node for a pod, or explains why none fits.
 
 use serde_json::Value;
 
@@ -10,7 +10,7 @@ use crate::store::resources::{PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES};
 use crate::world::json::{cordoned, node_ready, selects, text};
 use crate::world::placement::selects_node;
 
-/// Why nodes do not take a pod, and how many for each reason.
+/// Counts of nodes that reject a pod, by reason.
 #[derive(Default)]
 struct FitErrors {
     selector: usize,
@@ -40,22 +40,21 @@ impl FitErrors {
     }
 }
 
-/// The scheduler, with the pods that it placed and that the mirror does not show on their nodes yet.
+/// The scheduler, with placements that the cache does not show yet.
 #[derive(Debug, Default)]
 pub(super) struct Scheduler {
     placed: Vec<(String, CachedPod)>,
 }
 
 impl Scheduler {
-    /// Forgets what it placed; the mirror has caught up.
+    /// Clears placements once the cache has caught up.
     pub(super) fn caught_up(&mut self) {
         self.placed.clear();
     }
 
-    /// The node for a pod: one that takes it, with the fewest pods of the same owner, then of all; or why there is none.
+    /// Picks the eligible node with the fewest pods of the same owner, then overall; or explains why none fits.
     ///
-    /// A real scheduler knows nothing of `NODE_IPS`. This one takes the worst case, so that no test passes by luck: a pod of
-    /// ovn-central goes to a node that is not a member whenever one takes it.
+    /// A real scheduler ignores `NODE_IPS`. This one picks the worst case, so that no test passes by luck: an ovn-central pod goes to a non-member node whenever one fits.
     pub(super) fn choose(&mut self, cx: &ReconcileContext<'_>, ns: &str, pod: &CachedPod) -> Result<String, String> {
         let home = volume_home(cx, ns, &pod.object);
         let siblings = self.siblings(cx, ns, pod);
@@ -66,7 +65,7 @@ impl Scheduler {
             let load = self.load(cx, name);
             let runs = !(central && crashes_on(&pod.object, node));
             let rank = (runs, siblings.iter().filter(|n| *n == name).count(), load.pods);
-            // Why a node refuses is told only where all do.
+            // Reasons are reported only if every node rejects the pod.
             if best.is_some_and(|(least, _)| rank >= least) {
                 continue;
             }
@@ -80,7 +79,7 @@ impl Scheduler {
         Ok(node)
     }
 
-    /// Whether a node has a pod that this one must not be beside, even one that is about to go.
+    /// Whether anti-affinity keeps the pod off a node. Terminating pods count too.
     fn keeps_away(&self, cx: &ReconcileContext<'_>, ns: &str, node: &str, pod: &CachedPod) -> bool {
         let rules = pod.object.pointer("/spec/affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution");
         let Some(rules) = rules.and_then(Value::as_array) else { return false };
@@ -92,7 +91,7 @@ impl Scheduler {
         })
     }
 
-    /// The nodes of the pods that share the pod's owner, one for each.
+    /// The node of each pod with the same owner.
     fn siblings(&self, cx: &ReconcileContext<'_>, ns: &str, pod: &CachedPod) -> Vec<String> {
         let Some((_, owner)) = &pod.owner else { return vec![] };
         let owner = (ns.to_owned(), owner.clone());
@@ -110,7 +109,7 @@ impl Scheduler {
     }
 }
 
-/// Whether a node that bears this load takes a pod; counts the reason when it doesn't.
+/// Whether a pod fits on a node with this load; counts the reason if not.
 fn takes(
     (name, node): (&str, &Value),
     load: NodeLoad,
@@ -154,10 +153,10 @@ fn tolerates_cordon(pod: &Value) -> bool {
     })
 }
 
-/// Whether a node's labels and taints let a pod in.
+/// Whether a node's labels and taints admit a pod.
 pub(super) fn admits(node: &Value, pod: &Value) -> bool {
     let selected = selects_node(&pod["spec"], node);
-    // A cordon and a silent kubelet are looked at on their own.
+    // Cordons and unresponsive kubelets are checked separately.
     let of_node = |taint: &&Value| !text(taint, "/key").starts_with("node.kubernetes.io/");
     let tolerated = |taint: &Value| {
         pod["spec"]["tolerations"]
@@ -167,7 +166,7 @@ pub(super) fn admits(node: &Value, pod: &Value) -> bool {
     selected && node["spec"]["taints"].as_array().is_none_or(|taints| taints.iter().filter(of_node).all(tolerated))
 }
 
-/// The one node that a pod's local volume lies on.
+/// The node that holds a pod's local volume.
 fn volume_home(cx: &ReconcileContext<'_>, ns: &str, pod: &Value) -> Option<String> {
     let volumes = pod["spec"]["volumes"].as_array()?;
     volumes.iter().find_map(|v| {

@@ -1,4 +1,4 @@
-//! `KubeVirt`: machines whose pod was to be evicted move to another node while they run.
+//! `KubeVirt`: evicting a VM's pod live-migrates the VM to another node.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use crate::store::resources::{PODS, VIRTUALMACHINEINSTANCEMIGRATIONS, VIRTUALMAC
 use crate::world::json::{annotation, name, namespace, text};
 use crate::world::virtual_machines::{DOMAIN, launcher};
 
-/// Seconds that copying a machine's memory takes.
+/// Seconds to copy a VM's memory.
 const COPY_SECONDS: std::ops::Range<u64> = 30..180;
 
 /// The evacuation and migration controllers.
 pub(super) struct VirtualMachines {
     rng: Rng,
-    /// Machines that move, by namespace and name.
+    /// Migrating VMs, by namespace and name.
     moving: BTreeMap<PodKey, VmMigration>,
 }
 
@@ -28,7 +28,7 @@ struct VmMigration {
     name: String,
     source: PodKey,
     target: PodKey,
-    /// When the memory is copied; none before the target runs.
+    /// When the memory copy ends; `None` until the target runs.
     copied: Option<DateTime<Utc>>,
 }
 
@@ -80,7 +80,7 @@ impl VirtualMachines {
         self.moving.insert(key, VmMigration { name: migration, source: source.clone(), target, copied: None });
     }
 
-    /// Moves a migration on; says whether it is over.
+    /// Advances a migration; returns whether it is over.
     fn follow(&mut self, cx: &ReconcileContext<'_>, key: &PodKey) -> bool {
         let Some(migration) = self.moving.get_mut(key) else { return true };
         let Some(target) = cx.informer.pod(&migration.target) else {

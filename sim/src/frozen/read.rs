@@ -1,4 +1,4 @@
-//! Reading a file of objects, and naming the line at fault.
+//! Parses a file of objects, with line numbers in errors.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -20,14 +20,14 @@ use crate::world::snapshot::{self, MAX_BYTES};
 const WRITE_IT: &str = "write it with `oc get … -o yaml > FILE` or `windlass snapshot > FILE`";
 const CORRECT_IT: &str = "correct or remove that object; nothing was served";
 
-/// Where an object stands: the document, and its place in the list that the document is.
+/// An object's position: its document, and its index if that is a list.
 #[derive(Clone, Copy)]
 struct DocumentPosition {
     document: usize,
     item: Option<usize>,
 }
 
-/// What is wrong, and where.
+/// An error and its location.
 struct DocumentError {
     at: Option<DocumentPosition>,
     message: String,
@@ -53,7 +53,7 @@ pub(super) fn read(path: &Path) -> Result<FrozenCluster, FrozenError> {
 fn read_text(path: &Path) -> Result<String, DocumentError> {
     let unreadable = |error: std::io::Error| DocumentError::new(error.to_string(), "check the path");
     let mut bytes = Vec::new();
-    // A pipe says nothing of its length, and a device may have no end.
+    // A pipe has no known length, and a device may never end.
     File::open(path).map_err(unreadable)?.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(unreadable)?;
     if bytes.len() as u64 > MAX_BYTES {
         return Err(DocumentError::new(
@@ -89,7 +89,7 @@ fn cluster(text: &str) -> Result<FrozenCluster, DocumentError> {
 }
 
 fn documents(text: &str) -> Result<Vec<Value>, DocumentError> {
-    // The first line of an error says where; what follows is the text around it.
+    // An error's first line has the location; the rest is context.
     let first_line = |error: String| DocumentError::new(error.lines().next().unwrap_or_default(), WRITE_IT);
     if text.trim_start().starts_with('{') {
         let documents = serde_json::Deserializer::from_str(text).into_iter();
@@ -98,7 +98,7 @@ fn documents(text: &str) -> Result<Vec<Value>, DocumentError> {
     serde_saphyr::from_multiple_with_options(text, snapshot::yaml_options()).map_err(|error| first_line(error.to_string()))
 }
 
-/// The objects of a document: itself, or those of the list or the snapshot that it is.
+/// The objects in a document: a single object, a list or a snapshot.
 fn entries(document: usize, mut content: Value) -> Result<Vec<(DocumentPosition, Value)>, DocumentError> {
     let whole = DocumentPosition { document, item: None };
     let listed = |items: Vec<Value>| {
@@ -112,7 +112,7 @@ fn entries(document: usize, mut content: Value) -> Result<Vec<(DocumentPosition,
     let (kind, version) = (text(&content, "/kind").to_owned(), content["apiVersion"].clone());
     match (kind.strip_suffix("List"), content.get_mut("items").map(Value::take)) {
         (Some(kind), Some(Value::Array(mut items))) => {
-            // The entries of a list of one kind leave out what the list says.
+            // Items of a typed list omit the type fields.
             for item in items.iter_mut().filter(|item| !kind.is_empty() && item.is_object() && item["kind"].is_null()) {
                 (item["kind"], item["apiVersion"]) = (kind.into(), version.clone());
             }
@@ -123,7 +123,7 @@ fn entries(document: usize, mut content: Value) -> Result<Vec<(DocumentPosition,
     }
 }
 
-/// The type under which an object is served; none if the simulated server does not have it.
+/// An object's resource type; `None` if the simulated server does not support it.
 fn resource(place: DocumentPosition, object: &Value) -> Result<Option<&'static ResourceType>, DocumentError> {
     for field in ["apiVersion", "kind"] {
         if text(object, &format!("/{field}")).is_empty() {
@@ -166,7 +166,7 @@ struct Lists {
     objects: Option<Vec<Spanned<IgnoredAny>>>,
 }
 
-/// The line in which an object begins. Only asked for when something is wrong with it, since it reads the text again.
+/// The line an object starts on. Parses the text again, so it is only used for errors.
 fn line(text: &str, place: DocumentPosition) -> Option<u64> {
     let Some(item) = place.item else {
         let documents: Vec<Spanned<IgnoredAny>> =

@@ -1,4 +1,4 @@
-//! Hazards of ovn-central's rafts: F50 to F61.
+//! Raft hazards of ovn-central: F50 to F61.
 
 use super::{Hazard, as_usual, no_faults, of};
 use crate::kube_ovn::KubeOvnShape;
@@ -71,12 +71,11 @@ pub(super) const ALL: &[Hazard] = &[
     },
 ];
 
-/// The shape's Kube-OVN.
 fn kube_ovn(shape: &mut ClusterShape) -> &mut KubeOvnShape {
     shape.kube_ovn.get_or_insert_default()
 }
 
-/// A Kube-OVN cluster on which nothing is wrong from the start.
+/// A Kube-OVN cluster that starts healthy.
 fn plain(shape: &mut ClusterShape) {
     as_usual(shape);
     kube_ovn(shape);
@@ -86,7 +85,7 @@ fn member(number: usize) -> String {
     format!("control-plane/{number}")
 }
 
-/// A rehearsal begins five minutes after its cluster.
+/// A rehearsal starts five minutes after its cluster.
 fn after(after_minutes: f64) -> When {
     When { after_minutes, ..When::default() }
 }

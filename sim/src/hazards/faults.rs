@@ -1,4 +1,4 @@
-//! What `--faults` asks for: hazards by number, built-in scenarios and files, in any mixture.
+//! The `--faults` option: any mix of hazard numbers, built-in scenarios and files.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use super::{Hazard, KUBE_OVN, KUBE_OVN_UNSEEN, NETWORK, UNSEEN, all, numbered};
 use crate::scenario::{Scenario, ScenarioError};
 use crate::world::shape::ClusterShape;
 
-/// Everything that is asked for at once.
+/// All requested faults.
 #[derive(Clone, Debug, Default)]
 pub struct Faults {
     hazards: Vec<&'static Hazard>,
@@ -15,10 +15,10 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// Reads `F1,F7,harsh` or the name of a file; every part may be any of them.
+    /// Parses `F1,F7,harsh` or a file name; each part may be of any kind.
     pub fn read(text: &str) -> Result<Self, ScenarioError> {
         let mut faults = Self::default();
-        // A file whose name has a comma in it is meant as it stands.
+        // Don't split a file name that contains a comma.
         let parts = if Path::new(text).exists() { vec![text] } else { text.split(',').map(str::trim).collect() };
         for part in parts.into_iter().filter(|part| !part.is_empty()) {
             if let Some(number) = hazard_number(part) {
@@ -32,22 +32,22 @@ impl Faults {
         Ok(faults)
     }
 
-    /// Whether anything is to go wrong.
+    /// Whether no faults were requested.
     pub fn is_empty(&self) -> bool {
         let quiet = |s: &Scenario| s.api.is_empty() && s.world.is_empty();
         self.hazards.is_empty() && self.built_in.iter().chain(&self.files).all(quiet)
     }
 
-    /// Puts into a shape what is wrong from the start.
+    /// Applies the initial faults to a shape.
     pub fn apply(&self, shape: &mut ClusterShape) {
         for hazard in &self.hazards {
             (hazard.apply)(shape);
         }
     }
 
-    /// What goes wrong later on a cluster of this shape, every node by its own name.
+    /// The runtime faults for a cluster of this shape, with node names resolved.
     ///
-    /// A hazard or a file that names what the cluster does not have is refused; a built-in scenario leaves that out.
+    /// A hazard or file that references something the cluster lacks is rejected; a built-in scenario skips that fault.
     pub fn scenario(&self, shape: &ClusterShape) -> Result<Scenario, ScenarioError> {
         let mut parts: Vec<Scenario> = self.built_in.iter().map(|scenario| scenario.clone().fitted(shape)).collect();
         let strict = self.hazards.iter().map(|hazard| (hazard.scenario)()).chain(self.files.iter().cloned());

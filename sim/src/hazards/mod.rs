@@ -1,4 +1,4 @@
-//! The known failure modes of node rollouts and updates by their number: a cluster shape or a scenario that shows each.
+//! Known failure modes of node rollouts and updates, by number. A cluster shape or scenario reproduces each.
 
 mod central;
 mod faults;
@@ -13,23 +13,23 @@ use serde_json::{Value, json};
 use crate::scenario::{Scenario, When, WorldFault};
 use crate::world::shape::ClusterShape;
 
-/// One failure mode, as a simulated cluster shows it.
+/// One failure mode, reproduced in a simulated cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct Hazard {
-    /// Its number: 7 of F7.
+    /// 7 for F7.
     pub number: u8,
-    /// What is wrong, in a line.
+    /// One-line description.
     pub title: &'static str,
-    /// What of it is there from the start.
+    /// Sets up the initial state.
     pub apply: fn(&mut ClusterShape),
-    /// What of it happens later.
+    /// The faults that occur later.
     pub scenario: fn() -> Scenario,
 }
 
-/// All of them that a preflight or a watchdog can see, by number.
+/// All hazards that a preflight or watchdog can detect, by number.
 pub const ALL: &[&[Hazard]] = &[nodes::ALL, updates::ALL];
 
-/// The other numbers, each with the reason why neither a preflight nor a watchdog can see it.
+/// The remaining numbers, each with why no preflight or watchdog can detect it.
 pub const UNSEEN: [(u8, &str); 4] = [
     (16, "a tool that drains the node it runs on: windlass does not run in the cluster that it updates"),
     (17, "an update job that is lost with its state: windlass has no such job, and records every step before it starts"),
@@ -37,13 +37,13 @@ pub const UNSEEN: [(u8, &str); 4] = [
     (34, "an alert that the tool itself triggers: alerts need a configured Prometheus, and a default cluster has none"),
 ];
 
-/// Those of a Kube-OVN cluster, by number; each makes the cluster one.
+/// Kube-OVN hazards, by number. Each switches the cluster to Kube-OVN.
 pub const KUBE_OVN: &[Hazard] = central::ALL;
 
-/// Those of the network's migrations that are shown, by number; each makes the cluster one with OpenShift SDN.
+/// Simulated network migration hazards, by number. Each switches the cluster to OpenShift SDN.
 pub const NETWORK: &[Hazard] = network::ALL;
 
-/// The other numbers of Kube-OVN's, each with the reason why it is not shown.
+/// The remaining Kube-OVN numbers, each with why it is not simulated.
 pub const KUBE_OVN_UNSEEN: [(u8, &str); 2] = [
     (
         59,
@@ -53,40 +53,38 @@ pub const KUBE_OVN_UNSEEN: [(u8, &str); 2] = [
     (60, "a restored database that is not the one that was lost: windlass does not restore databases, it only keeps copies"),
 ];
 
-/// The hazards of node rollouts and updates in the order of their numbers.
+/// Node rollout and update hazards, in numeric order.
 pub fn all() -> impl Iterator<Item = &'static Hazard> {
     ALL.iter().copied().flatten()
 }
 
-/// The hazard of this number.
 pub fn numbered(number: u8) -> Option<&'static Hazard> {
     all().chain(NETWORK).chain(KUBE_OVN).find(|hazard| hazard.number == number)
 }
 
-/// Nothing is wrong from the start.
+/// No initial faults.
 fn as_usual(_: &mut ClusterShape) {}
 
-/// Nothing happens later.
+/// No runtime faults.
 fn no_faults() -> Scenario {
     Scenario::calm()
 }
 
-/// A scenario of these faults.
 fn of(number: u8, world: Vec<WorldFault>) -> Scenario {
     Scenario { name: format!("F{number}"), world, ..Scenario::default() }
 }
 
-/// So many minutes after the nth accepted update.
+/// This many minutes after the nth accepted update.
 fn on(update: u32, after_minutes: f64) -> When {
     When { update: Some(update), after_minutes, ..When::default() }
 }
 
-/// Adds to an object of the shape, or adds the object.
+/// Merges into an object of the shape, or adds the object.
 fn overlay(shape: &mut ClusterShape, object: Value) {
     shape.objects.push(object);
 }
 
-/// Adds to a node.
+/// Merges fields into a node.
 fn overlay_node(shape: &mut ClusterShape, name: &str, mut fields: Value) {
     // The last node of a pool is the one that a rollout would reach last.
     let name = shape.node_named(name).unwrap_or_else(|| name.replacen('/', "-", 1));

@@ -1,4 +1,4 @@
-//! Hazards of the network's migrations: F36 to F49.
+//! Network migration hazards: F36 to F49.
 
 use serde_json::json;
 
@@ -80,7 +80,7 @@ pub(super) const ALL: &[Hazard] = &[
     Hazard { number: 49, title: "the cluster has more than 150 nodes", apply: many_nodes, scenario: no_faults },
 ];
 
-/// So many minutes after the plugin was exchanged.
+/// This many minutes after the plugin switch.
 fn after_switch(after_minutes: f64) -> When {
     When { switched: true, after_minutes, ..When::default() }
 }

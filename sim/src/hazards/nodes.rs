@@ -95,7 +95,7 @@ pub(super) const ALL: &[Hazard] = &[
         apply: as_usual,
         scenario: || {
             let node = || "worker/1".to_owned();
-            // A health check that nobody paused does so once the node has been silent for its minutes.
+            // An unpaused health check does this once the node has been unresponsive past its timeout.
             of(
                 14,
                 vec![
@@ -117,7 +117,7 @@ pub(super) const ALL: &[Hazard] = &[
         apply: as_usual,
         scenario: || {
             let node = || "worker/0".to_owned();
-            // The drain must last for the meddling to be seen.
+            // The drain must last long enough for the interference to show.
             of(
                 18,
                 vec![

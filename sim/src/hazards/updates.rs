@@ -1,4 +1,4 @@
-//! Hazards of the cluster's version and of its operators: F19 to F35.
+//! Cluster version and operator hazards: F19 to F35.
 
 use serde_json::json;
 

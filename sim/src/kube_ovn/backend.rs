@@ -1,4 +1,4 @@
-//! What runs in a pod of ovn-central: two database servers and what their start script decides.
+//! The processes in an ovn-central pod: two database servers and their start script.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -17,7 +17,7 @@ pub enum OvnDb {
 }
 
 impl OvnDb {
-    /// Both, in the order in which the start script takes them.
+    /// In the start script's order.
     pub const BOTH: [Self; 2] = [Self::Northbound, Self::Southbound];
 
     /// The schema's name: `OVN_Northbound`.
@@ -28,7 +28,7 @@ impl OvnDb {
         }
     }
 
-    /// The name of its files and sockets, without their endings: `ovnnb_db`.
+    /// Base name of its files and sockets: `ovnnb_db`.
     pub fn stem(self) -> &'static str {
         match self {
             Self::Northbound => "ovnnb_db",
@@ -36,7 +36,6 @@ impl OvnDb {
         }
     }
 
-    /// Where clients are served.
     pub fn client_port(self) -> u16 {
         match self {
             Self::Northbound => 6641,
@@ -44,7 +43,6 @@ impl OvnDb {
         }
     }
 
-    /// Where members talk to each other.
     pub fn raft_port(self) -> u16 {
         match self {
             Self::Northbound => 6643,
@@ -53,52 +51,50 @@ impl OvnDb {
     }
 }
 
-/// How a pod of ovn-central is started.
+/// Start parameters of an ovn-central pod.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Member {
-    /// The pod's name; unique for ever.
+    /// The pod's name; never reused.
     pub pod: String,
-    /// The node it is on.
     pub node: String,
     /// The node's address, where the servers listen.
     pub address: Ipv4Addr,
     /// `NODE_IPS` of its environment, in order.
     pub node_ips: Vec<Ipv4Addr>,
-    /// The node's database directory on the disk of this machine; made by the start script if it is not there.
+    /// Local path of the node's database directory. The start script creates it if missing.
     pub directory: PathBuf,
     /// Kube-OVN's version: `1.13.2`.
     pub version: String,
 }
 
-/// How the container of a pod of ovn-central is.
+/// The health of an ovn-central container.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Health {
     /// Its servers are being started.
     Starting,
     /// The readiness probe passes: both servers are members that know a leader.
     Ready,
-    /// It runs and the readiness probe does not pass, with its reason.
+    /// Running, but the readiness probe fails for this reason.
     Unready(String),
-    /// The start script ended, with what it said; the kubelet starts it again.
+    /// The start script exited with this message; the kubelet restarts it.
     Ended(String),
 }
 
-/// Runs the pods of ovn-central. Nothing here waits: what was asked for shows in `health`.
+/// Runs ovn-central pods. Calls do not block; results show up in `health`.
 pub trait Backend: Send + Sync + 'static {
-    /// Starts a pod's servers as the start script of Kube-OVN would: with the files that are there; joined to a leader that one of
-    /// `NODE_IPS` tells; as a cluster of its own if there is none and its address is the first; not at all if its address is not among them.
+    /// Starts a pod's servers like Kube-OVN's start script. Uses existing files, or joins a leader found through `NODE_IPS`. Without a leader, the first address bootstraps a cluster. Fails if the pod's address is not listed.
     fn start(&self, member: Member);
 
-    /// Ends a pod's servers, as a kubelet that deletes the pod; their files stay.
+    /// Stops a pod's servers, as on pod deletion. Their files remain.
     fn stop(&self, pod: &str);
 
-    /// How a pod's container is; [`Health::Ended`] if it was never started.
+    /// A container's health; [`Health::Ended`] if it never started.
     fn health(&self, pod: &str) -> Health;
 
-    /// Stops a pod's servers in their tracks, or lets them go on: a host that hangs or is cut off.
+    /// Freezes or resumes a pod's servers, to simulate a hung or isolated host.
     fn suspend(&self, pod: &str, suspended: bool);
 
-    /// Ends one server of a pod as a crash would.
+    /// Crashes one of a pod's servers.
     fn crash(&self, pod: &str, database: OvnDb);
 
     /// Runs a command in the pod's container: `ovn-appctl`, `ovs-appctl`, `ovsdb-client`, `ovsdb-tool`, `ovn-nbctl`, `ovn-sbctl`, with

@@ -1,4 +1,4 @@
-//! What must hold of ovn-central after a maintenance, whatever went wrong in between.
+//! Invariants of ovn-central after a maintenance, regardless of faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,8 +12,7 @@ use crate::world::nodes::address_of;
 use crate::world::placement::selects_node;
 
 impl KubeOvn {
-    /// What is broken, one line each: a database whose members are not those of `NODE_IPS` and of one mind, a server that was taken
-    /// out twice, a client that was told other addresses, a former member that can still get a pod, a monitor without databases.
+    /// One line per violation: database members that differ from `NODE_IPS` or disagree, a server kicked twice, a client configured with other addresses, a former member that can still get a pod, a monitor without databases.
     pub async fn violations(&self) -> Vec<String> {
         let mut broken = Vec::new();
         let Some(central) = self.store.get(&DEPLOYMENTS, Some(self.namespace()), CENTRAL) else {
@@ -81,7 +80,7 @@ impl KubeOvn {
         broken
     }
 
-    /// The nodes that have a pod of ovn-central.
+    /// The nodes with an ovn-central pod.
     pub fn central_nodes(&self) -> BTreeSet<String> {
         self.nodes_of(CENTRAL)
     }

@@ -1,4 +1,4 @@
-//! Commands that look at a node's disk through the mounts of a container.
+//! Commands that access a node's disk through a container's mounts.
 
 use std::fs;
 use std::io;
@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use super::log_file::{first, sha256};
 use crate::containers::Output;
 
-/// Runs a command on files; `None` if it is none of these. `find` tells where a path of the container lies on this machine.
+/// Runs a file command; `None` if unsupported. `find` maps a container path to a local one.
 pub(crate) fn run(words: &[String], hostname: &str, find: &dyn Fn(&str) -> Option<PathBuf>) -> Option<Output> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let files = Files { find };
@@ -49,7 +49,7 @@ impl Files<'_> {
         }
     }
 
-    /// As `mv -T -n`: leaves what is there already alone, and says nothing about it.
+    /// Like `mv -T -n`: silently does nothing if the target exists.
     fn rename(&self, from: &str, to: &str) -> Output {
         let (old, new) = match (self.locate(from), self.locate(to)) {
             (Ok(old), Ok(new)) => (old, new),
@@ -81,7 +81,7 @@ impl Files<'_> {
         bytes.map_err(|error| Output::failed(1, format!("{tool}: {path}: {}\n", strerror(&error))))
     }
 
-    /// What a database's file says of itself; `None` for a file outside of every mount.
+    /// Reads a database file's header; `None` for a file outside all mounts.
     fn header(&self, what: &str, path: &str) -> Option<Output> {
         let place = (self.find)(path)?;
         let bytes = match fs::read(place) {
@@ -108,7 +108,7 @@ impl Files<'_> {
 
 const NOT_FOUND: &str = "No such file or directory";
 
-/// As the C library says it.
+/// The libc error message.
 fn strerror(error: &io::Error) -> String {
     let known = [
         (io::ErrorKind::NotFound, NOT_FOUND),

@@ -1,4 +1,4 @@
-//! What runs in the containers of a Kube-OVN cluster: OVN's tools where the databases are, and commands on the nodes' disks anywhere.
+//! Commands in a Kube-OVN cluster's containers: OVN tools in database pods, and disk commands in any pod.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -14,24 +14,21 @@ use crate::clock::SimClock;
 use crate::containers::{Containers, Output};
 use crate::world::json::{label, name, text};
 
-/// A command that took a server out of a database, or tried to.
+/// An attempt to remove a server from a database.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Kick {
-    /// When it was answered.
+    /// When it returned.
     pub at: DateTime<Utc>,
     /// The pod that it was sent to.
     pub pod: String,
-    /// The node of that pod.
     pub node: String,
-    /// The database.
     pub database: OvnDb,
-    /// The server as it was named; empty for one that was told to leave.
+    /// The server name as given; empty for a leave command.
     pub server: String,
-    /// What was answered.
     pub answer: Output,
 }
 
-/// The containers, and a book of what cannot be undone.
+/// The containers, and a log of irreversible commands.
 pub(crate) struct OvnContainers {
     backend: Arc<dyn Backend>,
     disks: Arc<Disks>,
@@ -44,7 +41,6 @@ impl OvnContainers {
         Self { backend, disks, clock, kicks: Arc::default() }
     }
 
-    /// The kicks so far.
     pub(crate) fn kicks(&self) -> Vec<Kick> {
         self.kicks.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -84,7 +80,7 @@ impl Containers for OvnContainers {
             server,
             answer: Output::default(),
         };
-        // Whoever asked may go away; what is done is done, and noted.
+        // The command completes and is recorded even if the caller disconnects.
         let noted = tokio::spawn(Self::noted(Arc::clone(&self.kicks), self.clock.clone(), kick, running));
         async move { noted.await.ok().flatten() }.boxed()
     }
@@ -107,7 +103,7 @@ impl Containers for OvnContainers {
     }
 }
 
-/// The database and the server that a command takes out.
+/// The database and server that a command kicks.
 fn kick_of(command: &[String]) -> Option<(OvnDb, String)> {
     let at = command.iter().position(|word| matches!(word.as_str(), "cluster/kick" | "cluster/leave"))?;
     let schema = command.get(at + 1)?;

@@ -10,16 +10,16 @@ use tempfile::TempDir;
 use super::KubeOvnShape;
 use crate::world::json::text;
 
-/// The disks of all nodes; gone with the simulated cluster.
+/// The disks of all nodes; removed with the simulated cluster.
 #[derive(Debug)]
 pub(crate) struct Disks {
     root: TempDir,
-    /// The directory above that of the databases, relative to the root. Every node has it: ovs-ovn keeps its files there.
+    /// The parent of the database directory, relative to the root. Every node has it: ovs-ovn keeps its files there.
     parent: PathBuf,
     read_only_etc: bool,
 }
 
-/// An absolute path without its root; `None` if it could lead off the disk.
+/// An absolute path without its root; `None` if it could escape the disk.
 fn relative(path: &str) -> Option<&Path> {
     Path::new(path).strip_prefix("/").ok().filter(|rest| rest.components().all(|part| matches!(part, Component::Normal(_))))
 }
@@ -31,12 +31,12 @@ impl Disks {
         let Some(parent) = writable.and_then(Path::parent) else {
             return Err(io::Error::other(format!("kube_ovn.directory {directory:?} is not a writable absolute path")));
         };
-        // Sockets of real servers lie below, and their paths must be short.
+        // Real servers put sockets under it, and socket paths must be short.
         let root = tempfile::Builder::new().prefix("ws-").tempdir()?;
         Ok(Self { root, parent: parent.to_owned(), read_only_etc: *read_only_etc })
     }
 
-    /// Where a path on a node lies on this machine; `None` if it is not on a writable part of the disk.
+    /// Maps a node path to a local one; `None` if it is not on a writable part of the disk.
     pub(crate) fn on_host(&self, node: &str, path: &str) -> Option<PathBuf> {
         let rest = relative(path).filter(|rest| !(self.read_only_etc && rest.starts_with("etc")))?;
         let home = self.root.path().join(relative(&format!("/{node}"))?);
@@ -56,7 +56,7 @@ impl Disks {
         })
     }
 
-    /// Where a path in a pod's container lies on this machine, through the container's mounts; `None` if through none.
+    /// Maps a container path to a local one; `None` if no mount covers it.
     pub(crate) fn in_pod(&self, pod: &Value, container: &str, path: &str) -> Option<PathBuf> {
         let containers = pod["spec"]["containers"].as_array()?;
         let container = containers.iter().find(|c| c["name"] == container)?;

@@ -16,7 +16,7 @@ use crate::store::resources::PODS;
 use crate::store::{Removal, Store};
 use crate::world::json::{label, name, text};
 
-/// OVN's databases under a simulated cluster.
+/// The OVN databases of a simulated cluster.
 #[derive(Clone)]
 pub struct KubeOvn {
     pub(crate) store: Store,
@@ -42,7 +42,7 @@ impl KubeOvn {
         &self.shape.namespace
     }
 
-    /// The pod of ovn-central on a node: one that is not being deleted, if there is one.
+    /// The ovn-central pod on a node, preferring one that is not terminating.
     pub fn pod(&self, node: &str) -> Option<String> {
         let pods = self.store.list(&PODS);
         let mut here: Vec<_> =
@@ -51,12 +51,12 @@ impl KubeOvn {
         here.first().map(|pod| name(pod).to_owned())
     }
 
-    /// How the container of ovn-central on a node is.
+    /// The health of a node's ovn-central container.
     pub fn health(&self, node: &str) -> Option<Health> {
         Some(self.backend.health(&self.pod(node)?))
     }
 
-    /// Runs a command in the container of ovn-central on a node.
+    /// Runs a command in a node's ovn-central container.
     pub async fn exec(&self, node: &str, words: &[&str]) -> Option<Output> {
         let pod = self.store.get(&PODS, Some(self.namespace()), &self.pod(node)?)?;
         self.run(pod, CENTRAL.to_owned(), words.iter().map(|word| (*word).to_owned()).collect()).await
@@ -67,33 +67,33 @@ impl KubeOvn {
         self.containers.exec(pod, container, words).await
     }
 
-    /// What the server of a database on a node says of itself and of the others.
+    /// The cluster status reported by a node's database server.
     pub async fn status(&self, node: &str, database: OvnDb) -> Option<String> {
         let words = ["ovn-appctl", "-t", database.control(), "cluster/status", database.schema()];
         let output = self.exec(node, &words).await.filter(|output| output.code == 0)?;
         String::from_utf8(output.stdout).ok()
     }
 
-    /// Where a node's database directory lies on this machine, whether it is there or not.
+    /// Local path of a node's database directory, which may not exist.
     pub fn directory(&self, node: &str) -> Option<PathBuf> {
         self.disks.on_host(node, &self.shape.directory)
     }
 
-    /// Stops what runs in the pod on a node in its tracks, or lets it go on.
+    /// Freezes or resumes the pod on a node.
     pub fn suspend(&self, node: &str, suspended: bool) {
         if let Some(pod) = self.pod(node) {
             self.backend.suspend(&pod, suspended);
         }
     }
 
-    /// Ends one server on a node as a crash would.
+    /// Crashes one server on a node.
     pub fn crash(&self, node: &str, database: OvnDb) {
         if let Some(pod) = self.pod(node) {
             self.backend.crash(&pod, database);
         }
     }
 
-    /// Deletes the pod on a node at once, as whoever has no patience; its replica set makes another one.
+    /// Force-deletes the pod on a node; its replica set replaces it.
     pub fn kill(&self, node: &str) {
         let removal = Removal { grace_seconds: Some(0), ..Removal::default() };
         if let Some(pod) = self.pod(node)
@@ -103,7 +103,7 @@ impl KubeOvn {
         }
     }
 
-    /// Takes the pod on a node off the network, or gives it back; commands in it still run. A real server stands still instead.
+    /// Partitions or reconnects the pod on a node; commands in it still run. A real server is frozen instead.
     pub fn cut(&self, node: &str, cut: bool) {
         let Some(pod) = self.pod(node) else { return };
         match &self.model {
@@ -112,7 +112,7 @@ impl KubeOvn {
         }
     }
 
-    /// Lets the servers on a node answer no command, or answer again; they go on otherwise. A real server stands still instead.
+    /// Makes a node's servers stop or resume responding to commands, while they keep running. A real server is frozen instead.
     pub fn hang(&self, node: &str, hangs: bool) {
         let Some(pod) = self.pod(node) else { return };
         match &self.model {
@@ -121,24 +121,24 @@ impl KubeOvn {
         }
     }
 
-    /// Takes a node out of both databases and in again, as another actor would; its servers have other ids then. Models only.
+    /// Removes a node from both databases and rejoins it with new server ids, as another actor would. Model only.
     pub fn rejoin(&self, node: &str) {
         if let (Some(pod), Some(model)) = (self.pod(node), &self.model) {
             model.rejoin(&pod);
         }
     }
 
-    /// The model, if the servers are no real ones.
+    /// The model; `None` with real servers.
     pub fn model(&self) -> Option<&Modelled> {
         self.model.as_ref()
     }
 
-    /// Every command that took a server out of a database, or tried to.
+    /// Every attempt to remove a server from a database.
     pub fn kicks(&self) -> Vec<Kick> {
         self.containers.kicks()
     }
 
-    /// How many of them were accepted, by database and by the server as it was named.
+    /// Counts of accepted kicks, by database and server name as given.
     pub fn accepted_kicks(&self) -> BTreeMap<(OvnDb, String), usize> {
         let mut accepted = BTreeMap::new();
         for kick in self.kicks().into_iter().filter(|kick| kick.answer.code == 0) {

@@ -1,4 +1,4 @@
-//! Files of OVSDB: records of JSON, each behind a line with its length and SHA-1.
+//! OVSDB files: JSON records, each preceded by a line with its length and SHA-1.
 
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
 use serde_json::Value;
@@ -10,7 +10,7 @@ pub(crate) fn record(magic: &str, content: &Value) -> String {
     format!("OVSDB {magic} {} {sum}\n{text}", text.len())
 }
 
-/// SHA-256 in hexadecimal digits.
+/// Hex-encoded SHA-256.
 pub(crate) fn sha256(bytes: &[u8]) -> String {
     hex(digest(&SHA256, bytes).as_ref())
 }

@@ -32,10 +32,10 @@ pub use handle::KubeOvn;
 pub use model::Modelled;
 pub use shape::{InstallerShape, KubeOvnShape, MemberSelection, VERSION};
 
-/// Where the node was that is gone.
+/// The address of the removed node.
 const GHOST: Ipv4Addr = Ipv4Addr::new(172, 18, 255, 250);
 
-/// Puts the databases under a cluster whose objects are stored: by this backend, or by a model of servers that have run for a while.
+/// Installs the databases for a stored cluster, using this backend or a model of established servers.
 pub(crate) fn install(
     store: &Store,
     shape: &ClusterShape,
@@ -72,7 +72,7 @@ pub(crate) fn install(
     Ok((containers, handle))
 }
 
-/// The members that are there from the start.
+/// The initial members.
 fn members(store: &Store, shape: &ClusterShape, kube_ovn: &KubeOvnShape, disks: &Disks) -> Vec<Member> {
     let pods = store.list(&PODS);
     let nodes = kube_ovn.member_nodes(shape);

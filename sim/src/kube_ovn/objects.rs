@@ -14,19 +14,19 @@ use crate::world::nodes::{allocatable, capacity, kubelet_conditions};
 use crate::world::workloads::{POD_AGE, REVISION_HASH, pod_of, revision_of, start_on, template_hash};
 use crate::world::{BuildContext, CLUSTER_AGE, ObjectDraft};
 
-/// Where containers mount the directory of the databases.
+/// Mount path of the database directory.
 pub(crate) const DATABASES: &str = "/etc/ovn";
-/// The Deployment that reads the databases of its own node, its label `app` and its container.
+/// Name, `app` label and container of the Deployment that reads its own node's databases.
 pub(super) const MONITOR: &str = "kube-ovn-monitor";
 const CONTROLLER: &str = "kube-ovn-controller";
-/// The Deployment, its label `app` and its container.
+/// The Deployment's name, `app` label and container.
 pub(crate) const CENTRAL: &str = "ovn-central";
-/// The labels that a leader gives its own pod, and that `kubectl ko` and the Services go by.
+/// The labels a leader sets on its pod, used by `kubectl ko` and the Services.
 const LEADERS: [&str; 3] = ["ovn-nb-leader", "ovn-northd-leader", "ovn-sb-leader"];
 /// The Kubernetes release.
 pub(crate) const KUBELET: &str = "v1.31.4";
 
-/// A Deployment or DaemonSet to be.
+/// A Deployment or DaemonSet to create.
 struct ComponentSpec {
     name: &'static str,
     namespace: String,
@@ -50,7 +50,7 @@ impl ComponentSpec {
     }
 }
 
-/// Everything, in the order in which owners come before what they own.
+/// All objects, owners before their dependents.
 pub(crate) fn drafts(plan: &mut BuildContext<'_>, kube_ovn: &KubeOvnShape) -> Vec<ObjectDraft> {
     let nodes = kube_ovn.nodes(plan.shape);
     let members = kube_ovn.member_nodes(plan.shape);
@@ -119,7 +119,7 @@ fn node_object(plan: &mut BuildContext<'_>, node: &str, address: Ipv4Addr) -> Va
     object
 }
 
-/// A template of one container on the host's network.
+/// A single-container template with host networking.
 fn template(kube_ovn: &KubeOvnShape, (app, container): (&str, &str), env: &Value, mounts: &[(&str, &str, &str)]) -> Value {
     let volumes: Vec<Value> =
         mounts.iter().map(|(name, path, _)| json!({ "name": name, "hostPath": { "path": path } })).collect();
@@ -138,7 +138,7 @@ fn template(kube_ovn: &KubeOvnShape, (app, container): (&str, &str), env: &Value
     })
 }
 
-/// Servers that are told to end do so within seconds.
+/// Servers shut down within seconds.
 const GRACE_SECONDS: u64 = 5;
 
 fn apart(template: &mut Value, app: &str) {

@@ -1,37 +1,37 @@
-//! What a simulated Kube-OVN cluster looks like when it starts.
+//! The initial shape of a simulated Kube-OVN cluster.
 
 use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
 
-/// Kube-OVN and ovn-central on a cluster that is plain Kubernetes.
+/// Kube-OVN and ovn-central on plain Kubernetes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct KubeOvnShape {
     /// Kube-OVN's version, without the `v` of its tag.
     pub version: String,
-    /// The address of the first node; the others follow. A raft of real servers needs one of this machine's loopback addresses.
+    /// The first node's address; the rest are consecutive. Real servers need a local loopback address.
     pub address_base: Ipv4Addr,
-    /// So many control-plane nodes, from the first, are members of ovn-central; all of them if absent.
+    /// The first N control-plane nodes are ovn-central members. Defaults to all.
     pub members: Option<usize>,
     /// Whether there is a kube-ovn-monitor.
     pub monitor: bool,
-    /// Whether every node that is no member has the databases' files of a membership that ended.
+    /// Whether every non-member node has stale database files from a past membership.
     pub stale_files: bool,
-    /// Whether the labels of the leaders stand on the pod of the last member, where no database is led; else no pod has them.
+    /// Whether the leader labels are on the last member's pod, which is not a leader. Otherwise no pod has them.
     pub stale_leader_labels: bool,
     /// Whether both databases still list a server of a node that is gone.
     pub ghost: bool,
-    /// What created Kube-OVN's objects.
+    /// The tool that installed Kube-OVN.
     pub installer: InstallerShape,
-    /// How ovn-central and the monitor select nodes; as the installer does in this version if absent.
+    /// How ovn-central and the monitor select nodes. Defaults to the installer's choice for this version.
     pub selection: Option<MemberSelection>,
     /// The label that they select by: `KEY=VALUE` or `KEY`.
     pub label: String,
     /// The namespace of all of Kube-OVN's workloads.
     pub namespace: String,
-    /// Where the databases are on a node.
+    /// The database directory on a node.
     pub directory: String,
     /// Whether the nodes' `/etc` is read-only.
     pub read_only_etc: bool,
@@ -84,10 +84,10 @@ impl Default for KubeOvnShape {
     }
 }
 
-/// The version that is installed unless the shape says otherwise.
+/// The default version.
 pub const VERSION: &str = "1.13.2";
 
-/// The last minor version whose ovs-ovn is restarted by whoever deletes its pods.
+/// The last minor version whose ovs-ovn uses the `OnDelete` strategy.
 const LAST_ON_DELETE: u64 = 11;
 
 impl KubeOvnShape {
@@ -111,12 +111,11 @@ impl KubeOvnShape {
         self.label.split_once('=').unwrap_or((&self.label, ""))
     }
 
-    /// Whether the pods of ovs-ovn take up a change only when somebody deletes them: so it was up to 1.11.
+    /// Whether ovs-ovn pods pick up changes only when deleted, as they did up to 1.11.
     pub fn is_on_delete(&self) -> bool {
         semver::Version::parse(&self.version).is_ok_and(|version| version.major == 1 && version.minor <= LAST_ON_DELETE)
     }
 
-    /// Kube-OVN's image.
     pub fn image(&self) -> String {
         format!("docker.io/kubeovn/kube-ovn:v{}", self.version)
     }

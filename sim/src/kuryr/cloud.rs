@@ -1,4 +1,4 @@
-//! What Kuryr makes in the cloud.
+//! Kuryr's cloud resources.
 
 use super::machine_network::{MACHINE_RANGE, MachineNetwork};
 use super::tenant::{Router, Tenant};
@@ -9,7 +9,7 @@ const POD_RANGE: &str = "10.128.0.0/14";
 /// Twice the size of the cluster's service network: Octavia takes addresses of its own.
 const SERVICE_RANGE: &str = "172.30.0.0/15";
 
-/// What all of Kuryr's objects of one cluster hang on.
+/// The resources shared by all of a cluster's Kuryr objects.
 pub(crate) struct Base {
     pub(crate) router: Router,
     pub(crate) pool: String,
@@ -23,11 +23,11 @@ pub(crate) struct NamespaceNetwork {
     pub(crate) network: String,
     pub(crate) subnet: String,
     pub(crate) cidr: String,
-    /// Its place among the namespaces, from which its addresses follow.
+    /// The namespace's index, which determines its addresses.
     pub(crate) index: usize,
 }
 
-/// Lays what does not belong to any namespace.
+/// Creates the resources that belong to no namespace.
 pub(crate) fn base(tenant: &mut Tenant<'_>, machine_network: &MachineNetwork) -> Base {
     let infra = tenant.infra.clone();
     let named = |suffix: &str| format!("{infra}-{suffix}");
@@ -64,7 +64,7 @@ fn open_machines(tenant: &mut Tenant<'_>, machine_network: &MachineNetwork) {
     }
 }
 
-/// Lays the network of a namespace; under the old names if no `uid` is given.
+/// Creates a namespace's network, with the old names if no `uid` is given.
 pub(crate) fn namespace(tenant: &mut Tenant<'_>, base: &Base, name: &str, uid: Option<&str>, index: usize) -> NamespaceNetwork {
     let (second, third) = (128 + index / 128, (index % 128) * 2);
     let cidr = format!("10.{second}.{third}.0/23");
@@ -91,7 +91,7 @@ pub(crate) fn address(network: &NamespaceNetwork, nth: usize) -> String {
     format!("10.{second}.{}.{}", third + nth / 256, nth % 256)
 }
 
-/// Lays a port for a pod on its node's trunk.
+/// Creates a pod's port on its node's trunk.
 pub(crate) fn pod_port(
     tenant: &mut Tenant<'_>,
     network: &NamespaceNetwork,
@@ -102,12 +102,12 @@ pub(crate) fn pod_port(
     tenant.sub_port(pod, (&network.network, &network.subnet, address), trunk, groups)
 }
 
-/// Lays the security group of a network policy.
+/// Creates a network policy's security group.
 pub(crate) fn policy_group(tenant: &mut Tenant<'_>, name: &str) -> String {
     tenant.security_group(&format!("sg-{name}"), &format!("Kuryr-Kubernetes Network Policy {name} SG"))
 }
 
-/// The place among the namespaces of the one whose network has this range.
+/// The index of the namespace with this CIDR.
 pub(crate) fn index_of(cidr: &str) -> usize {
     let mut parts = cidr.split('.').skip(1).map(|part| part.parse::<usize>().unwrap_or(0));
     let (second, third) = (parts.next().unwrap_or(128), parts.next().unwrap_or(0));

@@ -1,4 +1,4 @@
-//! Putting a cluster and its neighbours on the cloud, when the simulation starts.
+//! Populates the cloud with a cluster and its neighbours at startup.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ use crate::world::shape::{ClusterShape, CniPlugin};
 /// The namespace of Kuryr's own pods.
 const KURYR: &str = "openshift-kuryr";
 
-/// Builds the cloud under the cluster that is stored, its neighbours in it, and what Kuryr made of both if the cluster has it.
+/// Builds the cloud for the stored cluster and its neighbours, plus Kuryr's objects if the cluster uses it.
 pub(crate) fn install(store: &Store, shape: &ClusterShape, machines: Arc<Units>) -> Result<OpenStack, ApiError> {
     let mut state = CloudState::new(shape.seed);
     let at = store.clock().now() - CLUSTER_AGE;
@@ -49,7 +49,7 @@ pub(crate) fn install(store: &Store, shape: &ClusterShape, machines: Arc<Units>)
     Ok(OpenStack::new(state, store.clock().clone(), machines))
 }
 
-/// Writes into nodes and machines which server each is.
+/// Writes the server ids to nodes and machines.
 fn set_provider_ids(store: &Store, machine_network: &MachineNetwork) -> Result<(), ApiError> {
     for (node, server) in &machine_network.servers {
         let provider = json!(format!("openstack:///{server}"));
@@ -63,13 +63,13 @@ fn set_provider_ids(store: &Store, machine_network: &MachineNetwork) -> Result<(
     Ok(())
 }
 
-/// Kuryr at work on the cluster that is stored.
+/// Creates Kuryr's objects for the stored cluster.
 struct KuryrInstaller<'a> {
     store: &'a Store,
     tenant: Tenant<'a>,
     machine_network: &'a MachineNetwork,
     shape: &'a ClusterShape,
-    /// How many namespaces of applications have been laid.
+    /// Application namespaces set up so far.
     applications: usize,
 }
 
@@ -117,7 +117,7 @@ impl KuryrInstaller<'_> {
             self.create(&KURYRPORTS, objects::port(&of, &network))?;
             self.keep(&PODS, ns, name(pod), POD_FINALIZER)?;
         }
-        // Ports are made ahead of the pods that get them.
+        // Ports are preallocated for future pods.
         if let Some(trunk) = pods.first().and_then(|pod| self.machine_network.trunks.get(text(pod, "/spec/nodeName"))) {
             let spare = ("kuryr-pool-port", cloud::address(&network, 200));
             cloud::pod_port(&mut self.tenant, &network, (spare.0, &spare.1), trunk, &[&base.group]);
@@ -133,7 +133,7 @@ impl KuryrInstaller<'_> {
         Ok(())
     }
 
-    /// A network policy with its security group; the group's id.
+    /// Creates a network policy and its security group; returns the group's id.
     fn policy(&mut self, ns: &str) -> Result<String, ApiError> {
         let policy = "allow-same-namespace";
         let group = cloud::policy_group(&mut self.tenant, &format!("{ns}/{policy}"));
@@ -175,7 +175,7 @@ impl KuryrInstaller<'_> {
         self.create(&KURYRLOADBALANCERS, record)
     }
 
-    /// Stores an object as old as the cluster.
+    /// Stores an object backdated to the cluster's creation.
     fn create(&self, r: &ResourceType, object: Value) -> Result<(), ApiError> {
         let ns = namespace(&object).to_owned();
         if self.store.get(&NAMESPACES, None, &ns).is_none() {
@@ -194,7 +194,7 @@ impl KuryrInstaller<'_> {
     }
 }
 
-/// Whether a pod is on the pods' network: what every node runs is on the hosts'.
+/// Whether a pod is on the pod network. Per-node pods use the host network.
 pub(crate) fn is_connected(pod: &Value) -> bool {
     let on_every_node = pod.pointer("/metadata/ownerReferences/0/kind").is_some_and(|kind| kind == "DaemonSet");
     let is_static = pod.pointer("/metadata/annotations/kubernetes.io~1config.mirror").is_some();
@@ -207,12 +207,12 @@ fn service_object(ns: &str, name: &str, kind: &str, address: &str) -> Value {
         "spec": { "type": kind, "clusterIP": address, "clusterIPs": [address], "ports": ports, "sessionAffinity": "None" } })
 }
 
-/// Keeps the address of the services' gateway from being given to a service.
+/// Reserves the service gateway's address so that no service gets it.
 fn gateway_service() -> Value {
     service_object(KURYR, "service-subnet-gateway-ip", "ClusterIP", "172.30.255.254")
 }
 
-/// Another cluster with Kuryr, and what a person made.
+/// Creates another Kuryr cluster and some user-owned resources.
 fn neighbours(state: &mut CloudState, at: DateTime<Utc>) {
     let infra = "quayside-x7k2p".to_owned();
     let tags = vec![format!("openshiftClusterID={infra}")];

@@ -1,4 +1,4 @@
-//! What an installer makes in the cloud before there is a cluster: the machines' network, their ports and trunks.
+//! Cloud resources that the installer creates first: the machine network, ports and trunks.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,12 @@ use super::KuryrShape;
 use super::tenant::{Router, Tenant};
 use crate::openstack::objects::Device;
 
-/// What a router of the installer's says of itself.
+/// The description of an installer-created router.
 pub(crate) const BY_INSTALLER: &str = "Created By OpenShift Installer";
 /// The range of the machines' subnet.
 pub(super) const MACHINE_RANGE: &str = "10.0.0.0/16";
 
-/// The machines' part of a cluster.
+/// A cluster's machine infrastructure.
 pub(crate) struct MachineNetwork {
     /// The one router, for the machines' subnet and for Kuryr's.
     pub(crate) router: Router,
@@ -23,7 +23,7 @@ pub(crate) struct MachineNetwork {
     pub(crate) servers: BTreeMap<String, String>,
 }
 
-/// Lays the ground for these nodes, given with their addresses.
+/// Creates the infrastructure for these nodes and addresses.
 pub(crate) fn provision(tenant: &mut Tenant<'_>, nodes: &[(String, String)], shape: KuryrShape) -> MachineNetwork {
     let infra = tenant.infra.clone();
     let named = |suffix: &str| format!("{infra}-{suffix}");

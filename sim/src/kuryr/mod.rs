@@ -1,5 +1,4 @@
-//! A cluster on OpenStack whose pods Kuryr connects: every namespace has a network of Neutron's, every pod a port, every service a
-//! load balancer of Octavia's. Beside it in the same project: another such cluster, and what a person made by hand.
+//! An OpenStack cluster with Kuryr: a Neutron network per namespace, a port per pod and an Octavia load balancer per service. The same project also holds a second such cluster and manually created resources.
 
 pub(crate) mod cloud;
 mod install;
@@ -12,15 +11,13 @@ pub(crate) use install::{install, is_connected};
 pub use shape::KuryrShape;
 pub(crate) use tenant::Tenant;
 
-/// What Kuryr keeps a pod by.
 pub const POD_FINALIZER: &str = "kuryr.openstack.org/pod-finalizer";
-/// What Kuryr keeps a service by.
 pub const SERVICE_FINALIZER: &str = "kuryr.openstack.org/service-finalizer";
-/// What Kuryr keeps a network policy, and its own object for it, by.
+/// On network policies and Kuryr's own objects for them.
 pub const POLICY_FINALIZER: &str = "kuryr.openstack.org/networkpolicy-finalizer";
-/// What Kuryr keeps a KuryrNetwork by.
+/// On KuryrNetwork objects.
 pub const NETWORK_FINALIZER: &str = "kuryrnetwork.finalizers.kuryr.openstack.org";
-/// What Kuryr keeps a KuryrPort by.
+/// On KuryrPort objects.
 pub const PORT_FINALIZER: &str = "kuryr.openstack.org/kuryrport-finalizer";
-/// What Kuryr keeps a KuryrLoadBalancer by.
+/// On KuryrLoadBalancer objects.
 pub const BALANCER_FINALIZER: &str = "kuryr.openstack.org/kuryrloadbalancer-finalizers";

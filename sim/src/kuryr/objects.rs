@@ -1,4 +1,4 @@
-//! What Kuryr writes in the cluster of what it made in the cloud.
+//! The cluster objects in which Kuryr records its cloud resources.
 
 use serde_json::{Value, json};
 

@@ -1,19 +1,19 @@
-//! What a cluster with Kuryr looks like.
+//! The shape of a Kuryr cluster.
 
 use serde::{Deserialize, Serialize};
 
-/// The peculiarities of a cluster with Kuryr.
+/// Options for a Kuryr cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct KuryrShape {
     /// Whether the router lacks the installer's description: the user or the network operator made it. The machines need it either way.
     pub own_router: bool,
-    /// The most pods of a namespace that have a port of Neutron's; the others are left out to keep large clusters small.
+    /// Maximum pods per namespace that get a Neutron port, to keep large simulations small.
     pub pods_per_namespace: usize,
     /// Whether a load balancer goes into ERROR when it is deleted.
     pub stubborn_balancer: bool,
-    /// Whether somebody deleted the object that names the network of a namespace, and left the network.
+    /// Whether a namespace's network is orphaned: the object that references it was deleted.
     pub forgotten_network: bool,
     /// Whether networks are named `ns/NAMESPACE-net`, as older releases did, instead of `UID/NAMESPACE`.
     pub old_names: bool,
@@ -38,7 +38,6 @@ impl Default for KuryrShape {
 }
 
 impl KuryrShape {
-    /// Whether nothing about it is particular.
     pub(crate) fn is_default(&self) -> bool {
         *self == Self::default()
     }

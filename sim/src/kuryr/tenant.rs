@@ -1,4 +1,4 @@
-//! Making objects in the cloud for one of those who share the project.
+//! Creates cloud objects for one tenant of the shared project.
 
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
@@ -6,14 +6,12 @@ use serde_json::{Value, json};
 use crate::openstack::objects::{self, Common, Device};
 use crate::openstack::{CloudKind, CloudOwner, CloudState};
 
-/// One of those who share the project.
+/// One tenant of the shared project.
 pub(crate) struct Tenant<'a> {
     pub(crate) state: &'a mut CloudState,
-    /// The infrastructure's name of a cluster; a prefix of names.
+    /// The cluster's infrastructure name, used as a name prefix.
     pub(crate) infra: String,
-    /// Whose the objects are.
     pub(crate) owner: CloudOwner,
-    /// What the objects are tagged with.
     pub(crate) tags: Vec<String>,
     pub(crate) at: DateTime<Utc>,
 }
@@ -26,12 +24,12 @@ pub(crate) struct Router {
 }
 
 impl Tenant<'_> {
-    /// The same tenant, making objects of another part of it.
+    /// The same tenant, creating objects for another owner.
     pub(crate) fn of(&mut self, owner: CloudOwner) -> Tenant<'_> {
         Tenant { state: self.state, infra: self.infra.clone(), owner, tags: self.tags.clone(), at: self.at }
     }
 
-    /// The same tenant, making objects without tags.
+    /// The same tenant, creating untagged objects.
     pub(crate) fn untagged(&mut self) -> Tenant<'_> {
         Tenant { tags: vec![], ..self.of(self.owner.clone()) }
     }
@@ -43,7 +41,7 @@ impl Tenant<'_> {
         self.state.put(kind, Some(&self.owner), form(&common))
     }
 
-    /// A network with one subnet; their ids.
+    /// Creates a network with one subnet; returns both ids.
     pub(crate) fn network(
         &mut self,
         [network, subnet]: [String; 2],
@@ -75,7 +73,7 @@ impl Tenant<'_> {
         }
     }
 
-    /// A new floating IP that leads to a port; its id and address.
+    /// Creates a floating IP for a port; returns its id and address.
     pub(crate) fn floating_ip(&mut self, description: &str, port: &str) -> (String, String) {
         let address = self.state.allocate_address();
         let id = self.make(CloudKind::FloatingIp, "", description, |common| objects::floating_ip(common, &address));
@@ -92,7 +90,7 @@ impl Tenant<'_> {
         self.make(CloudKind::Trunk, name, "", |common| objects::trunk(common, port))
     }
 
-    /// A port that is a sub-port of a trunk.
+    /// Creates a sub-port on a trunk.
     pub(crate) fn sub_port(&mut self, name: &str, at: (&str, &str, &str), trunk: &str, groups: &[&str]) -> String {
         let port = self.port(name, at, &Device { id: "", owner: "trunk:subport" }, groups);
         if let Some(subs) = self.state.get_mut(CloudKind::Trunk, trunk).and_then(|trunk| trunk["sub_ports"].as_array_mut()) {
@@ -106,7 +104,7 @@ impl Tenant<'_> {
         self.make(CloudKind::SecurityGroup, name, description, objects::security_group)
     }
 
-    /// Lets a range of addresses reach the members of a security group at these ports.
+    /// Allows ingress to a security group from an address range on these ports.
     pub(crate) fn let_in(&mut self, group: &str, range: &str, protocol: &str, [from, to]: [u16; 2]) {
         let rule = json!({ "id": self.state.id(), "direction": "ingress", "ethertype": "IPv4", "protocol": protocol,
             "port_range_min": from, "port_range_max": to, "remote_group_id": null, "remote_ip_prefix": range,
@@ -121,14 +119,14 @@ impl Tenant<'_> {
         self.make(CloudKind::SubnetPool, name, "", |common| objects::subnet_pool(common, prefixes, length))
     }
 
-    /// A server; of a cluster, unless that is empty.
+    /// Creates a server, which belongs to `cluster` unless that is empty.
     pub(crate) fn server(&mut self, name: &str, cluster: &str, address: &str) -> String {
         let (id, project) = (self.state.id(), self.state.project().to_owned());
         let object = crate::openstack::server((&id, name, cluster), &project, address, self.at);
         self.state.put(CloudKind::Server, Some(&self.owner), object)
     }
 
-    /// A load balancer with the port of its address; the ids of both.
+    /// Creates a load balancer and its VIP port; returns both ids.
     pub(crate) fn balancer(&mut self, name: &str, (network, subnet, address): (&str, &str, &str)) -> (String, String) {
         let (id, project) = (self.state.id(), self.state.project().to_owned());
         let device = Device { id: &format!("lb-{id}"), owner: "Octavia" };

@@ -1,4 +1,4 @@
-//! What runs in the pods of the machine-config daemon: commands on the nodes' own systems, under `chroot /rootfs`.
+//! Host commands run from machine-config daemon pods, under `chroot /rootfs`.
 
 mod units;
 
@@ -20,7 +20,7 @@ pub(crate) use units::{PowerCycle, Units};
 /// The DaemonSet, its label and its container.
 const DAEMON: &str = "machine-config-daemon";
 
-/// The ports at which a host answers: all of them, and those of the control plane.
+/// Open ports: on all hosts, and on control-plane hosts.
 const SSH: u16 = 22;
 const API: u16 = 6443;
 
@@ -30,7 +30,7 @@ const MASTER: &str = "node-role.kubernetes.io/master";
 /// How long before the simulation its hosts were installed.
 const INSTALLED: TimeDelta = TimeDelta::days(30);
 
-/// The containers of an OpenShift cluster, as far as anybody runs commands in them.
+/// The OpenShift containers that commands run in.
 pub(crate) struct MachineDaemons {
     store: Store,
     units: Arc<Units>,
@@ -41,13 +41,13 @@ impl MachineDaemons {
         Self { store, units }
     }
 
-    /// The node at an address, if its host has power and a kernel that runs.
+    /// The node at an address, if its host is powered on and booted.
     fn running_node(&self, address: &str) -> Option<Arc<Value>> {
         let nodes = self.store.list(&NODES);
         nodes.into_iter().find(|node| address_of(node) == address).filter(|node| !self.units.is_off(name(node)))
     }
 
-    /// Runs a command on a node's own system.
+    /// Runs a command on a node's host.
     fn run(&self, node: &str, words: &[&str]) -> Output {
         let boot_id = || {
             let node = self.store.get(&NODES, None, node);

@@ -1,4 +1,4 @@
-//! Transient systemd units on the nodes, of which only those that reboot their node do anything.
+//! Transient systemd units on the nodes. Only reboot units have any effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -8,15 +8,15 @@ use tokio::sync::Notify;
 
 use crate::containers::Output;
 
-/// What every node's systemd has been told.
+/// The systemd state of every node.
 #[derive(Debug, Default)]
 pub(crate) struct Units {
     armed: Mutex<BTreeMap<String, BTreeMap<String, RebootUnit>>>,
-    /// The nodes that are off or boot.
+    /// Nodes that are off or booting.
     off: Mutex<BTreeSet<String>>,
-    /// Since when each host runs that has rebooted.
+    /// Boot time of each host that has rebooted.
     boots: Mutex<BTreeMap<String, DateTime<Utc>>>,
-    /// Told when something was armed.
+    /// Notified when a timer is armed.
     pub(crate) changed: Notify,
 }
 
@@ -25,25 +25,24 @@ pub(crate) struct Units {
 pub(crate) struct RebootUnit {
     /// When it elapses.
     pub(crate) due: DateTime<Utc>,
-    /// The only boot that it ends; any, if none.
+    /// The boot it applies to; any if `None`.
     pub(crate) boot_id: Option<String>,
-    /// Whether it does so whatever the node is doing: nobody asks its system.
+    /// Whether it forces the reboot, bypassing the OS.
     pub(crate) hard: bool,
 }
 
-/// A machine whose power its cloud takes away and gives back; unless it is hard, its system is asked to go down first.
+/// A power cycle by the cloud. Unless it is hard, the OS gets a shutdown request first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PowerCycle {
-    /// The node that the machine is.
     pub(crate) node: String,
-    /// Whether nobody asks its system.
+    /// Whether to skip the OS shutdown.
     pub(crate) hard: bool,
 }
 
-/// The unit that stands for `shutdown -r`, of which there is one at a time.
+/// The unit representing `shutdown -r`; only one exists at a time.
 const SHUTDOWN: &str = "systemd-shutdownd";
 
-/// The unit that stands for what a machine's cloud does to it.
+/// The unit representing a power cycle by the cloud.
 const POWER: &str = "power cycle";
 
 impl Units {
@@ -87,7 +86,7 @@ impl Units {
         self.changed.notify_one();
     }
 
-    /// Has a machine's cloud reboot it.
+    /// Reboots a machine through its cloud.
     pub(crate) fn power_cycle(&self, cycle: &PowerCycle, now: DateTime<Utc>) {
         let due = now + TimeDelta::seconds(if cycle.hard { 1 } else { 5 });
         let unit = RebootUnit { due, boot_id: None, hard: cycle.hard };
@@ -95,7 +94,7 @@ impl Units {
         self.changed.notify_one();
     }
 
-    /// Whether a timer of this name waits on a node.
+    /// Whether this timer is pending on a node.
     pub(super) fn is_armed(&self, node: &str, unit: &str) -> bool {
         self.lock().get(node).is_some_and(|units| units.contains_key(unit.trim_end_matches(".timer")))
     }
@@ -116,29 +115,29 @@ impl Units {
         self.lock().values().flat_map(BTreeMap::values).map(|unit| unit.due).min()
     }
 
-    /// Takes note of the nodes that are off or boot, all of them.
+    /// Replaces the set of nodes that are off or booting.
     pub(crate) fn note_off(&self, nodes: BTreeSet<String>) {
         *self.off.lock().unwrap_or_else(PoisonError::into_inner) = nodes;
     }
 
-    /// Whether a node is off or boots.
+    /// Whether a node is off or booting.
     pub(super) fn is_off(&self, node: &str) -> bool {
         self.off.lock().unwrap_or_else(PoisonError::into_inner).contains(node)
     }
 
-    /// A host runs since this moment; transient units do not outlive a boot.
+    /// Records a boot, which clears transient units.
     pub(crate) fn boot(&self, node: &str, at: DateTime<Utc>) {
         self.lock().remove(node);
         self.boots.lock().unwrap_or_else(PoisonError::into_inner).insert(node.to_owned(), at);
     }
 
-    /// Since when a host runs, if it has rebooted.
+    /// A host's boot time, if it has rebooted.
     pub(super) fn runs_since(&self, node: &str) -> Option<DateTime<Utc>> {
         self.boots.lock().unwrap_or_else(PoisonError::into_inner).get(node).copied()
     }
 }
 
-/// The only boot that a script ends, if it looks for one.
+/// The boot id that a script checks for, if any.
 fn named_boot(script: &str) -> Option<String> {
     let is_boot_id = |word: &&str| word.len() == 36 && word.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
     script.split(['"', '\'', ' ']).find(is_boot_id).map(str::to_owned)

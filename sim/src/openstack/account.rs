@@ -2,30 +2,24 @@
 
 use crate::rng::Rng;
 
-/// What a client needs to be let in.
+/// Client credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SimAccount {
-    /// The path under which Keystone answers.
+    /// Keystone's path.
     pub auth_path: &'static str,
     /// The region of every service.
     pub region: &'static str,
     /// An application credential's id, name and secret.
     pub application_credential_id: String,
-    /// Its name.
     pub application_credential_name: &'static str,
-    /// Its secret.
     pub application_credential_secret: String,
-    /// The user whose it is.
+    /// The credential's owner.
     pub username: &'static str,
-    /// The user's id.
     pub user_id: String,
-    /// The user's password.
     pub password: String,
     /// The domain of the user and the project.
     pub domain: &'static str,
-    /// The project.
     pub project: &'static str,
-    /// The project's id.
     pub project_id: String,
 }
 

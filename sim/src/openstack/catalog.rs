@@ -1,4 +1,4 @@
-//! Where which service is: the catalog of a token, and the documents that tell a service's versions.
+//! Service discovery: a token's catalog and the version documents.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::account::SimAccount;
 use super::protocol::{CloudApi, ServiceRequest, ServiceResponse};
 
-/// The catalog, with the scheme and host by which the client came.
+/// The catalog, using the scheme and host of the request.
 pub(super) fn catalog(account: &SimAccount, base: &str) -> Value {
     let entry = |service: CloudApi| {
         let (kind, name, path) = match service {
@@ -26,7 +26,7 @@ pub(super) fn catalog(account: &SimAccount, base: &str) -> Value {
     json!(CloudApi::ALL.map(entry))
 }
 
-/// The documents that need no token: what versions a service has.
+/// A service's version documents, which need no token.
 pub(super) fn versions(service: CloudApi, request: &ServiceRequest<'_>) -> Option<ServiceResponse> {
     if !matches!(*request.method, Method::GET | Method::HEAD) {
         return None;

@@ -1,4 +1,4 @@
-//! Nova v2.1: servers, and telling them to reboot.
+//! Nova v2.1: servers and reboots.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use http::Method;
@@ -9,9 +9,9 @@ use super::state::{CloudKind, CloudOwner, CloudState, Rebooting, seconds};
 use crate::machine_daemon::PowerCycle;
 use crate::world::json::text;
 
-/// How long a server says that it reboots: until its guest has gone down and was started again.
+/// How long a server reports rebooting: until its guest has shut down and restarted.
 const SOFT: TimeDelta = TimeDelta::seconds(25);
-/// The same where nobody asks the guest.
+/// The same without a guest shutdown.
 const HARD: TimeDelta = TimeDelta::seconds(10);
 
 pub(super) fn answer(state: &mut CloudState, request: &ServiceRequest<'_>) -> Result<ServiceResponse, ServiceError> {
@@ -72,7 +72,7 @@ fn list(
     Ok(ServiceResponse::new(200, body))
 }
 
-/// Whether a name fits what is asked for: a regular expression, of which `^`, `$`, `.*` and letters are understood.
+/// Matches a name against a regular expression. Supports only `^`, `$`, `.*` and literals.
 fn matches(pattern: &str, name: &str) -> bool {
     let (pattern, from_start) = pattern.strip_prefix('^').map_or((pattern, false), |rest| (rest, true));
     let (pattern, to_end) = pattern.strip_suffix('$').map_or((pattern, false), |rest| (rest, true));
@@ -133,7 +133,7 @@ fn act(state: &mut CloudState, id: &str, request: &ServiceRequest<'_>) -> Result
 }
 
 impl CloudState {
-    /// Ends the reboots whose time is over.
+    /// Completes the reboots that are due.
     pub(super) fn settle_servers(&mut self, now: DateTime<Utc>) {
         let over: Vec<String> = self.rebooting.iter().filter(|(_, one)| one.until <= now).map(|(id, _)| id.clone()).collect();
         for id in over {

@@ -1,4 +1,4 @@
-//! The handle on the cloud that tests and the cluster's own controllers hold.
+//! The cloud handle used by tests and the cluster's controllers.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,12 +13,12 @@ use super::state::{CloudKind, CloudObject, CloudRecord, CloudState, Transition};
 use crate::clock::SimClock;
 use crate::machine_daemon::Units;
 
-/// The cloud under the cluster; clones are the same one.
+/// The cluster's cloud; clones share state.
 #[derive(Clone)]
 pub struct OpenStack {
     pub(super) state: Arc<Mutex<CloudState>>,
     pub(super) clock: SimClock,
-    /// The machines that the servers are.
+    /// The machines backing the servers.
     pub(super) machines: Arc<Units>,
     pub(super) faults: Arc<Mutex<CloudFaults>>,
 }
@@ -29,14 +29,14 @@ impl fmt::Debug for OpenStack {
     }
 }
 
-/// What goes wrong between clients and services.
+/// Faults between clients and services.
 #[derive(Debug, Default)]
 pub(super) struct CloudFaults {
-    /// Which mutating calls, counted from 1, lose their answer.
+    /// The mutating calls, counted from 1, whose response is lost.
     pub(super) lost: Vec<usize>,
     /// Mutating calls so far.
     pub(super) calls: usize,
-    /// When which services are out of service; all, if none is named.
+    /// Outage windows by service; `None` means all services.
     pub(super) away: Vec<(Option<CloudApi>, DateTime<Utc>, DateTime<Utc>)>,
 }
 
@@ -45,7 +45,7 @@ impl OpenStack {
         Self { state: Arc::new(Mutex::new(state)), clock, machines, faults: Arc::default() }
     }
 
-    /// The state, with everything in it that is due.
+    /// The state, with all due transitions applied.
     pub(crate) fn lock(&self) -> MutexGuard<'_, CloudState> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.settle(self.clock.now());
@@ -53,7 +53,7 @@ impl OpenStack {
         state
     }
 
-    /// The credentials that are let in.
+    /// The valid credentials.
     pub fn account(&self) -> SimAccount {
         self.lock().account.clone()
     }
@@ -63,30 +63,30 @@ impl OpenStack {
         self.lock().audit.clone()
     }
 
-    /// Every object, with whose it is.
+    /// Every object, with its owner.
     pub fn objects(&self) -> Vec<CloudObject> {
         self.lock().objects()
     }
 
-    /// Lets the `nth` mutating request (the first is 1) be carried out and its answer be lost.
+    /// Executes the `nth` mutating request (from 1) but drops its response.
     pub fn lose_reply(&self, nth: usize) {
         self.faults().lost.push(nth);
     }
 
-    /// Lets all services answer 503 from now on, for so long.
+    /// Makes all services return 503 for the next `minutes`.
     pub fn be_unavailable(&self, minutes: i64) {
         let now = self.clock.now();
         self.faults().away.push((None, now, now + TimeDelta::minutes(minutes)));
     }
 
-    /// Changes an object past the services, as if somebody had done it long ago.
+    /// Changes an object directly, bypassing the services, as if it had happened long ago.
     pub fn change(&self, kind: CloudKind, id: &str, change: impl FnOnce(&mut Value)) {
         if let Some(object) = self.lock().get_mut(kind, id) {
             change(object);
         }
     }
 
-    /// Keeps a load balancer in PENDING_UPDATE for so long.
+    /// Keeps a load balancer in PENDING_UPDATE for `time`.
     pub fn hold_load_balancer(&self, id: &str, time: Duration) {
         let until = self.clock.now() + TimeDelta::from_std(time).unwrap_or(TimeDelta::MAX);
         let mut state = self.lock();
@@ -96,7 +96,7 @@ impl OpenStack {
         }
     }
 
-    /// Puts a load balancer into a provisioning status, in which it stays; `DELETED` takes it away.
+    /// Pins a load balancer's provisioning status; `DELETED` removes it.
     pub fn set_load_balancer(&self, id: &str, status: &str) {
         let mut state = self.lock();
         state.transitions.remove(id);
@@ -107,12 +107,12 @@ impl OpenStack {
         }
     }
 
-    /// Lets the next deletion of a load balancer end in ERROR.
+    /// Makes a load balancer's next deletion end in ERROR.
     pub fn fail_deletion(&self, id: &str) {
         self.lock().stubborn.insert(id.to_owned());
     }
 
-    /// Lets a load balancer go while it is read for the first time after its deletion was asked for.
+    /// Makes a load balancer vanish during the first read after its delete request.
     pub fn go_while_read(&self, id: &str) {
         self.lock().fleeting.insert(id.to_owned());
     }

@@ -10,10 +10,9 @@ use super::protocol::{ServiceError, ServiceRequest, ServiceResponse};
 use super::state::CloudState;
 use crate::world::json::text;
 
-/// How long a token is good.
 const TOKEN_LIFE: TimeDelta = TimeDelta::hours(1);
 
-/// Whether a request carries a token that is good.
+/// Whether a request has a valid token.
 pub(super) fn is_authorized(state: &CloudState, headers: &HeaderMap, now: DateTime<Utc>) -> bool {
     token_in(headers, "x-auth-token").and_then(|token| state.tokens.get(token)).is_some_and(|end| now < *end)
 }
@@ -75,7 +74,7 @@ fn issue(state: &mut CloudState, request: &ServiceRequest<'_>) -> Result<Service
     Ok(answer)
 }
 
-/// The user's password, for the project that there is.
+/// Checks the user's password and the project scope.
 fn knows_password(account: &SimAccount, auth: &Value) -> bool {
     let user = &auth["identity"]["password"]["user"];
     let project = &auth["scope"]["project"];
@@ -83,7 +82,7 @@ fn knows_password(account: &SimAccount, auth: &Value) -> bool {
     names(user, &account.user_id, account.username, account.domain) && text(user, "/password") == account.password && fits_project
 }
 
-/// The application credential, by its id or by its name and user.
+/// Checks the application credential, given by id or by name and user.
 fn knows_secret(account: &SimAccount, given: &Value) -> bool {
     let by_id = text(given, "/id") == account.application_credential_id;
     let by_name = text(given, "/name") == account.application_credential_name
@@ -91,7 +90,7 @@ fn knows_secret(account: &SimAccount, given: &Value) -> bool {
     (by_id || by_name) && text(given, "/secret") == account.application_credential_secret
 }
 
-/// Whether a user or a project is named, by id or by name and domain.
+/// Whether a user or project matches, by id or by name and domain.
 fn names(given: &Value, id: &str, name: &str, domain: &str) -> bool {
     let in_domain = text(given, "/domain/name") == domain || text(given, "/domain/id") == DOMAIN_ID;
     text(given, "/id") == id || (text(given, "/name") == name && in_domain)

@@ -1,4 +1,4 @@
-//! Octavia v2: load balancers, which take their time.
+//! Octavia v2: load balancers, with asynchronous operations.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use http::Method;
@@ -8,18 +8,18 @@ use super::protocol::{ServiceError, ServiceRequest, ServiceResponse};
 use super::state::{CloudKind, CloudState, Transition, TransitionTarget};
 use crate::world::json::text;
 
-/// How long a load balancer takes to go.
+/// How long deleting a load balancer takes.
 const DELETION: TimeDelta = TimeDelta::seconds(12);
 
 impl Transition {
-    /// It is well again at this time.
+    /// Becomes active again at this time.
     pub(super) fn active(at: DateTime<Utc>) -> Self {
         Self { at, to: TransitionTarget::Active }
     }
 }
 
 impl CloudState {
-    /// Lets happen what is due.
+    /// Applies due transitions.
     pub(super) fn settle(&mut self, now: DateTime<Utc>) {
         let due: Vec<(String, TransitionTarget)> =
             self.transitions.iter().filter(|(_, next)| next.at <= now).map(|(id, next)| (id.clone(), next.to)).collect();
@@ -33,7 +33,7 @@ impl CloudState {
         }
     }
 
-    /// Takes a load balancer away, and the port of its address with it.
+    /// Removes a load balancer and its VIP port.
     pub(super) fn drop_load_balancer(&mut self, id: &str) {
         let gone = self.remove(CloudKind::LoadBalancer, id);
         let port = gone.map(|balancer| text(&balancer, "/vip_port_id").to_owned()).unwrap_or_default();
@@ -69,7 +69,7 @@ fn known<'s>(state: &'s CloudState, id: &str) -> Result<&'s Value, ServiceError>
     state.get(CloudKind::LoadBalancer, id).ok_or_else(missing)
 }
 
-/// Octavia reads the tags after the rest, in another transaction: of a load balancer that goes in between it shows none.
+/// Octavia reads tags last, in a separate transaction. A load balancer deleted in between shows no tags.
 fn read(state: &mut CloudState, id: &str) -> Result<ServiceResponse, ServiceError> {
     let mut shown = known(state, id)?.clone();
     if shown["provisioning_status"] == "PENDING_DELETE" && state.fleeting.remove(id) {
@@ -80,10 +80,10 @@ fn read(state: &mut CloudState, id: &str) -> Result<ServiceResponse, ServiceErro
     Ok(ServiceResponse::new(200, json!({ "loadbalancer": shown })))
 }
 
-/// What a list can be asked for by equality.
+/// Attributes that support equality filters.
 const ATTRIBUTES: [&str; 8] =
     ["id", "name", "project_id", "vip_network_id", "vip_subnet_id", "vip_port_id", "provisioning_status", "operating_status"];
-/// What else it understands.
+/// Other supported query parameters.
 const WORDS: [&str; 8] = ["tags", "tags-any", "not-tags", "not-tags-any", "limit", "marker", "sort", "fields"];
 
 fn list(state: &CloudState, request: &ServiceRequest<'_>) -> Result<ServiceResponse, ServiceError> {
@@ -113,7 +113,7 @@ fn list(state: &CloudState, request: &ServiceRequest<'_>) -> Result<ServiceRespo
     Ok(ServiceResponse::new(200, json!({ "loadbalancers": found, "loadbalancers_links": links })))
 }
 
-/// How long a load balancer takes to be made, or changed.
+/// How long creating or updating a load balancer takes.
 const CHANGE: TimeDelta = TimeDelta::seconds(8);
 
 fn create(state: &mut CloudState, request: &ServiceRequest<'_>) -> Result<ServiceResponse, ServiceError> {

@@ -1,7 +1,6 @@
-//! The cloud under the cluster: Keystone, Neutron, Octavia and Nova, as far as the maintenance of a cluster needs them.
+//! The cluster's cloud: the parts of Keystone, Neutron, Octavia and Nova that maintenance needs.
 //!
-//! They answer at the address of the Kubernetes API, each under its own path; the catalog in a token's body names these. Time is that
-//! of the cluster. What they answer where something is in use, pending or gone is what the real services answer.
+//! They share the Kubernetes API's address, each under its own path, as listed in a token's catalog. They use the cluster's clock. Responses for in-use, pending or missing resources match the real services.
 
 mod account;
 mod catalog;

@@ -1,4 +1,4 @@
-//! Questions to the cloud's services, and their answers.
+//! Requests and responses of the cloud services.
 
 use chrono::{DateTime, Utc};
 use http::Method;
@@ -7,32 +7,32 @@ use serde_json::{Value, json};
 /// One request to one service.
 pub(super) struct ServiceRequest<'a> {
     pub(super) method: &'a Method,
-    /// What follows the service's prefix, without slashes.
+    /// The path segments after the service prefix.
     pub(super) path: &'a [&'a str],
     pub(super) query: &'a [(String, String)],
     pub(super) body: &'a Value,
     /// Scheme and host of the request.
     pub(super) base: &'a str,
-    /// The whole path, as the request names it.
+    /// The full request path.
     pub(super) whole_path: &'a str,
-    /// The id that the answer will carry.
+    /// The id returned in the response.
     pub(super) request_id: &'a str,
     pub(super) now: DateTime<Utc>,
 }
 
 impl ServiceRequest<'_> {
-    /// The values that the query has for a key.
+    /// All values of a query parameter.
     pub(super) fn values<'q>(&'q self, key: &'q str) -> impl Iterator<Item = &'q str> {
         self.query.iter().filter(move |(known, _)| known == key).map(|(_, value)| value.as_str())
     }
 
-    /// The first value that the query has for a key.
+    /// The first value of a query parameter.
     pub(super) fn value(&self, key: &str) -> Option<&str> {
         self.query.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
     }
 }
 
-/// What a service answers when it does what it was asked.
+/// A successful response.
 #[derive(Clone, Debug)]
 pub(super) struct ServiceResponse {
     pub(super) code: u16,
@@ -46,17 +46,17 @@ impl ServiceResponse {
         Self { code, body, headers: vec![] }
     }
 
-    /// There is nothing to say.
+    /// A response without a body.
     pub(super) fn empty(code: u16) -> Self {
         Self::new(code, Value::Null)
     }
 }
 
-/// What a service answers when it does not.
+/// An error response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ServiceError {
     pub(super) code: u16,
-    /// The type of the error, where the service names one.
+    /// The error type, if the service provides one.
     pub(super) kind: &'static str,
     pub(super) message: String,
 }
@@ -66,17 +66,17 @@ impl ServiceError {
         Self { code, kind, message: message.into() }
     }
 
-    /// The token is missing, unknown or over.
+    /// The token is missing, unknown or expired.
     pub(super) fn unauthorized() -> Self {
         Self::new(401, "Unauthorized", "The request you have made requires authentication.")
     }
 
-    /// No service has this address.
+    /// No service handles this path.
     pub(super) fn no_such_path() -> Self {
         Self::new(404, "HTTPNotFound", "The resource could not be found.")
     }
 
-    /// The address does not know this method.
+    /// The path does not support this method.
     pub(super) fn no_such_method() -> Self {
         Self::new(405, "HTTPMethodNotAllowed", "The method is not allowed for this resource.")
     }
@@ -94,7 +94,7 @@ pub(super) enum CloudApi {
 impl CloudApi {
     pub(super) const ALL: [Self; 4] = [Self::Identity, Self::Network, Self::LoadBalancer, Self::Compute];
 
-    /// The first part of its paths.
+    /// Its path prefix.
     pub(super) fn prefix(self) -> &'static str {
         match self {
             Self::Identity => "identity",
@@ -104,7 +104,7 @@ impl CloudApi {
         }
     }
 
-    /// A refusal as this service words it. What is wrong with a token, the guard before each service says in the words of Keystone.
+    /// Renders an error in this service's format. Token errors come from the auth middleware, in Keystone's format.
     pub(super) fn render(self, refusal: &ServiceError) -> Value {
         let ServiceError { code, kind, message } = refusal;
         if *code == 401 || self == Self::Identity {

@@ -1,4 +1,4 @@
-//! The way from a request to the service that it is for, and back.
+//! Routes requests to the cloud services.
 
 use bytes::Bytes;
 use http::request::Parts;
@@ -11,7 +11,7 @@ use super::state::{CloudRecord, CloudState};
 use super::{catalog, compute, identity, load_balancer, network};
 use crate::api::{ConnectionLost, SimBody};
 
-/// Whether a path is one of the cloud's.
+/// Whether a path belongs to the cloud.
 pub(crate) fn serves(path: &str) -> bool {
     service_of(path).is_some()
 }
@@ -21,11 +21,11 @@ fn service_of(path: &str) -> Option<CloudApi> {
     CloudApi::ALL.into_iter().find(|service| service.prefix() == first)
 }
 
-/// The name of the cloud where a request does not say by which it came.
+/// The base URL for requests without a host.
 const NAMELESS: &str = "http://openstack.sim";
 
 impl OpenStack {
-    /// Answers one request to one of the services.
+    /// Handles one request to a service.
     pub(crate) fn answer(&self, parts: &Parts, body: &Bytes) -> Result<Response<SimBody>, ConnectionLost> {
         let path = parts.uri.path();
         let Some(service) = service_of(path) else { return Err(ConnectionLost::Reset) };
@@ -96,7 +96,7 @@ impl OpenStack {
     }
 }
 
-/// Scheme and host by which a request came. Connections that are not in memory are always TLS.
+/// The request's scheme and host. All but in-memory connections use TLS.
 fn base(parts: &Parts) -> String {
     if let (Some(scheme), Some(authority)) = (parts.uri.scheme_str(), parts.uri.authority()) {
         return format!("{scheme}://{authority}");
@@ -116,7 +116,7 @@ fn render(answer: &ServiceResponse) -> Response<SimBody> {
     reply
 }
 
-/// What the proxy before the services says when none is behind it.
+/// The proxy's response when no backend is available.
 fn unavailable() -> Response<SimBody> {
     let page = "<html><body><h1>503 Service Unavailable</h1>\nNo server is available to handle this request.\n</body></html>\n";
     plain(503, page.as_bytes().to_vec(), "text/html")

@@ -1,4 +1,4 @@
-//! What there is in the cloud.
+//! The cloud's state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,25 +13,17 @@ use crate::world::json::text;
 /// A kind of object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CloudKind {
-    /// A network of Neutron.
     Network,
-    /// A subnet.
     Subnet,
-    /// A port.
     Port,
-    /// A router.
     Router,
-    /// A trunk.
     Trunk,
-    /// A security group.
     SecurityGroup,
-    /// A subnet pool.
     SubnetPool,
-    /// A floating IP.
     FloatingIp,
-    /// A load balancer of Octavia.
+    /// An Octavia load balancer.
     LoadBalancer,
-    /// A server of Nova.
+    /// A Nova server.
     Server,
 }
 
@@ -48,7 +40,7 @@ impl CloudKind {
         Self::FloatingIp,
     ];
 
-    /// The key of one object in a body.
+    /// The body key for a single object.
     pub fn one(self) -> &'static str {
         match self {
             Self::Network => "network",
@@ -64,62 +56,59 @@ impl CloudKind {
         }
     }
 
-    /// The key of several in a body.
+    /// The body key for a list.
     pub fn many(self) -> String {
         format!("{}s", self.one())
     }
 
-    /// The part of a path that names it.
+    /// Its URL path segment.
     pub(super) fn in_path(self) -> String {
         self.many().replace('_', "-")
     }
 }
 
-/// Whose an object is.
+/// An object's owner.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CloudOwner {
-    /// Kuryr of this cluster: to be cleaned up once another plugin took over.
+    /// This cluster's Kuryr; to be cleaned up after the plugin switch.
     Kuryr,
-    /// The rest of this cluster: its machines, their network, ports and router, and what its cloud controller makes.
+    /// The rest of this cluster: its machines, their network, ports and router, and its cloud controller's resources.
     Cluster,
     /// Another cluster of the same project.
     OtherCluster,
-    /// A person who works in the same project.
+    /// A user of the same project.
     Person,
 }
 
-/// One object, with whose it is.
+/// An object and its owner.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CloudObject {
-    /// What it is.
     pub kind: CloudKind,
-    /// Its id.
     pub id: String,
-    /// Whose it is; what a client made belongs to nobody.
+    /// `None` for objects created by a client.
     pub owner: Option<CloudOwner>,
-    /// As the service shows it.
+    /// The API representation.
     pub object: Value,
 }
 
-/// Everything that the services know.
+/// The state of all services.
 #[derive(Debug)]
 pub(crate) struct CloudState {
     tables: BTreeMap<CloudKind, BTreeMap<String, Value>>,
     owners: BTreeMap<String, CloudOwner>,
     pub(super) account: SimAccount,
-    /// When each token ends.
+    /// When each token expires.
     pub(super) tokens: BTreeMap<String, DateTime<Utc>>,
-    /// What load balancers become next.
+    /// Pending load balancer transitions.
     pub(super) transitions: BTreeMap<String, Transition>,
     /// Load balancers whose next deletion fails.
     pub(crate) stubborn: BTreeSet<String>,
-    /// Load balancers that go while they are read next.
+    /// Load balancers that vanish during their next read.
     pub(super) fleeting: BTreeSet<String>,
-    /// Servers that reboot.
     pub(super) rebooting: BTreeMap<String, Rebooting>,
-    /// What was done to servers.
+    /// Each server's action history.
     pub(super) actions: BTreeMap<String, ActionLog>,
-    /// Machines whose power is to be taken away and given back.
+    /// Pending power cycles.
     pub(super) power_cycles: Vec<PowerCycle>,
     pub(super) audit: Vec<CloudRecord>,
     /// Deleted objects that had an owner other than Kuryr, in order.
@@ -171,12 +160,10 @@ impl CloudState {
         id
     }
 
-    /// Whose an object is.
     pub(crate) fn owner(&self, id: &str) -> Option<&CloudOwner> {
         self.owners.get(id)
     }
 
-    /// Forgets an object.
     pub(crate) fn remove(&mut self, kind: CloudKind, id: &str) -> Option<Value> {
         let object = self.tables.get_mut(&kind)?.remove(id)?;
         if let Some(owner) = self.owners.remove(id).filter(|owner| *owner != CloudOwner::Kuryr) {
@@ -194,12 +181,10 @@ impl CloudState {
         self.remove(kind, id);
     }
 
-    /// The object of this id.
     pub(crate) fn get(&self, kind: CloudKind, id: &str) -> Option<&Value> {
         self.tables.get(&kind)?.get(id)
     }
 
-    /// The object of this id, to change it.
     pub(crate) fn get_mut(&mut self, kind: CloudKind, id: &str) -> Option<&mut Value> {
         self.tables.get_mut(&kind)?.get_mut(id)
     }
@@ -220,7 +205,7 @@ impl CloudState {
         self.tables.iter().flat_map(|(kind, table)| table.iter().map(|(id, object)| of(*kind, id, object))).collect()
     }
 
-    /// Notes that an object changed.
+    /// Marks an object as updated.
     pub(super) fn touch(&mut self, kind: CloudKind, id: &str, now: DateTime<Utc>) {
         if let Some(object) = self.get_mut(kind, id) {
             object["updated_at"] = json!(seconds(now));
@@ -229,29 +214,27 @@ impl CloudState {
     }
 }
 
-/// A time as Neutron and Nova write it.
+/// A timestamp in Neutron and Nova's format.
 pub(super) fn seconds(at: DateTime<Utc>) -> String {
     at.format("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
-/// One request that changed something, or would have.
+/// One mutating request, successful or not.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CloudRecord {
-    /// When it came.
     pub at: DateTime<Utc>,
-    /// Its method.
     pub method: String,
     /// Its path and query.
     pub path: String,
     /// Its body; null for none.
     pub body: Value,
-    /// The status of the answer.
+    /// The response status.
     pub status: u16,
-    /// Whether the client got the answer.
+    /// Whether the client got the response.
     pub heard: bool,
 }
 
-/// What was done to a server, newest first.
+/// A server's actions, newest first.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ActionLog(pub(super) Vec<Value>);
 
@@ -261,7 +244,7 @@ pub(super) struct Rebooting {
     pub(super) until: DateTime<Utc>,
 }
 
-/// What becomes of a load balancer, and when.
+/// A load balancer's scheduled state change.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Transition {
     pub(super) at: DateTime<Utc>,

@@ -1,4 +1,4 @@
-//! One thing that goes wrong in the cluster, and when.
+//! Scripted cluster faults and their timing.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,73 +11,61 @@ use crate::world::graph::Applies;
 pub struct When {
     /// Count the minutes from this accepted update (1 is the first) instead of from the start of the simulation.
     pub update: Option<u32>,
-    /// Count them from the moment at which the network's plugin is exchanged for another.
+    /// Count from the network plugin switch.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub switched: bool,
-    /// Minutes to let pass.
+    /// The delay, in minutes.
     pub after_minutes: f64,
 }
 
-/// One thing that goes wrong in the cluster. Nodes are named, or counted as `POOL/INDEX`.
+/// A cluster fault. Nodes are given by name or as `POOL/INDEX`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum WorldFault {
-    /// A pod on the node may not be evicted: its budget allows no disruption, until somebody removes the budget.
+    /// A disruption budget blocks eviction of a pod on the node until the budget is removed.
     DrainBlocked {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
-        /// Minutes after which the budget goes by itself.
+        /// Minutes until the budget is removed automatically.
         minutes: Option<f64>,
     },
-    /// The node's next reboot takes this long, or for ever.
+    /// The node's next reboot takes this long, or never completes.
     NodeStuck {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
         /// Minutes after which the node comes back.
         minutes: Option<f64>,
     },
-    /// A person cordons the node.
+    /// A user cordons the node.
     NodeCordoned {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
-        /// Minutes after which the person uncordons it.
+        /// Minutes until the user uncordons it.
         minutes: Option<f64>,
     },
-    /// The node's kubelet stops speaking, without a reboot.
+    /// The node's kubelet stops reporting, without a reboot.
     NodeSilent {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
-        /// Minutes after which it speaks again.
+        /// Minutes until it reports again.
         minutes: Option<f64>,
     },
-    /// The node loses its power: what runs on it is gone at once, and its kubelet says nothing more.
+    /// The node loses power: its processes die immediately and its kubelet stops reporting.
     NodeOff {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
-        /// Minutes after which it has power again, and what ran there is started.
+        /// Minutes until power returns and its workloads restart.
         minutes: Option<f64>,
     },
-    /// A cluster operator reports Degraded, and does not get on with an update.
+    /// A cluster operator reports Degraded, and its update stalls.
     OperatorDegraded {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The cluster operator.
         operator: String,
         /// The condition's reason.
         reason: String,
@@ -86,79 +74,64 @@ pub enum WorldFault {
         /// Minutes after which it recovers.
         minutes: Option<f64>,
     },
-    /// A cluster operator takes longer over its next update.
+    /// A cluster operator's next update takes longer.
     OperatorSlow {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The cluster operator.
         operator: String,
-        /// The minutes it takes longer.
+        /// The extra minutes.
         minutes: f64,
     },
     /// The version operator cannot load the release.
     UpdateRefused {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// Why.
         reason: PayloadFailure,
-        /// The release; every one when absent.
+        /// The affected release; all if absent.
         version: Option<String>,
-        /// Minutes after its first try at which it can.
+        /// Minutes from the first attempt until it loads.
         minutes: Option<f64>,
     },
     /// A node's configuration daemon reports an error, which degrades its pool.
     PoolDegraded {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The pool.
         pool: String,
-        /// What the daemon reports.
+        /// The daemon's error.
         reason: String,
         /// Minutes after which it recovers.
         minutes: Option<f64>,
     },
-    /// The update service takes an update back.
+    /// The update service withdraws an update.
     EdgeWithdrawn {
-        /// When it happens.
         #[serde(default)]
         when: When,
-        /// The version to update.
         from: String,
-        /// The version to update to.
         to: String,
     },
-    /// Somebody adds a MachineConfig, which makes the pool render again.
+    /// A user adds a MachineConfig, so the pool renders again.
     MachineConfigAdded {
-        /// When it happens.
         #[serde(default)]
         when: When,
-        /// The pool.
         pool: String,
     },
-    /// A person pauses a pool.
+    /// A user pauses a pool.
     PoolPaused {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The pool.
         pool: String,
-        /// Minutes after which the person unpauses it.
+        /// Minutes until the user unpauses it.
         minutes: Option<f64>,
     },
-    /// The kube-apiserver-to-kubelet signer turns out to end in this many days.
+    /// The kube-apiserver-to-kubelet signer now expires in this many days.
     SignerEnds {
-        /// When it shows.
         #[serde(default)]
         when: When,
-        /// The days that are left.
+        /// Days until expiry.
         days: i64,
     },
-    /// Slow disks under etcd stretch every operator's update that starts while it lasts.
+    /// Slow etcd disks prolong every operator update that starts during the fault.
     EtcdSlow {
-        /// When it begins.
         #[serde(default)]
         when: When,
         /// How many times longer things take.
@@ -166,155 +139,122 @@ pub enum WorldFault {
         /// Minutes after which the disks are fast again.
         minutes: Option<f64>,
     },
-    /// A node's kubelet reports that it runs out of something.
+    /// A node's kubelet reports resource pressure.
     NodePressure {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
-        /// What it runs out of.
         #[serde(default)]
         of: Pressure,
-        /// Minutes after which it has enough again; a reboot helps, too.
+        /// Minutes until it clears; a reboot also clears it.
         minutes: Option<f64>,
     },
     /// A kubelet's request for a serving certificate waits for approval.
     SigningRequestPending {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
-        /// Minutes after which somebody approves it.
+        /// Minutes until it is approved.
         minutes: Option<f64>,
     },
     /// The node boots twice when it is rebooted next.
     NodeRebootsTwice {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
     },
-    /// A pod on the node has a finalizer that nobody takes away: evicted, it stays Terminating.
+    /// A pod on the node has a stuck finalizer, so it stays Terminating after eviction.
     PodStuck {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
-        /// Minutes after which somebody takes the finalizer away.
+        /// Minutes until the finalizer is removed.
         minutes: Option<f64>,
     },
-    /// Somebody deletes the machine under the node.
+    /// A user deletes the node's machine.
     MachineDeleted {
-        /// When it happens.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
     },
-    /// Another actor uncordons the node as soon as it is being drained, once.
+    /// Another actor uncordons the node once, when it starts draining.
     NodeUncordoned {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
     },
-    /// The update service says something else about the risk of a conditional update, or makes a plain one conditional.
+    /// The update service changes a conditional update's risk, or makes a plain update conditional.
     RiskChanged {
-        /// When it happens.
         #[serde(default)]
         when: When,
-        /// The version to update; every one of a minor version if it is written as `4.16`.
+        /// The source version; `4.16` matches all its patch releases.
         from: String,
-        /// The version to update to; every one of a minor version if it is written as `4.17`.
+        /// The target version; `4.17` matches all its patch releases.
         to: String,
         /// The risk's name.
         risk: String,
-        /// Whether it applies.
         applies: Applies,
     },
-    /// What runs in a node's pod of ovn-central is off the network; commands in the pod still run.
+    /// The node's ovn-central pod is partitioned; commands in the pod still run.
     RaftCut {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
         /// Minutes after which the network is back.
         minutes: Option<f64>,
     },
-    /// The servers in a node's pod of ovn-central answer no command any more; they go on otherwise.
+    /// The node's ovn-central servers stop responding to commands but keep running.
     RaftHangs {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
-        /// Minutes after which they answer again.
+        /// Minutes until they respond again.
         minutes: Option<f64>,
     },
-    /// Both servers in a node's pod of ovn-central end as by a crash.
+    /// Both of the node's ovn-central servers crash.
     RaftCrashes {
-        /// When it happens.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
     },
-    /// Somebody takes a node out of both databases and in again: its servers have other ids at the same address.
+    /// Another actor removes a node from both databases and rejoins it: same address, new server ids.
     RaftRejoins {
-        /// When it happens.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
     },
-    /// Somebody takes a migration of the network back as soon as nodes are being prepared for it.
+    /// Another actor reverts a network migration once nodes are being prepared for it.
     MigrationTakenBack {
-        /// When it begins.
         #[serde(default)]
         when: When,
     },
-    /// The API server is away, whatever the control plane does.
+    /// The API server is down, regardless of the control plane's state.
     ApiAway {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// For how many minutes.
         minutes: f64,
     },
-    /// Pods of the node find no network after its next boot into another plugin; one more boot helps.
+    /// The node's pods have no network after it boots into another plugin; another reboot fixes it.
     PodsStranded {
-        /// When it begins.
         #[serde(default)]
         when: When,
-        /// The node.
         node: String,
     },
-    /// Time leaps ahead at once, as after a machine that was suspended.
+    /// The clock jumps forward, as after a suspend.
     ClockJump {
-        /// When it happens.
         #[serde(default)]
         when: When,
-        /// How many hours.
         hours: f64,
     },
 }
 
-/// What a node runs out of.
+/// The resource under pressure.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Pressure {
-    /// Space on its disk.
     #[default]
     Disk,
-    /// Memory.
     Memory,
-    /// Process ids.
     Pid,
 }
 
@@ -323,24 +263,23 @@ pub enum Pressure {
 pub enum PayloadFailure {
     /// The image or its signature cannot be fetched.
     RetrievePayload,
-    /// The image is another version than its name says.
+    /// The image's version does not match its name.
     VerifyPayloadVersion,
     /// The image's manifests cannot be read.
     LoadPayload,
 }
 
 impl WorldFault {
-    /// When it begins.
     pub fn when(&self) -> When {
         self.terms().when
     }
 
-    /// How long it lasts; none when it doesn't end by itself.
+    /// Its duration; `None` if it doesn't end by itself.
     pub fn minutes(&self) -> Option<f64> {
         self.terms().minutes
     }
 
-    /// When it begins, how long it lasts, and what it names.
+    /// Its start, duration and targets.
     pub fn terms(&self) -> FaultParameters<'_> {
         match self {
             Self::DrainBlocked { when, node, minutes }
@@ -379,7 +318,7 @@ impl WorldFault {
         }
     }
 
-    /// The node that it names, to be written otherwise.
+    /// The target node, for rewriting.
     pub(super) fn node_mut(&mut self) -> Option<&mut String> {
         match self {
             Self::DrainBlocked { node, .. }

@@ -1,4 +1,4 @@
-//! What goes wrong in a simulated cluster, and when.
+//! Fault scenarios for a simulated cluster.
 
 mod fault;
 mod names;
@@ -17,13 +17,12 @@ use thiserror::Error;
 use crate::api::Verb;
 use crate::faults::{self, ApiFault, FaultEffect, Match};
 
-/// Everything scripted that goes wrong: at the API server and in the cluster.
+/// All scripted API server and cluster faults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Scenario {
-    /// What the scenario is called.
     pub name: String,
-    /// Faults of the API server and of the network before it.
+    /// Faults of the API server and the network in front of it.
     pub api: Vec<ApiFault>,
     /// Faults of the cluster itself.
     pub world: Vec<WorldFault>,
@@ -39,41 +38,37 @@ pub enum ScenarioError {
         BUILT_IN.map(|(name, _)| name).join(", ")
     )]
     Read {
-        /// The file.
         path: PathBuf,
-        /// What the system said.
         #[source]
         source: std::io::Error,
     },
     /// The file is not a scenario.
     #[error("read the scenario {}: {message}; fix the file, then retry", path.display())]
     Parse {
-        /// The file.
         path: PathBuf,
-        /// Where and what.
+        /// The error and its location.
         message: String,
     },
-    /// There is no hazard of this number that a simulated cluster could show.
+    /// No simulated hazard has this number.
     #[error("show hazard F{number}: {why}")]
     Hazard {
-        /// The number that was asked for.
         number: u8,
-        /// Why not, or which there are.
+        /// The reason, or the valid numbers.
         why: String,
     },
-    /// The scenario names what the cluster does not have.
+    /// The scenario references something the cluster lacks.
     #[error(transparent)]
     Unknown(#[from] UnknownName),
 }
 
-/// The scenarios that need no file, each with what happens in it.
+/// The built-in scenarios, with descriptions.
 pub const BUILT_IN: [(&str, &str); 3] = [
     ("calm", "nothing goes wrong"),
     ("harsh", "slow disks, slow and degraded operators, a late release, a blocked drain, lost replies: all of it passes"),
     ("clock-jump", "the machine that runs windlass is suspended for a day, twice"),
 ];
 
-/// How long the machine of the scenario `clock-jump` is suspended.
+/// Length of the suspend in the `clock-jump` scenario.
 const SUSPENDED_HOURS: f64 = 24.0;
 
 impl Scenario {
@@ -82,8 +77,7 @@ impl Scenario {
         Self { name: "calm".into(), ..Self::default() }
     }
 
-    /// Much goes wrong, and nothing that a patient operator could not wait out: slow disks, a slow and a degraded operator, a release
-    /// that loads late, a drain held for over an hour, a person's cordon, a slow reboot, a machine config in the middle.
+    /// Many faults, all transient: slow disks, a slow and a degraded operator, a release that loads late, a drain blocked for over an hour, a manual cordon, a slow reboot, a machine config added midway.
     pub fn harsh() -> Self {
         let on = |update, after_minutes| When { update: Some(update), after_minutes, ..When::default() };
         let world = vec![
@@ -112,7 +106,7 @@ impl Scenario {
         Self { name: "harsh".into(), api: harsh_api(), world }
     }
 
-    /// A day passes at once, in the middle of the first update and of a drain: the machine was suspended.
+    /// The machine is suspended for a day, during the first update and a drain.
     pub fn clock_jump() -> Self {
         let jump = |update, after_minutes| WorldFault::ClockJump {
             when: When { update: Some(update), after_minutes, ..When::default() },
@@ -131,7 +125,7 @@ impl Scenario {
         }
     }
 
-    /// Loads a scenario: a built-in name, or a file of YAML (JSON is YAML).
+    /// Loads a scenario by built-in name or from a YAML (or JSON) file.
     pub fn load(path: &Path) -> Result<Self, ScenarioError> {
         if let Some(scenario) = path.to_str().and_then(Self::named) {
             return Ok(scenario);
@@ -148,14 +142,14 @@ impl Scenario {
         let scenario = serde_saphyr::from_str(&text).or_else(|error| {
             let mut value: Value = serde_saphyr::from_str(&text).unwrap_or_default();
             unquote_numbers(&mut value);
-            // The error of the first reading says the line.
+            // The first parse error has the line number.
             serde_json::from_value(value).map_err(|_| error.without_snippet().to_string())
         })?;
         if scenario == Self::default() { Err("there are no faults in it".to_owned()) } else { Ok(scenario) }
     }
 }
 
-/// Makes numbers of the times that were written in quotes.
+/// Converts quoted times to numbers.
 fn unquote_numbers(value: &mut Value) {
     match value {
         Value::Object(fields) => {
@@ -172,7 +166,7 @@ fn unquote_numbers(value: &mut Value) {
     }
 }
 
-/// An API server behind a rolling control plane: busy, restarting, and now and then gone before its reply.
+/// An API server during a control-plane rollout: busy, restarting, and occasionally dropping responses.
 fn harsh_api() -> Vec<ApiFault> {
     let now_and_then = |probability, verbs: &[Verb], effect| ApiFault {
         on: Match { verbs: verbs.to_vec(), ..Match::default() },

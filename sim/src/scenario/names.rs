@@ -1,4 +1,4 @@
-//! The names in a scenario against the cluster that it is for.
+//! Resolves a scenario's names against its cluster.
 
 use thiserror::Error;
 
@@ -7,7 +7,7 @@ use crate::world::graph::SimGraph;
 use crate::world::operators::OPERATORS;
 use crate::world::shape::ClusterShape;
 
-/// A scenario that names what the cluster does not have.
+/// A scenario references something the cluster lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("find {thing} {name} in this cluster: name one of {}", known.join(", "))]
 pub struct UnknownName {
@@ -16,11 +16,11 @@ pub struct UnknownName {
     known: Vec<String>,
 }
 
-/// A list in full would bury the message on a large cluster.
+/// A full list would bury the message on a large cluster.
 const SHOWN: usize = 12;
 
 impl Scenario {
-    /// The same scenario with every node by its own name; refuses one that names what a cluster of this shape does not have.
+    /// Resolves node references to names. Fails on anything a cluster of this shape lacks.
     pub fn resolved(mut self, shape: &ClusterShape) -> Result<Self, UnknownName> {
         let graph = shape.update_graph();
         for fault in &mut self.world {
@@ -30,7 +30,7 @@ impl Scenario {
         Ok(self)
     }
 
-    /// The same scenario without the faults that name what a cluster of this shape does not have.
+    /// Drops the faults that reference something a cluster of this shape lacks.
     #[must_use]
     pub fn fitted(mut self, shape: &ClusterShape) -> Self {
         let graph = shape.update_graph();
@@ -43,7 +43,7 @@ impl Scenario {
     }
 }
 
-/// Writes `worker/0` as the first node of the pool is called.
+/// Resolves `worker/0` to the name of the pool's first node.
 fn resolve_node(fault: &mut WorldFault, shape: &ClusterShape) {
     if let Some(node) = fault.node_mut()
         && let Some(own) = shape.node_named(node)
@@ -78,7 +78,7 @@ fn check(fault: &WorldFault, shape: &ClusterShape, graph: &SimGraph) -> Result<(
     Ok(())
 }
 
-/// What begins like the wrong name comes first, for that is what was meant.
+/// Lists names with a matching prefix first, as the likely intent.
 fn unknown(thing: &'static str, name: &str, known: impl Iterator<Item = String>) -> UnknownName {
     let mut known: Vec<String> = known.collect();
     let alike = |candidate: &String| candidate.bytes().zip(name.bytes()).take_while(|(one, other)| one == other).count();

@@ -1,21 +1,16 @@
-//! What every fault tells: when, how long, and what it names.
+//! Common fault properties: start, duration and targets.
 
 use super::When;
 
-/// What a fault says of itself, whichever it is.
+/// The properties shared by all faults.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FaultParameters<'a> {
-    /// When it begins.
     pub when: When,
-    /// How long it lasts; none when it doesn't end by itself.
+    /// `None` if it doesn't end by itself.
     pub minutes: Option<f64>,
-    /// The node that it names.
     pub node: Option<&'a str>,
-    /// The cluster operator that it names.
     pub operator: Option<&'a str>,
-    /// The pool that it names.
     pub pool: Option<&'a str>,
-    /// The releases that it names.
     pub releases: [Option<&'a str>; 2],
 }
 

@@ -12,7 +12,7 @@ const fn number(name: &'static str, at: &'static str) -> Column {
     Column { name, kind: "integer", priority: 0, cell: Cell::At(at) }
 }
 
-/// A number that its definition calls so, not an integer.
+/// A column defined as `number` rather than `integer`.
 const fn count(name: &'static str, at: &'static str) -> Column {
     Column { kind: "number", ..number(name, at) }
 }

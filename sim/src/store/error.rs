@@ -1,4 +1,4 @@
-//! What the API server says when it refuses.
+//! API server errors.
 
 use serde_json::{Value, json};
 
@@ -12,14 +12,14 @@ pub struct ApiError {
     pub code: u16,
     /// The machine-readable reason, e.g. `NotFound`.
     pub reason: &'static str,
-    /// The sentence for people.
+    /// The human-readable message.
     pub message: String,
     details: Option<Box<Value>>,
     /// Seconds after which the client may try again.
     pub retry_after: Option<u32>,
 }
 
-/// The reason of [`ApiError::no_such_path`], which no reply shows.
+/// The reason of [`ApiError::no_such_path`]; never sent to clients.
 const NO_SUCH_PATH: &str = "NoSuchPath";
 
 /// One cause in a Status' details.
@@ -29,12 +29,11 @@ pub struct StatusCause {
     pub reason: &'static str,
     /// The field at fault, e.g. `spec.paused`.
     pub field: String,
-    /// The sentence for people.
+    /// The human-readable message.
     pub message: String,
 }
 
 impl StatusCause {
-    /// A cause of this reason at this field.
     pub fn new(reason: &'static str, field: impl Into<String>, message: impl Into<String>) -> Self {
         Self { reason, field: field.into(), message: message.into() }
     }
@@ -61,17 +60,17 @@ impl ApiError {
         self.reason == NO_SUCH_PATH
     }
 
-    /// 405: the path exists and does not take this verb.
+    /// 405: the path does not support this verb.
     pub fn method_not_allowed(message: impl Into<String>) -> Self {
         Self::new(405, "MethodNotAllowed", message)
     }
 
-    /// 409: the object is already there.
+    /// 409: the object already exists.
     pub fn already_exists(r: &ResourceType, name: &str) -> Self {
         Self::new(409, "AlreadyExists", format!("{} \"{name}\" already exists", r.qualified())).about(r, name, &[])
     }
 
-    /// 409: the object is not the one that the caller had in mind.
+    /// 409: the object is not the one the caller expected.
     pub fn conflict(r: &ResourceType, name: &str, why: &str) -> Self {
         let message = format!("Operation cannot be fulfilled on {} \"{name}\": {why}", r.qualified());
         Self::new(409, "Conflict", message).about(r, name, &[])
@@ -89,7 +88,7 @@ impl ApiError {
         error
     }
 
-    /// 422: a patch that cannot be applied, in the server's few words.
+    /// 422: a patch that cannot be applied, with the server's terse message.
     pub fn unprocessable() -> Self {
         let mut error = Self::new(422, "Invalid", "the server rejected our request due to an error in our request");
         error.details = Some(Box::new(json!({})));
@@ -104,17 +103,17 @@ impl ApiError {
         error.because(std::slice::from_ref(cause))
     }
 
-    /// 400: a request that makes no sense.
+    /// 400: a malformed request.
     pub fn bad_request(message: impl Into<String>) -> Self {
         Self::new(400, "BadRequest", message)
     }
 
-    /// 410: the asked resourceVersion or continue token is no longer kept.
+    /// 410: the requested resourceVersion or continue token has expired.
     pub fn expired(message: impl Into<String>) -> Self {
         Self::new(410, "Expired", message)
     }
 
-    /// The same error, with what it is about and its causes.
+    /// Adds the affected object and the causes.
     #[must_use]
     pub fn about(mut self, r: &ResourceType, name: &str, causes: &[StatusCause]) -> Self {
         let mut details = json!({ "name": name, "kind": r.plural });
@@ -125,7 +124,7 @@ impl ApiError {
         if causes.is_empty() { self } else { self.because(causes) }
     }
 
-    /// The same error, with these causes.
+    /// Adds causes.
     #[must_use]
     pub fn because(mut self, causes: &[StatusCause]) -> Self {
         let render = |c: &StatusCause| {
@@ -140,7 +139,7 @@ impl ApiError {
         self
     }
 
-    /// The same error, with a time after which to try again.
+    /// Adds a retry delay.
     #[must_use]
     pub fn retry_after(mut self, seconds: u32) -> Self {
         self.retry_after = Some(seconds);

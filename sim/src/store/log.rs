@@ -1,4 +1,4 @@
-//! The newest changes, in order, so that watches can resume and lists can be read as of a moment.
+//! Recent changes in order, for resuming watches and point-in-time lists.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,11 +10,9 @@ use super::ResourceType;
 /// One write that changed something.
 #[derive(Clone, Debug)]
 pub struct StoreChange {
-    /// The resourceVersion that it made.
+    /// The resulting resourceVersion.
     pub revision: u64,
-    /// The resource of the object.
     pub resource: ResourceType,
-    /// What happened to the object.
     pub kind: ChangeKind,
     /// The object after the change; for a removal its last state, with the removal's resourceVersion.
     pub object: Arc<Value>,
@@ -22,14 +20,10 @@ pub struct StoreChange {
     pub previous: Option<Arc<Value>>,
 }
 
-/// What happened to an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangeKind {
-    /// It was created.
     Added,
-    /// It was changed.
     Modified,
-    /// It was removed.
     Deleted,
 }
 
@@ -41,10 +35,10 @@ pub(super) struct ChangeLog {
     keep: usize,
 }
 
-/// The asked revision is older than what is kept.
+/// The requested revision has been compacted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Compacted {
-    /// The oldest revision from which a reader can go on.
+    /// The oldest revision a reader can resume from.
     pub(super) oldest: u64,
 }
 

@@ -9,7 +9,7 @@ pub(crate) fn str_at<'a>(object: &'a Value, at: &str) -> &'a str {
     object.pointer(at).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// The object's metadata, made an object when it is none.
+/// The object's metadata, initialized if it is not a JSON object.
 pub(crate) fn metadata(object: &mut Value) -> &mut Map<String, Value> {
     if !object.is_object() {
         *object = json!({});
@@ -44,7 +44,7 @@ pub(super) fn clear_server_owned(new: &mut Value) {
     }
 }
 
-/// Whether anything differs that an author of the desired state wrote: all but metadata and status.
+/// Whether the desired state differs: everything but metadata and status.
 pub(super) fn spec_differs(old: &Value, new: &Value) -> bool {
     let (Some(old), Some(new)) = (old.as_object(), new.as_object()) else { return old != new };
     let of_author = |key: &str| !matches!(key, "metadata" | "status" | "apiVersion" | "kind");
@@ -52,7 +52,7 @@ pub(super) fn spec_differs(old: &Value, new: &Value) -> bool {
     old.keys().any(differs) || new.keys().any(differs)
 }
 
-/// Adds one to the generation of an object that has one.
+/// Increments the generation, if the object has one.
 pub(super) fn bump_generation(r: &ResourceType, object: &mut Value) {
     if r.generation {
         let generation = object["metadata"]["generation"].as_i64().unwrap_or(0) + 1;
@@ -80,7 +80,7 @@ fn is_held_namespace(object: &Value) -> bool {
     object["status"]["phase"] == "Terminating" && finalizers.is_some_and(|finalizers| !finalizers.is_empty())
 }
 
-/// Puts the status of a new object in place that a client made: none that it wrote, and of a namespace that it can be used.
+/// Initializes the status of a client-created object: drops the client's, and marks a namespace active.
 pub(super) fn begin_status(r: &ResourceType, object: &mut Value, name: &str) {
     if r.status {
         object.as_object_mut().map(|o| o.remove("status"));

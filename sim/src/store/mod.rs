@@ -1,4 +1,4 @@
-//! The objects of the simulated cluster: what is served, what is stored, what changed when.
+//! The simulated cluster's objects: served resources, storage and change history.
 
 mod columns;
 mod error;

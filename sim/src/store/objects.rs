@@ -1,4 +1,4 @@
-//! The stored objects and the one way to write them.
+//! Object storage and its single write path.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,7 +12,7 @@ use super::{ApiError, ChangeKind, ResourceType, StoreChange, resources};
 use crate::clock::{SimClock, rfc3339};
 use crate::rng::Rng;
 
-/// Changes that are kept for watches to resume from, unless told otherwise.
+/// Default number of changes kept for resuming watches.
 const DEFAULT_HISTORY: usize = 10_000;
 
 /// All objects of the cluster; clones share them.
@@ -32,25 +32,25 @@ pub(super) struct StoreState {
     pub(super) terminating: BTreeSet<Key>,
     /// The pods of each node.
     pods_on: HashMap<String, BTreeSet<Key>>,
-    /// How many objects readers were given.
+    /// Number of objects returned to readers.
     read: u64,
 }
 
 /// Namespace (empty for cluster-scoped objects) and name.
 pub(super) type Key = (String, String);
 
-/// Which objects of a collection are asked for, where an index finds them.
+/// An indexed selection from a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IndexFilter<'a> {
-    /// All of a namespace, or of the cluster.
+    /// All objects in a namespace or the cluster.
     All(Option<&'a str>),
-    /// The one of this name.
+    /// The object with this name.
     Named(Option<&'a str>, &'a str),
     /// The pods of this node, in a namespace or in all.
     OnNode(Option<&'a str>, &'a str),
 }
 
-/// What the caller of a write or a deletion knows about the object.
+/// Preconditions for a write or deletion.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Preconditions {
     /// The object must have this uid.
@@ -59,23 +59,22 @@ pub struct Preconditions {
     pub resource_version: Option<String>,
 }
 
-/// How to delete.
+/// Delete options.
 #[derive(Clone, Debug, Default)]
 pub struct Removal {
-    /// What must hold.
     pub preconditions: Preconditions,
-    /// Seconds that a pod has to end; its own figure when absent.
+    /// The grace period; defaults to the pod's own.
     pub grace_seconds: Option<i64>,
-    /// Check, and change nothing.
+    /// Validate only.
     pub dry_run: bool,
 }
 
-/// How to write.
+/// Write options.
 #[derive(Clone, Copy, Debug)]
 pub struct Edit {
     /// Which part of the object the writer may change.
     pub scope: Scope,
-    /// Check, and change nothing.
+    /// Validate only.
     pub dry_run: bool,
 }
 
@@ -84,26 +83,24 @@ pub struct Edit {
 pub enum Scope {
     /// All but the status, where that is a subresource.
     Main,
-    /// The status alone.
+    /// Only the status.
     Status,
-    /// Everything: the controllers of the simulation.
+    /// Everything; for the simulated controllers.
     Whole,
 }
 
-/// What a write did.
+/// The result of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteOutcome {
-    /// The object is new.
     Created,
-    /// The object changed.
     Changed,
-    /// The object was already so.
+    /// The write was a no-op.
     Unchanged,
-    /// The write took the last finalizer of an object that was being deleted.
+    /// The write removed the last finalizer of a terminating object.
     Removed,
 }
 
-/// What a deletion did.
+/// The result of a deletion.
 #[derive(Clone, Debug)]
 pub enum Deleted {
     /// The object is gone; this was its last state.
@@ -122,7 +119,7 @@ impl Deleted {
 }
 
 impl Preconditions {
-    /// Refuses when `object` is not the one that the caller had in mind.
+    /// Fails if `object` does not meet the preconditions.
     pub fn check(&self, r: &ResourceType, name: &str, object: &Value) -> Result<(), ApiError> {
         let meta = &object["metadata"];
         if let Some(uid) = self.uid.as_deref().filter(|uid| meta["uid"] != **uid) {
@@ -157,7 +154,6 @@ impl Store {
         &self.clock
     }
 
-    /// The object of this name.
     pub fn get(&self, r: &ResourceType, ns: Option<&str>, name: &str) -> Option<Arc<Value>> {
         let mut inner = self.lock();
         inner.read += 1;
@@ -174,7 +170,7 @@ impl Store {
         self.among(r, IndexFilter::All(Some(ns))).1
     }
 
-    /// Some objects of a resource as they are now, by namespace and name, and the newest resourceVersion.
+    /// The selected objects, sorted by namespace and name, and the latest resourceVersion.
     pub fn among(&self, r: &ResourceType, which: IndexFilter<'_>) -> (u64, Vec<Arc<Value>>) {
         let mut inner = self.lock();
         let found: Vec<Arc<Value>> = match which {
@@ -189,12 +185,12 @@ impl Store {
         (inner.log.revision(), found)
     }
 
-    /// How many objects readers were given so far: what a simulation costs, whatever the machine.
+    /// Objects returned to readers so far: a machine-independent measure of simulation cost.
     pub fn objects_read(&self) -> u64 {
         self.lock().read
     }
 
-    /// Stores a new object as a controller writes it, status included; fills in what the server owns.
+    /// Stores a new object as a controller would, status included; fills in server-owned fields.
     pub fn create(&self, r: &ResourceType, obj: Value) -> Result<Arc<Value>, ApiError> {
         self.create_with(r, obj, Edit { scope: Scope::Whole, dry_run: false })
     }
@@ -224,12 +220,12 @@ impl Store {
         Ok(self.put(&mut inner, r, key, object, how).0)
     }
 
-    /// Stores an object as another server had it: its uid, age and generation stay, and only the resourceVersion is new.
+    /// Imports an object from another server. Keeps its uid, age and generation; only the resourceVersion is new.
     pub fn restore(&self, r: &ResourceType, mut object: Value) -> Arc<Value> {
         let observed = object["status"]["observedGeneration"].clone();
         let meta = metadata(&mut object);
         meta.entry("creationTimestamp").or_insert_with(|| json!(rfc3339(self.clock.now())));
-        // A file may leave it out; what was observed is then the newest there was.
+        // A file may omit the generation; default to the observed one.
         if r.generation && observed.is_i64() {
             meta.entry("generation").or_insert(observed);
         }
@@ -238,7 +234,7 @@ impl Store {
         self.put(&mut self.lock(), r, key, object, how).0
     }
 
-    /// Whether objects may be made in a namespace; one that has objects is there, even if its own is not.
+    /// Whether objects may be created in a namespace. One that has objects counts, even without a Namespace object.
     pub fn has_namespace(&self, ns: &str) -> bool {
         let inner = self.lock();
         let mut namespaced = resources::ALL.iter().filter(|r| r.namespaced);
@@ -246,7 +242,7 @@ impl Store {
             || namespaced.any(|r| inner.in_namespace(r, Some(ns)).next().is_some())
     }
 
-    /// Changes an object as a controller does, status included. Changing nothing makes no new resourceVersion.
+    /// Modifies an object as a controller would, status included. A no-op keeps the resourceVersion.
     pub fn modify(
         &self,
         r: &ResourceType,
@@ -263,8 +259,7 @@ impl Store {
         Ok(edited.0)
     }
 
-    /// Replaces an object by what `f` makes of it, or creates it when there is none and `f` makes one; `f` runs under the lock,
-    /// so it can't ask the store.
+    /// Replaces or creates an object with the result of `f`. `f` runs under the lock, so it must not call the store.
     pub fn edit(
         &self,
         r: &ResourceType,
@@ -315,7 +310,7 @@ impl Store {
         self.lock().log.keep(changes);
     }
 
-    /// Forgets all but the newest `keep` changes now: older watches and continue tokens get 410.
+    /// Drops all but the newest `keep` changes now: older watches and continue tokens get 410.
     pub fn compact(&self, keep: usize) {
         self.lock().log.compact_to(keep);
     }
@@ -369,7 +364,7 @@ impl Store {
         object
     }
 
-    /// Stores the object and tells everybody; unless it is a dry run.
+    /// Stores the object and notifies watchers, except in a dry run.
     pub(super) fn put(
         &self,
         inner: &mut StoreState,

@@ -1,4 +1,4 @@
-//! What the API server serves: resources and the columns of their tables.
+//! Served resources and their table columns.
 
 use serde_json::Value;
 
@@ -12,7 +12,6 @@ pub struct ResourceType {
     pub version: &'static str,
     /// Plural name, as in paths.
     pub plural: &'static str,
-    /// Singular name.
     pub singular: &'static str,
     /// Kind of one object.
     pub kind: &'static str,
@@ -35,13 +34,12 @@ pub struct ResourceType {
 /// One column of a resource's table.
 #[derive(Clone, Copy, Debug)]
 pub struct Column {
-    /// Heading, before kubectl puts it in capitals.
+    /// Heading, before kubectl uppercases it.
     pub name: &'static str,
     /// OpenAPI type of the cells: string, integer, boolean or date.
     pub kind: &'static str,
     /// 0 is always shown, 1 with `-o wide`.
     pub priority: u8,
-    /// Where the cell comes from.
     pub cell: Cell,
 }
 
@@ -52,7 +50,6 @@ pub enum Cell {
     At(&'static str),
     /// A field of the condition of this type.
     Condition(&'static str, &'static str),
-    /// A computed value.
     Computed(fn(&Value) -> Value),
 }
 

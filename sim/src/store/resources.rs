@@ -73,76 +73,59 @@ pub fn find(group: &str, version: &str, plural: &str) -> Option<&'static Resourc
     ALL.iter().find(|r| r.plural == plural && r.group == group && r.version == version).copied()
 }
 
-/// `nodes` of core `v1`.
 pub const NODES: ResourceType = builtin("", "v1", ["nodes", "node", "Node"], &["no"]).with_status().shown_as(columns::NODES);
-/// `pods` of core `v1`.
 pub const PODS: ResourceType =
     builtin("", "v1", ["pods", "pod", "Pod"], &["po"]).namespaced().with_status().shown_as(columns::PODS);
-/// `namespaces` of core `v1`.
 pub const NAMESPACES: ResourceType =
     builtin("", "v1", ["namespaces", "namespace", "Namespace"], &["ns"]).with_status().shown_as(columns::NAMESPACES);
-/// `configmaps` of core `v1`.
 pub const CONFIGMAPS: ResourceType =
     builtin("", "v1", ["configmaps", "configmap", "ConfigMap"], &["cm"]).namespaced().shown_as(columns::CONFIGMAPS);
-/// `secrets` of core `v1`.
 pub const SECRETS: ResourceType = builtin("", "v1", ["secrets", "secret", "Secret"], &[]).namespaced().shown_as(columns::SECRETS);
-/// `services` of core `v1`.
 pub const SERVICES: ResourceType =
     builtin("", "v1", ["services", "service", "Service"], &["svc"]).namespaced().with_status().shown_as(columns::SERVICES);
-/// `serviceaccounts` of core `v1`.
 pub const SERVICEACCOUNTS: ResourceType =
     builtin("", "v1", ["serviceaccounts", "serviceaccount", "ServiceAccount"], &["sa"]).namespaced();
-/// `persistentvolumes` of core `v1`.
 pub const PERSISTENTVOLUMES: ResourceType =
     builtin("", "v1", ["persistentvolumes", "persistentvolume", "PersistentVolume"], &["pv"])
         .with_status()
         .shown_as(columns::PERSISTENTVOLUMES);
-/// `persistentvolumeclaims` of core `v1`.
 pub const PERSISTENTVOLUMECLAIMS: ResourceType =
     builtin("", "v1", ["persistentvolumeclaims", "persistentvolumeclaim", "PersistentVolumeClaim"], &["pvc"])
         .namespaced()
         .with_status()
         .shown_as(columns::PERSISTENTVOLUMECLAIMS);
-/// `events` of core `v1`.
 pub const EVENTS: ResourceType = builtin("", "v1", ["events", "event", "Event"], &["ev"]).namespaced().shown_as(columns::EVENTS);
-/// `deployments` of `apps/v1`.
 pub const DEPLOYMENTS: ResourceType = builtin("apps", "v1", ["deployments", "deployment", "Deployment"], &["deploy"])
     .namespaced()
     .with_status()
     .scalable()
     .counting()
     .shown_as(columns::DEPLOYMENTS);
-/// `replicasets` of `apps/v1`.
 pub const REPLICASETS: ResourceType = builtin("apps", "v1", ["replicasets", "replicaset", "ReplicaSet"], &["rs"])
     .namespaced()
     .with_status()
     .scalable()
     .counting()
     .shown_as(columns::REPLICASETS);
-/// `daemonsets` of `apps/v1`.
 pub const DAEMONSETS: ResourceType = builtin("apps", "v1", ["daemonsets", "daemonset", "DaemonSet"], &["ds"])
     .namespaced()
     .with_status()
     .counting()
     .shown_as(columns::DAEMONSETS);
-/// `statefulsets` of `apps/v1`.
 pub const STATEFULSETS: ResourceType = builtin("apps", "v1", ["statefulsets", "statefulset", "StatefulSet"], &["sts"])
     .namespaced()
     .with_status()
     .scalable()
     .counting()
     .shown_as(columns::STATEFULSETS);
-/// `poddisruptionbudgets` of `policy/v1`.
 pub const PDBS: ResourceType =
     builtin("policy", "v1", ["poddisruptionbudgets", "poddisruptionbudget", "PodDisruptionBudget"], &["pdb"])
         .namespaced()
         .with_status()
         .counting()
         .shown_as(columns::PDBS);
-/// `leases` of `coordination.k8s.io/v1`.
 pub const LEASES: ResourceType =
     builtin("coordination.k8s.io", "v1", ["leases", "lease", "Lease"], &[]).namespaced().shown_as(columns::LEASES);
-/// `certificatesigningrequests` of `certificates.k8s.io/v1`.
 pub const CERTIFICATESIGNINGREQUESTS: ResourceType = builtin(
     "certificates.k8s.io",
     "v1",
@@ -151,12 +134,10 @@ pub const CERTIFICATESIGNINGREQUESTS: ResourceType = builtin(
 )
 .with_status()
 .shown_as(columns::CERTIFICATESIGNINGREQUESTS);
-/// `networkpolicies` of `networking.k8s.io/v1`.
 pub const NETWORKPOLICIES: ResourceType =
     builtin("networking.k8s.io", "v1", ["networkpolicies", "networkpolicy", "NetworkPolicy"], &["netpol"])
         .namespaced()
         .counting();
-/// `customresourcedefinitions` of `apiextensions.k8s.io/v1`.
 pub const CRDS: ResourceType = builtin(
     "apiextensions.k8s.io",
     "v1",
@@ -165,96 +146,72 @@ pub const CRDS: ResourceType = builtin(
 )
 .with_status()
 .counting();
-/// `apirequestcounts` of `apiserver.openshift.io/v1`.
 pub const APIREQUESTCOUNTS: ResourceType =
     custom("apiserver.openshift.io", "v1", ["apirequestcounts", "apirequestcount", "APIRequestCount"], &[])
         .with_status()
         .shown_as(columns::APIREQUESTCOUNTS);
-/// `clusterversions` of `config.openshift.io/v1`.
 pub const CLUSTERVERSIONS: ResourceType =
     custom("config.openshift.io", "v1", ["clusterversions", "clusterversion", "ClusterVersion"], &[])
         .with_status()
         .shown_as(columns::CLUSTERVERSIONS);
-/// `clusteroperators` of `config.openshift.io/v1`.
 pub const CLUSTEROPERATORS: ResourceType =
     custom("config.openshift.io", "v1", ["clusteroperators", "clusteroperator", "ClusterOperator"], &["co"])
         .with_status()
         .shown_as(columns::CLUSTEROPERATORS);
-/// `infrastructures` of `config.openshift.io/v1`.
 pub const INFRASTRUCTURES: ResourceType =
     custom("config.openshift.io", "v1", ["infrastructures", "infrastructure", "Infrastructure"], &[]).with_status();
-/// `networks` of `config.openshift.io/v1`.
 pub const NETWORKS_CONFIG: ResourceType = custom("config.openshift.io", "v1", ["networks", "network", "Network"], &[]);
-/// `authentications` of `config.openshift.io/v1`.
 pub const AUTHENTICATIONS: ResourceType =
     custom("config.openshift.io", "v1", ["authentications", "authentication", "Authentication"], &[]).with_status();
-/// `nodes` of `config.openshift.io/v1`.
 pub const NODES_CONFIG: ResourceType = custom("config.openshift.io", "v1", ["nodes", "node", "Node"], &[]).with_status();
-/// `imagedigestmirrorsets` of `config.openshift.io/v1`.
 pub const IMAGEDIGESTMIRRORSETS: ResourceType =
     custom("config.openshift.io", "v1", ["imagedigestmirrorsets", "imagedigestmirrorset", "ImageDigestMirrorSet"], &["idms"])
         .with_status();
-/// `proxies` of `config.openshift.io/v1`.
 pub const PROXIES: ResourceType = custom("config.openshift.io", "v1", ["proxies", "proxy", "Proxy"], &[]).with_status();
-/// `networks` of `operator.openshift.io/v1`.
 pub const NETWORKS_OPERATOR: ResourceType = custom("operator.openshift.io", "v1", ["networks", "network", "Network"], &[]);
-/// `cloudcredentials` of `operator.openshift.io/v1`.
 pub const CLOUDCREDENTIALS: ResourceType =
     custom("operator.openshift.io", "v1", ["cloudcredentials", "cloudcredential", "CloudCredential"], &[]).with_status();
-/// `credentialsrequests` of `cloudcredential.openshift.io/v1`.
 pub const CREDENTIALSREQUESTS: ResourceType =
     custom("cloudcredential.openshift.io", "v1", ["credentialsrequests", "credentialsrequest", "CredentialsRequest"], &[])
         .namespaced()
         .with_status();
-/// `imagecontentsourcepolicies` of `operator.openshift.io/v1alpha1`.
 pub const IMAGECONTENTSOURCEPOLICIES: ResourceType = custom(
     "operator.openshift.io",
     "v1alpha1",
     ["imagecontentsourcepolicies", "imagecontentsourcepolicy", "ImageContentSourcePolicy"],
     &["icsp"],
 );
-/// `etcds` of `operator.openshift.io/v1`.
 pub const ETCDS: ResourceType = custom("operator.openshift.io", "v1", ["etcds", "etcd", "Etcd"], &[]).with_status();
-/// `kubeapiservers` of `operator.openshift.io/v1`.
 pub const KUBEAPISERVERS: ResourceType =
     custom("operator.openshift.io", "v1", ["kubeapiservers", "kubeapiserver", "KubeAPIServer"], &[]).with_status();
-/// `machineconfigpools` of `machineconfiguration.openshift.io/v1`.
 pub const MACHINECONFIGPOOLS: ResourceType =
     custom("machineconfiguration.openshift.io", "v1", ["machineconfigpools", "machineconfigpool", "MachineConfigPool"], &["mcp"])
         .with_status()
         .shown_as(columns::MACHINECONFIGPOOLS);
-/// `machineconfigs` of `machineconfiguration.openshift.io/v1`.
 pub const MACHINECONFIGS: ResourceType =
     custom("machineconfiguration.openshift.io", "v1", ["machineconfigs", "machineconfig", "MachineConfig"], &["mc"])
         .shown_as(columns::MACHINECONFIGS);
-/// `machineconfignodes` of `machineconfiguration.openshift.io/v1`.
 pub const MACHINECONFIGNODES: ResourceType =
     custom("machineconfiguration.openshift.io", "v1", ["machineconfignodes", "machineconfignode", "MachineConfigNode"], &[])
         .with_status()
         .shown_as(columns::MACHINECONFIGNODES);
-/// `controllerconfigs` of `machineconfiguration.openshift.io/v1`.
 pub const CONTROLLERCONFIGS: ResourceType =
     custom("machineconfiguration.openshift.io", "v1", ["controllerconfigs", "controllerconfig", "ControllerConfig"], &[])
         .with_status();
-/// `machineosconfigs` of `machineconfiguration.openshift.io/v1`.
 pub const MACHINEOSCONFIGS: ResourceType =
     custom("machineconfiguration.openshift.io", "v1", ["machineosconfigs", "machineosconfig", "MachineOSConfig"], &[])
         .with_status();
-/// `machineosbuilds` of `machineconfiguration.openshift.io/v1`.
 pub const MACHINEOSBUILDS: ResourceType =
     custom("machineconfiguration.openshift.io", "v1", ["machineosbuilds", "machineosbuild", "MachineOSBuild"], &[]).with_status();
-/// `machines` of `machine.openshift.io/v1beta1`.
 pub const MACHINES: ResourceType = custom("machine.openshift.io", "v1beta1", ["machines", "machine", "Machine"], &[])
     .namespaced()
     .with_status()
     .shown_as(columns::MACHINES);
-/// `machinesets` of `machine.openshift.io/v1beta1`.
 pub const MACHINESETS: ResourceType = custom("machine.openshift.io", "v1beta1", ["machinesets", "machineset", "MachineSet"], &[])
     .namespaced()
     .with_status()
     .scalable()
     .shown_as(columns::MACHINESETS);
-/// `machinehealthchecks` of `machine.openshift.io/v1beta1`.
 pub const MACHINEHEALTHCHECKS: ResourceType = custom(
     "machine.openshift.io",
     "v1beta1",
@@ -264,12 +221,10 @@ pub const MACHINEHEALTHCHECKS: ResourceType = custom(
 .namespaced()
 .with_status()
 .shown_as(columns::MACHINEHEALTHCHECKS);
-/// `nodehealthchecks` of `remediation.medik8s.io/v1alpha1`.
 pub const NODEHEALTHCHECKS: ResourceType =
     custom("remediation.medik8s.io", "v1alpha1", ["nodehealthchecks", "nodehealthcheck", "NodeHealthCheck"], &["nhc"])
         .with_status()
         .shown_as(columns::NODEHEALTHCHECKS);
-/// `clusterserviceversions` of `operators.coreos.com/v1alpha1`.
 pub const CLUSTERSERVICEVERSIONS: ResourceType = custom(
     "operators.coreos.com",
     "v1alpha1",
@@ -279,12 +234,10 @@ pub const CLUSTERSERVICEVERSIONS: ResourceType = custom(
 .namespaced()
 .with_status()
 .shown_as(columns::CLUSTERSERVICEVERSIONS);
-/// `subscriptions` of `operators.coreos.com/v1alpha1`.
 pub const SUBSCRIPTIONS: ResourceType =
     custom("operators.coreos.com", "v1alpha1", ["subscriptions", "subscription", "Subscription"], &["sub", "subs"])
         .namespaced()
         .with_status();
-/// `virtualmachineinstances` of `kubevirt.io/v1`.
 pub const VIRTUALMACHINEINSTANCES: ResourceType = custom(
     "kubevirt.io",
     "v1",
@@ -293,7 +246,6 @@ pub const VIRTUALMACHINEINSTANCES: ResourceType = custom(
 )
 .namespaced()
 .with_status();
-/// `virtualmachineinstancemigrations` of `kubevirt.io/v1`.
 pub const VIRTUALMACHINEINSTANCEMIGRATIONS: ResourceType = custom(
     "kubevirt.io",
     "v1",
@@ -302,38 +254,27 @@ pub const VIRTUALMACHINEINSTANCEMIGRATIONS: ResourceType = custom(
 )
 .namespaced()
 .with_status();
-/// `clusters` of `postgresql.cnpg.io/v1`.
 pub const POSTGRESQLCLUSTERS: ResourceType =
     custom("postgresql.cnpg.io", "v1", ["clusters", "cluster", "Cluster"], &[]).namespaced().with_status();
-/// `baremetalhosts` of `metal3.io/v1alpha1`.
 pub const BAREMETALHOSTS: ResourceType =
     custom("metal3.io", "v1alpha1", ["baremetalhosts", "baremetalhost", "BareMetalHost"], &["bmh", "bmhost"])
         .namespaced()
         .with_status();
-/// `cephclusters` of `ceph.rook.io/v1`.
 pub const CEPHCLUSTERS: ResourceType =
     custom("ceph.rook.io", "v1", ["cephclusters", "cephcluster", "CephCluster"], &["ceph"]).namespaced().with_status();
-/// `nodenetworkstates` of `nmstate.io/v1beta1`.
 pub const NODENETWORKSTATES: ResourceType =
     custom("nmstate.io", "v1beta1", ["nodenetworkstates", "nodenetworkstate", "NodeNetworkState"], &["nns"]).with_status();
-/// `netnamespaces` of `network.openshift.io/v1`.
 pub const NETNAMESPACES: ResourceType =
     custom("network.openshift.io", "v1", ["netnamespaces", "netnamespace", "NetNamespace"], &[]);
-/// `hostsubnets` of `network.openshift.io/v1`.
 pub const HOSTSUBNETS: ResourceType = custom("network.openshift.io", "v1", ["hostsubnets", "hostsubnet", "HostSubnet"], &[]);
-/// `egressnetworkpolicies` of `network.openshift.io/v1`.
 pub const EGRESSNETWORKPOLICIES: ResourceType =
     custom("network.openshift.io", "v1", ["egressnetworkpolicies", "egressnetworkpolicy", "EgressNetworkPolicy"], &[])
         .namespaced();
-/// `egressips` of `k8s.ovn.org/v1`.
 pub const EGRESSIPS: ResourceType = custom("k8s.ovn.org", "v1", ["egressips", "egressip", "EgressIP"], &["eip"]);
-/// `egressfirewalls` of `k8s.ovn.org/v1`.
 pub const EGRESSFIREWALLS: ResourceType =
     custom("k8s.ovn.org", "v1", ["egressfirewalls", "egressfirewall", "EgressFirewall"], &[]).namespaced();
-/// `kuryrnetworks` of `openstack.org/v1`.
 pub const KURYRNETWORKS: ResourceType =
     custom("openstack.org", "v1", ["kuryrnetworks", "kuryrnetwork", "KuryrNetwork"], &[]).namespaced().with_status();
-/// `nodenetworkconfigurationpolicies` of `nmstate.io/v1`.
 pub const NODENETWORKCONFIGURATIONPOLICIES: ResourceType = custom(
     "nmstate.io",
     "v1",
@@ -341,15 +282,12 @@ pub const NODENETWORKCONFIGURATIONPOLICIES: ResourceType = custom(
     &["nncp"],
 )
 .with_status();
-/// `kuryrports` of `openstack.org/v1`.
 pub const KURYRPORTS: ResourceType =
     custom("openstack.org", "v1", ["kuryrports", "kuryrport", "KuryrPort"], &["kp"]).namespaced().with_status();
-/// `kuryrloadbalancers` of `openstack.org/v1`.
 pub const KURYRLOADBALANCERS: ResourceType =
     custom("openstack.org", "v1", ["kuryrloadbalancers", "kuryrloadbalancer", "KuryrLoadBalancer"], &["klb"])
         .namespaced()
         .with_status();
-/// `kuryrnetworkpolicies` of `openstack.org/v1`.
 pub const KURYRNETWORKPOLICIES: ResourceType =
     custom("openstack.org", "v1", ["kuryrnetworkpolicies", "kuryrnetworkpolicy", "KuryrNetworkPolicy"], &["knp"])
         .namespaced()

@@ -1,4 +1,4 @@
-//! Deletion: finalizers, grace periods, and the pods that end when theirs is over.
+//! Deletion: finalizers, grace periods and pod termination.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use super::objects::{Key, key};
 use super::{ApiError, Deleted, Edit, Removal, ResourceType, Scope, Store, WriteOutcome, resources};
 use crate::clock::rfc3339;
 
-/// The grace period of a pod that does not state one.
+/// The default pod grace period.
 const DEFAULT_GRACE_SECONDS: i64 = 30;
 
 impl Store {
@@ -39,9 +39,9 @@ impl Store {
         })
     }
 
-    /// Removes pods when their grace period is over, for ever; pods for which `held` is true (their node does not answer) stay.
+    /// Runs indefinitely, removing pods whose grace period is over. Skips pods for which `held` is true (unresponsive node).
     ///
-    /// Run one of these beside the controllers: it is the part of the kubelet that confirms a pod's end.
+    /// Run one alongside the controllers: it is the part of the kubelet that confirms termination.
     pub async fn end_pods(&self, held: impl Fn(&Store, &Value) -> bool) {
         let mut revisions = self.changes();
         loop {
@@ -60,7 +60,7 @@ impl Store {
         }
     }
 
-    /// Removes the pods that are due; says when to look again.
+    /// Removes the pods that are due; returns the next due time.
     fn end_due_pods(&self, held: &impl Fn(&Store, &Value) -> bool) -> Option<DateTime<Utc>> {
         let now = self.clock().now();
         let terminating: Vec<Key> = self.lock().terminating.iter().cloned().collect();

@@ -1,4 +1,4 @@
-//! What the cluster reaches the world with: cloud credentials, service-account issuer, image mirrors.
+//! External access: cloud credentials, service-account issuer, image mirrors.
 
 use serde_json::{Value, json};
 
@@ -11,7 +11,7 @@ use crate::store::resources::{
 /// The namespace of CredentialsRequests.
 const REQUESTS: &str = "openshift-cloud-credential-operator";
 
-/// Components that ask for credentials: request, namespace and name of the Secret, service account.
+/// Components that need credentials: request, namespace and name of the Secret, service account.
 const COMPONENTS: [(&str, &str, &str, &str); 5] = [
     ("openshift-image-registry", "openshift-image-registry", "installer-cloud-credentials", "registry"),
     ("openshift-ingress", "openshift-ingress-operator", "cloud-credentials", "ingress-operator"),
@@ -48,7 +48,7 @@ fn authentication(plan: &BuildContext<'_>) -> ObjectDraft {
     ObjectDraft::new(AUTHENTICATIONS, json!({ "metadata": { "name": "cluster" }, "spec": spec, "status": {} }))
 }
 
-/// The cloud's root credentials, which an administrator may have removed, or never have given.
+/// The cloud's root credentials, which an administrator may have removed or never provided.
 fn root_secret(plan: &BuildContext<'_>) -> Option<ObjectDraft> {
     let shape = &plan.shape.credentials;
     let kept = shape.root_secret && shape.mode != CcoMode::Manual;

@@ -1,4 +1,4 @@
-//! The alerts that fire in the cluster as it is now: the platform's own rules, as far as operators of an update look at them.
+//! The cluster's current alerts, from the platform rules that matter during an update.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Map, Value, json};
@@ -14,7 +14,7 @@ use crate::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, NODES, PDBS};
 struct SimAlert {
     name: &'static str,
     severity: &'static str,
-    /// Since when its condition holds.
+    /// When its condition became true.
     since: DateTime<Utc>,
     /// How long the condition has to hold until it fires.
     hold: TimeDelta,
@@ -46,7 +46,7 @@ impl SimAlert {
     }
 }
 
-/// Always fires, so that silence can be told from health.
+/// Always fires, to distinguish a healthy cluster from broken monitoring.
 fn watchdog(store: &Store) -> SimAlert {
     SimAlert {
         name: "Watchdog",
@@ -58,7 +58,7 @@ fn watchdog(store: &Store) -> SimAlert {
     }
 }
 
-/// Since when a condition has this status.
+/// When a condition entered this status.
 fn holds(object: &Value, kind: &str, status: &str) -> Option<DateTime<Utc>> {
     condition(object, kind).filter(|c| c["status"] == status).and_then(|c| time(c, "/lastTransitionTime"))
 }
@@ -112,7 +112,7 @@ fn of_node(node: &Value) -> Vec<SimAlert> {
     all
 }
 
-/// When the cordon that a drain begins with was put on a node.
+/// When a node was cordoned for its drain.
 fn cordoned_at(node: &Value) -> Option<DateTime<Utc>> {
     let taints = node["spec"]["taints"].as_array()?;
     taints.iter().find(|t| t["key"] == "node.kubernetes.io/unschedulable").and_then(|t| time(t, "/timeAdded"))

@@ -10,10 +10,10 @@ use crate::store::resources::{
     APIREQUESTCOUNTS, CLUSTERSERVICEVERSIONS, CONFIGMAPS, ETCDS, INFRASTRUCTURES, NAMESPACES, PROXIES, SECRETS,
 };
 
-/// The annotation in which OLM keeps the properties of what it installed; it judges this one alone.
+/// The annotation with the properties of an installed operator. OLM checks only this one.
 pub(crate) const PROPERTIES: &str = "operatorframework.io/properties";
 
-/// The ConfigMap that tells the machine-config operator its release.
+/// The ConfigMap that sets the machine-config operator's release.
 pub(crate) const MCO_IMAGES: (&str, &str) = ("openshift-machine-config-operator", "machine-config-operator-images");
 /// The ConfigMap of gates.
 pub(crate) const ADMIN_GATES: (&str, &str) = ("openshift-config-managed", "admin-gates");
@@ -21,7 +21,7 @@ pub(crate) const ADMIN_GATES: (&str, &str) = ("openshift-config-managed", "admin
 pub(crate) const ADMIN_ACKS: (&str, &str) = ("openshift-config", "admin-acks");
 
 pub(super) fn namespaces(network: CniPlugin) -> Vec<ObjectDraft> {
-    // A plugin that does not connect the pods has none.
+    // An inactive plugin has no namespace.
     let absent = |name: &str| CniPlugin::ALL.iter().any(|plugin| *plugin != network && plugin.daemon_set().0 == name);
     let platform = OPERATORS.iter().flat_map(|o| o.namespaces.iter().copied()).filter(|name| !absent(name));
     let others =
@@ -32,7 +32,6 @@ pub(super) fn namespaces(network: CniPlugin) -> Vec<ObjectDraft> {
     names.into_iter().map(namespace).collect()
 }
 
-/// A namespace.
 pub(super) fn namespace(name: &str) -> ObjectDraft {
     let labels = json!({ "kubernetes.io/metadata.name": name });
     let object = json!({ "metadata": { "name": name, "labels": labels }, "spec": { "finalizers": ["kubernetes"] },
@@ -67,7 +66,7 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
         let version = op.name.split_once(".v").map_or("1.0.0", |(_, v)| v);
         let package = json!({ "type": "olm.package", "value": { "packageName": op.name.split('.').next(), "version": version } });
         let known: Vec<&Value> = limit.iter().chain([&package]).collect();
-        // The first is the author's, the second OLM's own, and the one that it judges.
+        // The first is the author's. The second is OLM's own, and the one it checks.
         let annotations =
             json!({ "olm.properties": json!(limit).to_string(), PROPERTIES: json!({ "properties": known }).to_string() });
         all.push(namespace(&op.namespace));
@@ -83,7 +82,7 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     all
 }
 
-/// `data` of the gates that a minor version's payload brings.
+/// `data` of the gates in a minor version's payload.
 pub(crate) fn gates(shape: &super::shape::ClusterShape, minor: u64) -> Value {
     let pairs = shape.admin_gates.iter().filter(|g| g.minor == minor);
     Value::Object(pairs.map(|g| (g.key.clone(), json!(g.text))).collect())
@@ -93,12 +92,12 @@ fn config_map((namespace, name): (&str, &str), data: &Value) -> ObjectDraft {
     ObjectDraft::new(CONFIGMAPS, json!({ "metadata": { "name": name, "namespace": namespace }, "data": data }))
 }
 
-/// Without a proxy, and without authorities that an administrator trusts.
+/// No proxy and no additional trusted CAs.
 fn proxy() -> ObjectDraft {
     ObjectDraft::new(PROXIES, json!({ "metadata": { "name": "cluster" }, "spec": { "trustedCA": { "name": "" } }, "status": {} }))
 }
 
-/// The operator of etcd, which counts the members.
+/// The etcd operator, which counts the members.
 fn etcd(plan: &BuildContext<'_>) -> ObjectDraft {
     let condition = |kind: &str, status: &str, reason: &str, message: String| json!({ "type": kind, "status": status, "reason": reason, "message": message, "lastTransitionTime": plan.ago(CLUSTER_AGE) });
     let members = plan.shape.control_plane + usize::from(plan.shape.has_arbiter());

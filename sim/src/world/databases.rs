@@ -14,11 +14,11 @@ use crate::store::{ApiError, Store};
 const NAMESPACE: &str = "databases";
 /// The label that names the cluster of an instance.
 pub(crate) const CLUSTER: &str = "cnpg.io/cluster";
-/// The label that says whether an instance is the primary or a replica.
+/// The label that marks an instance as primary or replica.
 pub(crate) const ROLE: &str = "cnpg.io/instanceRole";
 const INSTANCES: usize = 3;
 
-/// Runs so many clusters, each on three workers.
+/// Creates the shape's database clusters, each on three workers.
 pub(super) fn install(store: &Store, shape: &ClusterShape) -> Result<(), ApiError> {
     let nodes: Vec<String> =
         shape.nodes_by_pool().into_iter().filter(|(pool, _)| pool != "master").flat_map(|(_, nodes)| nodes).collect();

@@ -1,4 +1,4 @@
-//! Pods that a drain has trouble with: nothing recreates them, they fit on one node alone, or their budget never allows it.
+//! Pods that are hard to drain: unmanaged, tied to one node, or blocked by a budget.
 
 use serde_json::{Value, json};
 
@@ -20,10 +20,10 @@ const SINGLE: &str = "ledger";
 const DOUBLE: &str = "treasury";
 /// Pods of jobs under budgets.
 const UNSYNCED: &str = "reports";
-/// What a local volume holds.
+/// The capacity of a local volume.
 const VOLUME_SIZE: &str = "50Gi";
 
-/// All of them; the nth of each sort runs on the nth of `nodes`.
+/// All such pods. The nth of each kind runs on the nth of `nodes`.
 pub(super) fn drafts(plan: &mut BuildContext<'_>, nodes: &[&String]) -> Vec<ObjectDraft> {
     let shape = plan.shape;
     let on = |count: usize| nodes.iter().take(count).map(|n| n.as_str()).enumerate();
@@ -69,7 +69,7 @@ fn bare_pod(plan: &BuildContext<'_>, index: usize, node: &str) -> ObjectDraft {
     ObjectDraft::new(PODS, pod).aged(POD_AGE)
 }
 
-/// A job's pod under a budget that counts by owners; nothing tells how many pods a job should have.
+/// A job's pod under a budget that needs its owner's scale, which a job lacks.
 fn unsynced(plan: &BuildContext<'_>, index: usize, node: &str) -> [ObjectDraft; 2] {
     let (name, labels) = (format!("nightly-{index}"), json!({ "app": format!("nightly-{index}") }));
     let mut pod = pod_object(UNSYNCED, &format!("{name}-4xk2p"), &labels, "nightly", 30);

@@ -1,5 +1,4 @@
-//! Egress IPs, egress firewalls and multicast of namespaces: in the kinds of each plugin, and from those of one to those of another as the
-//! network operator carries them over.
+//! Egress IPs, egress firewalls and multicast: each plugin's objects, and the network operator's conversion between them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,23 +13,23 @@ use super::shape::{CniPlugin, Platform};
 use crate::store::resources::{EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, HOSTSUBNETS, NAMESPACES, NETNAMESPACES, NODES};
 use crate::store::{ApiError, Preconditions, ResourceType, Store};
 
-/// On an object of a plugin: the network operator forgets to carry it over.
+/// Marks an object that the network operator fails to convert.
 pub(crate) const LOST: &str = "windlass.sim/lost";
 
 const SDN_MULTICAST: &str = "netnamespace.network.openshift.io/multicast-enabled";
 const OVN_MULTICAST: &str = "k8s.ovn.org/multicast-enabled";
 /// The label of nodes that may have egress IPs, on OVN-Kubernetes.
 const ASSIGNABLE: &str = "k8s.ovn.org/egress-assignable";
-/// Where nodes take egress IPs from, on OpenShift SDN.
+/// The egress IP range of nodes on OpenShift SDN.
 const RANGE: &str = "10.0.0.0/16";
 /// On a node: the ranges that its HostSubnet had before the migration.
 const SAVED_RANGES: &str = "networkoperator.openshift.io/sdn-to-ovn-migration";
 /// On a node in a cloud: the subnet of its interface.
 const CLOUD_RANGE: &str = "cloud.network.openshift.io/egress-ipconfig";
-/// The first minor release that finds a node's range off the clouds, and converts HostSubnets that have a range but no address.
+/// The first minor release that finds a node's range on non-cloud platforms, and converts HostSubnets with a range but no address.
 const READS_RANGES_SINCE: u64 = 16;
 
-/// Gives some namespaces something of each, in the kinds of the plugin that connects the cluster.
+/// Sets up each feature in some namespaces, using the active plugin's kinds.
 pub(super) fn install(store: &Store, plugin: CniPlugin, platform: Platform) -> Result<(), ApiError> {
     let allow = |host: &str| json!({ "type": "Allow", "to": { "dnsName": host } });
     let deny = json!({ "type": "Deny", "to": { "cidrSelector": "0.0.0.0/0" } });
@@ -50,7 +49,7 @@ pub(super) fn install(store: &Store, plugin: CniPlugin, platform: Platform) -> R
             objects.iter().flatten().try_for_each(|object| apply(store, object))?;
         }
     }
-    // By name workers come last; a compact cluster has none.
+    // Workers sort last by name; a compact cluster has none.
     let nodes: Vec<Arc<Value>> = store.list(&NODES).into_iter().rev().take(2).collect();
     for node in &nodes {
         if is_cloud(platform) {
@@ -158,7 +157,7 @@ impl Conversion<'_> {
     }
 }
 
-/// Takes away what a plugin has, as with the definitions of its kinds.
+/// Deletes a plugin's objects, as removing its CRDs would.
 pub(crate) fn forget(store: &Store, plugin: CniPlugin) -> Result<(), ApiError> {
     let kinds: &[&ResourceType] = match plugin {
         CniPlugin::Sdn => &[&NETNAMESPACES, &HOSTSUBNETS, &EGRESSNETWORKPOLICIES],
@@ -210,7 +209,7 @@ fn host_subnet(node: &Value, ranges: &Value) -> Value {
         "host": name(node), "hostIP": address_of(node), "egressCIDRs": ranges })
 }
 
-/// Lets a node host egress IPs of OVN-Kubernetes, and saves the ranges that it had for the way back.
+/// Lets a node host OVN-Kubernetes egress IPs, and saves its old ranges for rollback.
 fn make_assignable(store: &Store, node: &str, ranges: &Value) -> Result<(), ApiError> {
     let change = |n: &mut Value| {
         n["metadata"]["labels"][ASSIGNABLE] = json!("");

@@ -4,17 +4,15 @@ use semver::Version;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// What the update service knows.
+/// The update service's graph.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SimGraph {
-    /// Every release.
     pub releases: Vec<SimRelease>,
     /// Every update that it offers, conditional ones included.
     pub edges: Vec<Edge>,
 }
 
-/// One release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SimRelease {
@@ -22,7 +20,7 @@ pub struct SimRelease {
     pub version: String,
     /// The channels that carry it.
     pub channels: Vec<String>,
-    /// Whether this is its payload for all architectures, another one than that for amd64.
+    /// Whether this is the multi-arch payload rather than the amd64 one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub multi: bool,
 }
@@ -31,9 +29,7 @@ pub struct SimRelease {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Edge {
-    /// The version to update.
     pub from: String,
-    /// The version to update to.
     pub to: String,
     /// Known risks; any makes the update conditional.
     #[serde(default)]
@@ -46,11 +42,10 @@ pub struct Edge {
 pub struct Risk {
     /// Its name, in CamelCase.
     pub name: String,
-    /// What may happen.
+    /// The possible impact.
     pub message: String,
     /// Where to read more.
     pub url: String,
-    /// Whether it applies to this cluster.
     pub applies: Applies,
 }
 
@@ -58,11 +53,9 @@ pub struct Risk {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Applies {
-    /// It does.
     Yes,
-    /// It doesn't.
     No,
-    /// The query that would tell could not be evaluated.
+    /// The risk's query could not be evaluated.
     Unknown,
 }
 
@@ -79,7 +72,7 @@ impl SimRelease {
         format!("quay.io/openshift-release-dev/ocp-release@sha256:{hash}")
     }
 
-    /// What its payload runs on, as the version operator spells it.
+    /// The payload's architecture, as the version operator spells it.
     pub fn architecture(&self) -> &'static str {
         if self.multi { "Multi" } else { "amd64" }
     }
@@ -96,7 +89,7 @@ impl SimRelease {
         json!({ "version": self.version, "image": self.image(), "url": self.url(), "channels": self.channels })
     }
 
-    /// The same as a version operator of this minor release writes it: newer ones tell a payload for all architectures.
+    /// The same, as written by this minor release's version operator. Newer ones flag a multi-arch payload.
     pub fn reported_by(&self, running: u64) -> Value {
         let mut reported = self.to_value();
         if self.multi && running >= REPORTS_ARCHITECTURE_SINCE {
@@ -105,85 +98,83 @@ impl SimRelease {
         reported
     }
 
-    /// The version parsed; `0.0.0` when it isn't one.
+    /// The parsed version; `0.0.0` if invalid.
     pub fn semver(&self) -> Version {
         parse(&self.version)
     }
 
-    /// Its place in the order of minor releases.
+    /// The ordinal of its minor release.
     pub fn ordinal(&self) -> u64 {
         ordinal(&self.semver())
     }
 
-    /// The kubelet that it brings.
+    /// Its kubelet version.
     pub fn kubelet(&self) -> String {
         let v = self.semver();
         let hash = blake3::hash(self.version.as_bytes()).to_hex();
         format!("v1.{}.{}+{}", kubernetes(ordinal(&v)), 4 + v.patch / 3, &hash[..7])
     }
 
-    /// The operating system image that it brings, as nodes report it.
+    /// Its OS image, as nodes report it.
     pub fn os_image(&self) -> String {
         let v = self.semver();
         format!("Red Hat Enterprise Linux CoreOS 4{}.94.2025{:02}{:02}0812-0", v.minor, 1 + v.patch % 12, 1 + (v.patch * 7) % 28)
     }
 }
 
-/// The minor release since which a ClusterVersion tells the architecture of releases.
+/// The first minor release whose ClusterVersion reports release architectures.
 const REPORTS_ARCHITECTURE_SINCE: u64 = 21;
 
-/// The digest of a pull spec, `sha256:…`; the whole of it when it names none.
+/// The digest of a pull spec, `sha256:…`, or the whole spec if it has none.
 pub fn digest(image: &str) -> &str {
     image.rsplit_once('@').map_or(image, |(_, digest)| digest)
 }
 
-/// No release has a larger number in its version, and those of its successors are reckoned from it.
+/// Upper bound on version components, since successor versions are computed from them.
 const LARGEST_NUMBER: u64 = 1_000_000;
 
-/// The version of a release; `None` when it isn't one.
+/// Parses a release version; `None` if invalid.
 pub fn release(version: &str) -> Option<Version> {
     Version::parse(version).ok().filter(|v| v.major.max(v.minor).max(v.patch) <= LARGEST_NUMBER)
 }
 
-/// The minor release of 4 that 5.0 is, too.
+/// The 4.x minor release equivalent to 5.0.
 const LAST_MINOR_OF_4: u64 = 23;
 
-/// The place of a minor release in the order of all: `y` for 4.y, and on from 23 for 5.0, which is 4.23 by another name.
+/// A minor release's position across majors: `y` for 4.y, continuing from 23 for 5.0 (an alias of 4.23).
 pub fn ordinal(version: &Version) -> u64 {
     if version.major > 4 { LAST_MINOR_OF_4 + version.minor } else { version.minor }
 }
 
-/// The names of the minor release at this place.
+/// The names of the minor release with this ordinal.
 fn names(ordinal: u64) -> Vec<String> {
     let of_4 = (ordinal <= LAST_MINOR_OF_4).then(|| format!("4.{ordinal}"));
     let of_5 = ordinal.checked_sub(LAST_MINOR_OF_4).map(|minor| format!("5.{minor}"));
     of_4.into_iter().chain(of_5).collect()
 }
 
-/// The name of the minor release at this place: the newer one where it has two.
+/// The minor release's name; the newer one if it has two.
 pub fn name_of(ordinal: u64) -> String {
     names(ordinal).pop().unwrap_or_default()
 }
 
-/// Whether the minor release at this place has extended support: the even ones of 4, then 5.2, 5.5, 5.8.
+/// Whether the minor release has extended support: even 4.x releases, then 5.2, 5.5, 5.8.
 fn is_extended(ordinal: u64) -> bool {
     ordinal.checked_sub(LAST_MINOR_OF_4).map_or(ordinal.is_multiple_of(2), |minor| minor % 3 == 2)
 }
 
-/// The minor version of Kubernetes in the minor release at this place.
+/// The Kubernetes minor version of this minor release.
 pub fn kubernetes(ordinal: u64) -> u64 {
     ordinal + 13
 }
 
-/// Parses a version; `0.0.0` when it isn't one.
+/// Parses a version; `0.0.0` if invalid.
 pub fn parse(version: &str) -> Version {
     release(version).unwrap_or(Version::new(0, 0, 0))
 }
 
 impl SimGraph {
-    /// A graph around `from` that shows what real ones do: several patch releases of each minor up to the next one with extended
-    /// support, a newest release of the next minor with no way on, and conditional edges whose risk applies, does not, or cannot be
-    /// evaluated.
+    /// A realistic graph around `from`: several patch releases of each minor up to the next EUS release, a dead-end newest release of the next minor, and conditional edges whose risk applies, does not, or cannot be evaluated.
     pub fn eus(from: &str) -> Self {
         let v = parse(from);
         let (first, z) = (ordinal(&v), v.patch);
@@ -202,7 +193,7 @@ impl SimGraph {
                 releases.push(SimRelease { version: format!("{name}.{patch}"), channels: channels(minor, last), multi: false });
             }
         }
-        // Early releases have versions of their own, such as 4.17.0-rc.2.
+        // Prereleases have their own versions, such as 4.17.0-rc.2.
         if release(from).is_some() {
             releases.push(SimRelease { version: from.to_owned(), channels: channels(first, last), multi: false });
         }
@@ -216,14 +207,14 @@ impl SimGraph {
     fn connect(&mut self, first: u64, z: u64) {
         let versions: Vec<Version> = self.releases.iter().map(SimRelease::semver).collect();
         for from in &versions {
-            // From 4.y a major update leads to 5.0 alone.
+            // The only major update from 4.y is to 5.0.
             let follows = |to: &&Version| *to > from && (to.major == from.major || (to.major, to.minor) == (5, 0));
             for to in versions.iter().filter(follows) {
                 let same = (from.major, from.minor) == (to.major, to.minor);
                 let offered = match (ordinal(from) - first, ordinal(to) - first) {
                     _ if same => true,
                     (0, 1) => from.patch >= z && to.patch >= 9,
-                    // The newest release is too young to have edges to the next minor yet; 4.23 ends where 5.0 goes on.
+                    // The newest release has no edges to the next minor yet. 4.23 is a dead end; 5.0 continues.
                     (1, 2) => (9..=11).contains(&from.patch) && (to.patch < 6 || from.patch == 11),
                     (2, 3) => (3..=5).contains(&from.patch),
                     _ => false,
@@ -236,24 +227,23 @@ impl SimGraph {
         }
     }
 
-    /// The same releases with the payloads of one architecture: all of them, or amd64.
+    /// The same releases with multi-arch or amd64 payloads.
     #[must_use]
     pub fn for_payload(mut self, multi: bool) -> Self {
         self.releases.iter_mut().for_each(|release| release.multi = multi);
         self
     }
 
-    /// The release of this version.
     pub fn release(&self, version: &str) -> Option<&SimRelease> {
         self.releases.iter().find(|r| r.version == version)
     }
 
-    /// The release of this pull spec, whichever mirror it names: the digest decides.
+    /// Finds a release by its pull spec's digest, regardless of mirror.
     pub fn by_image(&self, image: &str) -> Option<&SimRelease> {
         self.releases.iter().find(|r| digest(&r.image()) == digest(image))
     }
 
-    /// Whether the risk of this name applies to the cluster; none when that can't be told.
+    /// Whether the named risk applies to the cluster; `None` if unknown.
     pub fn applies(&self, risk: &str) -> Option<bool> {
         let known = self.edges.iter().flat_map(|e| &e.risks).find(|r| r.name == risk)?;
         match known.applies {
@@ -263,7 +253,7 @@ impl SimGraph {
         }
     }
 
-    /// The updates that `channel` offers to `from`, newest first; none when the channel does not know `from`.
+    /// The updates that `channel` offers to `from`, newest first; `None` if `from` is not in the channel.
     pub fn updates(&self, channel: &str, from: &str) -> Option<Vec<(&SimRelease, &Edge)>> {
         let carried = |r: &&SimRelease| r.channels.iter().any(|c| c == channel);
         self.release(from).filter(carried)?;
@@ -277,14 +267,14 @@ impl SimGraph {
         Some(found)
     }
 
-    /// Takes an update back; says whether it was offered.
+    /// Withdraws an update; returns whether it was offered.
     pub fn withdraw(&mut self, from: &str, to: &str) -> bool {
         let before = self.edges.len();
         self.edges.retain(|e| e.from != from || e.to != to);
         self.edges.len() != before
     }
 
-    /// Says of every update between two releases, or two minor versions, whether a risk applies.
+    /// Sets whether a risk applies, on every update between two releases or minor versions.
     pub fn set_risk(&mut self, from: &str, to: &str, name: &str, applies: Applies) {
         let hits = |pattern: &str, version: &str| version == pattern || version.starts_with(&format!("{pattern}."));
         for edge in self.edges.iter_mut().filter(|e| hits(from, &e.from) && hits(to, &e.to)) {

@@ -24,7 +24,7 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     all
 }
 
-/// Lets a node of a pool run the pool's first image.
+/// Puts a node on its pool's initial image.
 pub(super) fn install(plan: &BuildContext<'_>, pool: &str, node: &mut Value) {
     if plan.shape.add_ons.image_mode.iter().any(|layered| layered == pool) {
         let image = image(&os_config(pool), &pools::initial_rendered(plan, pool));
@@ -47,13 +47,13 @@ fn os_config(pool: &str) -> Value {
     })
 }
 
-/// The name of the build of a rendered config: a digest over everything that the image is made of.
+/// The build name for a rendered config: a digest of all the image's inputs.
 pub(crate) fn build_name(config: &Value, rendered: &str) -> String {
     let made_of = format!("{}{rendered}", config["spec"]);
     format!("{}-{}", name(config), &blake3::hash(made_of.as_bytes()).to_hex()[..32])
 }
 
-/// The image that a build makes, by digest.
+/// A build's output image, by digest.
 fn image(config: &Value, rendered: &str) -> String {
     let repository = text(config, "/spec/renderedImagePushSpec").rsplit_once(':').map_or("", |(repository, _)| repository);
     format!("{repository}@sha256:{}", blake3::hash(build_name(config, rendered).as_bytes()).to_hex())
@@ -71,7 +71,7 @@ pub(crate) fn os_build(config: &Value, rendered: &str, now: &str) -> Value {
     })
 }
 
-/// Ends a build, and names its image as the one to run.
+/// Completes a build and makes its image the desired one.
 pub(crate) fn succeed(config: &mut Value, build: &mut Value, now: &str) {
     let image = image(config, text(build, "/spec/machineConfig/name"));
     build["status"]["buildEnd"] = json!(now);

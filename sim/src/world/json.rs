@@ -22,12 +22,10 @@ pub(crate) fn put(object: &mut Value, key: &str, value: Value) {
     }
 }
 
-/// The object's name.
 pub(crate) fn name(object: &Value) -> &str {
     text(object, "/metadata/name")
 }
 
-/// The object's namespace.
 pub(crate) fn namespace(object: &Value) -> &str {
     text(object, "/metadata/namespace")
 }
@@ -37,12 +35,11 @@ pub(crate) fn annotation<'a>(object: &'a Value, key: &str) -> &'a str {
     object["metadata"]["annotations"][key].as_str().unwrap_or_default()
 }
 
-/// Whether an annotation is there, whatever its value.
+/// Whether an annotation is present, with any value.
 pub(crate) fn has_annotation(object: &Value, key: &str) -> bool {
     !object["metadata"]["annotations"][key].is_null()
 }
 
-/// Sets an annotation.
 pub(crate) fn annotate(object: &mut Value, key: &str, value: &str) {
     if !object["metadata"]["annotations"].is_object() {
         object["metadata"]["annotations"] = json!({});
@@ -50,7 +47,7 @@ pub(crate) fn annotate(object: &mut Value, key: &str, value: &str) {
     object["metadata"]["annotations"][key] = json!(value);
 }
 
-/// The label's value, when the label is there.
+/// The label's value, if present.
 pub(crate) fn label<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
     object["metadata"]["labels"][key].as_str()
 }
@@ -60,7 +57,7 @@ pub(crate) fn time(object: &Value, at: &str) -> Option<DateTime<Utc>> {
     DateTime::parse_from_rfc3339(text(object, at)).ok().map(|t| t.to_utc())
 }
 
-/// What a condition says.
+/// A condition's status, reason and message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ConditionValue {
     pub(crate) status: &'static str,
@@ -74,12 +71,12 @@ impl ConditionValue {
         Self { status, reason: reason.into(), message: message.into() }
     }
 
-    /// `True` without further words.
+    /// `True` with no reason or message.
     pub(crate) fn yes() -> Self {
         Self::new("True", "", "")
     }
 
-    /// `False` without further words.
+    /// `False` with no reason or message.
     pub(crate) fn no() -> Self {
         Self::new("False", "", "")
     }
@@ -121,7 +118,6 @@ pub(crate) fn drop_condition(object: &mut Value, kind: &str) {
     }
 }
 
-/// The condition of this type.
 pub(crate) fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
     object["status"]["conditions"].as_array()?.iter().find(|c| c["type"] == kind)
 }
@@ -131,12 +127,12 @@ pub(crate) fn condition_is(object: &Value, kind: &str, status: &str) -> bool {
     condition(object, kind).is_some_and(|c| c["status"] == status)
 }
 
-/// Whether a node's kubelet says that it is ready.
+/// Whether a node's kubelet reports ready.
 pub(crate) fn node_ready(node: &Value) -> bool {
     condition_is(node, "Ready", "True")
 }
 
-/// Whether a node takes no new pods.
+/// Whether a node is unschedulable.
 pub(crate) fn cordoned(node: &Value) -> bool {
     node["spec"]["unschedulable"] == true
 }

@@ -57,19 +57,19 @@ impl ObjectDraft {
         Self { resource, object, owner: None, age: CLUSTER_AGE }
     }
 
-    /// The same object, controlled by another one that is drafted earlier.
+    /// Sets the controlling owner, which must be drafted earlier.
     pub(crate) fn owned_by(mut self, owner: &ResourceType, namespace: &str, name: &str) -> Self {
         self.owner = Some((owner.kind, namespace.into(), name.into()));
         self
     }
 
-    /// The same object with a label more.
+    /// Adds a label.
     pub(crate) fn labelled(mut self, label: &str, value: &str) -> Self {
         self.object["metadata"]["labels"][label] = value.into();
         self
     }
 
-    /// The same object, this old.
+    /// Sets the age.
     pub(crate) fn aged(mut self, age: TimeDelta) -> Self {
         self.age = age;
         self
@@ -79,7 +79,7 @@ impl ObjectDraft {
 /// How long the cluster has been running when the simulation starts.
 pub(crate) const CLUSTER_AGE: TimeDelta = TimeDelta::days(115);
 
-/// What the builders share.
+/// State shared by the builders.
 pub(crate) struct BuildContext<'a> {
     pub(crate) shape: &'a ClusterShape,
     pub(crate) graph: &'a SimGraph,
@@ -88,12 +88,12 @@ pub(crate) struct BuildContext<'a> {
     pub(crate) rng: Rng,
     /// The infrastructure's name, a prefix of machine names.
     pub(crate) infra: String,
-    /// Suffixes that were given out.
+    /// Suffixes already in use.
     suffixes: BTreeSet<String>,
 }
 
 impl<'a> BuildContext<'a> {
-    /// The facts that follow from a shape; the installed release is invented when the graph does not know it.
+    /// Derives the plan from a shape. Synthesizes the installed release if the graph lacks it.
     pub(crate) fn new(shape: &'a ClusterShape, graph: &'a SimGraph, now: DateTime<Utc>) -> Self {
         let mut rng = Rng::new(shape.seed).fork("world");
         let release = graph.release(&shape.version).cloned();
@@ -102,7 +102,7 @@ impl<'a> BuildContext<'a> {
         Self { shape, graph, release, now, rng, infra, suffixes: BTreeSet::new() }
     }
 
-    /// A suffix for a name. A cluster has thousands, and two may be drawn alike: the real server would then draw another one, too.
+    /// A unique name suffix. With thousands per cluster they can collide; like the real server, it then retries.
     pub(crate) fn suffix(&mut self) -> String {
         loop {
             let suffix = self.rng.suffix();
@@ -112,12 +112,12 @@ impl<'a> BuildContext<'a> {
         }
     }
 
-    /// The certificates that kubelets know their clients by.
+    /// The kubelets' client CA bundle.
     pub(crate) fn client_ca(&self) -> ClientCa {
         ClientCa::grown(self.now - CLUSTER_AGE, self.shape.signer_days, self.release.ordinal(), self.now)
     }
 
-    /// A time before now, as objects show it.
+    /// A past time, formatted for objects.
     pub(crate) fn ago(&self, age: TimeDelta) -> String {
         rfc3339(self.now - age)
     }
@@ -160,7 +160,7 @@ fn openshift(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     drafts
 }
 
-/// Lays the shape's own objects over the generated ones, where the controllers see it.
+/// Overlays the shape's objects on the generated ones, visibly to the controllers.
 pub(crate) fn overlay(store: &Store, shape: &ClusterShape) -> Result<(), ApiError> {
     shape.objects.iter().try_for_each(|object| overlays::apply(store, object))
 }

@@ -1,4 +1,4 @@
-//! The network's two objects: what is asked for and is, and what the network operator is told.
+//! The two network objects: the cluster config with its status, and the operator's config.
 
 use serde_json::{Value, json};
 
@@ -18,7 +18,7 @@ pub(crate) const IN_PROGRESS: &str = "NetworkTypeMigrationInProgress";
 /// The ConfigMap in which the network operator keeps the hosts' MTU.
 pub(crate) const PROBED_MTU: (&str, &str) = ("openshift-network-operator", "mtu");
 
-/// Bytes of each packet that a plugin's overlay takes.
+/// Per-packet overhead of a plugin's overlay, in bytes.
 pub(crate) fn overhead(plugin: CniPlugin) -> u64 {
     match plugin {
         CniPlugin::Ovn => 100,
@@ -72,14 +72,14 @@ fn operator(plugin: CniPlugin) -> ObjectDraft {
     ObjectDraft::new(NETWORKS_OPERATOR, json!({ "metadata": { "name": CLUSTER }, "spec": spec }))
 }
 
-/// What connects the pods, and what the nodes are being prepared for, if a migration is under way.
+/// The running plugin and, during a migration, the one that nodes are being prepared for.
 pub(crate) struct Network {
     pub(crate) running: CniPlugin,
     pub(crate) prepared: Option<CniPlugin>,
     routable_mtu: Option<u64>,
 }
 
-/// What the machine-config operator renders into every pool for the network.
+/// The network settings that the machine-config operator renders into every pool.
 #[derive(Clone, Copy)]
 pub(crate) struct NodeNetworkConfig {
     /// The argument of `configure-ovs.sh`.
@@ -95,7 +95,7 @@ impl From<CniPlugin> for NodeNetworkConfig {
 }
 
 impl Network {
-    /// As `status` of the configuration says; what is not there or not known is OVN-Kubernetes.
+    /// Reads the config's `status`. Missing or unknown values mean OVN-Kubernetes.
     pub(crate) fn read(store: &Store) -> Self {
         let config = store.get(&NETWORKS_CONFIG, None, CLUSTER);
         let named = |at: &str| config.as_deref().and_then(|c: &Value| CniPlugin::named(text(c, at)));

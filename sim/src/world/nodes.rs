@@ -1,4 +1,4 @@
-//! Nodes, the machines under them, and the health checks that watch them.
+//! Nodes, their machines and their health checks.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
@@ -22,7 +22,7 @@ pub(crate) const MACHINE_FINALIZER: &str = "machine.machine.openshift.io";
 const REGION: &str = "us-east-2";
 const ZONES: [&str; 3] = ["us-east-2a", "us-east-2b", "us-east-2c"];
 
-/// One node to be.
+/// A node to create.
 pub(crate) struct NodePlan<'a> {
     pub(crate) name: &'a str,
     pub(crate) pool: &'a str,
@@ -170,7 +170,7 @@ pub(crate) fn node_object(node: &NodePlan<'_>, rng: &mut Rng) -> Value {
     object
 }
 
-/// MiB that the system keeps for itself.
+/// System-reserved memory.
 const RESERVED_MIB: u64 = 1124;
 
 pub(crate) fn capacity(size: NodeSize) -> Value {
@@ -192,7 +192,7 @@ pub(crate) fn install(node: &mut Value, release: &SimRelease) {
     info["osImage"] = json!(release.os_image());
 }
 
-/// The conditions of a node whose kubelet speaks.
+/// The conditions of a node whose kubelet is reporting.
 pub(crate) fn kubelet_conditions(node: &mut Value, now: DateTime<Utc>) {
     for (kind, reason, message) in [
         ("MemoryPressure", "KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
@@ -219,7 +219,7 @@ fn labels(node: &NodePlan<'_>) -> Value {
         "topology.kubernetes.io/region": REGION, "topology.kubernetes.io/zone": zone(node.index),
     });
     let roles: &[&str] = match node.pool {
-        // Without workers, the control plane takes their part.
+        // Without workers, control-plane nodes take that role.
         "master" if node.shape.workers() == 0 => &["control-plane", "master", "worker"],
         "master" => &["control-plane", "master"],
         "worker" => &["worker"],
@@ -232,7 +232,7 @@ fn labels(node: &NodePlan<'_>) -> Value {
     labels
 }
 
-/// A node's internal address; empty if it tells none.
+/// A node's internal address; empty if it has none.
 pub(crate) fn address_of(node: &Value) -> &str {
     let addresses = node["status"]["addresses"].as_array().into_iter().flatten();
     addresses.filter(|a| a["type"] == "InternalIP").find_map(|a| a["address"].as_str()).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! The cluster operators: names, run levels, what they call healthy.
+//! The cluster operators: names, run levels and healthy messages.
 
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ pub(crate) struct PayloadOperator {
     pub(crate) name: &'static str,
     /// The run level: operators of one level update together, after all lower levels.
     pub(crate) level: u8,
-    /// Its share of the minutes that its level takes.
+    /// Its fraction of its run level's duration.
     pub(crate) pace: f64,
     /// Further names under `status.versions` that carry the release's version.
     pub(crate) operands: &'static [&'static str],
@@ -120,11 +120,11 @@ pub(crate) const OPERATORS: [PayloadOperator; 33] = [
     op("storage", 50, 0.8, &["openshift-cluster-csi-drivers", "openshift-cluster-storage-operator"], "storages"),
 ];
 
-/// Each run level with the share of the operators' time that it takes; machine-config's own time is the nodes'.
+/// Each run level's share of the operators' update time. machine-config's time depends on the nodes.
 pub(crate) const LEVELS: [(u8, f64); 9] =
     [(10, 0.02), (12, 0.2), (20, 0.26), (25, 0.1), (26, 0.05), (30, 0.12), (50, 0.15), (70, 0.1), (80, 0.0)];
 
-/// The place of the minor release that an operator runs, in the order of all.
+/// The ordinal of the minor release that an operator runs.
 pub(crate) fn ordinal_of(store: &Store, operator: &str) -> u64 {
     let object = store.get(&CLUSTEROPERATORS, None, operator);
     let versions = object.iter().filter_map(|o| o["status"]["versions"].as_array()).flatten();
@@ -132,7 +132,6 @@ pub(crate) fn ordinal_of(store: &Store, operator: &str) -> u64 {
 }
 
 impl PayloadOperator {
-    /// The operator of this name.
     pub(crate) fn named(name: &str) -> Option<&'static Self> {
         OPERATORS.iter().find(|o| o.name == name)
     }
@@ -170,7 +169,7 @@ impl PayloadOperator {
         }
     }
 
-    /// What it says while it rolls `release` out: reason and message of Progressing.
+    /// Reason and message of Progressing while it rolls out `release`.
     pub(crate) fn rolling(&self, release: &str, nodes: usize, revision: u64) -> (&'static str, String) {
         match self.name {
             "etcd" | "kube-apiserver" | "kube-controller-manager" | "kube-scheduler" => (

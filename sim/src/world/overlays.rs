@@ -1,4 +1,4 @@
-//! Objects that a shape lays over the generated ones.
+//! A shape's overlays on the generated objects.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use super::json::{name, namespace, text};
 use crate::store::resources::{self, NAMESPACES};
 use crate::store::{ApiError, ResourceType, Store};
 
-/// Merges an object into the stored one of its kind and name (RFC 7386), or stores it if there is none; its namespace comes with it.
+/// Merges an object into the stored one of the same kind and name (RFC 7386), or creates it along with its namespace.
 pub(super) fn apply(store: &Store, object: &Value) -> Result<(), ApiError> {
     let (version, kind) = (text(object, "/apiVersion"), text(object, "/kind"));
     let resource = served_as(version, kind).ok_or_else(|| {

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::json::{expression_holds, name, text};
 
-/// The label whose value tells Windows nodes from others.
+/// The label that identifies Windows nodes.
 pub(crate) const OS: &str = "kubernetes.io/os";
 
 /// Whether a node matches the selector of a pod's `spec` and at least one term of its required affinity.
@@ -44,7 +44,6 @@ fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Whether a node runs Windows.
 pub(crate) fn is_windows(node: &serde_json::Value) -> bool {
     node["metadata"]["labels"][OS] == "windows"
 }

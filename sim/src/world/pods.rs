@@ -21,7 +21,7 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     let masters: Vec<String> = nodes.iter().filter(|(role, _)| role == "master").flat_map(|(_, n)| n).cloned().collect();
     all.extend(masters.iter().flat_map(|node| STATIC_PODS.map(|(ns, name)| static_pod(plan, ns, name, node))));
     all.extend(guards::drafts(plan, &masters));
-    // An arbiter has a vote in etcd, and nothing else of the control plane.
+    // An arbiter runs only etcd.
     let has_arbiter = plan.shape.has_arbiter();
     let arbiters = nodes.iter().filter(|(role, _)| has_arbiter && role == ARBITER).flat_map(|(_, n)| n);
     all.extend(arbiters.map(|node| static_pod(plan, STATIC_PODS[0].0, STATIC_PODS[0].1, node)));

@@ -19,15 +19,15 @@ pub(crate) fn mco(key: &str) -> String {
 
 /// The label by which pools select machine configs.
 pub(crate) const ROLE: &str = "machineconfiguration.openshift.io/role";
-/// The minor release since which pools list the certificates that their kubelets know clients by, and get new ones without a rollout.
+/// The first minor release whose pools list the kubelets' client CA certificates and get new ones without a rollout.
 pub(crate) const CERTIFICATES_SINCE: u64 = 14;
-/// The label of pools that an update of the control plane includes.
+/// The label on pools required for a control-plane update.
 pub(crate) const REQUIRED: &str = "operator.machineconfiguration.openshift.io/required-for-upgrade";
-/// The program that makes the host's bridges for a network plugin.
+/// The script that creates the host's bridges for a network plugin.
 const CONFIGURE_OVS: &str = "/usr/local/bin/configure-ovs.sh";
 /// The unit that lowers the MTU of routes during a migration.
 const MTU_UNIT: &str = "mtu-migration.service";
-/// The annotation that tells the release a rendered config was made from.
+/// The annotation with a rendered config's source release.
 pub(crate) const RELEASE: &str = "machineconfiguration.openshift.io/release-image-version";
 
 pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
@@ -88,7 +88,7 @@ fn selector(pool: &str) -> Value {
     }
 }
 
-/// The machine configs that a pool selects, by name; rendered ones are nobody's source.
+/// The machine configs that a pool selects, by name, excluding rendered ones.
 pub(crate) fn selected<'a>(selector: &Value, all: impl Iterator<Item = &'a Value>) -> Vec<&'a Value> {
     let source = |mc: &&Value| !name(mc).starts_with("rendered-") && selects(selector, &mc["metadata"]["labels"]);
     let mut found: Vec<&Value> = all.filter(source).collect();
@@ -96,7 +96,7 @@ pub(crate) fn selected<'a>(selector: &Value, all: impl Iterator<Item = &'a Value
     found
 }
 
-/// The name of what a pool renders: a digest over its sources and the release's own templates.
+/// The name of a pool's rendered config: a digest of its sources and the release's templates.
 pub(crate) fn rendered_name(pool: &str, sources: &[&Value], release: &SimRelease, network: NodeNetworkConfig) -> String {
     let mut hasher = blake3::Hasher::new();
     hasher.update(release.version.as_bytes());
@@ -112,7 +112,7 @@ pub(crate) fn rendered_name(pool: &str, sources: &[&Value], release: &SimRelease
     format!("rendered-{pool}-{}", &hasher.finalize().to_hex()[..32])
 }
 
-/// What a pool renders from all machine configs.
+/// A pool's rendered config, given all machine configs.
 pub(crate) fn rendered_object<'a>(
     pool: &Value,
     all: impl IntoIterator<Item = &'a Value>,
@@ -157,7 +157,7 @@ pub(crate) fn has_routable_mtu(rendered: &Value) -> bool {
     rendered["spec"]["config"]["systemd"]["units"].as_array().into_iter().flatten().any(|unit| unit["name"] == MTU_UNIT)
 }
 
-/// The unit that makes the host's bridges before the kubelet starts.
+/// The unit that creates the host's bridges before the kubelet starts.
 fn ovs_configuration(plugin: CniPlugin) -> String {
     format!(
         "[Unit]\nBefore=kubelet.service\n[Service]\nType=oneshot\nExecStart={CONFIGURE_OVS} {}\n\
@@ -174,7 +174,7 @@ pub(crate) fn prepared_for(rendered: &Value) -> Option<CniPlugin> {
     CniPlugin::named(words.split_whitespace().next()?)
 }
 
-/// `spec.configuration` of a pool for what it renders.
+/// A pool's `spec.configuration` for a rendered config.
 pub(crate) fn configuration(rendered: &Value, sources: &[&Value]) -> Value {
     let source =
         |mc: &&Value| json!({ "apiVersion": "machineconfiguration.openshift.io/v1", "kind": "MachineConfig", "name": name(mc) });

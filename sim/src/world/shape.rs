@@ -1,4 +1,4 @@
-//! What the simulated cluster looks like when it starts.
+//! The initial shape of a simulated cluster.
 
 mod add_ons;
 mod parts;
@@ -13,47 +13,47 @@ use crate::kuryr::KuryrShape;
 pub use add_ons::AddOns;
 pub use parts::{AlertShape, CcoMode, CniPlugin, CredentialsShape, Extra, MirrorShape, NodeSize, Platform, PodRequests};
 
-/// The size, versions and peculiarities of a simulated cluster; together with the scenario it decides everything that happens.
+/// The size, versions and options of a simulated cluster. With the scenario, it fully determines the simulation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "each says one thing about the cluster, as its file does")]
 pub struct ClusterShape {
-    /// Feeds every random choice.
+    /// Seeds every random choice.
     pub seed: u64,
     /// Number of control-plane nodes.
     pub control_plane: usize,
-    /// The pools beside `master`; `worker` is always one of them.
+    /// The pools other than `master`; always includes `worker`.
     pub pools: Vec<PoolShape>,
-    /// `spec.clusterID`; the seed's if absent.
+    /// `spec.clusterID`; derived from the seed if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
     /// The installed release.
     pub version: String,
     /// The channel that the cluster follows.
     pub channel: String,
-    /// What every node offers.
+    /// The capacity of each node.
     pub node_size: NodeSize,
     /// Application pods on each worker.
     pub workloads_per_node: usize,
-    /// What each of them asks for.
+    /// Resource requests of each application pod.
     pub pod_requests: PodRequests,
-    /// Pods that nothing would recreate, one on each of so many workers.
+    /// Number of unmanaged pods, one per worker.
     pub bare_pods: usize,
-    /// Pods whose data lies on the local disk of their node, one on each of so many workers.
+    /// Number of pods with data on a local disk, one per worker.
     pub local_volumes: usize,
-    /// Pods that may run on one node alone, one on each of so many workers.
+    /// Number of pods pinned to a node, one per worker.
     pub pinned_pods: usize,
-    /// Deployments of one replica whose budget asks for one, so that their pod can't be evicted.
+    /// Single-replica Deployments whose budget requires one pod, which blocks eviction.
     pub single_replicas: usize,
-    /// Pods that two budgets select, which no eviction gets past.
+    /// Pods selected by two budgets, which blocks eviction.
     pub doubly_guarded: usize,
     /// Minutes that a worker may be NotReady before its health check deletes the machine; none means no health checks.
     pub health_check_minutes: Option<u32>,
     /// Whether NodeHealthChecks watch the workers, too.
     pub node_health_checks: bool,
-    /// Days until the kube-apiserver-to-kubelet signer ends.
+    /// Days until the kube-apiserver-to-kubelet signer expires.
     pub signer_days: i64,
-    /// Gates that a person must acknowledge, by the minor version on which they appear.
+    /// Gates that an administrator must acknowledge, by the minor version they appear in.
     pub admin_gates: Vec<AdminGate>,
     /// Uses of APIs that a later release removes.
     pub removed_apis: Vec<RemovedApi>,
@@ -61,46 +61,42 @@ pub struct ClusterShape {
     pub installed_operators: Vec<OperatorShape>,
     /// Cluster operators that forbid a minor update from the start.
     pub not_upgradeable: Vec<NotUpgradeableShape>,
-    /// Whether somebody took an object out of the hands of the version operator.
+    /// Whether an override exempts an object from the version operator.
     pub overrides: bool,
-    /// What it has beside the usual.
+    /// Optional platform features.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub extras: Vec<Extra>,
-    /// What it runs on.
     pub platform: Platform,
-    /// What connects its pods.
     pub network: CniPlugin,
-    /// Whether namespaces have egress IPs, egress firewalls and multicast, where the network has anything like it.
+    /// Whether namespaces have egress IPs, egress firewalls and multicast, if the plugin supports them.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub egress: bool,
-    /// The peculiarities of Kuryr, where it is that.
+    /// Applies only if the plugin is Kuryr.
     #[serde(skip_serializing_if = "KuryrShape::is_default")]
     pub kuryr: KuryrShape,
     /// Where components get their cloud credentials from.
     pub credentials: CredentialsShape,
-    /// Whether nothing beyond the cluster's own network can be reached: no update service but `spec.upstream`, no signatures but
-    /// those in ConfigMaps.
+    /// Whether the cluster has no external access: updates come only from `spec.upstream`, signatures only from ConfigMaps.
     pub disconnected: bool,
-    /// Where images are pulled from instead.
+    /// Image mirrors.
     pub mirrors: Vec<MirrorShape>,
-    /// Alerts that fire for reasons of their own.
+    /// Alerts that fire regardless of cluster state.
     pub alerts: Vec<AlertShape>,
-    /// Whether the API goes away for a moment whenever a control-plane node reboots; with a single one it always does.
+    /// Whether each control-plane reboot causes a brief API outage. With a single node it always does.
     pub api_outage_on_master_reboot: bool,
-    /// What it has beside the platform.
+    /// Components installed on top of the platform.
     #[serde(skip_serializing_if = "AddOns::is_default")]
     pub add_ons: AddOns,
-    /// How long things take.
     pub timing: Timing,
-    /// What the update service knows; none derives an EUS-to-EUS graph from `version`.
+    /// The update graph; `None` derives an EUS-to-EUS graph from `version`.
     pub graph: Option<SimGraph>,
-    /// Objects laid over the generated ones: merged into the one of the same kind and name, else added.
+    /// Overlays: merged into the generated object of the same kind and name, or added.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub objects: Vec<serde_json::Value>,
     /// Kube-OVN on plain Kubernetes, instead of OpenShift.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kube_ovn: Option<KubeOvnShape>,
-    /// The real cluster whose nodes, machines and workloads it has, instead of generated ones.
+    /// A real cluster's snapshot, which replaces the generated nodes, machines and workloads.
     #[serde(skip)]
     pub copied: Option<std::sync::Arc<SnapshotFile>>,
 }
@@ -125,25 +121,25 @@ pub struct PoolShape {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AdminGate {
-    /// The minor release whose payload brings it: 17 for 4.17, and on from 23 for 5.0.
+    /// The minor release that ships it: 17 for 4.17, continuing from 23 for 5.0.
     pub minor: u64,
     /// The key, e.g. `ack-4.17-kube-1.31-api-removals-in-4.18`.
     pub key: String,
-    /// What the administrator is asked to have checked.
+    /// The text that the administrator acknowledges.
     pub text: String,
 }
 
-/// A removed API that something still asks for.
+/// A removed API that is still in use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RemovedApi {
     /// The APIRequestCount's name, e.g. `flowschemas.v1beta3.flowcontrol.apiserver.k8s.io`.
     pub name: String,
-    /// The Kubernetes release without it, e.g. `1.32`.
+    /// The Kubernetes release that removes it, e.g. `1.32`.
     pub removed_in: String,
     /// Requests in the last day.
     pub requests: u64,
-    /// Who sends them.
+    /// The requesting user.
     pub user: String,
 }
 
@@ -153,7 +149,6 @@ pub struct RemovedApi {
 pub struct OperatorShape {
     /// The ClusterServiceVersion's name.
     pub name: String,
-    /// Its namespace.
     pub namespace: String,
     /// The newest minor version it supports, e.g. `4.18`.
     pub max_openshift: Option<String>,
@@ -163,7 +158,6 @@ pub struct OperatorShape {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NotUpgradeableShape {
-    /// The cluster operator.
     pub operator: String,
     /// The reason of its `Upgradeable` condition.
     pub reason: String,
@@ -171,19 +165,19 @@ pub struct NotUpgradeableShape {
     pub message: String,
 }
 
-/// Medians of what takes time; the spread is log-normal.
+/// Median durations; the spread is log-normal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Timing {
     /// From the accepted update to the machine-config operator's turn.
     pub operators_minutes: f64,
-    /// Spread of it.
+    /// The spread of that duration.
     pub sigma: f64,
     /// The chance that an update takes ten times as long.
     pub heavy_tail: f64,
     /// Writing the new operating system image.
     pub write_minutes: f64,
-    /// From the kubelet's last word to its first.
+    /// Kubelet downtime during a reboot.
     pub reboot_minutes: f64,
 }
 
@@ -270,14 +264,14 @@ impl AdminGate {
     }
 }
 
-/// The minor version after which releases have no Kuryr.
+/// The last minor version with Kuryr.
 const LAST_WITH_KURYR: u64 = 14;
 
 fn one() -> String {
     "1".into()
 }
 
-/// A shape that was not understood.
+/// An invalid shape.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum ShapeError {
     /// `--nodes` is not `CONTROL+WORKERS`.
@@ -294,13 +288,13 @@ pub enum ShapeError {
     PoolName(String),
 }
 
-/// The pool of the node that has a vote in etcd and nothing else.
+/// The pool of the node that only provides an etcd vote.
 pub(crate) const ARBITER: &str = "arbiter";
-/// The minor release since which clusters of two nodes may have an arbiter.
+/// The first minor release that supports an arbiter in two-node clusters.
 const ARBITER_SINCE: u64 = 20;
 
 impl ClusterShape {
-    /// Installs another release, and lets what depends on it follow: the channel, the next gate, what the release after next drops.
+    /// Sets the release and its dependent settings: the channel, the next gate, and removals in the release after next.
     #[must_use]
     pub fn with_version(mut self, version: &str) -> Self {
         let installed = ordinal(&parse(version));
@@ -317,7 +311,7 @@ impl ClusterShape {
         self
     }
 
-    /// Adds something unusual, and what it does not go without.
+    /// Adds an extra and its prerequisites.
     #[must_use]
     pub fn with(mut self, extra: Extra) -> Self {
         if extra == Extra::Aro {
@@ -327,12 +321,11 @@ impl ClusterShape {
         self
     }
 
-    /// Whether it has this.
     pub fn has(&self, extra: Extra) -> bool {
         self.extras.contains(&extra)
     }
 
-    /// Whether one of its pools is an arbiter's, which an update of the control plane includes.
+    /// Whether it has an arbiter pool, which is updated with the control plane.
     pub fn has_arbiter(&self) -> bool {
         ordinal(&parse(&self.version)) >= ARBITER_SINCE && self.pools.iter().any(|pool| pool.name == ARBITER)
     }
@@ -384,7 +377,7 @@ impl ClusterShape {
         Ok(self)
     }
 
-    /// Makes it a cluster that Kuryr can connect: on OpenStack, and of a release that still has it.
+    /// Adapts the shape for Kuryr: OpenStack, and a release that still supports it.
     pub fn suit_kuryr(&mut self) {
         self.network = CniPlugin::Kuryr;
         self.platform = Platform::OpenStack;
@@ -395,7 +388,6 @@ impl ClusterShape {
         }
     }
 
-    /// What the update service knows.
     pub fn update_graph(&self) -> SimGraph {
         let graph = self.graph.clone().unwrap_or_else(|| SimGraph::eus(&self.version));
         if self.has(Extra::MultiArch) { graph.for_payload(true) } else { graph }
@@ -422,7 +414,7 @@ impl ClusterShape {
         pools.into_iter().flat_map(|(_, nodes)| nodes).find(|node| node == name)
     }
 
-    /// As the platform calls a control plane like this: `SingleReplica`, `HighlyAvailable` or `HighlyAvailableArbiter`.
+    /// The control-plane topology: `SingleReplica`, `HighlyAvailable` or `HighlyAvailableArbiter`.
     pub fn topology(&self) -> &'static str {
         match self.control_plane {
             1 => "SingleReplica",

@@ -1,28 +1,28 @@
-//! The authorities that kubelets know their clients by: how long each certificate lives, and when its operator replaces it.
+//! The kubelets' client CAs: certificate lifetimes and rotation schedules.
 
 use chrono::{DateTime, SubsecRound as _, TimeDelta, Utc};
 use serde_json::{Value, json};
 
 use crate::clock::rfc3339;
 
-/// The operator's namespace of most signers.
+/// The operator namespace that holds most signers.
 const KUBE_APISERVER: &str = "openshift-kube-apiserver-operator";
-/// The namespace of those that sign the kubelets' own certificates.
+/// The namespace of the signers for the kubelets' own certificates.
 const KUBE_CONTROLLER_MANAGER: &str = "openshift-kube-controller-manager-operator";
 
-/// One authority of the bundle.
+/// One CA in the bundle.
 pub(crate) struct Signer {
-    /// Namespace and name of the Secret with its current certificate; none where the installer made one that nobody replaces.
+    /// Namespace and name of the Secret with its current certificate; `None` for an installer-created one that never rotates.
     pub(crate) secret: Option<(&'static str, &'static str)>,
-    /// The subject that the installer gave it; none where the operator made the first one, too.
+    /// The subject set by the installer; `None` if the operator also created the first certificate.
     installed: Option<&'static str>,
-    /// The days that the first certificate lives.
+    /// Lifetime of the first certificate.
     first_days: i64,
-    /// What holds for later ones, by the minor release since which it does.
+    /// Terms for later certificates, by the first minor release they apply to.
     terms: &'static [CertificateLifetime],
 }
 
-/// The days that a certificate lives, and after how many it is replaced.
+/// A certificate's lifetime and rotation age, in days.
 #[derive(Clone, Copy)]
 struct CertificateLifetime {
     since: u64,
@@ -34,10 +34,10 @@ const fn terms(since: u64, days: i64, refresh_days: i64) -> CertificateLifetime 
     CertificateLifetime { since, days, refresh_days }
 }
 
-/// The signer that kubelets trust the API server by.
+/// The signer that kubelets use to authenticate the API server.
 pub(crate) const TO_KUBELET: usize = 3;
 
-/// All of them, in the order of the bundle.
+/// In bundle order.
 pub(crate) const SIGNERS: [Signer; 7] = [
     Signer { secret: None, installed: Some("admin-kubeconfig-signer"), first_days: 3650, terms: &[] },
     Signer { secret: Some((KUBE_CONTROLLER_MANAGER, "csr-signer")), installed: None, first_days: 1, terms: &[terms(0, 30, 15)] },
@@ -73,7 +73,7 @@ impl Signer {
         self.terms.iter().rev().find(|terms| terms.since <= ordinal).copied()
     }
 
-    /// The common name of a certificate that its operator makes at this time.
+    /// The common name of a certificate issued at this time.
     fn renewed(&self, at: DateTime<Utc>) -> String {
         match self.secret {
             Some((_, "csr-signer")) => format!("kube-csr-signer_@{}", at.timestamp()),
@@ -86,7 +86,7 @@ impl Signer {
 /// A certificate of the bundle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Certificate {
-    /// Its place in [`SIGNERS`].
+    /// Its index in [`SIGNERS`].
     pub(crate) signer: usize,
     subject: String,
     pub(crate) starts: DateTime<Utc>,
@@ -94,13 +94,13 @@ pub(crate) struct Certificate {
 }
 
 impl Certificate {
-    /// When its operator replaces it: after the time that the release says, and at the latest when a fifth of its life is left.
+    /// When it is rotated: after the release's period, or at the latest with a fifth of its lifetime left.
     pub(crate) fn renewal(&self, ordinal: u64) -> Option<DateTime<Utc>> {
         let terms = SIGNERS[self.signer].terms(ordinal)?;
         Some((self.starts + TimeDelta::days(terms.refresh_days)).min(self.last_renewal()))
     }
 
-    /// When a fifth of its life is left: one that is older has an operator that does not replace it.
+    /// When a fifth of its lifetime is left. Past this point, its rotation is broken.
     pub(crate) fn last_renewal(&self) -> DateTime<Utc> {
         self.ends - (self.ends - self.starts) / 5
     }
@@ -116,16 +116,16 @@ impl Certificate {
     }
 }
 
-/// The certificates that kubelets know their clients by, ended ones left out.
+/// The kubelets' client CA bundle, without expired certificates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ClientCa {
     pub(crate) certificates: Vec<Certificate>,
 }
 
 impl ClientCa {
-    /// What a cluster has that was installed then; its signer for the API server ends in so many days.
+    /// The bundle of a cluster installed at `installed`. Its API server signer expires in `signer_days`.
     pub(crate) fn grown(installed: DateTime<Utc>, signer_days: i64, ordinal: u64, now: DateTime<Utc>) -> Self {
-        // Certificates know whole seconds.
+        // Certificates have one-second precision.
         let (installed, now) = (installed.trunc_subsecs(0), now.trunc_subsecs(0));
         let mut bundle = Self::default();
         for (index, signer) in SIGNERS.iter().enumerate() {
@@ -133,7 +133,7 @@ impl ClientCa {
             let subject =
                 signer.installed.map_or_else(|| format!("CN={}", signer.renewed(starts)), |cn| format!("CN={cn},OU=openshift"));
             let first = Certificate { signer: index, subject, starts, ends: starts + TimeDelta::days(signer.first_days) };
-            // A signer that should have been replaced already is one whose rotation is broken.
+            // An overdue signer has broken rotation.
             let broken = index == TO_KUBELET && first.last_renewal() <= now;
             bundle.certificates.push(first);
             while let Some(at) = bundle.current(index).and_then(|c| c.renewal(ordinal)).filter(|at| *at <= now && !broken) {
@@ -149,14 +149,14 @@ impl ClientCa {
         self.certificates.iter().rfind(|c| c.signer == signer)
     }
 
-    /// Takes what a signer's Secret says of its current certificate.
+    /// Updates a signer's current certificate from its Secret.
     pub(crate) fn correct(&mut self, signer: usize, starts: DateTime<Utc>, ends: DateTime<Utc>) {
         if let Some(current) = self.certificates.iter_mut().rfind(|c| c.signer == signer) {
             (current.starts, current.ends) = (starts, ends);
         }
     }
 
-    /// Gives a signer a new certificate; the old one stays in the bundle until it ends.
+    /// Gives a signer a new certificate; the old one stays in the bundle until it expires.
     pub(crate) fn renew(&mut self, signer: usize, ordinal: u64, now: DateTime<Utc>) {
         let Some(terms) = SIGNERS[signer].terms(ordinal) else { return };
         let now = now.trunc_subsecs(0);
@@ -166,7 +166,7 @@ impl ClientCa {
         self.certificates.insert(place, Certificate { signer, subject, starts: now, ends });
     }
 
-    /// Drops certificates that have ended; a signer's current one stays, whoever failed to replace it.
+    /// Drops expired certificates, except each signer's current one.
     pub(crate) fn forget_ended(&mut self, now: DateTime<Utc>) {
         let successor = |all: &[Certificate], at: usize| all.get(at + 1).is_some_and(|next| next.signer == all[at].signer);
         let all = std::mem::take(&mut self.certificates);

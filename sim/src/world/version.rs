@@ -105,7 +105,7 @@ fn history(plan: &BuildContext<'_>) -> Value {
     Value::Array(all)
 }
 
-/// The operator of Azure Red Hat OpenShift: none of the release's, and at no time of its version.
+/// The Azure Red Hat OpenShift operator. It is not part of the release and never has its version.
 fn aro(plan: &BuildContext<'_>) -> Value {
     let commit = &blake3::hash(b"aro").to_hex()[..7];
     let mut object = json!({ "metadata": { "name": "aro" }, "spec": {}, "status": { "versions": [{ "name": "operator", "version": commit }] } });

@@ -1,4 +1,4 @@
-//! Virtual machines of `KubeVirt` that can be live-migrated.
+//! Live-migratable `KubeVirt` virtual machines.
 
 use serde_json::{Value, json};
 
@@ -13,14 +13,14 @@ use crate::store::resources::{NAMESPACES, PDBS, PODS, VIRTUALMACHINEINSTANCES};
 use crate::store::{ApiError, Store};
 
 const NAMESPACE: &str = "machines";
-/// The last minor release whose virtualization makes budgets; later ones rely on refusing evictions.
+/// The last minor release that creates budgets for VMs; later ones rely on refusing evictions.
 const LAST_WITH_BUDGETS: u64 = 19;
-/// The label that names the machine of a pod by uid.
+/// The label with the uid of a pod's VM.
 const CREATED_BY: &str = "kubevirt.io/created-by";
-/// The annotation that names the machine of a pod.
+/// The annotation with the name of a pod's VM.
 pub(crate) const DOMAIN: &str = "kubevirt.io/domain";
 
-/// Runs one machine on each of so many workers.
+/// Creates the shape's VMs, one per worker.
 pub(super) fn install(store: &Store, shape: &ClusterShape) -> Result<(), ApiError> {
     let workers = shape.nodes_by_pool().into_iter().filter(|(pool, _)| pool == "worker").flat_map(|(_, nodes)| nodes);
     let since = rfc3339(store.clock().now() - CLUSTER_AGE);
@@ -50,7 +50,7 @@ fn owner(machine: &Value) -> Value {
         "uid": machine["metadata"]["uid"], "controller": true, "blockOwnerDeletion": true }])
 }
 
-/// A pending pod for a machine.
+/// A pending pod for a VM.
 pub(crate) fn launcher(machine: &Value, suffix: &str) -> Value {
     json!({
         "metadata": { "name": format!("virt-launcher-{}-{suffix}", name(machine)), "namespace": namespace_of(machine),
@@ -70,7 +70,7 @@ fn budget(machine: &Value, index: usize) -> Value {
     })
 }
 
-/// Why `KubeVirt` refuses to have a machine's pod evicted; none if it is no such pod. The refusal starts a live migration.
+/// Why `KubeVirt` refuses to evict a VM's pod; `None` for other pods. The refusal starts a live migration.
 pub(crate) fn refuse_eviction(store: &Store, pod: &Value, dry_run: bool) -> Option<String> {
     let over = matches!(text(pod, "/status/phase"), "Succeeded" | "Failed");
     if pod["metadata"]["labels"]["kubevirt.io"] != "virt-launcher" || over {

@@ -8,7 +8,7 @@ use super::{BuildContext, ObjectDraft};
 use crate::clock::rfc3339;
 use crate::store::resources::{DAEMONSETS, DEPLOYMENTS, PDBS, PODS, REPLICASETS};
 
-/// Daemon sets of the platform beside the network's own: namespace and name.
+/// Platform DaemonSets other than the network's: namespace and name.
 const DAEMONS: [(&str, &str); 5] = [
     ("openshift-cluster-node-tuning-operator", "tuned"),
     ("openshift-dns", "dns-default"),
@@ -37,9 +37,8 @@ pub(crate) struct SimWorkload {
     pub(crate) replicas: usize,
     /// The role of the nodes that it runs on.
     pub(crate) role: String,
-    /// Seconds that its pods take to end.
+    /// Seconds that its pods take to terminate.
     pub(crate) grace: u64,
-    /// What each pod asks for.
     pub(crate) requests: PodRequests,
     /// `spec` of its budget without the selector, when it has one.
     pub(crate) budget: Option<Value>,
@@ -82,7 +81,7 @@ pub(super) fn workloads(plan: &BuildContext<'_>) -> Vec<SimWorkload> {
         platform("openshift-monitoring", "thanos-querier", two, infra, 20, one_away()),
         platform("openshift-monitoring", "prometheus-adapter", two, infra, 10, Some(json!({ "minAvailable": 1 }))),
     ];
-    // Applications of four replicas, two of them with a budget, until the nodes hold what the shape asks for.
+    // Add applications of four replicas, two of them with a budget, up to the shape's pod count.
     let pods = plan.shape.workloads_per_node * workers;
     for i in 0..pods.div_ceil(APP_REPLICAS) {
         let budget = match i % 4 {
@@ -113,7 +112,7 @@ pub(super) fn daemon_set(ns: &str, name: &str, nodes: usize) -> ObjectDraft {
     ObjectDraft::new(DAEMONSETS, object)
 }
 
-/// A daemon set of the platform, without a status: on every node, a tenth of its pods exchanged at a time.
+/// A platform DaemonSet without a status. Runs on every node and updates 10% of its pods at a time.
 pub(crate) fn daemon_set_object(ns: &str, name: &str) -> Value {
     json!({
         "metadata": { "name": name, "namespace": ns, "labels": { "app": name } },
@@ -233,7 +232,7 @@ pub(crate) fn pod_of(template: &Value, ns: &str, name: &str) -> Value {
         "status": { "phase": "Pending" } })
 }
 
-/// The replica set of a deployment's template as it is now, not owned by it yet.
+/// The replica set for a deployment's current template, with no owner yet.
 pub(crate) fn revision_of(deployment: &Value, status: &Value, revision: u64) -> Value {
     let template = &deployment["spec"]["template"];
     let hash = template_hash(template);
@@ -250,21 +249,21 @@ pub(crate) fn revision_of(deployment: &Value, status: &Value, revision: u64) -> 
     })
 }
 
-/// The label that tells the pods of one template from those of another.
+/// The label that identifies a pod's template.
 pub(crate) const TEMPLATE_HASH: &str = "pod-template-hash";
-/// The label that tells the pods of one template of a DaemonSet from those of another.
+/// The label that identifies a DaemonSet pod's template.
 pub(crate) const REVISION_HASH: &str = "controller-revision-hash";
-/// How many replicas the deployment asked for when its set was last scaled.
+/// The deployment's desired replicas when its set was last scaled.
 pub(crate) const DESIRED_REPLICAS: &str = "deployment.kubernetes.io/desired-replicas";
 /// Which of a deployment's templates a set has, counted from 1.
 pub(crate) const REVISION: &str = "deployment.kubernetes.io/revision";
 
-/// Ten characters that differ between templates.
+/// A ten-character hash of a template.
 pub(crate) fn template_hash(template: &Value) -> String {
     blake3::hash(template.to_string().as_bytes()).to_hex()[..10].to_owned()
 }
 
-/// Makes a pod run on a node of this address since `at`; on the host's network, the address is the pod's, too.
+/// Marks a pod as running on a node since `at`. With host networking it shares the node's address.
 pub(crate) fn start_on(pod: &mut Value, node: &str, address: &str, at: &str) {
     start(pod, node, at);
     pod["status"]["hostIP"] = json!(address);
@@ -273,7 +272,7 @@ pub(crate) fn start_on(pod: &mut Value, node: &str, address: &str, at: &str) {
     }
 }
 
-/// Makes a pod run on a node since `at`.
+/// Marks a pod as running on a node since `at`.
 pub(crate) fn start(pod: &mut Value, node: &str, at: &str) {
     pod["spec"]["nodeName"] = json!(node);
     let name = pod["spec"]["containers"][0]["name"].clone();
@@ -289,12 +288,12 @@ pub(crate) fn start(pod: &mut Value, node: &str, at: &str) {
     });
 }
 
-/// Whether a pod is ready only when a probe in it passes.
+/// Whether a pod has a readiness probe.
 pub(crate) fn is_probed(pod: &Value) -> bool {
     pod["spec"]["containers"].as_array().is_some_and(|all| all.iter().any(|c| !c["readinessProbe"].is_null()))
 }
 
-/// Marks a pod ready or not ready; says since when with `at`.
+/// Sets a pod's readiness, with `at` as the transition time.
 pub(crate) fn mark_ready(pod: &mut Value, ready: bool, at: DateTime<Utc>) {
     let status = if ready { "True" } else { "False" };
     for condition in pod["status"]["conditions"].as_array_mut().into_iter().flatten() {

@@ -1,4 +1,4 @@
-//! The nodes' disks by commands in pods that mount them, and what OVN's own tools do there.
+//! Node disk access through pods that mount them, including OVN's own tools.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ fn text(output: &Output) -> (i32, String) {
     (output.code, String::from_utf8_lossy(reported).into_owned())
 }
 
-/// Seen to fail with a mount that leads to another node's disk.
+/// Catches: a mount points to another node's disk.
 #[tokio::test(start_paused = true)]
 async fn a_host_pod_sees_its_own_node_and_moves_its_directory() {
     let sim = plain();
@@ -59,7 +59,7 @@ async fn a_host_pod_sees_its_own_node_and_moves_its_directory() {
     assert_eq!(run(&["cat", "/host/origin/../../../etc/passwd"]).await.0, 1, "nor by a detour");
 }
 
-/// Seen to fail with a backup without rows.
+/// Catches: a backup has no rows.
 #[tokio::test(start_paused = true)]
 async fn data_outlives_its_leader_and_is_in_a_backup() {
     let sim = plain();
@@ -82,7 +82,7 @@ async fn data_outlives_its_leader_and_is_in_a_backup() {
     assert!(whole.starts_with("OVSDB JSON ") && whole.contains("blue") && whole.contains("green"), "{whole}");
 }
 
-/// Seen to fail with writes that count as done before most of the servers have them.
+/// Catches: writes commit before a majority has them.
 #[tokio::test(start_paused = true)]
 async fn a_write_that_no_majority_has_is_not_done() {
     let sim = plain();

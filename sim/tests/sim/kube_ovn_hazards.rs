@@ -1,4 +1,4 @@
-//! What goes wrong with ovn-central's rafts, by number, as whoever looks at the cluster sees it.
+//! The Raft hazards of ovn-central, by number, as an observer sees them.
 
 use chrono::DateTime;
 use windlass_sim::hazards::{Faults, KUBE_OVN};
@@ -28,7 +28,7 @@ fn every_hazard_makes_its_cluster_one_with_kube_ovn() {
     }
 }
 
-/// Seen to fail with a version that deletes nothing.
+/// Catches: the affected version deletes nothing.
 #[tokio::test(start_paused = true)]
 async fn f50_the_databases_of_the_others_are_deleted_after_a_kick() {
     let sim = with("F50");
@@ -54,12 +54,12 @@ async fn f51_a_member_is_down() {
     let status = status(&sim, NODES[0], Northbound).await;
     assert!(status.contains("(->"), "its connection is lost: {status}");
     assert_eq!(servers(&status).len(), 3);
-    // Nobody could say what it is, except the member itself, and that does not answer.
+    // Only the member itself could report its state, and it does not respond.
     let dead = tokio::time::timeout(std::time::Duration::from_secs(30), central(&sim).status(NODES[1], Northbound)).await;
     assert!(dead.is_err(), "it hangs");
 }
 
-/// Seen to fail with the ids left as they were.
+/// Catches: the ids don't change.
 #[tokio::test(start_paused = true)]
 async fn f52_a_member_has_another_id_than_before() {
     let sim = with("F52");
@@ -99,7 +99,7 @@ async fn f54_all_members_come_back_as_one_cluster() {
     assert_eq!(clusters.len(), 1);
 }
 
-/// Seen to fail with an election that needs no majority.
+/// Catches: an election succeeds without a majority.
 #[tokio::test(start_paused = true)]
 async fn f55_nobody_is_elected_without_a_majority() {
     let sim = with("F55");
@@ -161,8 +161,7 @@ async fn f61_a_command_never_ends() {
     assert!(status.contains("last msg"), "and the raft goes on: {status}");
 }
 
-/// A leader that loses its followers before a removal is agreed on forgets it. Seen to fail with a follower that keeps what its new leader
-/// does not have.
+/// An uncommitted removal is dropped if the leader loses its followers. Catches: a follower keeps entries that its new leader lacks.
 #[tokio::test(start_paused = true)]
 async fn a_removal_that_began_may_be_lost_with_its_leader() {
     let sim = plain();

@@ -1,4 +1,4 @@
-//! The modelled raft under a Kube-OVN cluster, by commands in its pods.
+//! The Raft model of a Kube-OVN cluster, tested through commands in its pods.
 
 use windlass_sim::kube_ovn::OvnDb::{Northbound, Southbound};
 use windlass_sim::kube_ovn::{Health, OvnDb};
@@ -44,7 +44,7 @@ async fn a_kicked_follower_is_gone_everywhere_and_stays_out() {
     assert_eq!(central(&sim).accepted_kicks().len(), 1);
 }
 
-/// Seen to fail with followers that judge their leader before it was heard.
+/// Catches: followers time out before the leader's heartbeat is processed.
 #[tokio::test(start_paused = true)]
 async fn nothing_happens_where_nothing_goes_wrong() {
     let sim = plain();
@@ -63,7 +63,7 @@ async fn nothing_happens_where_nothing_goes_wrong() {
     assert!(after.contains("Role: leader\n"), "{after}");
 }
 
-/// Seen to fail with pods that tolerate an unreachable node evicted from it.
+/// Catches: pods that tolerate an unreachable node are evicted from it.
 #[tokio::test(start_paused = true)]
 async fn a_node_without_power_keeps_its_pod_and_nothing_runs_in_it() {
     let sim = plain();

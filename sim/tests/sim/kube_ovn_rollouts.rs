@@ -1,4 +1,4 @@
-//! Rollouts of what Kube-OVN runs, as Kubernetes makes them, and members of ovn-central by the vendor's steps.
+//! Kubernetes rollouts of Kube-OVN workloads, and the vendor's steps for changing ovn-central members.
 
 use serde_json::{Value, json};
 use windlass_sim::Sim;
@@ -13,7 +13,7 @@ fn deployment(sim: &Sim, name: &str) -> Value {
     get(sim, &DEPLOYMENTS, Some(central(sim).namespace()), name)
 }
 
-/// As `kubectl rollout status` has it.
+/// Same criteria as `kubectl rollout status`.
 fn rolled_out(d: &Value) -> bool {
     let count = |field: &str| d["status"][field].as_u64().unwrap_or(0);
     let wanted = d["spec"]["replicas"].as_u64().expect("replicas");
@@ -23,7 +23,7 @@ fn rolled_out(d: &Value) -> bool {
         && count("availableReplicas") == wanted
 }
 
-/// Node and readiness of the pods with this label, those that end left out.
+/// Node and readiness of the non-terminating pods with this label.
 fn pods(sim: &Sim, app: &str) -> Vec<(String, bool)> {
     let mut pods: Vec<(String, bool)> = sim
         .store()
@@ -67,7 +67,7 @@ fn set_role(sim: &Sim, node: &str, member: bool) {
         .expect("a node");
 }
 
-/// The most pods of ovn-central that were missing at once, until its rollout is done.
+/// Peak number of missing ovn-central pods during its rollout.
 async fn most_missing(sim: &Sim, least: usize) -> usize {
     let mut most = 0;
     until(sim, 900, "ovn-central is rolled out", async |sim| {
@@ -78,7 +78,7 @@ async fn most_missing(sim: &Sim, least: usize) -> usize {
     most
 }
 
-/// Seen to fail with the old set scaled down without a look at what is available.
+/// Catches: the old set is scaled down without checking availability.
 #[tokio::test(start_paused = true)]
 async fn ovn_central_restarts_one_pod_at_a_time() {
     let sim = plain();
@@ -99,7 +99,7 @@ async fn ovn_central_restarts_one_pod_at_a_time() {
     }
 }
 
-/// The vendor's steps for one member to go and another node to come. Seen to fail with pods that are ready as soon as they run.
+/// The vendor's steps for replacing a member. Catches: pods are ready as soon as they run.
 #[tokio::test(start_paused = true)]
 async fn a_member_goes_and_a_new_one_comes() {
     let sim = start("4+0", KubeOvnShape { members: Some(3), ..KubeOvnShape::default() });
@@ -111,7 +111,7 @@ async fn a_member_goes_and_a_new_one_comes() {
         kick(&sim, NODES[0], database, &id).await.expect("a kick");
         clusters.push(cluster(&status(&sim, NODES[0], database).await));
     }
-    // Whoever scales down before the pod counts as unready may lose a healthy one.
+    // Scaling down before the pod is unready may delete a healthy one.
     until(&sim, 120, "the kicked one is unready", async |sim| pods(sim, "ovn-central").contains(&(gone.to_owned(), false))).await;
     set_role(&sim, gone, false);
     set_members(&sim, "172.18.0.3,172.18.0.4");
@@ -135,7 +135,7 @@ fn cluster(status: &str) -> String {
     status.lines().find_map(|line| line.strip_prefix("Cluster ID: ")).expect("a cluster").to_owned()
 }
 
-/// Seen to fail with a start script that does not look at its own address.
+/// Catches: the start script does not check its own address.
 #[tokio::test(start_paused = true)]
 async fn an_address_that_is_not_listed_crashes_and_backs_off() {
     let sim = plain();
@@ -172,7 +172,7 @@ fn set_clients(sim: &Sim, addresses: &str) {
         .expect("ovs-ovn");
 }
 
-/// Seen to fail with the old pod deleted before the new one is ready.
+/// Catches: the old pod is deleted before the new one is ready.
 #[tokio::test(start_paused = true)]
 async fn ovs_rolls_by_itself_with_a_pod_more_on_the_node() {
     let sim = plain();
@@ -190,7 +190,7 @@ async fn ovs_rolls_by_itself_with_a_pod_more_on_the_node() {
     assert_eq!(least, 4, "no node was ever without");
 }
 
-/// Seen to fail with OnDelete taken for RollingUpdate.
+/// Catches: OnDelete is treated as RollingUpdate.
 #[tokio::test(start_paused = true)]
 async fn older_versions_leave_the_pods_of_ovs_to_whoever_deletes_them() {
     let sim = start("3+1", KubeOvnShape { version: "1.11.4".into(), ..KubeOvnShape::default() });
@@ -210,7 +210,7 @@ async fn older_versions_leave_the_pods_of_ovs_to_whoever_deletes_them() {
     .await;
 }
 
-/// Seen to fail with a container that is not ended with its pod.
+/// Catches: a container outlives its pod.
 #[tokio::test(start_paused = true)]
 async fn a_killed_pod_is_replaced_on_its_node_and_catches_up() {
     let sim = plain();

@@ -1,7 +1,6 @@
-//! What Kuryr left in the cloud can be taken away in the order of the vendor's text, and only in an order like it.
+//! Kuryr's cloud resources can be deleted in the vendor's documented order, and only in an order like it.
 //!
-//! Seen to fail with: a router of Kuryr's own that says the installer made it; an interface that is taken off a router and leaves its
-//! port behind.
+//! Catches: Kuryr's own router is marked as installer-created; removing a router interface leaves its port behind.
 
 use serde_json::{Value, json};
 use windlass_sim::check::CloudBaseline;
@@ -16,7 +15,7 @@ use crate::world_support::{advance_minutes, get, start};
 const NETWORK: &str = "/network/v2.0";
 const BALANCERS: &str = "/load-balancer/v2/lbaas/loadbalancers";
 
-/// Ids of the objects that a list has.
+/// Ids of the listed objects.
 async fn ids(cloud: &CloudClient, kind: &str, query: &str) -> Vec<String> {
     let body = cloud.get(&format!("{NETWORK}/{kind}?{query}&fields=id")).await.body;
     let all = body[kind.replace('-', "_")].as_array().expect("a list").clone();
@@ -50,7 +49,7 @@ async fn take_sub_ports(cloud: &CloudClient) {
     }
 }
 
-/// The networks of this cluster but that of its machines, each with its subnet.
+/// This cluster's networks and their subnets, except the machine network.
 async fn networks(cloud: &CloudClient) -> Vec<(String, String)> {
     let body = cloud.get(&format!("{NETWORK}/networks?{}", tagged(cloud))).await.body;
     let is_kuryrs = |network: &&Value| !network["name"].as_str().expect("a name").ends_with("-openshift");

@@ -1,8 +1,6 @@
-//! The cloud under the cluster, and a cluster whose pods Kuryr connects.
+//! The simulated cloud and a Kuryr cluster on it.
 //!
-//! Seen to fail with: tokens that never end, or that any secret buys; a Kuryr that keeps deleted pods; a load balancer whose address
-//! stays; an answer that is heard all the same; a server that is told to reboot while it does; another cluster's server that reboots
-//! a node of this one.
+//! Catches: tokens never expire or are issued for any secret; Kuryr retains deleted pods; a load balancer's address outlives it; a dropped response still arrives; a rebooting server accepts another reboot; another cluster's server reboots one of our nodes.
 
 use chrono::TimeDelta;
 use http::Method;

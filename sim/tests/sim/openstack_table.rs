@@ -1,8 +1,6 @@
-//! The simulated cloud answers what the real services answer: the same table of requests is put to those of Debian's packages by
-//! `tests/openstack_real/run`.
+//! The simulated cloud responds like the real services. `tests/openstack_real/run` sends the same table of requests to Debian's packages.
 //!
-//! Seen to fail with: a network that takes its pods' ports along; a security group that goes while a port has it; a load balancer that
-//! is deleted while it is being updated; tags of which one is enough; a sub-port that is taken off another trunk.
+//! Catches: deleting a network deletes its pods' ports; a security group is deleted while in use; a load balancer is deleted mid-update; one tag satisfies a multi-tag filter; a sub-port is removed from the wrong trunk.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +10,7 @@ use serde_json::Value;
 use crate::openstack_support::{CloudClient, CloudResponse, kuryr};
 
 const TABLE: &str = include_str!("../../../tests/openstack_real/table.json");
-/// Stands for an object that there is not.
+/// The id of a nonexistent object.
 const NOTHING: &str = "00000000-1111-4222-8333-444444444444";
 
 #[tokio::test(start_paused = true)]
@@ -43,7 +41,7 @@ async fn the_simulated_cloud_answers_as_the_real_one_does() {
     assert!(rows.len() > 80 && wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// A value with the names in it replaced by what was kept under them.
+/// Substitutes saved values for the names in a value.
 fn filled(value: &Value, kept: &BTreeMap<String, String>) -> Value {
     match value {
         Value::String(text) => {

@@ -1,4 +1,4 @@
-//! What an update needs beyond the cluster: an update service, signatures, mirrors, cloud credentials, operators that agree.
+//! External requirements of an update: update service, signatures, mirrors, cloud credentials, compatible operators.
 
 use http::Method;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! What clusters have beside the platform, and how it meets a drain.
+//! Cluster add-ons and their behavior during a drain.
 
 use serde_json::{Value, json};
 use windlass_sim::shape::AddOns;

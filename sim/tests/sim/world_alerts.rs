@@ -1,4 +1,4 @@
-//! The monitoring API: what fires, when, and who may ask.
+//! The monitoring API: alerts, their timing, and authentication.
 
 use bytes::Bytes;
 use http::Request;

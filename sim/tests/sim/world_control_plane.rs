@@ -1,4 +1,4 @@
-//! Control planes that clients can't always reach, clusters of one node, and health checks that reboot nodes.
+//! Control-plane outages, single-node clusters, and health checks that reboot nodes.
 
 use bytes::Bytes;
 use chrono::TimeDelta;

@@ -1,4 +1,4 @@
-//! Pods that a drain has trouble with, and what becomes of them.
+//! Pods that are hard to drain.
 
 use serde_json::Value;
 use windlass_sim::shape::{NodeSize, PodRequests};

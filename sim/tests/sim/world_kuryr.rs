@@ -1,7 +1,6 @@
-//! A cluster that leaves Kuryr: what Kuryr keeps by its finalizers goes while Kuryr runs, and stays once another plugin does.
+//! Migrating away from Kuryr: objects with its finalizers can be deleted while it runs, but not after the switch.
 //!
-//! Seen to fail with: a controller of Kuryr's that goes on after the switch; a network operator that lets Kuryr migrate to OpenShift
-//! SDN.
+//! Catches: Kuryr's controller keeps running after the switch; the network operator allows migrating from Kuryr to OpenShift SDN.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -48,7 +47,7 @@ async fn migrate(sim: &Sim) {
     until(sim, 120, "health", |sim| condition_status(&get(sim, &CLUSTEROPERATORS, None, "ingress"), "Available") == "True").await;
 }
 
-/// A pod that Kuryr keeps, in a namespace of applications.
+/// An application pod with Kuryr's finalizer.
 fn kept_pod(sim: &Sim) -> (String, String) {
     let pods = sim.store().list(&PODS);
     let is_kept = |pod: &&std::sync::Arc<Value>| {
@@ -131,7 +130,7 @@ async fn services_get_new_addresses_and_a_fixed_one_waits_for_kuryrs_balancer() 
     send(&sim, Method::DELETE, "/api/v1/namespaces/shop-0/services/fixed", None).await;
     advance_minutes(&sim, 1).await;
     assert_eq!(floating(&fixed).await["status"], "DOWN", "a user's address outlives its service");
-    // Kuryr's address may go; the cloud controller's and the user's may not.
+    // Kuryr's address may be deleted; the cloud controller's and the user's may not.
     for (violations, address) in [web, address("web"), fixed].iter().enumerate() {
         let path = format!("/network/v2.0/floatingips/{}", text(&floating(address).await["id"]));
         assert_eq!(cloud.delete(&path).await.code, 204);

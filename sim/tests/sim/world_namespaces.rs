@@ -1,6 +1,6 @@
-//! Namespaces that are being deleted wait for what is kept in them.
+//! Terminating namespaces wait for their contents' finalizers.
 //!
-//! Seen to fail with: a namespace that vanishes whatever its finalizers are.
+//! Catches: a namespace is removed despite its finalizers.
 
 use http::Method;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! What goes wrong on nodes.
+//! Node faults.
 
 use chrono::TimeDelta;
 use serde_json::{Value, json};
@@ -160,7 +160,7 @@ async fn an_operator_that_stays_degraded_fails_the_update_until_it_recovers() {
     assert_eq!(condition_status(&version(&sim), "Failing"), "False");
 }
 
-/// The ends of the certificates of a signer that pool `worker` lists.
+/// Expiry times of a signer's certificates, as listed by the `worker` pool.
 fn expiry_of(sim: &windlass_sim::Sim, signer: &str) -> Vec<String> {
     let listed = pool(sim, "worker")["status"]["certExpirys"].clone();
     let found = listed.as_array().into_iter().flatten().filter(|c| c["subject"].to_string().contains(signer));

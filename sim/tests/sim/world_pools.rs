@@ -1,4 +1,4 @@
-//! Custom pools that an administrator makes, fills, empties and deletes.
+//! Custom pools that an administrator creates, fills, empties and deletes.
 
 use http::Method;
 use serde_json::{Value, json};

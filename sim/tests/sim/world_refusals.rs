@@ -12,7 +12,7 @@ use crate::world_support::{
     request_update, set_channel, start, until, version,
 };
 
-/// Asks for `to`, and checks that it is refused for this reason and these words while the old release stays.
+/// Requests `to`, and checks that it is refused with this reason and message and the old release stays.
 async fn check_refused(shape: ClusterShape, faults: Vec<WorldFault>, to: &str, reason: &str, words: &str) {
     let (from, image) = (shape.version.clone(), shape.update_graph().release(to).expect("a release of the graph").image());
     let sim = start(shape, faults);
@@ -56,7 +56,7 @@ async fn preconditions_refuse_minor_updates() {
     check_refused(plain(), vec![], "4.16.15", "PreconditionChecks", "only supported rollback").await;
     let overrides = ClusterShape { overrides: true, ..plain() };
     check_refused(overrides.clone(), vec![], "4.17.11", "PreconditionChecks", "ClusterVersionOverridesSet").await;
-    // Overrides are the one objection that counts for patch updates, too, up to 4.21.
+    // Up to 4.21, overrides are the only blocker that also applies to patch updates.
     check_refused(overrides, vec![], "4.16.25", "PreconditionChecks", "ClusterVersionOverridesSet").await;
     let mut capped = plain();
     capped.installed_operators[0].max_openshift = Some("4.16".into());
@@ -100,7 +100,7 @@ async fn the_gate_of_the_second_hop_appears_after_the_first() {
     until(&sim, 24 * 60, "the hop", |sim| completed(sim, "4.18.5")).await;
 }
 
-/// A cluster with an operator too old for the next minor release, and credentials that nobody prepared for it.
+/// A cluster blocked from the next minor release by an outdated operator and unprepared credentials.
 fn twice_objecting() -> ClusterShape {
     let mut shape = ClusterShape::default();
     shape.installed_operators[0].max_openshift = Some("4.16".into());

@@ -1,4 +1,4 @@
-//! What the scenario itself does is not held against the run; the same by anybody else is.
+//! Scripted actions don't count as violations; the same actions by any other actor do.
 
 use http::Method;
 use serde_json::json;
@@ -10,7 +10,7 @@ use windlass_sim::{ClusterShape, Sim};
 
 use crate::world_support::{acknowledge, advance_minutes, eus_update, hop, prepare, release, request_update, send, start, until};
 
-/// The world faults of a hazard, each node by its own name.
+/// A hazard's cluster faults, with node names resolved.
 fn faults_of(number: u8) -> Vec<WorldFault> {
     let hazard = hazards::numbered(number).expect("a hazard of that number");
     (hazard.scenario)().resolved(&ClusterShape::default()).expect("names of this cluster").world

@@ -1,4 +1,4 @@
-//! Updates on which nothing goes wrong: what moves, in which order, and what stays.
+//! Fault-free updates: what changes, in which order, and what doesn't.
 
 use std::collections::BTreeSet;
 
@@ -137,7 +137,7 @@ async fn evicted_pods_come_back_on_other_nodes() {
     prepare(&sim).await;
     hop(&sim, "4.17.11").await;
     acknowledge(&sim).await;
-    // The last control-plane node has just taken its guards back.
+    // The last control-plane node's guards were just recreated.
     advance_minutes(&sim, 1).await;
     let pods = |sim: &windlass_sim::Sim| {
         let all = sim.store().list(&PODS);

@@ -1,4 +1,4 @@
-//! Writes the valid inputs that fuzzing begins with: `seeds DIR` makes `DIR/READER/N` for each reader.
+//! Writes the fuzzing seeds: `seeds DIR` creates `DIR/READER/N` for each reader.
 
 use std::path::Path;
 use std::process::ExitCode;

@@ -1,7 +1,6 @@
-//! A small program on the real engine and the real journal, to be killed: many runs at once, each of which adds lines to a file.
+//! A small program for kill tests, on the real engine and journal: many concurrent runs append lines to a file.
 //!
-//! `storm JOURNAL WORLD RUNS STEPS` starts the runs that the journal lacks and drives all to their end. Each step adds its line to
-//! `WORLD/effects` and must do so once; each event is printed once it is acknowledged.
+//! `storm JOURNAL WORLD RUNS STEPS` starts any missing runs and drives all to completion. Each step must append its line to `WORLD/effects` exactly once. Each event is printed once it is acknowledged.
 
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
@@ -18,10 +17,10 @@ use windlass_engine::{
     Timestamp, Until, Update, Worker, WorkerOptions, WorkflowContext, WorkflowResult,
 };
 
-/// The file that stands for the world.
+/// The file that represents external state.
 struct EffectFile(PathBuf);
 
-/// Adds one line to the world; twice would be seen.
+/// Appends one line, so a repeat is detectable.
 #[derive(Clone, Serialize, Deserialize)]
 struct AddLine {
     line: String,
@@ -89,7 +88,7 @@ async fn main() -> ExitCode {
 async fn drive(journal: &Path, world: &Path, runs: u64, steps: u64) -> anyhow::Result<()> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let mut journal = DiskJournal::open(journal, &clock, JournalOptions::default())?;
-    // As the command does; this makes the store.
+    // Creates the store, as the CLI does.
     journal.recovery();
     let known: BTreeSet<RunId> = journal.runs()?.into_iter().map(|head| head.run).collect();
     for run in 0..runs {

@@ -1,4 +1,4 @@
-//! What happens to pods of ovn-central, and how it comes out: the same on real servers and on the model of them.
+//! ovn-central scenarios that must have the same outcome on real servers and the model.
 
 use anyhow::{Result, ensure};
 use futures::FutureExt as _;
@@ -7,19 +7,16 @@ use windlass_sim::kube_ovn::OvnDb::{self, Northbound, Southbound};
 
 use super::{Pods, until};
 
-/// One of [`CASES`]: what is done to four nodes on which nothing runs yet, and what comes out, line by line.
+/// One of [`CASES`]: actions on four idle nodes, and the expected output lines.
 pub struct Case {
-    /// Its name.
     pub name: &'static str,
-    /// Does it.
     pub run: fn(&Pods) -> LocalBoxFuture<'_, Result<Vec<String>>>,
-    /// What comes out.
+    /// The expected output.
     pub comes_out: &'static [&'static str],
 }
 
 macro_rules! cases {
     ($($name:ident => [$($line:literal),* $(,)?]),* $(,)?) => {
-        /// Every case.
         pub const CASES: &[Case] =
             &[$(Case { name: stringify!($name), run: |pods| $name(pods).boxed_local(), comes_out: &[$($line),*] }),*];
     };
@@ -204,7 +201,7 @@ async fn a_kick_without_quorum(pods: &Pods) -> Result<Vec<String>> {
     out.push(format!("a while later: {}", pods.view(Northbound, &[1]).await?));
     pods.suspend(2, false);
     pods.suspend(3, false);
-    // Whoever is first to stand for election decides: 1 brings the removal about, 2 and 3 know nothing of it.
+    // The first candidate decides: 1 completes the removal, while 2 and 3 never received it.
     let kicked = "1 member of 1,2 / 2 member of 1,2 / 3 disconnected of 1,2,3, no leader";
     let lost = "1 member of 1,2,3 / 2 member of 1,2,3 / 3 member of 1,2,3";
     until("all to agree", async || {
@@ -276,7 +273,7 @@ async fn the_first_alone_founds_another_cluster(pods: &Pods) -> Result<Vec<Strin
     let cluster = pods.status(2, Northbound).await?.cluster;
     pods.stop(1).await?;
     pods.move_aside(1)?;
-    // With nobody to tell of a leader, the first address is told of none.
+    // With its peers frozen, the first address finds no leader.
     pods.suspend(2, true);
     pods.suspend(3, true);
     pods.start(&[1], &ALL);
@@ -326,7 +323,7 @@ async fn what_was_written_stays(pods: &Pods) -> Result<Vec<String>> {
     pods.suspend(2, false);
     pods.members(Northbound, &ALL).await?;
     pods.write(3, "after").await?;
-    // What was refused without a quorum may come about later all the same.
+    // A write that failed without quorum may still commit later.
     let all = |read: &str| read.replace(", perhaps", "") == "after, before, during";
     until("all of it to be everywhere", async || {
         for node in ALL {

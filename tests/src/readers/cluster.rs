@@ -1,4 +1,4 @@
-//! What was written down of a cluster: a snapshot of it, and what its databases say.
+//! Cluster data: snapshots and database status output.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,7 +17,7 @@ thread_local! {
     static TIME: Runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
 }
 
-/// A snapshot as the command writes it, in both of its spellings, one with an object of each kind, and one with aliases of aliases.
+/// A CLI-written snapshot in both formats, one with an object of each kind, and one with nested aliases.
 pub fn snapshots() -> Vec<Vec<u8>> {
     let (json, yaml, small) = TIME.with(|time| {
         let _inside = time.enter();
@@ -26,7 +26,7 @@ pub fn snapshots() -> Vec<Vec<u8>> {
         small.objects.retain(|object| object["kind"] == "MachineConfigPool" || kinds.insert(object["kind"].to_string()));
         (serde_json::to_vec(&snapshot).unwrap(), serde_saphyr::to_string(&snapshot).unwrap(), serde_json::to_vec(&small).unwrap())
     });
-    // Seven lines that stand for two million entries.
+    // Seven lines that expand to two million entries.
     let mut laughs = "\n- a0: &a0 [x, x, x, x, x, x, x, x]\n".to_owned();
     for level in 1..7 {
         let aliases = vec![format!("*a{}", level - 1); 8].join(", ");
@@ -57,7 +57,7 @@ fn start(shape: ClusterShape) -> Result<Sim, String> {
     Sim::start(shape, Scenario::calm(), clock).map_err(|error| format!("{error:?}"))
 }
 
-/// Whatever passes the check is a cluster that can be built, or is refused in words.
+/// Input that passes validation must build a cluster or fail with an error message.
 pub fn verify_snapshot(bytes: &[u8]) -> Result<(), String> {
     let path = DIR.with(|dir| dir.path().join("cluster.yaml"));
     fs::write(&path, bytes).unwrap();
@@ -68,7 +68,7 @@ pub fn verify_snapshot(bytes: &[u8]) -> Result<(), String> {
     })
 }
 
-/// What databases said, as it was captured, and what fuzzing found to be refused at length.
+/// Captured database output, and fuzzer findings that caused overlong errors.
 pub fn raft_statuses() -> Vec<Vec<u8>> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../activities/src/ovn/captures");
     let mut files: Vec<PathBuf> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
@@ -77,7 +77,7 @@ pub fn raft_statuses() -> Vec<Vec<u8>> {
     captures.chain([format!("757e\nName: OVN_Nort{}erver ID: 757e", "\u{e}".repeat(72)).into_bytes()]).collect()
 }
 
-/// What is refused is refused in few words.
+/// Error messages must be short.
 pub fn verify_raft_status(bytes: &[u8]) -> Result<(), String> {
     let text = String::from_utf8_lossy(bytes);
     match bounded(text.len(), 64 << 10, 100, || RaftStatus::parse(&text))? {

@@ -1,4 +1,4 @@
-//! An event, as it stands in a record.
+//! An event as stored in a record.
 
 use windlass_engine::Event;
 
@@ -26,7 +26,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// What decodes is written down again as an equal of itself.
+/// Any event that decodes must round-trip.
 pub fn verify(bytes: &[u8]) -> Result<(), String> {
     let Ok(event) = bounded(bytes.len(), 64 << 10, 64, || serde_json::from_slice::<Event>(bytes))? else { return Ok(()) };
     let text = serde_json::to_string(&event).map_err(|e| e.to_string())?;

@@ -1,4 +1,4 @@
-//! A history that somebody else exported.
+//! An untrusted history export.
 
 use std::sync::LazyLock;
 
@@ -11,10 +11,10 @@ use windlass_engine::journal::JournalReader;
 
 use super::{bounded, corpus};
 
-/// What is taken from an export.
+/// The parsed contents of an export.
 type ParsedExport = (Archive, Vec<Record>);
 
-/// What the key has signed.
+/// The contents that the key signed.
 static SIGNED: LazyLock<Vec<ParsedExport>> = LazyLock::new(|| seeds().iter().map(|seed| read(seed).unwrap()).collect());
 
 fn key() -> Ed25519KeyPair {
@@ -25,7 +25,7 @@ fn public() -> String {
     BASE64.encode(key().public_key().as_ref())
 }
 
-/// A history as it is, and with something redacted.
+/// A history, unmodified and redacted.
 pub fn seeds() -> Vec<Vec<u8>> {
     let journal = JournalReader::open(&corpus("eus-update-r2-rejected")).unwrap();
     let (run, key) = (journal.runs().runs[0].run, key());
@@ -39,7 +39,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     vec![written(None), written(Some(Redactor::new(&["4.16".to_owned()]).unwrap()))]
 }
 
-/// Read to its end or refused in words, and what is proven by a key is what that key signed.
+/// Input must parse fully or fail with an error message. Anything verified must be what the key signed.
 pub fn verify(bytes: &[u8]) -> Result<(), String> {
     let signed = &*SIGNED;
     match bounded(bytes.len(), 1 << 20, 60, || read(bytes))? {

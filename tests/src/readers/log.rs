@@ -7,7 +7,7 @@ use windlass_engine::journal::{self, JournalReader};
 
 use super::{bounded, corpus};
 
-/// The lengths of a segment's header and of a record's.
+/// Lengths of the segment header and record header.
 const HEADER: usize = 76;
 const FRAME: usize = 96;
 
@@ -19,7 +19,7 @@ thread_local! {
     };
 }
 
-/// A segment, two of its beginnings, and one in which a run begins with the last event that there can be.
+/// A segment, two prefixes of it, and one whose run starts at the maximum sequence number.
 pub fn seeds() -> Vec<Vec<u8>> {
     const SEQ_OF_THE_FIRST: usize = HEADER + 32;
     let whole = fs::read(corpus("cluster-update-r1-calm").join("log/00000001.seg")).unwrap();
@@ -30,7 +30,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     vec![beginning(6_000), beginning(2_000), last, whole]
 }
 
-/// The bytes as a segment, as they are and with their checksums mended.
+/// Checks the bytes as a segment, both as is and with fixed checksums.
 pub fn verify(bytes: &[u8]) -> Result<(), String> {
     verify_unmodified(bytes)?;
     let mut bytes = bytes.to_vec();
@@ -38,12 +38,12 @@ pub fn verify(bytes: &[u8]) -> Result<(), String> {
     verify_unmodified(&bytes)
 }
 
-/// The bytes as the only segment of a log, read in every way that a command does.
+/// Reads the bytes as a log's only segment, in every way the CLI does.
 pub fn verify_unmodified(bytes: &[u8]) -> Result<(), String> {
     DIR.with(|dir| read(dir.path(), bytes))
 }
 
-/// Mends the checksums of a damaged segment, so that what is behind them is reached.
+/// Fixes a damaged segment's checksums, to reach the code behind them.
 pub fn reseal(bytes: &mut [u8]) {
     if bytes.len() < HEADER {
         return;
@@ -64,7 +64,7 @@ pub fn reseal(bytes: &mut [u8]) {
 
 fn read(dir: &Path, bytes: &[u8]) -> Result<(), String> {
     fs::write(dir.join("log/00000001.seg"), bytes).unwrap();
-    // The buffer of a scan, the largest record twice, and what a report says.
+    // The scan buffer, twice the largest record, and the report.
     bounded(bytes.len(), (4 << 20) * 2 + (1 << 20), 8, || {
         let report = journal::verify(dir);
         let Ok(reader) = JournalReader::open(dir) else { return Ok(()) };
@@ -74,7 +74,7 @@ fn read(dir: &Path, bytes: &[u8]) -> Result<(), String> {
             Ok(report) if report.damage.is_none() && (report.records != read || heads.damage.is_some()) => {
                 Err(format!("verify finds {} records and no damage; {read} can be read", report.records))
             }
-            // The chain shows to `verify` alone.
+            // Only `verify` checks the chain.
             Ok(report) if report.records > read => Err(format!("{} records are good, {read} can be read", report.records)),
             Ok(_) | Err(_) => Ok(()),
         }

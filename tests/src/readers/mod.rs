@@ -1,7 +1,6 @@
-//! Readers of bytes that somebody else may have written, valid inputs for each, and what must hold for any input: it is read or
-//! refused in words, without a panic, and with no more memory than it deserves.
+//! Parsers of untrusted bytes, with valid seeds for each. Any input must parse or fail with an error message, without a panic and in bounded memory.
 //!
-//! `tests/tests/bytes.rs` damages the valid inputs at random; `fuzz/` is led by coverage from them.
+//! `tests/tests/bytes.rs` mutates the seeds at random; `fuzz/` uses them for coverage-guided fuzzing.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking, its helpers too")]
 
 pub mod cluster;
@@ -19,15 +18,13 @@ use windlass_engine::journal::JournalReader;
 /// A reader, by the name of its fuzzing target.
 #[derive(Clone, Copy, Debug)]
 pub struct Reader {
-    /// The name.
     pub name: &'static str,
     /// Valid inputs.
     pub seeds: fn() -> Vec<Vec<u8>>,
-    /// What must hold for any input.
+    /// The invariant for any input.
     pub verify: fn(&[u8]) -> Result<(), String>,
 }
 
-/// All of them.
 pub const READERS: [Reader; 6] = [
     Reader { name: "log", seeds: log::seeds, verify: log::verify },
     Reader { name: "event", seeds: event::seeds, verify: event::verify },
@@ -37,7 +34,7 @@ pub const READERS: [Reader; 6] = [
     Reader { name: "raft_status", seeds: cluster::raft_statuses, verify: cluster::verify_raft_status },
 ];
 
-/// A reader may use a fixed amount, and so many bytes for each byte of input. Measured only where [`PeakAlloc`] is the allocator.
+/// Allows a fixed amount of memory plus `each` bytes per input byte. Measured only if [`PeakAlloc`] is the allocator.
 pub fn bounded<T>(input: usize, fixed: usize, each: usize, read: impl FnOnce() -> T) -> Result<T, String> {
     let memory = PeakAlloc;
     memory.reset_peak_usage();

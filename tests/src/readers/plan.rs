@@ -1,4 +1,4 @@
-//! A plan that somebody else made.
+//! An untrusted plan file.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use windlass_workflows::{Plan, PlanFile, PlanFileError};
 
 use super::bounded;
 
-/// What the key has signed.
+/// The plans that the key signed.
 static SIGNED: LazyLock<Vec<PlanFile>> = LazyLock::new(|| seeds().iter().map(|seed| read(seed).unwrap()).collect());
 
 const NOW: Timestamp = Timestamp::from_micros(1_700_000_000_000_000);
@@ -29,7 +29,7 @@ fn sign(bytes: &[u8]) -> String {
     BASE64.encode(key().sign(bytes).as_ref())
 }
 
-/// A plan with everything that plans have, and one with as little as there may be.
+/// A fully populated plan and a minimal one.
 pub fn seeds() -> Vec<Vec<u8>> {
     let whole = json!({
         "workflow": "eus-update", "cluster": "3874d70b", "facts": ["4.16.21 → 4.18.9"], "nodes": {"worker": ["worker-0", "worker-1"]},
@@ -52,7 +52,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     vec![written(whole, json!({"channel": "eus-4.18", "pause_days": 14, "share": 0.5})), written(bare, Value::Null)]
 }
 
-/// The bytes as a plan file, as they are and signed anew by a key that is trusted, so that what is behind the signature is reached.
+/// Checks the bytes as a plan file, both as is and re-signed by a trusted key to get past the signature check.
 pub fn verify(bytes: &[u8]) -> Result<(), String> {
     verify_unmodified(bytes)?;
     let Some(bytes) = re_signed(bytes) else { return Ok(()) };
@@ -65,7 +65,7 @@ pub fn verify(bytes: &[u8]) -> Result<(), String> {
     }
 }
 
-/// What is taken is what the key signed; what is refused is refused in words.
+/// Accepted input must be what the key signed; rejected input must have an error message.
 pub fn verify_unmodified(bytes: &[u8]) -> Result<(), String> {
     let signed = &*SIGNED;
     match bounded(bytes.len(), 64 << 10, 100, || read(bytes))? {
@@ -75,7 +75,7 @@ pub fn verify_unmodified(bytes: &[u8]) -> Result<(), String> {
     }
 }
 
-/// The plan with the trusted key's signature under what it says now, and the digest of its content.
+/// The plan with its digest updated, re-signed by the trusted key.
 fn re_signed(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut file: PlanFile = serde_json::from_slice(bytes).ok()?;
     file.plan.digest = file.plan.digest_of_content();

@@ -1,4 +1,4 @@
-//! What is written into databases, and read out of them.
+//! Writes and reads test data in the databases.
 
 use std::collections::hash_map::DefaultHasher;
 use std::hash::{Hash as _, Hasher as _};
@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use windlass_sim::containers::Output;
 use windlass_sim::kube_ovn::{KubeOvn, OvnDb};
 
-/// Writes a name into a database at a node; says whether that was acknowledged.
+/// Writes a name to a node's database; returns whether it was acknowledged.
 pub(super) async fn write(kube_ovn: &KubeOvn, node: &str, database: OvnDb, name: &str) -> bool {
     let address = address_of(name).to_string();
     let words: &[&str] = match database {
@@ -26,7 +26,7 @@ fn address_of(name: &str) -> Ipv4Addr {
     Ipv4Addr::new(10, a, b, c)
 }
 
-/// The names in a database, as a node has them, a blank after each.
+/// The names in a node's copy of a database, each followed by a space.
 pub(super) async fn rows(kube_ovn: &KubeOvn, node: &str, database: OvnDb) -> Result<String> {
     let words: &[&str] = match database {
         OvnDb::Northbound => &["ovn-nbctl", "--timeout=5", "--no-leader-only", "ls-list"],

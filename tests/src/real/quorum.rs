@@ -1,4 +1,4 @@
-//! Asks the servers themselves, throughout a run, whether a majority of each raft is up.
+//! Polls the servers throughout a run to check that each database has quorum.
 
 use std::time::Duration;
 
@@ -8,8 +8,7 @@ use windlass_sim::kube_ovn::{KubeOvn, OvnDb};
 
 const NODES: [&str; 4] = ["control-plane-0", "control-plane-1", "control-plane-2", super::JOINING];
 
-/// Does something, and returns with it each sample in which a database was below quorum. The databases take turns, so
-/// two intervals must be shorter than the restart of a pod.
+/// Runs `doing`, and also returns each sample in which a database lacked quorum. Samples alternate between databases, so two intervals must be shorter than a pod restart.
 pub async fn watch_quorum<T>(kube_ovn: &KubeOvn, interval: Duration, doing: impl Future<Output = T>) -> (T, Vec<String>) {
     let mut lapses = Vec::new();
     let watch = async {

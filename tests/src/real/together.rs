@@ -1,4 +1,4 @@
-//! Cases that mostly wait for elections and rollouts, several at a time.
+//! Runs cases concurrently, since they mostly wait for elections and rollouts.
 
 use std::sync::{Mutex, PoisonError};
 use std::thread;
@@ -6,16 +6,16 @@ use std::thread;
 use anyhow::{Result, ensure};
 use futures::future::LocalBoxFuture;
 
-/// So many clusters at a time keep a machine of two cores busy without being late for elections.
+/// This many clusters keep two cores busy without missing election timeouts.
 const AT_ONCE: usize = 8;
 
-/// One case: its name, and what is done on a runtime of its own.
+/// A case's name and body, which gets its own runtime.
 pub type Case = (&'static str, fn() -> LocalBoxFuture<'static, Result<()>>);
 
-/// Tries all cases, or the one that `WINDLASS_CASE` names; each on a thread and a runtime of its own.
+/// Runs all cases, or the one in `WINDLASS_CASE`, each on its own thread and runtime.
 ///
 /// # Errors
-/// With the name and the cause of each that failed.
+/// Lists the name and cause of each failure.
 pub fn try_all(cases: &[Case]) -> Result<()> {
     let wanted = std::env::var("WINDLASS_CASE").ok();
     let mut chosen = cases.iter().filter(|(name, _)| wanted.as_ref().is_none_or(|wanted| name.contains(wanted.as_str())));

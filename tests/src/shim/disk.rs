@@ -1,7 +1,6 @@
-//! A disk, made from a trace: what is on it, and what a power cut would leave.
+//! A disk model built from a trace: its contents, and what survives a power cut.
 //!
-//! Nothing is assumed of the medium but what docs/journal.md says: a sync makes the file's data and length durable, the sync of a
-//! directory the names in it. Everything else may arrive in any order, in part, as zeros, or not at all.
+//! It assumes only what docs/journal.md does: syncing a file makes its data and length durable, and syncing a directory its entries. Everything else may persist in any order, in part, as zeros, or not at all.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,10 +10,10 @@ use windlass_sim::Rng;
 
 use super::trace::{Call, Change};
 
-/// What a disk writes at once, whole or not at all.
+/// The unit of atomic writes.
 const SECTOR: usize = 512;
 
-/// A directory tree with what of it is durable.
+/// A directory tree and its durable state.
 #[derive(Clone, Debug)]
 pub struct Disk {
     root: PathBuf,
@@ -24,11 +23,11 @@ pub struct Disk {
     unsynced_names: Vec<NameChange>,
 }
 
-/// What becomes of what was not synced.
+/// The fate of unsynced data.
 pub enum Unsynced {
     /// All of it is lost.
     Lost,
-    /// Some of it is on disk all the same.
+    /// Some of it persists anyway.
     Some(Rng),
 }
 
@@ -61,7 +60,7 @@ enum NameChange {
 }
 
 impl Disk {
-    /// The folder as it is now, all of it durable. Sockets are not on a disk.
+    /// Loads a directory as fully durable. Skips sockets.
     pub fn load(root: &Path) -> Self {
         let mut disk = Self {
             root: root.to_owned(),
@@ -89,7 +88,7 @@ impl Disk {
         }
     }
 
-    /// Makes the calls of a trace; those that failed and those elsewhere change nothing.
+    /// Replays a trace, ignoring failed calls and paths outside the disk.
     pub fn apply(&mut self, calls: &[Call]) {
         let root = self.root.clone();
         for call in calls.iter().filter(|call| call.error == 0 && call.path.starts_with(&root)) {
@@ -113,7 +112,7 @@ impl Disk {
             (Change::Rename(to), Some(_)) => self.rename(NameChange::Move(path.clone(), to.clone())),
             (Change::Remove, Some(_)) => self.rename(NameChange::Drop(path.clone())),
             (Change::MakeDir, None) => self.rename(NameChange::Put(path.clone(), Node::Dir)),
-            // A file that lost its name while it was open, a directory that is opened, a socket that is removed.
+            // A file unlinked while open, a directory open, or a socket removal.
             _ => {}
         }
     }
@@ -132,7 +131,7 @@ impl Disk {
         }
     }
 
-    /// The disk after a power cut: what was synced, and what is left of the rest.
+    /// The disk after a power cut: synced data plus any surviving unsynced data.
     #[must_use]
     pub fn cut(&self, unsynced: Unsynced) -> Self {
         let mut disk = self.clone();
@@ -157,7 +156,7 @@ impl Disk {
         disk
     }
 
-    /// What the files hold, by their paths below the root.
+    /// File contents by path relative to the root.
     pub fn contents(&self) -> BTreeMap<PathBuf, Vec<u8>> {
         let file = |(path, node): (&PathBuf, &Node)| match node {
             Node::File(file) => Some((self.below_root(path).to_owned(), self.files[*file].content.clone())),
@@ -170,10 +169,10 @@ impl Disk {
         path.strip_prefix(&self.root).unwrap_or(path)
     }
 
-    /// Makes a folder look as the disk does.
+    /// Writes the disk's contents to a directory.
     pub fn store(&self, folder: &Path) {
         fs::remove_dir_all(folder).and_then(|()| fs::create_dir(folder)).expect("the folder can be emptied");
-        // Sorted: a folder stands before what is in it.
+        // Sorted, so a directory precedes its contents.
         for (path, node) in &self.names {
             let path = folder.join(self.below_root(path));
             match node {
@@ -204,7 +203,7 @@ impl NameChange {
                 let moved: Vec<PathBuf> = names.keys().filter(|name| name.starts_with(from)).cloned().collect();
                 for name in moved {
                     if let (Some(node), Ok(rest)) = (names.remove(&name), name.strip_prefix(from)) {
-                        // `join` with nothing would append a slash.
+                        // `join` with an empty path would append a slash.
                         names.insert(if rest.as_os_str().is_empty() { to.clone() } else { to.join(rest) }, node);
                     }
                 }

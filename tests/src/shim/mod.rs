@@ -1,4 +1,4 @@
-//! Real processes on a disk that can be watched and can fail: `tests/shim/shim.c`, loaded before the C library.
+//! Disk tracing and fault injection for real processes, by preloading `tests/shim/shim.c`.
 
 mod disk;
 mod trace;
@@ -14,29 +14,28 @@ pub struct Shim {
     library: PathBuf,
 }
 
-/// What happens to a process at a system call on a file.
+/// A fault injected at a file syscall.
 #[derive(Clone, Debug)]
 pub struct Fault {
-    /// Which calls are counted, as `SHIM_ON` names them; all that change files if empty.
+    /// The calls to count, in `SHIM_ON` syntax; empty means all mutating calls.
     pub on: &'static str,
     /// Counts calls only on paths that contain this.
     pub files: &'static str,
-    /// The call that is met, from 1.
+    /// The call to hit, counted from 1.
     pub nth: u64,
-    /// What happens.
     pub what: FaultKind,
 }
 
-/// What happens at the call.
+/// The fault's effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FaultKind {
     /// The process is killed before the call is made.
     KillBefore,
     /// The process is killed once the call is made.
     KillAfter,
-    /// The call fails with an errno, and all later ones.
+    /// This call and all later ones fail with an errno.
     Fail(rustix::io::Errno),
-    /// The disk is full in the middle of a write, and stays so.
+    /// The disk fills up mid-write and stays full.
     FillUp,
     /// This one call fails with an errno.
     FailOnce(rustix::io::Errno),
@@ -53,12 +52,12 @@ impl Shim {
         Self { library }
     }
 
-    /// Puts the library before a command: it sees files below a folder, and writes down what changes them.
+    /// Preloads the library into a command, to trace file changes under a directory.
     pub fn watch(&self, command: &mut Command, below: &Path, trace: &Path) {
         command.env("LD_PRELOAD", &self.library).env("SHIM_DIR", below).env("SHIM_TRACE", trace);
     }
 
-    /// As [`Shim::watch`], and lets something happen to it.
+    /// Like [`Shim::watch`], but also injects a fault.
     pub fn strike(&self, command: &mut Command, below: &Path, trace: &Path, fault: &Fault) {
         self.watch(command, below, trace);
         command.env("SHIM_AT", fault.nth.to_string()).env("SHIM_FILES", fault.files);

@@ -7,38 +7,33 @@ use std::path::{Path, PathBuf};
 /// One call.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Call {
-    /// The errno that it failed with, 0 if it was made.
+    /// The errno, or 0 on success.
     pub error: i32,
-    /// The file.
     pub path: PathBuf,
-    /// What it asked for; of a write, the part that was written.
+    /// The requested change; for a write, only the part written.
     pub change: Change,
 }
 
-/// What a call asks for.
+/// The change that a call requests.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Change {
-    /// The file is there from now on, and empty if it says so.
+    /// Creates the file, optionally truncating it.
     Create {
-        /// Whether what it held is dropped.
+        /// Whether it truncates.
         empties: bool,
     },
-    /// Bytes at a place.
+    /// Writes bytes at an offset.
     Write {
-        /// The place.
         offset: usize,
-        /// The bytes.
         bytes: Vec<u8>,
     },
     /// A new length.
     Truncate(usize),
-    /// All of the file, or the names in the directory, are durable from now on.
+    /// Makes the file, or the directory's entries, durable.
     Sync,
-    /// Another name.
+    /// The new path.
     Rename(PathBuf),
-    /// No name any more.
     Remove,
-    /// A directory.
     MakeDir,
 }
 

@@ -1,9 +1,8 @@
-//! Reading, judging and kicking servers of ovn-central: activities by themselves, on a modelled raft and on a real one.
+//! The activities that read, check and kick ovn-central servers, tested alone on modelled and real Raft.
 //!
-//! Where there are no real servers these cases say that they are skipped; the modelled ones always run.
+//! Without real servers those cases report a skip; the modelled ones always run.
 //!
-//! Seen to fail with: the order given in the victim's own pod; the guard not asked; a member that is still in taken for gone; one that is
-//! out not noticed before the order.
+//! Catches: the kick runs in the target's own pod; the guard is skipped; a current member is treated as removed; an already removed one is not detected before the kick.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -24,7 +23,7 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::SimulatedTime;
 use windlass_tests::raft::real_raft;
 
-/// A cluster with three members, and what activities need to run on it.
+/// A three-member cluster and the context for running activities on it.
 struct Harness {
     sim: Sim,
     cluster: Arc<Cluster>,
@@ -102,7 +101,7 @@ impl Harness {
         Ok(self.run(CheckCentral { remove: Some(node(remove).as_str().into()), add: None, add_first: false }).await?)
     }
 
-    /// The kick of a member out of a database, with everything pinned as it is now.
+    /// Builds a kick for a member and database, pinned to the current state.
     async fn kick(&self, database: Database, number: u8) -> Result<KickServer> {
         let report = self.check(number).await?;
         ensure!(report.blockers.is_empty(), "{:?}", report.blockers);
@@ -135,7 +134,7 @@ impl Harness {
         Ok(u8::try_from(at)?)
     }
 
-    /// A member that does not lead a database.
+    /// A follower in this database.
     async fn follows(&self, database: Database) -> Result<u8> {
         let leads = self.leads(database).await?;
         Ok((leads + 1) % 3)
@@ -165,7 +164,7 @@ async fn a_follower_goes(harness: &Harness) -> Result<()> {
     ensure!(again.evidence.starts_with("it was removed before anything was sent"), "{again:?}");
     let OutcomeCheck::Happened { .. } = kick.check_outcome(harness.cx()).await? else { bail!("the probe does not see it") };
     ensure!(harness.kicks()? == 1, "{:?}", harness.kube_ovn()?.kicks());
-    // The southbound database is whole; that the sets differ now is seen all the same.
+    // The southbound database is healthy, but the membership mismatch is still detected.
     let report = harness.check(harness.follows(Database::Southbound).await?).await?;
     ensure!(report.blockers.iter().any(|line| line.contains("the lists of members do not match")), "{:?}", report.blockers);
     Ok(())
@@ -191,7 +190,7 @@ async fn no_kick_while_a_member_is_down(harness: &Harness) -> Result<()> {
     let error = harness.run(kick.clone()).await.err().context("it was kicked")?;
     ensure!((error.kind, error.code.as_str()) == (FailureKind::Transient, "quorum-guard"), "{error:?}");
     ensure!(harness.kicks()? == 0);
-    // The one that is away may go itself: by its address if it never told its id.
+    // The unreachable member itself may be removed, by address if it never reported its id.
     let report = harness.check(other).await?;
     ensure!(report.blockers.is_empty(), "{:?}", report.blockers);
     ensure!(report.warnings.iter().any(|line| line.contains("is removed by its raft address")), "{:?}", report.warnings);
@@ -205,7 +204,7 @@ async fn no_kick_while_a_member_is_down(harness: &Harness) -> Result<()> {
     Ok(())
 }
 
-/// The order was carried out and its answer lost, or it never went out: the probe knows.
+/// The outcome check distinguishes a kick whose response was lost from one never sent.
 async fn a_lost_answer_is_found_by_the_probe(harness: &Harness) -> Result<()> {
     let kick = harness.kick(Database::Northbound, harness.follows(Database::Northbound).await?).await?;
     harness.fault("reset_before")?;
@@ -222,7 +221,7 @@ async fn a_lost_answer_is_found_by_the_probe(harness: &Harness) -> Result<()> {
     Ok(())
 }
 
-/// Somebody tells the member itself to leave, between the plan and the kick.
+/// The member gets an external leave command between the plan and the kick.
 async fn one_that_left_by_itself_is_out(harness: &Harness) -> Result<()> {
     let follows = harness.follows(Database::Northbound).await?;
     let kick = harness.kick(Database::Northbound, follows).await?;
@@ -237,8 +236,7 @@ async fn one_that_left_by_itself_is_out(harness: &Harness) -> Result<()> {
     Ok(())
 }
 
-/// "started removal", and the leader ends before anybody has answered: the removal is lost with it, or it is carried out by the next
-/// leader, whose socket may have had the entry. Either way the probe says what is so.
+/// The leader dies after "started removal", before any follower responds. The removal is lost, or completed by the next leader if its socket had the entry. Either way the outcome check reports the actual state.
 async fn a_removal_whose_leader_ends_is_told_by_what_is_so(harness: &Harness) -> Result<()> {
     let (leads, kube_ovn) = (harness.leads(Database::Northbound).await?, harness.kube_ovn()?);
     let others: Vec<u8> = (0..3).filter(|at| *at != leads).collect();
@@ -271,7 +269,7 @@ async fn a_removal_whose_leader_ends_is_told_by_what_is_so(harness: &Harness) ->
     Ok(())
 }
 
-/// A member whose files were emptied, whose address is the first, and that reaches nobody, founds a cluster of its own.
+/// An isolated member with wiped files and the first address bootstraps its own cluster.
 async fn one_that_founded_its_own_cluster_stops_the_wait(harness: &Harness) -> Result<()> {
     let kube_ovn = harness.kube_ovn()?;
     let before = Central::look(&harness.cluster).await?;

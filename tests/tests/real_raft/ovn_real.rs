@@ -1,7 +1,6 @@
-//! Members of ovn-central exchanged on real rafts: those that follow, lead, hang or are dead, while others write; skipped, loudly, where
-//! there are no database servers.
+//! Replacing follower, leader, hung and dead ovn-central members on real Raft, under write load. Skipped with a notice if there are no database servers.
 //!
-//! Seen to fail with a rollout of ovs-ovn that waits for ever where a dead node holds it up.
+//! Catches: an ovs-ovn rollout blocked by a dead node waits indefinitely.
 
 use std::time::Duration;
 
@@ -26,7 +25,7 @@ async fn exchange_on(label: &str, leaving: LeavingMember) -> Result<()> {
     real.verify().await
 }
 
-/// The new member joins first: in the vendor's order a raft of two restarts, which is below quorum by design.
+/// The new member joins first. The vendor's order restarts a two-member cluster, which loses quorum by design.
 async fn exchange_in_quorum(label: &str, selection: MemberSelection) -> Result<()> {
     let shape = KubeOvnShape { label: label.to_owned(), selection: Some(selection), ..KubeOvnShape::talos() };
     let Some(real) = RealOvnHarness::start_on(shape, LeavingMember::Follower, RealSettings::default().restart_dead).await? else {

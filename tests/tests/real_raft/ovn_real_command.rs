@@ -1,7 +1,6 @@
-//! The real command on a served cluster with real rafts: killed at random moments, resumed to the end; skipped, loudly, where there are no
-//! database servers.
+//! The real CLI on a served cluster with real Raft, killed at random and resumed to completion. Skipped with a notice if there are no database servers.
 //!
-//! `WINDLASS_SOAK=N` makes N times as many seeded trials, `WINDLASS_SEED=N` repeats one.
+//! `WINDLASS_SOAK=N` multiplies the seeded trials by N; `WINDLASS_SEED=N` repeats one.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -18,7 +17,7 @@ use windlass_tests::{TIMEOUT, kill_after, seeds, windlass};
 /// Kills in one trial.
 const KILLS: std::ops::Range<u64> = 6..16;
 
-/// The longest time that a worker is let live: a run takes some twenty seconds.
+/// Maximum worker lifetime; a run takes about twenty seconds.
 const LONGEST_LIFE_MILLIS: u64 = 4_000;
 
 fn records(journal: &Path) -> Result<Vec<Record>> {
@@ -26,7 +25,7 @@ fn records(journal: &Path) -> Result<Vec<Record>> {
     reader.records().map(|record| Ok(record?)).collect()
 }
 
-/// The command with nothing to read from.
+/// The command, with no stdin.
 fn command(journal: &Path, kubeconfig: &Path) -> Command {
     let mut command = Command::new(windlass());
     command.arg("--journal").arg(journal).arg("--kubeconfig").arg(kubeconfig);
@@ -34,7 +33,7 @@ fn command(journal: &Path, kubeconfig: &Path) -> Command {
     command
 }
 
-/// The worker that begins the run, or goes on with it.
+/// A worker that starts or resumes the run.
 fn worker(journal: &Path, kubeconfig: &Path, node: &str) -> Result<Command> {
     let mut command = command(journal, kubeconfig);
     if records(journal)?.is_empty() {

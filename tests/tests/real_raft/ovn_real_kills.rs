@@ -1,9 +1,8 @@
-//! Exchanges of members on real rafts by workers that die at every boundary of their journal; skipped, loudly, where there are no
-//! database servers.
+//! Member replacement on real Raft, with workers that die at every journal boundary. Skipped with a notice if there are no database servers.
 //!
-//! Seen to fail with a step that takes its own effect, found after a death, for somebody else's.
+//! Catches: after a crash, a step mistakes its own effect for an external change.
 //!
-//! `WINDLASS_SOAK=N` makes N times as many seeded cases of a single death, `WINDLASS_SEED=N` repeats one.
+//! `WINDLASS_SOAK=N` multiplies the seeded single-crash cases by N; `WINDLASS_SEED=N` repeats one.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,17 +15,17 @@ use windlass_sim::Rng;
 use windlass_tests::real::{Case, LeavingMember, RealOvnHarness, try_all};
 use windlass_tests::{RunOutcome, seeds};
 
-/// More workers than any run needs of which each gets a step further.
+/// More workers than any run needs at one step each.
 const MAX_WORKERS: u64 = 400;
 
-/// More appends than a run makes by a worker that does not die are about fifty.
+/// An uninterrupted run makes fewer than about fifty appends.
 const APPENDS: std::ops::Range<u64> = 1..50;
 
-/// The members that the promise names.
+/// The member states that the guarantee covers.
 const LEAVING: [LeavingMember; 4] =
     [LeavingMember::Follower, LeavingMember::NorthboundLeader, LeavingMember::LeaderOfBoth, LeavingMember::DeadLeader];
 
-/// Drives a run by one worker after the other, each on the journal that it is given, until it is complete.
+/// Drives a run to completion with successive workers, each on the journal it is given.
 async fn by_many(real: &RealOvnHarness, hook: Option<Arc<dyn AttemptHook>>, dying: impl Fn(u64) -> MemoryJournal) -> Result<u64> {
     for worker in 0..MAX_WORKERS {
         match real.drive(dying(worker), hook.clone()).await? {
@@ -40,14 +39,14 @@ async fn by_many(real: &RealOvnHarness, hook: Option<Arc<dyn AttemptHook>>, dyin
     bail!("{MAX_WORKERS} workers did not come to the end: {:?}", real.stage.ending())
 }
 
-/// The steps that the history shows.
+/// The number of steps in the history.
 fn steps(real: &RealOvnHarness) -> usize {
     real.stage.history().iter().filter(|record| matches!(record.event, Event::ActivityScheduled { .. })).count()
 }
 
-/// The worker dies after each append, with whatever followed from it done and not on record.
+/// The worker dies after each append, with the resulting effect applied but unrecorded.
 ///
-/// A worker that takes up a run puts that on record first: one of two gets no further, the other one by one step.
+/// A resuming worker records the resume first, so every other worker advances one step and the rest none.
 async fn after_every_append(leaving: LeavingMember) -> Result<()> {
     let Some(real) = RealOvnHarness::start(leaving).await.context("the cluster")? else { return Ok(()) };
     let dying = |worker: u64| {
@@ -61,7 +60,7 @@ async fn after_every_append(leaving: LeavingMember) -> Result<()> {
     real.verify().await
 }
 
-/// From each step's first attempt on the journal takes nothing any more, and the effect does not take place.
+/// At each step's first attempt, the journal starts rejecting appends and the effect does not happen.
 struct DieBefore {
     journal: MemoryJournal,
     met: Mutex<BTreeSet<CommandId>>,
@@ -103,7 +102,7 @@ fn workers_that_die_at_every_boundary_kick_once() -> Result<()> {
     try_all(&CASES)
 }
 
-/// One death at one boundary, and another worker that goes on undisturbed.
+/// One crash at one boundary, then an undisturbed worker.
 #[tokio::test]
 async fn a_worker_that_dies_once_kicks_once() -> Result<()> {
     for seed in seeds(1) {

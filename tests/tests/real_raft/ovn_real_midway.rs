@@ -1,8 +1,6 @@
-//! Other members that are killed, hang or are cut off in the middle of an exchange on real rafts: nothing is done to a vote meanwhile, the
-//! run says what it waits for, and goes on when they are back; skipped, loudly, where there are no database servers.
+//! Other members are killed, hung or partitioned during a replacement on real Raft. The run changes no voter, reports what it is waiting for, and continues when they recover. Skipped with a notice if there are no database servers.
 //!
-//! Seen to fail without the quorum guard and the wait for the members; with a member that was cut off within an election timer of the
-//! next step, which nobody can see.
+//! Catches: the quorum guard and the wait for members are missing. Also fails if a member is partitioned within an election timer of the next step, which is undetectable.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,27 +16,27 @@ use windlass_tests::RunOutcome;
 use windlass_tests::raft::until;
 use windlass_tests::real::{Case, LeavingMember, RealOvnHarness, try_all};
 
-/// How long a kubelet leaves a killed server alone: no sooner is the member back.
+/// The kubelet's delay before restarting a killed server: the minimum downtime.
 const DEAD_FOR: Duration = Duration::from_secs(6);
 
-/// How long others hang or are cut off, after the run has said so.
+/// How long a hang or partition lasts after the run reports it.
 const HELD_FOR: Duration = Duration::from_secs(3);
 
 /// More than an election timer.
 const UNHEARD_AFTER: Duration = Duration::from_millis(1_500);
 
-/// What happens to another member.
+/// The fault injected into another member.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum MemberFault {
     /// Its servers are killed; the kubelet starts them again.
     Kill,
-    /// Its servers stand still.
+    /// Its servers are frozen.
     Hang,
-    /// It neither sends nor takes any message of the rafts, and answers all else.
+    /// It drops all Raft traffic but responds to everything else.
     CutOff,
 }
 
-/// When it happens: right before the first attempt of this step, once so many kicks were accepted.
+/// The injection point: right before this step's first attempt, after this many accepted kicks.
 #[derive(Clone, Copy)]
 struct Moment {
     step: &'static str,
@@ -52,7 +50,7 @@ const BEFORE_THE_PATCH: Moment = Moment { step: "set-central-members", kicks: 2 
 const NO_LEADER: &str = "the northbound database has had no leader";
 const SILENT: &str = "does not answer";
 
-/// Strikes a member at a moment.
+/// Injects a fault into a member at a given point.
 struct InjectFault {
     moment: Moment,
     blow: MemberFault,
@@ -70,7 +68,7 @@ impl AttemptHook for InjectFault {
             *self.at.lock().unwrap_or_else(PoisonError::into_inner) = Some(self.clock.now());
             self.set(true);
             if self.blow == MemberFault::CutOff {
-                // Whoever was heard within an election timer counts as alive: nobody can know otherwise.
+                // A member seen within an election timer is indistinguishable from a live one.
                 std::thread::sleep(UNHEARD_AFTER);
             }
         }
@@ -88,9 +86,9 @@ impl InjectFault {
         }
     }
 
-    /// On a runtime of its own: the worker must not get further before it is done.
+    /// Uses a separate runtime, to block the worker until it is done.
     fn cut(&self, database: OvnDb, on: bool) {
-        // Another test takes the place of the one before it; this one makes elections come a little later.
+        // A new failure test replaces the previous one; this one only delays elections slightly.
         let test = if on { "stop-raft-rpc" } else { "delay-election" };
         let words = ["ovn-appctl", "-t", database.control(), "cluster/failure-test", test];
         let reported = std::thread::scope(|scope| {
@@ -108,7 +106,7 @@ impl InjectFault {
     }
 }
 
-/// What was changed or kicked between two moments.
+/// The changes and kicks in a time range.
 fn acts(audit: &Audit, kube_ovn: &KubeOvn, from: DateTime<Utc>, until: DateTime<Utc>) -> Vec<String> {
     let within = |at: DateTime<Utc>| from <= at && at < until;
     let written = audit.records().into_iter().filter(|record| record.code < 300 && within(record.at));
@@ -118,8 +116,7 @@ fn acts(audit: &Audit, kube_ovn: &KubeOvn, from: DateTime<Utc>, until: DateTime<
     written.chain(kicked.map(|kick| format!("kick of {} in {}", kick.server, kick.pod))).collect()
 }
 
-/// A member that does not lead is exchanged; another one is struck, and while it is away the run says what it waits for and how that
-/// member is.
+/// Replaces a follower while another member fails. During the fault, the run must report what it is waiting for and that member's state.
 async fn exchange_with_fault(moment: Moment, blow: MemberFault, node: &'static str, words: (&str, &str)) -> Result<()> {
     let Some(real) = RealOvnHarness::start_with(LeavingMember::Follower, DEAD_FOR).await.context("the cluster")? else {
         return Ok(());

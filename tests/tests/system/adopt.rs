@@ -1,6 +1,6 @@
-//! A laptop dies in the middle of an update, and another one goes on from the mirror: the real command, over HTTPS, killed with SIGKILL.
+//! A laptop dies mid-update and another continues from the replica. Uses the real CLI over HTTPS, killed with SIGKILL.
 //!
-//! `WINDLASS_SOAK` says how many times as many seeded trials are made, `WINDLASS_SEED` repeats one.
+//! `WINDLASS_SOAK` multiplies the seeded trials; `WINDLASS_SEED` repeats one.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -17,20 +17,20 @@ use windlass_sim::check::{ClusterBaseline, requested_targets};
 use windlass_sim::{ClusterShape, Rng, Scenario, Sim, SimClock};
 use windlass_tests::{seeds, serve, windlass};
 
-/// Simulated seconds in a second: the three hours of an update pass in some four seconds.
+/// Simulated seconds per second: a three-hour update takes about four seconds.
 const SPEED: f64 = 3_000.0;
 
-/// A worker that is not killed takes a few seconds; one that takes this long hangs.
+/// A worker normally takes a few seconds; this long means it hung.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Where the mirror is.
+/// The replica's location.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum ReplicaLocation {
     Share,
     Cluster,
 }
 
-/// Two laptops, a mirror that both can see, and the cluster.
+/// Two laptops, a shared replica, and the cluster.
 struct Harness {
     dir: tempfile::TempDir,
     mirror: ReplicaLocation,
@@ -46,7 +46,7 @@ impl Harness {
     }
 
     async fn at_speed(seed: u64, times: f64, mirror: ReplicaLocation) -> Self {
-        // Building it may take minutes, more beside another build: not in the cluster's time, nor on a thread that keeps it.
+        // The build may take minutes. Do it before the cluster's clock starts, and off the runtime's threads.
         tokio::task::spawn_blocking(windlass).await.expect("the command is built");
         let dir = tempfile::tempdir().expect("a temporary folder");
         let shape = ClusterShape { seed, ..ClusterShape::default() };
@@ -62,7 +62,7 @@ impl Harness {
         self.dir.path().join(name)
     }
 
-    /// What --mirror and --from are told.
+    /// The value for `--mirror` and `--from`.
     fn mirror(&self) -> String {
         match self.mirror {
             ReplicaLocation::Share => self.path("share").display().to_string(),
@@ -70,7 +70,7 @@ impl Harness {
         }
     }
 
-    /// What could be adopted now.
+    /// The runs that can be adopted now.
     async fn adoptable(&self) -> Vec<Adoptable> {
         let copies = match self.mirror {
             ReplicaLocation::Share => read_directory(&self.path("share")),
@@ -95,14 +95,14 @@ impl Harness {
         output.unwrap_or_else(|_| panic!("seed {}: {args:?} hangs", self.seed)).expect("the command runs")
     }
 
-    /// Lets the first laptop work and die, until the mirror has an open run that has changed the cluster.
+    /// Runs and kills the first laptop until the replica has an open run that changed the cluster.
     async fn first_laptop(&self, flags: &[&str]) -> Adoptable {
         let mut rng = Rng::new(self.seed);
         let mirror = self.mirror();
         let start = [&["start", "eus-update", "--to", "4.18", "--yes", "--mirror", &mirror], flags].concat();
         for round in 1..40 {
             let first = JournalReader::open(&self.path("a")).map_or(true, |journal| journal.runs().runs.is_empty());
-            // What it was told about the mirror at the start is remembered.
+            // The replica settings from the start are remembered.
             let args = if first { start.as_slice() } else { &["resume", "--yes"] };
             let mut worker = self.command("a", args).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
             let timeout = Duration::from_millis(100 * round + rng.range(0..400));
@@ -110,8 +110,7 @@ impl Harness {
                 worker.kill().await.expect("a running child can be killed");
             }
             let run = self.adoptable().await.into_iter().next().filter(|_| !self.writes().is_empty());
-            // What one that is not required lacks was done all the same: hours of this cluster pass between two of its writes, and what
-            // a person would have to mend by hand then is not what is tested here.
+            // An optional replica can lag by hours of cluster time and miss completed steps. The manual recovery for that is not tested here.
             let whole = |run: &Adoptable| run.required || run.records.len() == records(&self.path("a")).len();
             if let Some(run) = run.filter(whole) {
                 return run;
@@ -122,13 +121,13 @@ impl Harness {
 
     fn writes(&self) -> Vec<String> {
         let writes = self.sim.audit().records().into_iter().filter(|write| write.code < 300);
-        // Lease and mirror are no writes to what the run is about.
+        // Lease and replica writes are not part of the maintenance.
         let ours = ["/coordination.k8s.io/", "/api/v1/namespaces?", "/api/v1/namespaces/windlass/secrets"];
         let writes = writes.filter(|write| !ours.iter().any(|ours| write.path.contains(ours)));
         writes.map(|write| format!("{} {} {}", write.verb, write.path, write.body)).collect()
     }
 
-    /// What must hold at the end: all is done, and no step twice.
+    /// Checks that everything completed and no step ran twice.
     fn verify(&self, mirrored: &Adoptable) {
         let seed = self.seed;
         let audit = self.sim.audit().records();
@@ -201,8 +200,7 @@ async fn from_any_other_mirror_a_person_looks_first() {
     }
 }
 
-/// A third laptop finds the first one's mirror, which vouches, but not for what the second one did without a mirror. Seen to fail with
-/// the mark of the adoption before not looked at.
+/// A third laptop finds the first one's required replica, which lacks the second one's unreplicated work. Catches: the earlier adoption's marker is not checked.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mirror_vouches_for_nothing_that_another_laptop_did_since() {
     let harness = Harness::new(1, ReplicaLocation::Cluster).await;
@@ -220,7 +218,7 @@ async fn a_mirror_vouches_for_nothing_that_another_laptop_did_since() {
             output_text(&adopted)
         );
     }
-    // From here on its own mirror says what it did.
+    // From here on, its own replica records its work.
     let again = harness.run("c", &["adopt", "--from", "cluster", "--mirror", "cluster", "--mirror-required"]).await;
     assert!(output_text(&again).contains("was already adopted into this journal"), "{}", output_text(&again));
     let adopted = harness.run("d", &["adopt", "--from", "cluster"]).await;
@@ -238,7 +236,7 @@ fn journal(dir: &Path) -> String {
     std::fs::read_to_string(dir.join("journal.id")).expect("it has a name").trim().to_owned()
 }
 
-/// Flips a byte in the record in the middle of a log.
+/// Flips a byte in a log's middle record.
 fn damage(journal: &Path) {
     let file = journal.join("log/00000001.seg");
     let mut bytes = std::fs::read(&file).expect("there is a log");
@@ -247,9 +245,7 @@ fn damage(journal: &Path) {
     std::fs::write(&file, bytes).expect("it can be written");
 }
 
-/// A repair loses events that the mirror has. The repaired journal neither overwrites the mirror nor drives anything beside it: both
-/// ways to go on name the command that takes the run from the mirror, and that, in another journal, brings it to its end.
-/// Seen to fail with a mirror that is ahead taken for one that lacks nothing: the run went on beside it.
+/// A repair loses events that the replica has. The repaired journal must neither overwrite the replica nor drive a run alongside it. Both ways to continue suggest the adopt command, which completes the run in another journal. Catches: a replica that is ahead is treated as in sync, so the run continues.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_repaired_journal_is_behind_its_mirror_and_is_told_to_adopt() {
     for mirror in [ReplicaLocation::Share, ReplicaLocation::Cluster] {
@@ -270,7 +266,7 @@ async fn a_repaired_journal_is_behind_its_mirror_and_is_told_to_adopt() {
             told_to_adopt(&harness.run("a", args).await);
         }
         if mirror == ReplicaLocation::Share {
-            // A cluster in the middle of an update refuses a second one by itself, so here another one begins.
+            // A cluster mid-update rejects a second update anyway, so use another cluster.
             let other = Harness::new(2, mirror).await;
             let a = harness.path("a").display().to_string();
             told_to_adopt(&other.run(&a, &["start", "eus-update", "--to", "4.18", "--yes"]).await);
@@ -280,7 +276,7 @@ async fn a_repaired_journal_is_behind_its_mirror_and_is_told_to_adopt() {
         let runs: BTreeSet<_> = records(&harness.path("a")).iter().map(|record| record.run).collect();
         assert_eq!(runs, BTreeSet::from([run.run]), "a start that is refused leaves no run behind");
         assert_eq!(harness.adoptable().await, std::slice::from_ref(&run), "the mirror is as it was");
-        // What the repair recorded stands where the mirror has something else.
+        // The repair's record conflicts with the replica's.
         let again = harness.run("a", &["adopt", "--from", &harness.mirror()]).await;
         assert_eq!(again.status.code(), Some(1), "{}", output_text(&again));
         assert!(output_text(&again).contains("to adopt into an empty one, use --journal DIR"), "{}", output_text(&again));
@@ -290,12 +286,10 @@ async fn a_repaired_journal_is_behind_its_mirror_and_is_told_to_adopt() {
     }
 }
 
-/// The first laptop is alive and well connected. The other one is refused while it renews its lease; by force it takes the cluster, and
-/// the first one sends nothing more, stops with code 5, and leaves the run alone from then on.
-/// Seen to fail with a fence that always lets: the first laptop drove the run to its end beside the other.
+/// The first laptop is alive and connected. The second is refused while the lease is being renewed. After a forced takeover, the first sends nothing more, exits with code 5 and leaves the run alone. Catches: the fence always passes, so both laptops drive the run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_laptops_that_live_never_drive_one_run() {
-    // Slow enough that the first laptop is not done before it is ousted.
+    // Slow enough that the first laptop loses the lease before it finishes.
     let harness = Harness::at_speed(1, 600.0, ReplicaLocation::Share).await;
     let share = harness.mirror();
     let start = ["start", "eus-update", "--to", "4.18", "--yes", "--mirror", &share, "--mirror-required"];

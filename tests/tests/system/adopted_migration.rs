@@ -1,5 +1,4 @@
-//! Migrations of the network that somebody began by hand, at every point at which they may have stopped: the run goes on from there, each
-//! node reboots once to be prepared and once to take the new plugin, and nothing that was done by hand is done again.
+//! Adopting a manually started network migration at every possible stopping point. The run continues without repeating manual steps. Each node reboots once to be prepared and once into the new plugin.
 
 use std::time::Duration;
 
@@ -17,16 +16,16 @@ use windlass_tests::{
     lose_every_reply, on_paused_time,
 };
 
-/// Where the hand stopped.
+/// Where the manual migration stopped.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Stop {
-    /// The migration was asked for a moment ago.
+    /// The migration was just requested.
     Asked,
     /// Some nodes are prepared.
     Rolling,
     Prepared,
     Switched,
-    /// One worker and one node of the control plane have rebooted since, by `shutdown -r +1`.
+    /// One worker and one control-plane node have since rebooted, by `shutdown -r +1`.
     RebootedInPart,
     Rebooted,
     Ended,
@@ -71,7 +70,7 @@ async fn shut_down(simulated: &TestCluster, node: &str) {
         limit,
         max_bytes: 1 << 16,
     };
-    // As the vendor's script: a connection that breaks is tried again.
+    // Retry on a broken connection, like the vendor's script.
     let mut reported = false;
     for _ in 0..3 {
         reported = reported || cluster.exec(&exec).await.is_ok_and(|ended| ended.code == 0);
@@ -79,7 +78,7 @@ async fn shut_down(simulated: &TestCluster, node: &str) {
     assert!(reported, "{node} can't be told");
 }
 
-/// Makes the vendor's steps by hand, as far as somebody came.
+/// Performs the vendor's manual steps up to `stop`.
 async fn by_hand(simulated: &TestCluster, stop: Stop) {
     set(simulated, true, &["spec", "migration"], &json!({"networkType": "OVNKubernetes"}));
     if stop == Stop::Rolling {
@@ -119,7 +118,7 @@ async fn by_hand(simulated: &TestCluster, stop: Stop) {
 }
 
 fn shape() -> ClusterShape {
-    // A health check would replace nodes that take long to boot for somebody else.
+    // A health check would replace slow-booting nodes during the manual steps.
     let shape = ClusterShape { network: CniPlugin::Sdn, health_check_minutes: None, ..ClusterShape::default() };
     shape.with_nodes("3+2").expect("a shape")
 }
@@ -132,7 +131,7 @@ fn input() -> Value {
     json!({"adopt": true})
 }
 
-/// What a run wrote, by what it is for.
+/// A run's writes, by purpose.
 fn writes(simulated: &TestCluster) -> Vec<&'static str> {
     let effects = simulated.effects();
     let known = |effect: &String| match effect {
@@ -148,7 +147,7 @@ fn writes(simulated: &TestCluster) -> Vec<&'static str> {
     effects.iter().filter_map(known).collect()
 }
 
-/// Which nodes the run told to reboot.
+/// The number of reboot requests that the run sent.
 fn rebooted_nodes(simulated: &TestCluster) -> usize {
     simulated.effects().iter().filter(|effect| effect.contains("systemd-run")).count()
 }
@@ -166,7 +165,7 @@ fn assert_migrated(simulated: &TestCluster) {
     assert!(simulated.state().is_some_and(|state| state.held.is_empty()), "nothing is owed");
 }
 
-/// Seen to fail with nodes told to reboot that have.
+/// Catches: nodes that already rebooted are rebooted again.
 #[test]
 fn the_run_goes_on_from_each_point_at_which_the_hand_stopped() {
     let all = ["switch", "end", "settings", "namespace"];
@@ -215,9 +214,9 @@ fn nothing_is_done_before_a_person_has_seen_what_was_found() {
     });
 }
 
-/// The person at the cluster goes on while the one at the gate is asked: what was agreed to no longer holds.
+/// Manual work continues while the gate is open, so the approval is stale.
 ///
-/// Seen to fail with the second look left out.
+/// Catches: the second check is skipped.
 #[test]
 fn who_goes_on_by_hand_meanwhile_is_seen_and_asked_about() {
     on_paused_time(async {
@@ -236,7 +235,7 @@ fn who_goes_on_by_hand_meanwhile_is_seen_and_asked_about() {
         assert_eq!(simulated.ending(), RunOutcome::AtGates(vec!["adopt".to_owned()]), "it is another step now");
         let question = simulated.gate_text("adopt");
         assert!(question.contains("- the reboot of worker-1"), "{question}");
-        // A node fewer to reboot is what was agreed to.
+        // The approval still holds with one node fewer to reboot.
         shut_down(&simulated, "worker-0").await;
         advance_minutes(&simulated, 30).await;
         simulated.approve("adopt").await.expect("an open gate");
@@ -292,7 +291,7 @@ fn proof(before: for<'a> fn(&'a TestCluster) -> futures::future::LocalBoxFuture<
         hooks: Hooks {
             before,
             after: |simulated| async { assert_migrated(simulated) }.boxed_local(),
-            // A host may be told to reboot more than once; what counts is how often it does.
+            // Reboot requests may repeat; only actual reboots count.
             effect: |effect| (!effect.contains("/exec?")).then(|| effect.to_owned()),
             ..Hooks::default()
         },

@@ -45,7 +45,7 @@ fn waves_survive_the_loss_of_every_reply() {
     lose_every_reply(&proof());
 }
 
-/// A wave that fails is cordoned, drained and, once a person takes it for well, filled again.
+/// A failed wave is cordoned and drained, then uncordoned once approved as healthy.
 fn failing_proof() -> Proof {
     let waves = json!([{"name": "canary", "select": {"percent": 10}}]);
     let spec = json!({"pool": "worker", "soak_minutes": 5, "probes": failing(), "on_failure": "drain", "waves": waves});
@@ -67,13 +67,13 @@ fn a_failed_wave_survives_the_loss_of_every_reply() {
     lose_every_reply(&failing_proof());
 }
 
-/// Whatever is still changed on the cluster stands in the journal as held, and nothing reboots.
+/// Asserts that every unreverted change is recorded in the journal, and nothing reboots.
 fn assert_changes_recorded(cluster: &TestCluster, what: &str) {
     let held: Vec<String> = cluster.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
     let pools = cluster.sim.store().list(&MACHINECONFIGPOOLS);
     let waves = pools.iter().map(|pool| name(pool)).filter(|name| name.starts_with("workerpool-"));
     let out: Vec<String> = waves.map(|pool| format!("pool/{pool}/wave")).chain(cordons(cluster)).collect();
-    // A step that failed before it did anything is on record as held until a look finds nothing.
+    // A step that failed before acting stays recorded as pending until a check finds no change.
     assert!(out.iter().all(|change| held.contains(change)), "{what}: out on the cluster {out:?}, on record {held:?}");
     assert_eq!(cluster.sim.reboots().len(), 0, "{what}");
 }
@@ -87,7 +87,7 @@ fn name(object: &Value) -> String {
     object["metadata"]["name"].as_str().unwrap_or_default().to_owned()
 }
 
-/// The writes to pools and nodes, shortened to what they do.
+/// Summaries of the writes to pools and nodes.
 fn moves(cluster: &TestCluster) -> Vec<String> {
     let records = cluster.sim.audit().records();
     let own =

@@ -75,7 +75,7 @@ fn serve_updates() -> Result<String> {
     Ok(format!("http://{address}"))
 }
 
-/// Answers with the releases that lead on from the one that is asked for.
+/// Responds with the successors of the requested release.
 fn answer(mut stream: TcpStream) -> Result<()> {
     let mut lines = BufReader::new(stream.try_clone()?).lines();
     let request = lines.next().context("a request")??;
@@ -95,13 +95,13 @@ fn answer(mut stream: TcpStream) -> Result<()> {
     Ok(())
 }
 
-/// The checks that block, each with what it saw.
+/// The blocking checks and their evidence.
 fn blocking(report: &Value) -> BTreeMap<&str, String> {
     let blocks = report["checks"].as_array().into_iter().flatten().filter(|check| check["verdict"] == "block");
     blocks.map(|check| (check["id"].as_str().unwrap_or_default(), check["evidence"].to_string())).collect()
 }
 
-/// Takes a cluster through every command, and says where it goes otherwise than the table says.
+/// Runs every command on a cluster; returns deviations from the table.
 async fn faults(name: &str, update: &[&str], blocks: &[&str], update_service: &str) -> Result<Vec<String>> {
     let cluster = Served::start(name, update_service).await?;
     let mut faults = Vec::new();

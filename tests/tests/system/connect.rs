@@ -1,4 +1,4 @@
-//! The way to a cluster: kubeconfigs and logins over HTTPS, and how long a plan takes over a slow line.
+//! Connecting to a cluster: kubeconfigs and logins over HTTPS, and planning time on a slow link.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -42,7 +42,7 @@ impl Harness {
         Ok(fs::read_to_string(self.path("sim/token"))?)
     }
 
-    /// Writes a program of the shell.
+    /// Writes a shell script.
     fn program(&self, name: &str, text: &str) -> Result<PathBuf> {
         let path = self.path(name);
         fs::write(&path, format!("#!/bin/sh\n{text}\n"))?;
@@ -50,7 +50,7 @@ impl Harness {
         Ok(path)
     }
 
-    /// A kubeconfig with another `user` than the server's own.
+    /// A kubeconfig with a custom `user`.
     fn kubeconfig(&self, user: &str) -> Result<Connection> {
         let own = fs::read_to_string(self.server.kubeconfig())?;
         let path = self.path("kubeconfig");
@@ -59,7 +59,7 @@ impl Harness {
     }
 }
 
-/// Catches: an error repeats the environment, the arguments or the output of the plugin; or one that is recorded repeats its messages.
+/// Catches: an error leaks the plugin's environment, arguments or output; a recorded error includes its messages.
 #[tokio::test]
 async fn of_a_failing_plugin_only_its_last_message_is_said_and_only_at_the_start() -> Result<()> {
     let harness = Harness::new().await?;
@@ -88,7 +88,7 @@ async fn of_a_failing_plugin_only_its_last_message_is_said_and_only_at_the_start
     Ok(())
 }
 
-/// What kubectl takes, written as people and programs write it. Each of these gets in.
+/// Handwritten and generated kubeconfigs that kubectl accepts must all authenticate.
 ///
 /// upstream: kubeconfig-as-kubectl
 #[tokio::test]
@@ -172,7 +172,7 @@ async fn a_plugin_that_is_missing_is_named_with_how_to_install_it() -> Result<()
     check("", "install it, or choose another context with --context").await
 }
 
-/// Catches: a plan waits for its own limit on calls.
+/// Catches: a plan is throttled by its own rate limit.
 #[tokio::test(start_paused = true)]
 async fn a_plan_for_sixty_nodes_over_a_slow_line_takes_under_three_seconds() -> Result<()> {
     let shape = ClusterShape::default().with_pools("worker=57").map_err(anyhow::Error::msg)?;

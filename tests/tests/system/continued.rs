@@ -11,7 +11,7 @@ fn gates(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
 
-/// Drives a run to a gate, and rejects it there; gives the error that the run ended with.
+/// Drives a run to a gate and rejects it; returns the run's error.
 async fn rejected_at(cluster: &TestCluster, input: &Value, approvals: &[&str], gate: &str) -> String {
     cluster.start(input, &gates(approvals), None, None).await.expect("the stage works");
     assert_eq!(cluster.ending(), RunOutcome::AtGates(gates(&[gate])));
@@ -22,7 +22,7 @@ async fn rejected_at(cluster: &TestCluster, input: &Value, approvals: &[&str], g
     failed.expect("a rejected run fails")
 }
 
-/// Drives the run that continues to its end.
+/// Drives the follow-up run to completion.
 async fn continued(cluster: TestCluster, input: &Value, approvals: &[&str]) -> TestCluster {
     let cluster = cluster.next_run(if input.get("target").is_some() { "eus-update" } else { "cluster-update" });
     assert_eq!(cluster.blockers(input).await.expect("there is a plan"), Vec::<String>::new());
@@ -52,11 +52,11 @@ fn pools_that_a_rejected_update_left_paused_are_updated_by_the_next_run() {
     };
     check(&["ack-hop-1", "ack-hop-2", "release-pool-infra"], "release-pool-worker", &["release-pool-worker"]);
     check(&["ack-hop-1", "ack-hop-2"], "release-pool-infra", &["release-pool-infra", "release-pool-worker"]);
-    // The control plane is half-way: its second hop is left, too, and is the first one now.
+    // The control plane is halfway: its remaining second hop is now hop 1.
     check(&["ack-hop-1"], "ack-hop-2", &["ack-hop-1", "release-pool-infra", "release-pool-worker"]);
 }
 
-/// Within a minor release nothing on the nodes tells that they wait for an update, but the journal does.
+/// For a patch update, only the journal shows that the nodes are waiting for it.
 #[test]
 fn a_rejected_patch_update_is_continued_by_naming_its_release_again() {
     on_paused_time(async {
@@ -76,7 +76,7 @@ fn a_rejected_patch_update_is_continued_by_naming_its_release_again() {
     });
 }
 
-/// The wave that had failed is watched again, its node goes back, and no worker reboots a second time.
+/// The failed wave is monitored again, its node returns to its pool, and no worker reboots twice.
 #[test]
 fn canary_waves_of_a_stopped_update_are_taken_over() {
     let update = |probes: Value| {

@@ -1,4 +1,4 @@
-//! A journal on disk is damaged between two workers: the run goes on to the same end, and the operator is told what was mended.
+//! A journal is corrupted on disk between two workers. The run reaches the same result, and the repair is reported.
 
 use std::fs;
 use std::future::Future;
@@ -24,7 +24,7 @@ fn approvals() -> Vec<String> {
     ["ack-hop-2", "release-pool-infra", "release-pool-worker"].map(str::to_owned).to_vec()
 }
 
-/// Tells when a certain attempt begins.
+/// Notifies when a given attempt starts.
 #[derive(Default)]
 struct SendAt {
     seen: AtomicUsize,
@@ -48,7 +48,7 @@ fn open(cluster: &TestCluster, dir: &Path) -> Result<DiskJournal, JournalError> 
 async fn half_way(cluster: &TestCluster, dir: &Path) {
     let hook = Arc::new(SendAt::default());
     let journal = Box::new(open(cluster, dir).unwrap());
-    // As the command does; this makes the store.
+    // Creates the store, as the CLI does.
     journal.recovery();
     let creation = cluster.creation(&input(), &approvals()).unwrap();
     tokio::select! {
@@ -67,7 +67,7 @@ fn records(cluster: &TestCluster, dir: &Path) -> Vec<Record> {
     records
 }
 
-/// What the cluster sees of a run that nobody disturbs.
+/// The cluster writes of an undisturbed run.
 fn baseline() -> Vec<String> {
     on_paused_time(async {
         let dir = tempfile::tempdir().unwrap();
@@ -78,8 +78,7 @@ fn baseline() -> Vec<String> {
     })
 }
 
-/// Damages a journal half way, resumes, and compares what the cluster saw; gives what opening said. A lossy damage takes
-/// events that were acknowledged.
+/// Corrupts a journal midway, resumes, and compares the cluster writes; returns the recovery notes. `lossy` damage destroys acknowledged events.
 fn check(baseline: &[String], what: &str, lossy: bool, damage: impl FnOnce(&Path)) -> Vec<RecoveryNote> {
     on_paused_time(async {
         let dir = tempfile::tempdir().unwrap();
@@ -92,7 +91,7 @@ fn check(baseline: &[String], what: &str, lossy: bool, damage: impl FnOnce(&Path
         let (effects, last) = (cluster.effects(), records(&cluster, dir.path()).pop().unwrap());
         match last.event {
             Event::RunCompleted { .. } => assert_eq!(effects, baseline, "{what}: the cluster saw other writes"),
-            // What was acknowledged and is gone can't all be found out again; then the run asks, and nothing is done twice.
+            // Lost acknowledged events can't always be reconstructed. The run then parks, and repeats nothing.
             Event::RunParked { .. } if lossy => assert!(baseline.starts_with(&effects), "{what}: the cluster saw {effects:?}"),
             other => panic!("{what}: the run ended with {other:?}"),
         }
@@ -158,7 +157,7 @@ fn a_flipped_byte_in_the_store_changes_nothing() {
 fn a_log_whose_tail_is_cut_goes_on_from_what_is_left() {
     let baseline = baseline();
     for bytes in [1, 60, 333, 1_000, 4_000] {
-        // The last record alone may be torn by a crash; more is a loss.
+        // A crash can tear only the last record; anything more is data loss.
         let lossy = bytes > 400;
         let output = check(&baseline, &format!("{bytes} bytes cut off the log"), lossy, |dir| {
             let file = fs::OpenOptions::new().write(true).open(segment(dir)).unwrap();

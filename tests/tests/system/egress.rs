@@ -1,4 +1,4 @@
-//! Egress IPs, egress firewalls and multicast through a migration of the network: what comes over, what is left behind, what is lost.
+//! Egress IPs, egress firewalls and multicast in a network migration: migrated, skipped or lost.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,13 +33,13 @@ async fn migrate(workflow: &'static str, shape: ClusterShape, input: Value) -> T
     cluster
 }
 
-/// What the run says that it did, once it is over.
+/// The finished run's result.
 fn result(cluster: &TestCluster) -> String {
     assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
     format!("{:?}", cluster.state().expect("it is on record").ended)
 }
 
-/// What the look before the migration found, which is what a plan shows.
+/// The pre-migration report, as a plan shows it.
 fn report(cluster: &TestCluster) -> MigrationReport {
     let found = cluster.history().into_iter().find_map(|record| {
         let Event::ActivityCompleted { output, .. } = record.event else { return None };
@@ -56,16 +56,16 @@ fn names(objects: &[Arc<Value>]) -> Vec<&str> {
     objects.iter().filter_map(|object| object["metadata"]["name"].as_str()).collect()
 }
 
-/// The objects in the copy that a result names.
+/// The objects in the backup that a result names.
 fn copied(result: &str) -> Vec<Value> {
     let path = result.split("copy of the network's configuration: ").nth(1).and_then(|rest| rest.split(" (sha256").next());
     let text = std::fs::read_to_string(path.expect("a copy")).expect("it is there");
     serde_json::from_str::<Value>(&text).expect("it is JSON")["items"].as_array().expect("items").clone()
 }
 
-/// The copy is all there is of them once the migration is ended.
+/// After the migration, the old objects exist only in the backup.
 ///
-/// Seen to fail with the objects of the other plugin copied.
+/// Catches: the wrong plugin's objects are backed up.
 #[test]
 fn all_comes_over_to_ovn_kubernetes_and_a_copy_stays() {
     on_paused_time(async {
@@ -83,7 +83,7 @@ fn all_comes_over_to_ovn_kubernetes_and_a_copy_stays() {
     });
 }
 
-/// Seen to fail with multicast looked for under the annotation of the other plugin.
+/// Catches: multicast is read from the wrong plugin's annotation.
 #[test]
 fn all_comes_over_to_openshift_sdn() {
     on_paused_time(async {
@@ -96,7 +96,7 @@ fn all_comes_over_to_openshift_sdn() {
     });
 }
 
-/// Seen to fail with what is left behind expected all the same.
+/// Catches: skipped features are still expected.
 #[test]
 fn what_is_left_behind_is_told_before_and_not_asked_about_later() {
     on_paused_time(async {
@@ -121,7 +121,7 @@ fn lossy() -> ClusterShape {
     shape
 }
 
-/// Seen to fail with the look after the gate left out.
+/// Catches: the check after the gate is skipped.
 #[test]
 fn what_a_person_makes_again_counts_as_carried_over() {
     on_paused_time(async {
@@ -140,7 +140,7 @@ fn what_a_person_makes_again_counts_as_carried_over() {
     });
 }
 
-/// Seen to fail with all of it said to be carried over.
+/// Catches: everything is reported as migrated.
 #[test]
 fn who_goes_on_without_it_finds_it_in_the_result() {
     on_paused_time(async {
@@ -151,9 +151,9 @@ fn who_goes_on_without_it_finds_it_in_the_result() {
     });
 }
 
-/// The old plugin's objects are there for as long as nobody ends the migration.
+/// The old plugin's objects exist until the migration ends.
 ///
-/// Seen to fail with the migration ended before a person is asked.
+/// Catches: the migration ends before the gate.
 #[test]
 fn who_rejects_to_go_on_keeps_the_migration_open() {
     on_paused_time(async {

@@ -19,7 +19,7 @@ fn proof() -> Proof {
     }
 }
 
-/// The same with everything that a person may settle: a canary wave, windows, credentials, deadlines watched beside the work.
+/// The same with every option: a canary wave, windows, credentials, and concurrent deadline monitoring.
 fn proof_with_terms() -> Proof {
     let terms = json!({
         "windows": {"zone": "Europe/Berlin", "slots": [{"days": ["mon", "tue", "wed"], "from": "00:00", "until": "24:00"}]},
@@ -73,7 +73,7 @@ fn it_survives_the_loss_of_every_reply() {
     lose_every_reply(&proof());
 }
 
-/// Whatever is still changed on the cluster stands in the journal as held, and nothing else does.
+/// Asserts that the journal's pending reverts exactly match the cluster's unreverted changes.
 fn assert_changes_recorded(cluster: &TestCluster, what: &str) {
     let held: Vec<String> = cluster.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
     assert_eq!(held, temporary_changes(cluster), "{what}: held on record, and out on the cluster");

@@ -1,7 +1,6 @@
-//! Commands in containers: from an activity's call over a WebSocket to the simulated kubelet, in memory and over HTTPS.
+//! Commands in containers: from an activity over a WebSocket to the simulated kubelet, in memory and over HTTPS.
 //!
-//! Seen to fail with: standard error sent on the channel of standard output; the exit code taken for 1 whatever it was; a reset
-//! after the effect answered as if it were before.
+//! Catches: stderr is sent on the stdout channel; any exit code is read as 1; a reset after the effect is reported as one before it.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Waits on a simulated cluster that gets stuck: within a minute of a fact being visible the wait names it.
+//! Waits on a stuck simulated cluster must report the cause within a minute of it becoming visible.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -14,9 +14,9 @@ use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
 use windlass_sim::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINES, NODES};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
-/// How soon a fact must be told.
+/// The deadline for reporting a cause.
 const SOON: TimeDelta = TimeDelta::seconds(60);
-/// How long a scenario may take to show its fact.
+/// How long a scenario's cause may take to appear.
 const TIMEOUT: Duration = Duration::from_secs(12 * 3600);
 
 type ProgressLog = Arc<Mutex<Vec<(DateTime<Utc>, String)>>>;
@@ -32,7 +32,7 @@ impl Harness {
     async fn new(world: Vec<WorldFault>) -> Self {
         let epoch = Utc.with_ymd_and_hms(2026, 3, 2, 6, 0, 0).unwrap();
         let scenario = Scenario { world, ..Scenario::calm() };
-        // A health check that deletes the machines of nodes that are away would be another story.
+        // Health checks deleting the machines of unreachable nodes would be a different scenario.
         let shape = ClusterShape { health_check_minutes: None, ..ClusterShape::default() };
         let sim = Sim::start(shape, scenario, SimClock::new(epoch, 1.0)).unwrap();
         let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from(epoch)));
@@ -48,7 +48,7 @@ impl Harness {
         ActivityContext::new(self.cluster.clone(), attempt, self.clock.clone(), Arc::new(note))
     }
 
-    /// When `fact` was first so, and when a text with `says` was first told; failures count as told.
+    /// When `fact` first held, and when a message or failure first contained `says`.
     async fn watch<A: Activity<World = Cluster>>(
         &self,
         wait: A,
@@ -86,7 +86,7 @@ impl Harness {
 fn check_times((visible, reported): (DateTime<Utc>, DateTime<Utc>), expected: &str) {
     let late = reported - visible;
     assert!(late <= SOON, "{expected:?} was visible at {visible} and told at {reported}");
-    // Told much before it is a fact would be a guess.
+    // A report long before the fact would be a guess.
     assert!(late >= TimeDelta::seconds(-10), "{expected:?} was told at {reported}, before it was visible at {visible}");
 }
 
@@ -145,7 +145,7 @@ fn is_draining(node: &Value) -> bool {
         && annotation(node, "desiredDrain") != annotation(node, "lastAppliedDrain")
 }
 
-/// Whether a condition of an object has had a status for so many minutes.
+/// Whether an object's condition has had this status for `minutes`.
 fn lasts(object: &Value, kind: &str, status: &str, minutes: i64, sim: &Sim) -> bool {
     let conditions = object["status"]["conditions"].as_array().unwrap();
     let condition = conditions.iter().find(|condition| condition["type"] == kind && condition["status"] == status);

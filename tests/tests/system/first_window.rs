@@ -26,7 +26,7 @@ fn terms() -> Value {
     json!({"windows": windows(), "estimates": {"hop": spread(180), "node": spread(12), "source": []}, "credentials": {}, "deadlines": true})
 }
 
-/// Starts a run on Friday with all gates approved, and gives the writes that it made before Sunday.
+/// Starts a run on Friday with all gates approved; returns its writes before Sunday.
 fn early_writes(workflow: &'static str, input: &Value, approvals: &[&str], shape: ClusterShape) -> Vec<String> {
     on_paused_time(async {
         let test_cluster = TestCluster::beginning_at(friday(), workflow, shape, Scenario::default());
@@ -63,11 +63,11 @@ fn opened_at(history: &[Record], wanted: &str) -> Option<DateTime<Utc>> {
     history.iter().find(opened).map(|record| record.at.to_datetime())
 }
 
-/// What a person has to decide comes on Friday; the night is for the work.
+/// Approvals come up on Friday, leaving the night for the work.
 #[test]
 fn people_are_asked_before_the_window_and_the_plan_shows_the_wait() {
     on_paused_time(async {
-        // Credentials that a person keeps are prepared for each minor release.
+        // Manual credentials are prepared for each minor release.
         let credentials = CredentialsShape { mode: CcoMode::Manual, root_secret: false, ..CredentialsShape::default() };
         let shape = ClusterShape { credentials, ..ClusterShape::default() };
         let test_cluster = TestCluster::beginning_at(friday(), "eus-update", shape, Scenario::default());

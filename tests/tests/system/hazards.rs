@@ -1,5 +1,4 @@
-//! Every hazard that a simulated cluster can show, and what sees it: a preflight check before the run, or the words of a wait within
-//! a minute of the moment at which it shows.
+//! Every simulated hazard must be detected: by a preflight check, or by a wait's message within a minute of becoming visible.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,21 +19,21 @@ use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, MACHINECONFIGS, MACHINES, NODES, PODS};
 use windlass_sim::{ClusterShape, Sim, SimClock};
 
-/// What sees a hazard.
+/// How a hazard is detected.
 enum Detector {
-    /// A check of the preflight, which at least warns; its id and a part of its evidence.
+    /// A preflight check that at least warns: its id and part of its evidence.
     Check(&'static str, &'static str),
-    /// The way to the release cannot be found, and this is a part of the reason.
+    /// No update path is found; part of the reason.
     NoWay(&'static str),
-    /// The way avoids it: these are the versions on it.
+    /// The update path avoids it, through these versions.
     Way(&'static [&'static str]),
-    /// Every part stands in the words of one wait, at most a minute after the moment at which there is something to see.
+    /// One wait's message contains every part, within a minute of the hazard becoming visible.
     Words(&'static [&'static str], fn(&Sim) -> bool),
 }
 
 use Detector::{Check, NoWay, Way, Words};
 
-/// What sees each.
+/// The detector for each hazard.
 const TABLE: &[(u8, Detector)] = &[
     (1, Words(&["node worker-0 does not drain", "PDB legacy/till-worker-0"], |sim| drains(sim, "worker-0"))),
     (2, Check("budgets", "image-registry-extra")),
@@ -103,7 +102,7 @@ fn has_config(sim: &Sim, prefix: &str) -> bool {
     configs.iter().any(|config| config["metadata"]["name"].as_str().is_some_and(|name| name.starts_with(prefix)))
 }
 
-/// Whether a pod should have ended five minutes ago, which is when a slow one becomes a stuck one.
+/// Whether a pod's termination is five minutes overdue, which counts as stuck.
 fn is_overdue(sim: &Sim, prefix: &str) -> bool {
     let now = sim.clock().now();
     sim.store().list(&PODS).iter().any(|pod| {
@@ -113,7 +112,7 @@ fn is_overdue(sim: &Sim, prefix: &str) -> bool {
     })
 }
 
-/// Whether an operator has been degraded for five minutes, which is when it is no passing matter.
+/// Whether an operator has been degraded for five minutes, which is no longer transient.
 fn is_degraded_long(sim: &Sim, operator: &str) -> bool {
     let operator = sim.store().get(&CLUSTEROPERATORS, None, operator);
     let degraded =
@@ -122,13 +121,13 @@ fn is_degraded_long(sim: &Sim, operator: &str) -> bool {
     since.is_some_and(|since| sim.clock().now() - since.to_utc() > TimeDelta::minutes(5))
 }
 
-/// Whether a node whose drain has begun to empty it is open to pods.
+/// Whether a partly drained node is schedulable.
 fn is_uncordoned(sim: &Sim, node: &str) -> bool {
     let open = sim.store().get(&NODES, None, node).is_some_and(|node| node["spec"]["unschedulable"] != true);
     let applications = |pod: &Value| {
         pod["spec"]["nodeName"] == node && pod["metadata"]["namespace"].as_str().is_some_and(|ns| ns.starts_with("shop-"))
     };
-    // Every node has eight of them before.
+    // Every node starts with eight.
     open && drains(sim, node) && sim.store().list(&PODS).iter().filter(|pod| applications(pod)).count() < 4
 }
 
@@ -143,16 +142,16 @@ fn version_waits(sim: &Sim, part: &str) -> bool {
     output.and_then(|output| output["message"].as_str()).is_some_and(|message| message.contains(part))
 }
 
-/// How long trouble that is there from the start has been so when the preflight looks.
+/// The age of pre-existing faults when the preflight runs.
 const SETTLING: Duration = Duration::from_secs(300);
-/// How often the cluster is looked at for something to see.
+/// Poll interval for a hazard becoming visible.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long after that the words may come.
+/// The deadline for the message after that.
 const SOON: Duration = Duration::from_secs(60);
-/// By then every hazard has shown.
+/// Every hazard appears within this time.
 const LONG_ENOUGH: Duration = Duration::from_secs(16 * 3600);
 
-/// A simulated cluster with one hazard, and everything that is needed to work on it.
+/// A simulated cluster with one hazard, and its test fixtures.
 struct Harness {
     sim: Arc<Sim>,
     cluster: Arc<Cluster>,
@@ -179,7 +178,7 @@ impl Harness {
         activity.run(ActivityContext::new(self.cluster.clone(), attempt, self.clock.clone(), Arc::new(|_| {}))).await
     }
 
-    /// Drives an update until the words were said, and says how long after there was something to see; else what was said instead.
+    /// Drives an update until the message appears. Returns its delay after the hazard became visible, or else the actual messages.
     async fn time_to_report(&self, parts: &[&str], visible: fn(&Sim) -> bool) -> Result<Duration, String> {
         let registry = windlass_workflows::register(Registry::new(), &self.cluster);
         let options = WorkerOptions { until: Until::Ended, ..WorkerOptions::default() };
@@ -234,7 +233,7 @@ impl Harness {
     }
 }
 
-/// What is wrong with what sees a hazard; nothing if it is seen.
+/// Why a hazard was missed; `None` if it was detected.
 async fn detection_failure(hazard: &Hazard, sight: &Detector) -> Option<String> {
     let harness = Harness::set(hazard).await;
     let preflight = json!({ "target": "4.18", "pause_days": 14 });
@@ -286,7 +285,7 @@ fn every_hazard_is_seen() {
 #[test]
 fn nothing_is_seen_where_nothing_is_wrong() {
     let calm = Hazard { number: 0, title: "none", apply: |_| {}, scenario: windlass_sim::Scenario::calm };
-    // No cluster keeps a record of its backups (F33), so each is warned.
+    // Clusters don't record their backups (F33), so that warning always appears.
     for (number, sight) in TABLE.iter().filter(|(number, sight)| *number != 33 && matches!(sight, Check(..) | NoWay(_))) {
         on_paused_time(async {
             assert!(detection_failure(&calm, sight).await.is_some(), "what sees F{number} sees it on a sound cluster, too");

@@ -17,12 +17,12 @@ fn corpus() -> Vec<PathBuf> {
     histories
 }
 
-/// Whether what is kept was left in the middle of its way, to be gone on with.
+/// Whether a recorded run was left unfinished, to be resumed.
 fn is_half_way(dir: &Path) -> bool {
     dir.file_name().is_some_and(|name| name.to_string_lossy().ends_with("half-way"))
 }
 
-/// A registry as the command has it; replaying reaches no cluster, so any will do.
+/// The CLI's registry. Replay contacts no cluster, so any will do.
 async fn registry() -> Registry {
     let epoch = chrono::DateTime::UNIX_EPOCH;
     let sim =
@@ -33,7 +33,7 @@ async fn registry() -> Registry {
     windlass_workflows::register(Registry::new(), &Arc::new(cluster))
 }
 
-/// Every kept file with its digest, as a line each.
+/// Every corpus file and its digest, one per line.
 fn digests(folder: &Path, below: &str) -> Vec<String> {
     let mut lines = Vec::new();
     for entry in std::fs::read_dir(folder).expect("the corpus can be listed") {
@@ -50,7 +50,7 @@ fn digests(folder: &Path, below: &str) -> Vec<String> {
     lines
 }
 
-/// Seen to fail with one byte of a history changed, with a history removed, and with one added without its digest.
+/// Catches: a history is changed by one byte, removed, or added without its digest.
 #[test]
 fn what_is_kept_is_never_changed() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("histories");
@@ -78,7 +78,7 @@ async fn every_recorded_history_replays() {
     }
 }
 
-/// The migrations have other steps today; a run that was open at any of the old ones is still continued.
+/// The migration steps have changed; a run left open at any old step must still resume.
 #[tokio::test(start_paused = true)]
 async fn migrations_replay_wherever_they_were_left() {
     let registry = registry().await;

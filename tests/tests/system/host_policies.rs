@@ -1,4 +1,4 @@
-//! Policies of the hosts' own network that hold the default route: copied, deleted at a gate by uid, and others left alone.
+//! Node network policies on the default route are backed up, then deleted by uid after a gate. Others are left alone.
 
 use futures::FutureExt as _;
 use serde_json::{Value, json};
@@ -16,7 +16,7 @@ fn policy(name: &str, interface: &str, kind: &str) -> Value {
         "spec": {"nodeSelector": {"kubernetes.io/os": "linux"}, "desiredState": {"interfaces": [{"name": interface, "type": kind, "mtu": 9000}]}}})
 }
 
-/// Hosts whose default route leads over a bond of two, and two policies, of which one holds the bond.
+/// Hosts with their default route on a two-port bond, and two policies, one of which configures the bond.
 fn shape() -> ClusterShape {
     let shape = ClusterShape { network: CniPlugin::Sdn, health_check_minutes: None, ..ClusterShape::default() };
     let mut shape = shape.with_nodes("3+2").expect("a shape");
@@ -45,7 +45,7 @@ fn assert_migrated(cluster: &TestCluster) {
     assert!(cluster.sim.reboot_counts().values().all(|times| *times == 2), "{:?}", cluster.sim.reboot_counts());
 }
 
-/// Seen to fail with the gate left out, and with every policy taken for one that is in the way.
+/// Catches: the gate is skipped; every policy is treated as conflicting.
 #[test]
 fn a_policy_that_holds_the_default_route_is_deleted_at_a_gate_and_its_copy_makes_it_again() {
     on_paused_time(async {
@@ -71,7 +71,7 @@ fn a_policy_that_holds_the_default_route_is_deleted_at_a_gate_and_its_copy_makes
     });
 }
 
-/// Somebody makes another one of the same name while the person is asked.
+/// The policy is recreated under the same name while the gate is open.
 #[test]
 fn another_policy_of_the_name_is_left_alone_and_told() {
     on_paused_time(async {

@@ -1,6 +1,6 @@
-//! The real command against a simulated cluster over HTTPS, killed at random moments and resumed until the end.
+//! The real CLI against a simulated cluster over HTTPS, killed at random and resumed to completion.
 //!
-//! `WINDLASS_SOAK=N` makes N times as many seeded trials, `WINDLASS_SEED=N` repeats one.
+//! `WINDLASS_SOAK=N` multiplies the seeded trials by N; `WINDLASS_SEED=N` repeats one.
 
 use std::time::Duration;
 
@@ -8,13 +8,13 @@ use windlass_engine::Record;
 use windlass_sim::Rng;
 use windlass_tests::{CliHarness, kill_after, seeds};
 
-/// Few enough for every run of the tests.
+/// Few enough for every test run.
 const TRIALS: u64 = 5;
 
-/// Simulated seconds in a second: the three hours of an update pass in about two seconds.
+/// Simulated seconds per second: a three-hour update takes about two seconds.
 const SPEED: f64 = 5_000.0;
 
-/// Kills in one trial at the most.
+/// Maximum kills per trial.
 const MAX_KILLS: u64 = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -31,7 +31,7 @@ async fn trial(seed: u64) {
     let kills = 1 + rng.range(0..MAX_KILLS);
     for _ in 0..kills {
         let worker = harness.command().spawn().expect("the command starts");
-        // Most of the run's commits fall into its first moments, so early kills are the likelier ones.
+        // Most commits happen early in the run, so favor early kills.
         let timeout = Duration::from_millis(rng.range(1..400) * rng.range(1..8));
         kill_after(worker, timeout).await;
         let now = harness.records();

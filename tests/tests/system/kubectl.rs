@@ -16,7 +16,7 @@ use windlass_sim::store::resources::{
 };
 use windlass_sim::{ApiService, ClusterShape, Sim, SimClock, SimServer, Store};
 
-/// Virtual seconds a second: pods with a grace period of half a minute are gone at once.
+/// Virtual seconds per second, so a 30-second grace period passes almost instantly.
 const SPEED: f64 = 600.0;
 
 struct Harness {
@@ -26,7 +26,7 @@ struct Harness {
     home: TempDir,
 }
 
-/// What one kubectl printed, when it succeeded.
+/// The output of a successful kubectl call.
 struct CommandOutput {
     stdout: String,
     stderr: String,
@@ -79,7 +79,7 @@ impl Harness {
         Ok(String::from_utf8_lossy(&output.stderr).into_owned())
     }
 
-    /// Waits until so many watches on pools were begun.
+    /// Waits until this many pool watches have started.
     async fn watched(&self, watches: u64) -> Result<()> {
         let started = || self.service.audit().read_count("watch", &MACHINECONFIGPOOLS.qualified());
         let mut reading = self.service.audit().reading();
@@ -101,7 +101,7 @@ impl Harness {
     }
 }
 
-/// A kubectl that goes on until it is dropped.
+/// A kubectl that runs until dropped.
 struct Follower(Child, BufReader<std::process::ChildStdout>);
 
 impl Follower {
@@ -128,7 +128,7 @@ impl Drop for Follower {
     }
 }
 
-/// Runs of spaces made one, so that column widths don't matter.
+/// Collapses runs of spaces, so that column widths don't matter.
 fn squeeze(text: &str) -> String {
     let lines: Vec<String> = text.lines().map(|l| l.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
     lines.join("\n")

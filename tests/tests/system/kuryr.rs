@@ -1,5 +1,4 @@
-//! The migration from Kuryr to OVN-Kubernetes on a simulated cluster and its cloud, through crashes, repeats, failures and lost replies:
-//! two reboots a node, Kuryr's resources deleted or named, and no others touched.
+//! The Kuryr to OVN-Kubernetes migration on a simulated cluster and cloud, through crashes, repeats, failures and lost replies. Each node reboots twice, Kuryr's resources are deleted or reported, and no others are touched.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,9 +84,9 @@ fn it_survives_the_loss_of_every_reply_of_the_cloud() {
     }
 }
 
-/// The cloud is known here, so it is asked for the servers however the hosts are told.
+/// The cloud is known here, so its servers are queried with any reboot method.
 ///
-/// Seen to fail with: no cloud handed on to the wait.
+/// Catches: the cloud is not passed to the wait.
 #[test]
 fn what_nova_says_is_told_while_the_api_is_away_whoever_tells_the_hosts() {
     for way in [json!("daemon"), json!({"openstack": {"cloud": "openstack"}})] {
@@ -106,10 +105,10 @@ fn what_nova_says_is_told_while_the_api_is_away_whoever_tells_the_hosts() {
     }
 }
 
-/// What stands in the way of the clean-up: it comes about while the run waits at its gate.
+/// A clean-up blocker that appears while the run waits at its gate.
 struct Obstacle {
     cluster: fn(&TestCluster),
-    /// What the run says at a question of its own, if it comes to one.
+    /// The text of the extra gate that the run opens, if any.
     asks: Option<&'static str>,
     fix: fn(&TestCluster),
 }
@@ -128,7 +127,7 @@ async fn approve(cluster: &TestCluster, gates: Vec<String>) {
     cluster.resume(None).await.expect("the stage works");
 }
 
-/// Drives a run to the gate of its clean-up.
+/// Drives a run to its clean-up gate.
 async fn at_the_gate(shape: ClusterShape) -> TestCluster {
     let Proof { workflow, input, mut approvals, .. } = from_kuryr();
     let cluster = TestCluster::new(workflow, shape, Scenario::default());
@@ -168,21 +167,21 @@ fn a_load_balancer_that_is_being_changed_is_waited_for() {
     check_obstacle(&Obstacle { cluster: hold, asks: None, fix: |_| {} });
 }
 
-/// F47. Seen to fail with the state after the deletion not looked at.
+/// F47. Catches: the state is not checked after the deletion.
 #[test]
 fn a_load_balancer_that_breaks_when_it_is_deleted_is_shown_to_a_person() {
     let fail = |cluster: &TestCluster| cloud(cluster).fail_deletion(&ours(cluster, CloudKind::LoadBalancer).id);
     check_obstacle(&Obstacle { cluster: fail, asks: Some("went into ERROR instead of being deleted"), fix: |_| {} });
 }
 
-/// Octavia then shows it without its tags. Seen to fail with the tag looked at before the state.
+/// Octavia then returns it without tags. Catches: the tag is checked before the state.
 #[test]
 fn a_load_balancer_that_goes_while_it_is_read_is_gone() {
     let cluster = |cluster: &TestCluster| cloud(cluster).go_while_read(&ours(cluster, CloudKind::LoadBalancer).id);
     check_obstacle(&Obstacle { cluster, asks: None, fix: |_| {} });
 }
 
-/// Somebody put a machine of their own into one of Kuryr's networks. Seen to fail with the tags of ports not looked at.
+/// A user attached a machine to a Kuryr network. Catches: port tags are not checked.
 #[test]
 fn a_port_of_somebody_else_in_a_network_of_kuryrs_is_shown_to_a_person() {
     let cluster = |cluster: &TestCluster| {
@@ -203,7 +202,7 @@ fn a_port_of_somebody_else_in_a_network_of_kuryrs_is_shown_to_a_person() {
     check_obstacle(&Obstacle { cluster, asks: Some("do not have the tag"), fix });
 }
 
-/// Somebody took a security group over after it was written down. Seen to fail with the tag looked at when ids are captured only.
+/// A user took over a security group after it was captured. Catches: the tag is checked only at capture time.
 #[test]
 fn what_lost_the_tag_since_it_was_captured_is_not_deleted() {
     let cluster = |cluster: &TestCluster| {
@@ -219,8 +218,7 @@ fn what_lost_the_tag_since_it_was_captured_is_not_deleted() {
     check_obstacle(&Obstacle { cluster, asks: Some("does not have the tag"), fix });
 }
 
-/// F48: the vendor's clean-up reads the ids from objects that it deletes before it is done. Seen to fail with the first list of ids
-/// forgotten.
+/// F48: the vendor's clean-up reads ids from objects that it deletes midway. Catches: the first list of ids is discarded.
 #[test]
 fn networks_go_although_nothing_names_them_any_more() {
     on_paused_time(async {
@@ -229,7 +227,7 @@ fn networks_go_although_nothing_names_them_any_more() {
         approvals.retain(|gate| gate != "switch-network" && gate != "clean-up-kuryr");
         cluster.start(&input, &approvals, None, None).await.expect("the stage works");
         assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["switch-network".to_owned()]));
-        // The cluster's objects are gone, and the networks have other names and no pool: only the first list knows them.
+        // The cluster's objects are gone, and the networks are renamed and have no pool. Only the first list has them.
         let is_namespaces = |object: &CloudObject| {
             object.kind == CloudKind::Network
                 && object.owner == Some(CloudOwner::Kuryr)
@@ -256,7 +254,7 @@ fn networks_go_although_nothing_names_them_any_more() {
     });
 }
 
-/// The cloud's firewall knows nothing of the new plugin's tunnels. Seen to fail with every port taken for one that no security group guards.
+/// The cloud's firewall blocks the new plugin's tunnels. Catches: every port is assumed to have no security group.
 #[test]
 fn a_cloud_that_keeps_the_tunnels_from_the_nodes_stops_it_before_anything_changes() {
     on_paused_time(async {
@@ -274,7 +272,7 @@ fn a_cloud_that_keeps_the_tunnels_from_the_nodes_stops_it_before_anything_change
     });
 }
 
-/// The installer's router has other networks than Kuryr's.
+/// The installer's router also serves non-Kuryr networks.
 #[test]
 fn the_installers_router_stays() {
     on_paused_time(async {
@@ -295,8 +293,7 @@ fn the_installers_router_stays() {
     });
 }
 
-/// Somebody gave Kuryr another router, and an object in the cluster still names the old one. Seen to fail with: every router that is named
-/// counted, whether it is there or not.
+/// Kuryr's router was replaced, but a cluster object still references the old one. Catches: referenced routers are counted even if they don't exist.
 #[test]
 fn a_router_that_is_gone_is_no_second_one() {
     on_paused_time(async {
@@ -315,13 +312,13 @@ fn a_router_that_is_gone_is_no_second_one() {
     });
 }
 
-/// Somebody began by hand, and stopped before the switch or right after it.
+/// A manual migration stopped before or right after the switch.
 #[test]
 fn a_migration_that_was_begun_by_hand_is_gone_on_with() {
     for is_switched in [false, true] {
         on_paused_time(async {
             let Proof { workflow, mut input, approvals, mut shape, .. } = from_kuryr();
-            // A health check would replace nodes that take long to boot for somebody else.
+            // A health check would replace slow-booting nodes during the manual steps.
             shape.health_check_minutes = None;
             input["migration"] = json!({"adopt": true});
             let cluster = TestCluster::new(workflow, shape, Scenario::default());
@@ -368,7 +365,7 @@ async fn run(cluster: &TestCluster, hook: Option<Arc<dyn AttemptHook>>) {
     cluster.start(&input, &approvals, None, hook).await.expect("the stage works");
 }
 
-/// What the completed run leaves for a person to do.
+/// The completed run's manual follow-up tasks.
 fn follow_up(cluster: &TestCluster) -> String {
     assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
     let Some(RunEnd::Completed(output)) = cluster.state().and_then(|state| state.ended) else { return String::new() };
@@ -427,7 +424,7 @@ fn addresses_of_services_are_in_the_plan_at_the_gate_and_at_the_end() {
     });
 }
 
-/// Catches: advice to release the floating IP that a person pinned on the plan's advice.
+/// Catches: advice to release a floating IP that the user pinned on the plan's advice.
 #[test]
 fn an_address_that_was_pinned_before_the_switch_is_kept() {
     on_paused_time(async {
@@ -441,7 +438,7 @@ fn an_address_that_was_pinned_before_the_switch_is_kept() {
     });
 }
 
-/// Two services request one address. Catches: the status that Kuryr left is taken for a working address.
+/// Two services request one address. Catches: Kuryr's stale status is treated as a working address.
 #[test]
 fn a_service_that_gets_no_address_is_named_at_the_end() {
     on_paused_time(async {
@@ -531,7 +528,8 @@ impl AttemptHook for EarlierRelease {
     }
 }
 
-/// Also if the run's inventory has it down for deletion. upstream: kuryr-router-has-the-nodes
+/// Even if the run's inventory lists it for deletion.
+/// upstream: kuryr-router-has-the-nodes
 #[test]
 fn the_router_of_the_nodes_stays() {
     let earlier: Arc<dyn AttemptHook> = Arc::new(EarlierRelease(|inventory| inventory["router"]["stays"] = Value::Null));
@@ -566,7 +564,8 @@ fn a_network_that_an_earlier_release_missed_is_named_and_the_advice_works() {
     });
 }
 
-/// A person gave the cluster's tag to a load balancer and a subnet pool of their own. upstream: kuryr-pool-and-service-network
+/// A user put the cluster's tag on their own load balancer and subnet pool.
+/// upstream: kuryr-pool-and-service-network
 #[test]
 fn the_tag_alone_does_not_get_a_load_balancer_or_a_pool_deleted() {
     on_paused_time(async {

@@ -1,4 +1,4 @@
-//! Two laptops and one cluster: whoever holds its lease drives it, and nothing of anybody else reaches it.
+//! Two laptops and one cluster: only the lease holder's writes reach it.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -20,7 +20,7 @@ use windlass_sim::store::resources::{LEASES, MACHINECONFIGPOOLS};
 use windlass_sim::{ClusterShape, FaultScript, Rng, Scenario, Sim, SimClock};
 use windlass_tests::{RunOutcome, TestCluster, seeds};
 
-/// The cluster's time on a machine whose clock goes wrong.
+/// The cluster's time on a machine with clock skew.
 struct SkewedClock {
     clock: SimClock,
     ahead: TimeDelta,
@@ -38,12 +38,12 @@ impl Clock for SkewedClock {
 
 type Interference = Box<dyn FnOnce() + Send>;
 
-/// One laptop: a connection of its own that can break, a clock of its own, a journal.
+/// One laptop, with its own breakable connection, clock and journal.
 struct Laptop {
     cluster: Arc<Cluster>,
     claim: Claim,
     offline: Arc<AtomicBool>,
-    /// Happens when the next look at the lease has been answered, before the laptop has read the answer.
+    /// Runs after the next lease read is served, before the laptop sees the response.
     surprise: Arc<Mutex<Option<Interference>>>,
 }
 
@@ -117,7 +117,7 @@ fn lease_of(sim: &Sim) -> Value {
     sim.store().get(&LEASES, Some("windlass"), "windlass").map(|lease| (*lease).clone()).unwrap_or_default()
 }
 
-/// Somebody else takes the lease, however they do it.
+/// Another holder takes the lease, by any means.
 fn seize(sim: &windlass_sim::Store, holder: &str) {
     let edit = |lease: &mut Value| {
         lease["spec"]["holderIdentity"] = json!(holder);
@@ -135,8 +135,7 @@ fn sleep(seconds: u64) -> tokio::time::Sleep {
     tokio::time::sleep(Duration::from_secs(seconds))
 }
 
-/// Whatever the clocks of both show. Seen to fail with the renewal's time compared with our own clock (a holder who lives was
-/// ousted by a laptop two hours ahead, one who was gone was waited for by a laptop two hours behind), and without renewals.
+/// Holds regardless of clock skew. Catches: missing renewals; the renewal time is compared with the local clock (a laptop two hours ahead evicts a live holder, one two hours behind waits for a dead one).
 #[tokio::test(start_paused = true)]
 async fn a_second_worker_is_refused_while_the_first_lives_and_not_for_longer() {
     for (of_ana, of_bo) in [(0, 0), (-2, 0), (2, 0), (0, -2), (0, 2), (-2, 2), (2, -2)] {
@@ -167,7 +166,7 @@ async fn a_second_worker_is_refused_while_the_first_lives_and_not_for_longer() {
     }
 }
 
-/// Seen to fail with the look at the lease after the sending, and with the fence left out; so were five others here.
+/// Catches, as do five other tests here: the lease is checked after sending; the fence is missing.
 #[tokio::test(start_paused = true)]
 async fn nothing_of_a_worker_that_was_ousted_reaches_the_cluster() {
     let sim = healthy_sim();
@@ -179,7 +178,7 @@ async fn nothing_of_a_worker_that_was_ousted_reaches_the_cluster() {
     assert_eq!(error.code, ActivityError::FENCED);
     assert!(error.message.contains("is now driven by bo@laptop-2"), "{error}");
     assert!(of_ana.lost().borrow().is_some());
-    // Once lost it stays lost, whatever the lease says then.
+    // A lost lease stays lost, whatever the Lease object shows later.
     seize(sim.store(), &ana.claim.holder.to_string());
     assert!(ana.write("again").await.is_err());
     assert!(matches!(of_ana.release().await, Ok(ReleaseOutcome::Lost(_))));
@@ -187,8 +186,7 @@ async fn nothing_of_a_worker_that_was_ousted_reaches_the_cluster() {
     drop(bo);
 }
 
-/// Two connections of one process: the older hold must not write with the younger's right, nor after a restored backup.
-/// Seen to fail with the epoch left out of the comparison.
+/// Two connections of one process: the older must not write under the newer one's lease, nor after a backup is restored. Catches: the epoch is not compared.
 #[tokio::test(start_paused = true)]
 async fn an_older_epoch_of_the_same_holder_is_refused() {
     let sim = healthy_sim();
@@ -201,7 +199,7 @@ async fn an_older_epoch_of_the_same_holder_is_refused() {
     assert_eq!(notes(&sim), ["second"]);
 }
 
-/// Seen to fail with the takeover not waiting: the write landed after the new owner had begun.
+/// Catches: the takeover does not wait, so the write lands after the new holder starts.
 #[tokio::test(start_paused = true)]
 async fn a_takeover_waits_until_the_last_write_of_the_other_has_landed() {
     let sim = healthy_sim();
@@ -222,7 +220,7 @@ async fn a_takeover_waits_until_the_last_write_of_the_other_has_landed() {
     assert_eq!(of_bo.epoch(), 2);
 }
 
-/// Seen to fail with the time in which the API was away counted against the holder.
+/// Catches: API downtime counts against the holder.
 #[tokio::test(start_paused = true)]
 async fn after_an_outage_for_both_exactly_one_goes_on() {
     let sim = healthy_sim();
@@ -238,7 +236,7 @@ async fn after_an_outage_for_both_exactly_one_goes_on() {
     assert_eq!(ana.write("away").await.expect_err("the API is away").code, "unreachable");
     sleep(45).await;
     bo.offline.store(false, Ordering::Release);
-    // The other way round is worse for ana: her network is back later.
+    // The reverse order is worse for ana: her network recovers later.
     sleep(20).await;
     ana.offline.store(false, Ordering::Release);
     assert!(matches!(taking.await.expect("no panic"), Err(LeaseError::Driven { .. })), "ana lives");
@@ -269,7 +267,7 @@ async fn a_lease_that_can_not_be_read_stops_writes_and_nothing_else() {
     assert_eq!(notes(&sim), ["known"]);
 }
 
-/// Seen to fail with the clocks not compared after the look.
+/// Catches: the clocks are not compared after the lease check.
 #[tokio::test(start_paused = true)]
 async fn a_laptop_that_slept_between_look_and_write_looks_again() {
     for seized in [false, true] {
@@ -278,7 +276,7 @@ async fn a_laptop_that_slept_between_look_and_write_looks_again() {
         let held = ana.start().await.expect("it is free");
         let (store, clock) = (sim.store().clone(), sim.clock().clone());
         ana.surprise(move || {
-            // The answer is under way when the lid is closed. An hour later it is read.
+            // The lid closes with the response in flight; it is read an hour later.
             clock.jump(3_600_000);
             if seized {
                 seize(&store, "laptop-2.1/journal-of-bo/s0");
@@ -290,7 +288,7 @@ async fn a_laptop_that_slept_between_look_and_write_looks_again() {
     }
 }
 
-/// Also long after, when others have held the lease and given it back. Seen to fail with the mark not looked at.
+/// Even after others have held and released the lease. Catches: the marker is not checked.
 #[tokio::test(start_paused = true)]
 async fn a_run_that_went_on_elsewhere_stays_there() {
     let sim = healthy_sim();
@@ -329,7 +327,7 @@ async fn the_same_journal_comes_back_at_once_and_a_copy_of_it_does_not() {
     assert!(matches!(copy.start().await, Err(LeaseError::Driven { .. })), "the journal was copied");
 }
 
-/// Seen to fail with every lease given back.
+/// Catches: the lease is always released.
 #[tokio::test(start_paused = true)]
 async fn a_lease_is_not_given_back_while_a_write_may_still_land() {
     let sim = healthy_sim();
@@ -366,7 +364,7 @@ async fn a_missing_permission_is_named() {
     assert_eq!(error.to_string(), "permission missing: create leases.coordination.k8s.io in namespace windlass");
 }
 
-/// Drives the stage's run with a laptop's connection, as far as it goes.
+/// Drives the run as far as possible over a laptop's connection.
 async fn drive(test_cluster: &TestCluster, laptop: &Laptop, held: &LeaseGuard, begins: bool) {
     let leave: BTreeSet<RunId> =
         [test_cluster.run_id()].into_iter().filter(|run| held.adopted_elsewhere(*run).is_some()).collect();
@@ -386,8 +384,7 @@ async fn drive(test_cluster: &TestCluster, laptop: &Laptop, held: &LeaseGuard, b
     report.expect("the journal works");
 }
 
-/// A worker is ousted in the middle of an update; it stops, nothing fails, and the next one ends the update as if nothing had been.
-/// Seen to fail with the worker trying a fenced attempt again: the run was parked.
+/// A worker loses its lease mid-update. It stops without a failure, and the next worker finishes normally. Catches: a fenced attempt is retried, which parks the run.
 #[tokio::test(start_paused = true)]
 async fn an_ousted_worker_stops_and_its_successor_finishes() {
     let shape = ClusterShape::default();
@@ -436,7 +433,7 @@ fn epoch(event: &Event) -> Option<u64> {
     if let Event::RunResumed { epoch, .. } = event { *epoch } else { None }
 }
 
-/// What is no effect on what the run is about: leases come and go.
+/// Lease traffic does not count as an effect of the run.
 fn is_effect(path: &str, code: u16) -> bool {
     code < 300
         && !path.contains("/coordination.k8s.io/")

@@ -1,4 +1,4 @@
-//! Naming, changing and ending mirrors, and what `status` says of them: the real command, over HTTPS.
+//! Setting, changing and removing replicas, and their `status` output. Uses the real CLI over HTTPS.
 
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
@@ -14,13 +14,13 @@ use windlass_sim::store::resources::LEASES;
 use windlass_sim::{ClusterShape, FaultScript, Scenario, Sim, SimClock, SimServer};
 use windlass_tests::{serve, windlass};
 
-/// Simulated seconds in a second.
+/// Simulated seconds per second.
 const SPEED: f64 = 3_000.0;
 
-/// A command takes a second or two; one that takes this long hangs.
+/// A command takes a second or two; this long means it hung.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A cluster, and a journal with a run that waits for a person at its first gate.
+/// A cluster, and a journal with a run waiting for its first approval.
 struct Harness {
     dir: tempfile::TempDir,
     sim: Sim,
@@ -42,7 +42,7 @@ impl Harness {
         harness
     }
 
-    /// Starts an update on a cluster of one's choice, to its first gate.
+    /// Runs an update on the given cluster up to its first gate.
     async fn start(&self, kubeconfig: &str, flags: &[&str]) {
         let update = ["eus-update", "--to", "4.18"];
         let plan = self.expect_on(0, kubeconfig, &[&["plan"], &update[..]].concat()).await;
@@ -55,12 +55,12 @@ impl Harness {
         self.dir.path().join(name)
     }
 
-    /// Runs a command in the folder of the shares, which has to end with this code; says what it said.
+    /// Runs a command in the shares' directory, asserts its exit code, and returns its output.
     async fn expect(&self, code: i32, args: &[&str]) -> String {
         self.expect_on(code, "sim/kubeconfig", args).await
     }
 
-    /// The same on a cluster of one's choice.
+    /// The same on the given cluster.
     async fn expect_on(&self, code: i32, kubeconfig: &str, args: &[&str]) -> String {
         let mut command = Command::new(windlass());
         command.arg("--journal").arg(self.path("journal")).arg("--kubeconfig").arg(self.path(kubeconfig)).args(args);
@@ -71,7 +71,7 @@ impl Harness {
         reported
     }
 
-    /// What `status` says of the mirror, to people and to programs.
+    /// The replica's `status` output, as text and JSON.
     async fn mirror(&self) -> (String, Value) {
         let table = self.expect(0, &["status"]).await;
         let row = table.lines().find_map(|line| line.strip_prefix("mirror ")).unwrap_or_default().trim().to_owned();
@@ -79,12 +79,12 @@ impl Harness {
         (row, status["mirror"].clone())
     }
 
-    /// Whether the mirror in a share vouches, and how many runs it has.
+    /// Whether a share's replica is authoritative, and its run count.
     fn share(&self, name: &str) -> (bool, usize) {
         required_and_count(&read_directory(&self.path(name)).expect("it is readable"))
     }
 
-    /// The same of the one in the cluster.
+    /// The same for the in-cluster replica.
     async fn in_cluster(&self) -> (bool, usize) {
         self.in_cluster_of("sim/kubeconfig").await
     }
@@ -109,7 +109,7 @@ fn moved(from: &Path, to: &Path) {
     std::fs::rename(from, to).expect("it can be moved");
 }
 
-/// Seen to fail with the old mirror not told, with the cluster's taken for a directory, and with the lease kept after a refusal.
+/// Catches: the old replica is not notified; the in-cluster one is treated as a directory; the lease is kept after a refusal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn from_one_mirror_to_another_no_old_one_goes_on_vouching() {
     let harness = Harness::new(&["--mirror", "one", "--mirror-required"]).await;
@@ -140,14 +140,14 @@ async fn from_one_mirror_to_another_no_old_one_goes_on_vouching() {
     harness.expect(3, &["resume", "--mirror", "cluster", "--mirror-required"]).await;
     assert_eq!((harness.share("two"), harness.in_cluster().await), ((false, 1), (true, 1)));
     assert_eq!(harness.mirror().await.0, "cluster, required: up to date");
-    // Remembered, with what was said of it.
+    // The replica and its settings are remembered.
     harness.expect(3, &["resume"]).await;
     assert_eq!(harness.in_cluster().await, (true, 1));
     harness.expect(1, &["resume", "--mirror", "./cluster"]).await;
     assert_eq!(harness.in_cluster().await, (false, 1), "a directory of that name is no cluster, and is not there");
 }
 
-/// Seen to fail with what is remembered left behind, and with the old mirror not told.
+/// Catches: the saved setting remains; the old replica is not notified.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mirror_is_ended_by_none() {
     for place in ["one", "cluster"] {
@@ -163,7 +163,7 @@ async fn a_mirror_is_ended_by_none() {
     }
 }
 
-/// Seen to fail with the error left out of what is remembered.
+/// Catches: the error is not saved.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_says_how_far_a_mirror_is_behind_and_why() {
     let harness = Harness::new(&["--mirror", "one"]).await;
@@ -185,7 +185,7 @@ async fn status_says_how_far_a_mirror_is_behind_and_why() {
     assert_eq!((&object["behind"], &object["error"]), (&json!(0), &Value::Null));
 }
 
-/// Seen to fail with the missing permission taken for a refusal, and with the lease kept.
+/// Catches: the missing permission is treated as a refusal; the lease is kept.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_the_permission_a_mirror_in_the_cluster_is_refused_or_lags() {
     let harness = Harness::new(&["--mirror", "cluster"]).await;
@@ -212,7 +212,7 @@ async fn without_the_permission_a_mirror_in_the_cluster_is_refused_or_lags() {
     assert!(reported.contains("- secrets"), "{reported}");
 }
 
-/// Seen to fail with the mirror attached before the runs were taken over: it was refused, and so was what helps.
+/// Catches: the replica is attached before the runs are adopted, so the suggested fix is refused too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_journal_that_was_put_back_from_an_old_copy_gets_what_its_mirror_has() {
     for place in ["one", "cluster"] {
@@ -237,8 +237,7 @@ async fn a_journal_that_was_put_back_from_an_old_copy_gets_what_its_mirror_has()
     }
 }
 
-/// One journal, two clusters, each with a mirror of its own runs. Seen to fail with the mirrors in other clusters forgotten, and with the
-/// one in the other cluster taken for this one's.
+/// One journal and two clusters, each with a replica of its own runs. Catches: other clusters' replicas are forgotten, or mistaken for this cluster's.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_cluster_has_the_mirror_of_its_own_runs() {
     let harness = Harness::new(&["--mirror", "cluster", "--mirror-required"]).await;
@@ -247,7 +246,7 @@ async fn each_cluster_has_the_mirror_of_its_own_runs() {
     let _server = serve(&other, &harness.path("sim2")).await;
     assert_ne!(other.cluster_id(), harness.sim.cluster_id());
     let on_other = async |code, args: &[&str]| harness.expect_on(code, "sim2/kubeconfig", args).await;
-    // Remembered, required as it was; the mirror of the first cluster is left alone.
+    // Remembered and still required; the first cluster's replica is untouched.
     harness.start("sim2/kubeconfig", &[]).await;
     assert_eq!((harness.in_cluster().await, harness.in_cluster_of("sim2/kubeconfig").await), ((true, 1), (true, 1)));
     let runs: Value = serde_json::from_str(&harness.expect(0, &["list", "-o", "json"]).await).expect("JSON");
@@ -256,7 +255,7 @@ async fn each_cluster_has_the_mirror_of_its_own_runs() {
         let status = harness.expect(0, &["status", run]).await;
         assert!(status.contains("cluster, required: up to date"), "{status}");
     }
-    // Here another one is named; over there the old one vouches until somebody gets there.
+    // Switch replicas here. The other cluster's stays authoritative until a worker connects there.
     on_other(3, &["resume", "--mirror", "one"]).await;
     assert_eq!((harness.in_cluster().await, harness.in_cluster_of("sim2/kubeconfig").await), ((true, 1), (false, 1)));
     on_other(3, &["resume", "--mirror", "none"]).await;

@@ -1,5 +1,4 @@
-//! The API goes away for any stretch between the first host that is told to reboot and the end of the wait for the reboots, seen from
-//! the worker: a network in between that is gone. Every node reboots once to take the new plugin, whatever is heard of it and when.
+//! The worker loses its network path to the API for any period between the first reboot request and the end of the reboot wait. Every node reboots into the new plugin once, whichever responses arrive and when.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -15,19 +14,19 @@ use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_tests::migration::{assert_each_rebooted, assert_migrated, to_ovn};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
-/// How long the API is away, in minutes.
+/// API outage lengths, in minutes.
 const STRETCHES: [u64; 3] = [2, 20, 50];
 
-/// A worker that can't connect ends at once, and is started again.
+/// A worker that can't connect exits immediately and is restarted.
 const BETWEEN_STARTS: Duration = Duration::from_secs(60);
 
-/// As often at the most: an hour and a half.
+/// Enough for an hour and a half.
 const MAX_STARTS: usize = 90;
 
-/// What is told of an append, by its number.
+/// A callback for each append and its number.
 type Listener = Arc<dyn Fn(u64, &[NewEvent]) + Send + Sync>;
 
-/// A journal in memory that says what is appended to it.
+/// An in-memory journal that reports its appends.
 struct ObservedJournal {
     journal: MemoryJournal,
     listener: Listener,
@@ -75,7 +74,7 @@ async fn begin(cluster: &TestCluster, listener: Listener) -> anyhow::Result<()> 
     cluster.drive(Box::new(journal), Some(cluster.creation(&proof.input, &proof.approvals)?), None).await
 }
 
-/// Hosts are told side by side; each takes a second more than the one before, so that the API may go between any two.
+/// Reboot requests run concurrently, each a second slower than the last, so the outage can start between any two.
 fn test_cluster() -> TestCluster {
     let proof = to_ovn();
     let nodes = ["worker-0", "worker-1", "master-0", "master-1", "master-2"];
@@ -87,7 +86,7 @@ fn test_cluster() -> TestCluster {
     TestCluster::new(proof.workflow, proof.shape, Scenario { api: slow.collect(), ..Scenario::default() })
 }
 
-/// The appends of an undisturbed run from the first host that is told to the last that is seen to have rebooted.
+/// An undisturbed run's appends, from the first reboot request to the last confirmed reboot.
 fn appends_during_outage() -> Vec<u64> {
     let heard: Arc<Mutex<Vec<(u64, bool, bool)>>> = Arc::default();
     let listener: Listener = {
@@ -112,18 +111,17 @@ fn appends_during_outage() -> Vec<u64> {
     (first..=last).collect()
 }
 
-/// What becomes of the worker meanwhile.
+/// The worker's fate during the outage.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Worker {
-    /// It lives through it.
     Lives,
-    /// It dies in the middle, and others try in vain.
+    /// It dies midway, and its successors fail to connect.
     DiesInTheMiddle,
-    /// It dies as the API goes: what it did last is done and not on record.
+    /// It dies as the outage starts, with its last effect unrecorded.
     DiesFirst,
 }
 
-/// The API goes away with this append, for so many minutes.
+/// Starts an API outage of `minutes` at this append.
 fn away(append: u64, minutes: u64, worker: Worker) {
     let what = format!("{minutes} min without an API from append {append} on, the worker {worker:?}");
     let stretch = Duration::from_secs(minutes * 60);
@@ -157,7 +155,7 @@ fn away(append: u64, minutes: u64, worker: Worker) {
     });
 }
 
-/// Takes the API away at an append, and gives it back.
+/// Takes the API down at an append, and restores it later.
 fn cut(cluster: &TestCluster, append: u64, stretch: Duration) -> Listener {
     let (service, runtime) = (cluster.sim.service(), Handle::current());
     Arc::new(move |number, _| {
@@ -173,7 +171,7 @@ fn cut(cluster: &TestCluster, append: u64, stretch: Duration) -> Listener {
     })
 }
 
-/// Starts workers until one connects, if the run has not ended; in vain at first, because the API is away.
+/// Restarts workers through the outage until one connects, unless the run has ended.
 async fn resume_until_connected(cluster: &TestCluster, what: &str) {
     if cluster.ending() == RunOutcome::Completed {
         return;
@@ -188,7 +186,7 @@ async fn resume_until_connected(cluster: &TestCluster, what: &str) {
     unreachable!("{what}: no worker ever connects")
 }
 
-/// Whatever was repeated, each host was only ever told by one unit.
+/// Asserts that each host got only one reboot unit, despite retries.
 fn assert_one_reboot_request(cluster: &TestCluster, what: &str) {
     let records = cluster.sim.audit().records();
     let acts: Vec<&str> = records.iter().map(|record| record.path.as_str()).filter(|path| path.contains("systemd-run")).collect();
@@ -198,7 +196,7 @@ fn assert_one_reboot_request(cluster: &TestCluster, what: &str) {
     assert!(records.iter().all(|record| !record.path.contains("command=shutdown")), "{what}");
 }
 
-/// Seen to fail with: a host, or the health after the reboots, for which a person is asked after ten or thirty minutes; the boot id left out of what a host is told.
+/// Catches: a reboot request or the post-reboot health check opens a gate after ten or thirty minutes; a reboot request omits the boot id.
 #[test]
 fn the_api_is_away_for_any_stretch_between_arm_and_verify() {
     let appends = appends_during_outage();
@@ -210,7 +208,7 @@ fn the_api_is_away_for_any_stretch_between_arm_and_verify() {
     }
 }
 
-/// Seen to fail with: hosts whose addresses were not kept from before; a look that is not made.
+/// Catches: host addresses are not saved beforehand; the check is skipped.
 #[test]
 fn the_hosts_are_looked_at_while_the_api_is_away() {
     on_paused_time(async {

@@ -1,5 +1,4 @@
-//! A migration of the network that is cancelled, wherever it is: machine health checks go on only when no node is still to boot without a
-//! network, or stay paused and on record.
+//! Cancelling a network migration at any point. Machine health checks resume only if no node still has to boot without a network; otherwise they stay paused and recorded.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,13 +10,13 @@ use windlass_sim::store::resources::{MACHINEHEALTHCHECKS, NETWORKS_CONFIG};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
-/// Where a run was when it was cancelled, as far as health checks care.
+/// The run's phase at cancellation, as it affects health checks.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum CancelPoint {
     BeforeTheSwitch,
-    /// Nobody told all nodes to reboot.
+    /// Not every node got a reboot request.
     Switched,
-    /// All were told, and came back before the run ended.
+    /// All got one, and came back before the run ended.
     Told,
 }
 
@@ -36,7 +35,7 @@ fn paused(cluster: &TestCluster) -> usize {
     checks.iter().filter(|check| check["metadata"]["annotations"].get("cluster.x-k8s.io/paused").is_some()).count()
 }
 
-/// Cancels a run that crashed, lets it end, and looks at what it left.
+/// Cancels a crashed run, lets it end, and checks the remaining state.
 async fn cancel(cluster: &TestCluster, what: &str) -> Option<CancelPoint> {
     // It crashed before its first event, or after its last.
     cluster.state().filter(|state| state.ended.is_none())?;
@@ -65,7 +64,7 @@ async fn cancel(cluster: &TestCluster, what: &str) -> Option<CancelPoint> {
     Some(CancelPoint::Switched)
 }
 
-/// Seen to fail with health checks given back on every ending, and with no wait for the nodes that were told.
+/// Catches: health checks are always resumed; rebooting nodes are not awaited.
 #[test]
 fn health_checks_do_not_go_on_while_nodes_are_to_boot() {
     let mut appends = 0;

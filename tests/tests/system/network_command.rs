@@ -1,6 +1,6 @@
-//! The real command migrates the network of a served cluster: killed at random moments, also while the API is away, and resumed.
+//! The real CLI migrates a served cluster's network. It is killed at random, including during the API outage, and resumed.
 //!
-//! `WINDLASS_SOAK=N` makes N times as many seeded trials, `WINDLASS_SEED=N` repeats one.
+//! `WINDLASS_SOAK=N` multiplies the seeded trials by N; `WINDLASS_SEED=N` repeats one.
 
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -19,26 +19,26 @@ use windlass_sim::{ClusterShape, Rng, Scenario, Sim, SimClock};
 use windlass_tests::migration::{assert_migrated_from_kuryr, assert_migrated_to_ovn, from_kuryr, to_ovn};
 use windlass_tests::{TIMEOUT, kill_after, seeds, serve, windlass};
 
-/// Simulated seconds in a second: the hours of a migration pass in some ten seconds.
+/// Simulated seconds per second: an hours-long migration takes about ten seconds.
 const SPEED: f64 = 600.0;
 
 /// Kills in one trial.
 const KILLS: std::ops::Range<u64> = 6..16;
 
-/// The longest time that a worker is let live.
+/// Maximum worker lifetime.
 const LONGEST_LIFE_MILLIS: u64 = 2_000;
 
-/// A host that is told is on record a few milliseconds later.
+/// A reboot request is recorded a few milliseconds after it is sent.
 const LONGEST_MOMENT_MICROS: u64 = 2_000;
 
-/// How long nobody drives the run after a worker's end: ten simulated minutes at most, in which hosts reboot.
+/// Maximum gap between workers: ten simulated minutes, during which hosts reboot.
 const LONGEST_PAUSE_MILLIS: u64 = 1_000;
 
-/// A migration as the command is told to make it.
+/// A migration's CLI invocation.
 struct Migration {
     start: Vec<&'static str>,
     shape: ClusterShape,
-    /// What must hold of the cluster, and of the cloud that it stands on, in the end.
+    /// Checks the final state of the cluster and its cloud.
     verify: fn(&Sim, Option<&CloudBaseline>),
 }
 
@@ -47,7 +47,7 @@ fn from_sdn() -> Migration {
     Migration { start, shape: to_ovn().shape, verify: |sim, _| assert_migrated_to_ovn(sim) }
 }
 
-/// What is changed waits for a mirror that is away with the API.
+/// Changes wait for a replica that goes down with the API.
 fn mirrored_in_the_cluster() -> Migration {
     let mut migration = from_sdn();
     migration.start.extend(["--mirror", "cluster", "--mirror-required"]);
@@ -86,7 +86,7 @@ impl Harness {
         reader.records().map(|record| Ok(record?)).collect()
     }
 
-    /// The worker that begins the run, or goes on with it.
+    /// A worker that starts or resumes the run.
     fn worker(&self) -> Result<Command> {
         let goes_on = ["resume", "--yes"];
         Ok(self.command(if self.records()?.is_empty() { &self.migration.start } else { &goes_on }))
@@ -101,7 +101,7 @@ impl Harness {
         command
     }
 
-    /// Runs a command to its end, which must have this code; returns what it says.
+    /// Runs a command, checks its exit code, and returns its output.
     async fn expect(&self, code: i32, args: &[&str]) -> Result<String> {
         let ended = tokio::time::timeout(TIMEOUT, self.command(args).stdout(Stdio::piped()).output()).await??;
         let output = [ended.stdout, ended.stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
@@ -113,7 +113,7 @@ impl Harness {
         Ok(self.records()?.iter().any(|record| matches!(record.event, Event::RunCompleted { .. })))
     }
 
-    /// One more worker brings the run to its end, also if the API is away when it comes.
+    /// Completes the run with one more worker, even if it starts during an API outage.
     async fn finish(&self) -> Result<()> {
         let ended = tokio::time::timeout(TIMEOUT, self.worker()?.spawn()?.wait_with_output());
         let ended = ended.await.context("the last worker hangs")??;
@@ -128,7 +128,7 @@ impl Harness {
     }
 }
 
-/// Waits until somebody writes to a path with this in it.
+/// Waits for a write to a path containing `part`.
 async fn written(sim: &Sim, part: &str) {
     let mut writing = sim.audit().writing();
     loop {
@@ -140,10 +140,10 @@ async fn written(sim: &Sim, part: &str) {
     }
 }
 
-/// Waits until one more host is told to reboot; a moment later that is done, and mostly not yet on record.
+/// Waits for the next reboot request, then until it is applied but usually not yet recorded.
 async fn await_next_reboot_request(sim: &Sim, moment: Duration) {
     written(sim, "systemd-run").await;
-    // The runtime's own sleep takes a millisecond at least.
+    // The runtime's sleep takes at least a millisecond.
     std::thread::sleep(moment);
 }
 
@@ -167,7 +167,7 @@ async fn trial(migration: Migration, seed: u64) -> Result<()> {
     harness.finish().await
 }
 
-/// Seen to fail, in three of six trials, with: the boot neither looked at before a host is told nor named in what it is told.
+/// Catches, in three of six trials: the boot id is neither checked before a reboot request nor included in it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_command_is_killed_again_and_again_and_each_node_reboots_once() -> Result<()> {
     for seed in seeds(1) {
@@ -179,7 +179,7 @@ async fn the_command_is_killed_again_and_again_and_each_node_reboots_once() -> R
     Ok(())
 }
 
-/// Seen to fail with: a server that is away told as an error, with which the command ends.
+/// Catches: the command exits with an error if the server is down.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_worker_that_comes_while_the_api_is_away_says_so_and_waits() -> Result<()> {
     let harness = Harness::new(from_sdn()).await?;
@@ -198,7 +198,7 @@ async fn a_worker_that_comes_while_the_api_is_away_says_so_and_waits() -> Result
     harness.verify()
 }
 
-/// Seen to fail with: pauses of health checks that another run left alone; leftovers that somebody took over still listed.
+/// Catches: the adopting run leaves health checks paused; adopted pending reverts are still listed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_cancelled_migration_leaves_is_given_back_by_the_one_that_adopts_it() -> Result<()> {
     let harness = Harness::new(from_sdn()).await?;

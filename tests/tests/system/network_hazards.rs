@@ -1,4 +1,4 @@
-//! Hazards of the network's migrations that a simulated cluster shows, and what the migration makes of each.
+//! Simulated network migration hazards, and how the migration handles each.
 
 use serde_json::json;
 use windlass_sim::ClusterShape;
@@ -7,19 +7,19 @@ use windlass_sim::hazards::{self, NETWORK};
 use windlass_sim::shape::CniPlugin;
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
-/// What comes of it.
+/// The expected outcome.
 enum Expected {
-    /// The plan names it, and so does the run, before its first change.
+    /// Both plan and run report it before the first change.
     Refused(&'static str),
-    /// A person is asked at this gate before the first change, in these words.
+    /// This gate opens with this text before the first change.
     Asks(&'static str, &'static str),
-    /// The plan tells it, and stands.
+    /// The plan mentions it but is not blocked.
     Told(&'static str),
-    /// A person is asked at a gate of this beginning in the middle of the run, in all of these words, and it ends well once they approve.
+    /// A gate with this prefix and all these phrases opens mid-run. The run succeeds once approved.
     AsksLate(&'static str, &'static [&'static str]),
-    /// A wait says it, and the run ends well.
+    /// A wait reports it, and the run succeeds.
     Passes(&'static str),
-    /// A wait says all of it, and the run parks.
+    /// A wait reports all these phrases, and the run parks.
     Parks(&'static [&'static str]),
 }
 
@@ -43,7 +43,7 @@ const TABLE: &[(u8, Expected)] = &[
     ),
     (44, AsksLate("reboot-again", &["worker-0: "])),
     (45, Refused("the internal subnet 100.64.0.0/16 overlaps the service network 100.64.0.0/17")),
-    // Seen to fail with the old plugin's objects looked at.
+    // Catches: the old plugin's objects are checked.
     (
         46,
         AsksLate(
@@ -98,7 +98,7 @@ async fn deviations(number: u8, comes: &Expected) -> Option<String> {
     (!right).then(|| format!("F{number}: {ending:?}; the plan: {planned}; last failure: {}", cluster.last_failure()))
 }
 
-/// Each host was told to reboot once, and nothing of Kuryr's is left in a cloud.
+/// Whether each host got one reboot request and no Kuryr cloud resources remain.
 fn is_whole(cluster: &TestCluster) -> bool {
     let nodes = cluster.sim.reboot_counts().len();
     let reported = cluster.effects().iter().filter(|effect| effect.contains("/exec?")).count();
@@ -119,7 +119,7 @@ async fn asks_late(number: u8, cluster: &TestCluster, beginning: &str, parts: &[
         .then(|| format!("F{number}, approved: {:?}; {}", cluster.ending(), cluster.last_failure()))
 }
 
-/// Seen to fail with a namespace of which only its own finalizers are told.
+/// Catches: only a namespace's own finalizers are reported.
 #[test]
 fn each_hazard_is_refused_asked_about_or_said() {
     let shown: Vec<u8> = NETWORK.iter().map(|hazard| hazard.number).collect();

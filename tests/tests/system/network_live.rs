@@ -1,4 +1,4 @@
-//! The limited live migration, there and back.
+//! The limited live migration, in both directions.
 
 use std::time::Duration;
 

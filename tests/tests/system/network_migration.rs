@@ -1,8 +1,6 @@
-//! The migration from OpenShift SDN to OVN-Kubernetes on a simulated cluster, through crashes, repeats, failures and lost replies: each
-//! node reboots once to be prepared, and once to take the new plugin.
+//! The OpenShift SDN to OVN-Kubernetes migration on a simulated cluster, through crashes, repeats, failures and lost replies. Each node reboots once to be prepared and once into the new plugin.
 //!
-//! Seen to fail with the boot neither looked at before a host is told nor named in what it is told, and with a migration that is not
-//! on record as owed.
+//! Catches: the boot id is neither checked before a reboot request nor included in it; the migration is not recorded as pending.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -35,9 +33,9 @@ fn it_survives_a_crash_at_every_append() {
     crash_at_every_append(&proof());
 }
 
-/// The hosts are told over ssh, for which the simulated cluster's own server stands in; `reboot_ssh.rs` has a real one.
+/// Reboots over ssh, emulated by the simulated cluster's server; `reboot_ssh.rs` uses a real one.
 ///
-/// Seen to fail with the boot neither asked for on the host nor named in what it is told.
+/// Catches: the boot id is neither read on the host nor included in the request.
 #[test]
 fn hosts_that_are_told_over_ssh_reboot_once_whatever_append_the_worker_dies_at() {
     crash_at_every_append(&by_ssh(proof()));
@@ -48,7 +46,7 @@ fn hosts_that_are_told_over_ssh_reboot_once_whatever_reply_is_lost() {
     lose_every_reply(&by_ssh(proof()));
 }
 
-/// The laptop comes back when every host that was told to reboot has done so.
+/// The laptop returns after all requested reboots have happened.
 #[test]
 fn it_survives_an_hour_without_a_worker_after_every_append() {
     let mut proof = proof();
@@ -76,12 +74,12 @@ fn it_survives_the_loss_of_every_reply() {
     lose_every_reply(&proof());
 }
 
-/// Seen to fail with the gate left out: every node would be rebooted before anybody was asked.
+/// Catches: the gate is skipped, so every node reboots without approval.
 #[test]
 fn a_migration_that_somebody_else_asked_for_is_taken_back_once_a_person_agrees() {
     on_paused_time(async {
         let Proof { workflow, input, approvals, mut shape, .. } = proof();
-        // A health check would replace nodes that take long to boot for somebody else.
+        // A health check would replace slow-booting nodes during the manual steps.
         shape.health_check_minutes = None;
         let cluster = TestCluster::new(workflow, shape, Scenario::default());
         let desired = |operator: &mut Value| operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
@@ -117,15 +115,15 @@ fn nodes_are_prepared_and_the_network_is_switched_in_a_window() {
         let (prepared, switched) = (at("operator.openshift.io/v1/networks"), at("config.openshift.io/v1/networks"));
         let opens = prepared.date_naive().weekday() == Weekday::Sat && prepared.hour() >= 21;
         assert!(opens && prepared < switched, "prepared at {prepared}, switched at {switched}");
-        // 22 o'clock in Berlin is 21 in the winter's UTC; the outage takes 90 minutes in nine of ten cases.
+        // 22:00 in Berlin is 21:00 UTC in winter; the outage's P90 is 90 minutes.
         assert!(switched.hour() >= 21 || switched.hour() < 4, "switched at {switched}");
         assert_migrated(&cluster);
     });
 }
 
-/// Where nmstate is installed, each host's own interface is known; else the present network is reckoned back.
+/// With nmstate, each host's interface is known; otherwise it is inferred from the current network.
 ///
-/// Seen to fail with the hosts' states not listed.
+/// Catches: the hosts' states are not listed.
 #[test]
 fn packets_that_do_not_fit_one_host_stop_the_migration_before_anything_changes() {
     on_paused_time(async {
@@ -145,7 +143,7 @@ fn packets_that_do_not_fit_one_host_stop_the_migration_before_anything_changes()
     });
 }
 
-/// Lets the first host that is to be told not be told for as many attempts.
+/// Fails the first host's reboot request for a number of attempts.
 struct UnreachableHost {
     host: OnceLock<CommandId>,
     attempts: AtomicUsize,
@@ -161,7 +159,7 @@ impl AttemptHook for UnreachableHost {
     }
 }
 
-/// The network is away until every host has rebooted. Seen to fail with the hosts told one after another.
+/// The network is down until every host has rebooted. Catches: reboot requests are sent sequentially.
 #[test]
 fn a_host_that_cannot_be_told_holds_no_other_up() {
     on_paused_time(async {
@@ -178,7 +176,7 @@ fn a_host_that_cannot_be_told_holds_no_other_up() {
     });
 }
 
-/// Notes after how many appends pods were looked at first.
+/// Records the append count at the first pod check.
 struct FirstPodCheck {
     journal: MemoryJournal,
     after: OnceLock<u64>,
@@ -193,8 +191,7 @@ impl AttemptHook for FirstPodCheck {
     }
 }
 
-/// A node on which pods find no network reboots a third time, because a person agreed. Seen to fail with the boot before the second reboot
-/// named in what it is told.
+/// A node whose pods have no network reboots a third time, after approval. Catches: the request uses the boot id from before the second reboot.
 #[test]
 fn a_node_that_may_reboot_again_does_so_once_whatever_append_the_worker_dies_at() {
     let run = |crash_after: Option<u64>| {

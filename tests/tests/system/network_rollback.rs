@@ -1,4 +1,4 @@
-//! The offline way back from OVN-Kubernetes to OpenShift SDN: each node reboots once after the switch, and once when its pool is unpaused.
+//! The offline rollback from OVN-Kubernetes to OpenShift SDN. Each node reboots once after the switch and once when its pool is unpaused.
 
 use std::time::Duration;
 

@@ -1,7 +1,6 @@
-//! A run that the oldest recorded build began, killed half way, comes to its end under today's code.
+//! A run started by the oldest recorded build and killed midway completes under the current code.
 //!
-//! Beside the log of that run its cluster's audit was kept. The simulated cluster follows from its seed, its beginning and what
-//! was written to it when, so the cluster of that moment is made again, and today's worker takes the run up on it.
+//! The cluster's audit log is stored with the run's log. A simulated cluster is determined by its seed, start and timed writes, so the test rebuilds it and resumes the run there.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -17,7 +16,7 @@ use windlass_sim::check::ClusterBaseline;
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{TestCluster, on_paused_time};
 
-/// How the cluster began.
+/// The cluster's start parameters.
 #[derive(Deserialize)]
 struct InitialState {
     at: DateTime<Utc>,
@@ -33,14 +32,14 @@ fn began() -> InitialState {
     serde_json::from_str(&text).expect("it says how the cluster began")
 }
 
-/// What the old worker wrote to its cluster, without what it only asked.
+/// The old worker's cluster writes, excluding queries.
 fn writes() -> Vec<AuditRecord> {
     let text = std::fs::read_to_string(kept().join("audit.jsonl")).expect("it is kept");
     let writes = text.lines().map(|line| serde_json::from_str::<AuditRecord>(line).expect("an audit record a line"));
     writes.filter(|write| write.code < 300 && !write.path.contains("selfsubject")).collect()
 }
 
-/// Preconditions name versions of objects that only that cluster had.
+/// Preconditions refer to object versions that only the original cluster had.
 fn without_preconditions(mut body: Value) -> Value {
     if let Value::Array(operations) = &mut body {
         operations.retain(|operation| operation["op"] != "test");
@@ -51,7 +50,7 @@ fn without_preconditions(mut body: Value) -> Value {
     body
 }
 
-/// Writes the same at the same times.
+/// Replays the writes at their original times.
 async fn write_again(cluster: &TestCluster, writes: Vec<AuditRecord>) {
     let client = kube::Client::new(cluster.sim.service(), "default");
     for write in writes {
@@ -71,7 +70,7 @@ async fn write_again(cluster: &TestCluster, writes: Vec<AuditRecord>) {
     }
 }
 
-/// A copy, because what is kept is never changed.
+/// Works on a copy, because the corpus is immutable.
 fn copy_of_log(to: &Path) {
     std::fs::create_dir(to.join("log")).expect("a folder can be made");
     for entry in std::fs::read_dir(kept().join("log")).expect("it is kept") {
@@ -86,10 +85,10 @@ fn history(dir: &Path) -> Vec<Record> {
     reader.records().map(|record| record.expect("it is whole")).collect()
 }
 
-/// A worker is up again a while after it was killed.
+/// Delay before a killed worker restarts.
 const WHILE: Duration = Duration::from_secs(60);
 
-/// Seen to fail with an audit that lacks the second request for an update, and with one in which it stands twice.
+/// Catches: the audit log lacks the second update request, or has it twice.
 #[test]
 fn a_run_of_the_oldest_build_comes_to_its_end() {
     on_paused_time(async {
@@ -117,7 +116,7 @@ fn a_run_of_the_oldest_build_comes_to_its_end() {
     });
 }
 
-/// The kept audit belongs to the kept log: it was not killed before its second hop.
+/// The stored audit log matches the stored journal: the run was not killed before its second hop.
 #[test]
 fn it_was_killed_half_way() {
     let asked = writes().iter().filter(|write| write.body.to_string().contains("desiredUpdate")).count();

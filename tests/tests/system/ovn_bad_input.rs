@@ -1,4 +1,4 @@
-//! What is asked for and can't be done with ovn-central as it is: each stops before any change, and says what it saw.
+//! Requests that are invalid for ovn-central's current state. Each stops before any change and reports its findings.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use windlass_sim::store::resources::{DEPLOYMENTS, NODES};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
-/// A cluster as it is, and what is asked of it.
+/// A cluster state and an invalid request.
 struct BadInput {
     what: &'static str,
     workflow: &'static str,
@@ -102,7 +102,7 @@ fn all() -> Vec<BadInput> {
     ]
 }
 
-/// What a plan says against it and what a run that begins all the same says, whole.
+/// The full output of the plan's blockers and of a run started anyway.
 async fn refusals_of(bad: &BadInput) -> String {
     let mut kube_ovn = KubeOvnShape::default();
     (bad.shape)(&mut kube_ovn);
@@ -110,7 +110,7 @@ async fn refusals_of(bad: &BadInput) -> String {
     let cluster = TestCluster::new(bad.workflow, shape, Scenario::calm());
     cluster.sim.clock().sleep(Duration::from_secs(60)).await;
     (bad.spoil)(&cluster);
-    // Whatever is restarted by it is back.
+    // Wait for any resulting restarts.
     cluster.sim.clock().sleep(Duration::from_secs(600)).await;
     let (kicks, changes) = (ovn(&cluster).kicks().len(), cluster.changes().len());
     let blockers = cluster.blockers(&bad.input).await.expect("a plan").join("\n");
@@ -128,7 +128,7 @@ async fn refusals_of(bad: &BadInput) -> String {
     format!("## {}: {} {}\n{plan}\n{run}\n\n", bad.what, bad.workflow, bad.input)
 }
 
-/// Seen to fail with: clients that are told other addresses let pass.
+/// Catches: clients configured with other addresses are accepted.
 #[test]
 fn bad_input_stops_before_any_change_and_says_what_was_seen() {
     let all = all();

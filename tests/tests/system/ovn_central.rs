@@ -1,4 +1,4 @@
-//! Changes of ovn-central's members on a modelled raft, through crashes, repeats, failures and lost replies.
+//! ovn-central membership changes on modelled Raft, through crashes, repeats, failures and lost replies.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use windlass_tests::{
     lose_every_reply, repeat_every_activity,
 };
 
-/// Three members, and nodes that may become one.
+/// Three members and some spare nodes.
 fn shape(version: &str) -> ClusterShape {
     let kube_ovn = KubeOvnShape { version: version.to_owned(), ..KubeOvnShape::default() };
     let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
@@ -34,7 +34,7 @@ fn proof(workflow: &'static str, input: Value) -> Proof {
     }
 }
 
-/// The member in the middle goes, a worker comes.
+/// A worker replaces the middle member.
 fn replace() -> Proof {
     proof("ovn-central-replace", json!({"node": "control-plane-2", "with": "worker-0"}))
 }
@@ -48,7 +48,7 @@ fn add_first() -> Proof {
     proof("ovn-central-replace", json!({"node": "control-plane-2", "with": "worker-0", "add_first": true}))
 }
 
-/// The first member leads both databases when the cluster starts; it goes and comes back with empty databases.
+/// The first member, the initial leader of both databases, leaves and rejoins with empty databases.
 fn replace_leader_by_itself() -> Proof {
     proof("ovn-central-replace", json!({"node": "control-plane-0", "with": "control-plane-0"}))
 }
@@ -63,7 +63,7 @@ fn replace_with_switch() -> Proof {
     proof
 }
 
-/// A look at a disk may be repeated, and a kick may go to any member's pod; pods have other names in each run.
+/// Disk checks may repeat, a kick may go to any member's pod, and pod names differ between runs.
 fn normalize_write(effect: &str) -> Option<String> {
     if let Some((_, command)) = effect.split_once("/exec?") {
         let words = command.split(['&', ' ']).filter_map(|word| word.strip_prefix("command="));
@@ -93,10 +93,10 @@ async fn remember(cluster: &TestCluster, what: &str) {
     }
 }
 
-/// Every member is in both databases, caught up; what was written before is there; nothing was taken out twice.
+/// Asserts that every member is caught up in both databases, earlier data survives, and no server was kicked twice.
 async fn assert_healthy(cluster: &TestCluster) {
     let kube_ovn = cluster.sim.kube_ovn().expect("a Kube-OVN cluster");
-    // Pods that were started last become ready.
+    // Let the newest pods become ready.
     cluster.sim.clock().sleep(Duration::from_secs(120)).await;
     assert_eq!(kube_ovn.violations().await, Vec::<String>::new());
     for node in kube_ovn.central_nodes() {
@@ -152,7 +152,7 @@ fn pods_restarted_one_by_one_survive_a_crash_at_every_append() {
     crash_at_every_append(&replace_on_delete());
 }
 
-/// From the first write to the last the change is on record as owed.
+/// The change is recorded as pending from its first write to its last.
 fn assert_revert_pending_if_started(cluster: &TestCluster, what: &str) {
     let held: Vec<String> = cluster.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
     let kube_ovn = cluster.sim.kube_ovn().expect("a Kube-OVN cluster");

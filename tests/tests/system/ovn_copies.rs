@@ -1,5 +1,4 @@
-//! Copies of real databases: taken from a follower, and good for what their evidence says; skipped, loudly, where there are no
-//! database servers.
+//! Backups of real databases are taken from a follower and are usable as reported. Skipped with a notice if there are no database servers.
 
 use std::path::Path;
 use std::process::Command;
@@ -18,7 +17,7 @@ fn tool(words: &[&str]) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
-/// What a copy holds when a member of a new database begins with it.
+/// The contents of a new database created from a backup.
 fn founded_of(copy: &str, folder: &Path) -> Result<String> {
     let file = |name: &str| folder.join(name).to_str().map(str::to_owned).context("a path");
     let (member, alone) = (file("member.db")?, file("alone.db")?);
@@ -27,7 +26,7 @@ fn founded_of(copy: &str, folder: &Path) -> Result<String> {
     Ok(std::fs::read_to_string(alone)?)
 }
 
-/// Seen to fail with: the leader's pod taken first; the schema left out of the copy.
+/// Catches: the leader's pod is tried first; the backup omits the schema.
 #[tokio::test]
 async fn a_database_is_founded_anew_of_its_copy() -> Result<()> {
     let Some(raft) = real_raft(RealSettings::default()) else { return Ok(()) };

@@ -1,4 +1,4 @@
-//! The databases on nodes' disks, looked at and moved aside through short-lived pods, on a simulated cluster.
+//! Inspecting and moving aside database files on node disks through short-lived pods, on a simulated cluster.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -49,7 +49,7 @@ fn aside(node: &str, last: u8) -> MoveDirectoryAside {
     }
 }
 
-/// Our pods that are there, by name.
+/// Our existing pods, by name.
 fn host_pods(harness: &OvnHarness) -> Vec<Value> {
     let ours = |pod: &Value| pod["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "windlass";
     harness.sim.store().list(&PODS).into_iter().map(|pod| pod.as_ref().clone()).filter(ours).collect()
@@ -73,7 +73,7 @@ fn files(harness: &OvnHarness, node: &str) -> Result<(PathBuf, PathBuf)> {
     Ok((here, there))
 }
 
-/// The member on control-plane-2 is one no more, and its pod is gone.
+/// control-plane-2 is no longer a member, and its pod is gone.
 async fn after_a_removal() -> Result<OvnHarness> {
     let harness = OvnHarness::begin("1.13.2").await?;
     let node = NodeName::new("control-plane-2");
@@ -83,7 +83,7 @@ async fn after_a_removal() -> Result<OvnHarness> {
     Ok(harness)
 }
 
-/// Seen to fail with: files that are no databases called stale; the pod left behind.
+/// Catches: non-database files are reported as stale; the pod is left behind.
 #[tokio::test(start_paused = true)]
 async fn a_disk_is_looked_at_and_nothing_is_left_behind() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
@@ -102,7 +102,7 @@ async fn a_disk_is_looked_at_and_nothing_is_left_behind() -> Result<()> {
     assert_eq!(host_pods(&harness), Vec::<Value>::new());
     assert_eq!(ours(&harness), ["create", "delete", "create", "delete"]);
 
-    // Those of another host are not moved, on whatever node they lie.
+    // Another host's files are not moved, whichever node they are on.
     let wrong = harness.attempt(3, &aside("worker-0", 6)).await.unwrap_err();
     assert_eq!((wrong.kind, wrong.code.as_str()), (FailureKind::Permanent, "wrong-host"));
     assert!(wrong.message.contains("there belong to tcp:[172.18.0.4]:6643"), "{wrong}");
@@ -111,7 +111,7 @@ async fn a_disk_is_looked_at_and_nothing_is_left_behind() -> Result<()> {
     Ok(())
 }
 
-/// Seen to fail with: a repeat that finds only the new name and says that there was nothing.
+/// Catches: a retry finds only the new name and reports that nothing was there.
 #[tokio::test(start_paused = true)]
 async fn a_directory_is_moved_once_whatever_reply_is_lost() -> Result<()> {
     let effects = [json!("reset_before"), json!("reset_after"), json!({"status": {"code": 504, "applied": true}})];
@@ -122,7 +122,7 @@ async fn a_directory_is_moved_once_whatever_reply_is_lost() -> Result<()> {
         harness.fault(nth, effect);
         let (moved, attempts) = harness.retry(6, &aside("control-plane-2", 5)).await?;
         assert_eq!(moved.to.as_deref(), Some(ASIDE), "write {nth} meets {effect}");
-        // A deletion is tried again at once, everything else by the next attempt.
+        // A deletion is retried immediately; everything else on the next attempt.
         assert_eq!(attempts, if nth == 3 { 1 } else { 2 }, "write {nth} meets {effect}");
         assert!(there.join("ovnnb_db.db").exists() && !here.exists());
         assert_eq!(host_pods(&harness), Vec::<Value>::new(), "write {nth} meets {effect}");
@@ -135,7 +135,7 @@ async fn a_directory_is_moved_once_whatever_reply_is_lost() -> Result<()> {
     Ok(())
 }
 
-/// Seen to fail with: the guard not asked; a pod of ovn-central on the node not looked for; both directories taken for one moved.
+/// Catches: the guard is skipped; the node is not checked for an ovn-central pod; finding both directories counts as moved.
 #[tokio::test(start_paused = true)]
 async fn a_directory_that_is_or_may_be_in_use_stays() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
@@ -160,9 +160,9 @@ async fn a_directory_that_is_or_may_be_in_use_stays() -> Result<()> {
     Ok(())
 }
 
-/// An attempt that ends with its worker leaves its pod; the next one deletes it. Somebody else's is left alone.
+/// A crashed attempt leaves its pod, and the next one deletes it. A foreign pod is left alone.
 ///
-/// Seen to fail with: the pod that is there taken for a new one; annotations not compared.
+/// Catches: the existing pod is treated as new; annotations are not compared.
 #[tokio::test(start_paused = true)]
 async fn what_a_crash_left_is_found_and_deleted() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
@@ -191,7 +191,7 @@ async fn what_a_crash_left_is_found_and_deleted() -> Result<()> {
     Ok(())
 }
 
-/// Seen to fail with: a pod that never starts left behind.
+/// Catches: a pod that never starts is left behind.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_starts_no_pod_is_given_up_in_time() -> Result<()> {
     let silent = WorldFault::NodeSilent { when: When::default(), node: "worker-0".to_owned(), minutes: None };
@@ -204,7 +204,7 @@ async fn a_node_that_starts_no_pod_is_given_up_in_time() -> Result<()> {
     Ok(())
 }
 
-/// Seen to fail with: a pod given up after a minute.
+/// Catches: a pod times out after a minute.
 #[tokio::test(start_paused = true)]
 async fn an_image_may_take_minutes_to_be_pulled() -> Result<()> {
     let slow = WorldFault::NodeSilent { when: When::default(), node: "worker-0".to_owned(), minutes: Some(3.0) };
@@ -214,9 +214,9 @@ async fn an_image_may_take_minutes_to_be_pulled() -> Result<()> {
     Ok(())
 }
 
-/// What an attempt leaves that is broken off is deleted at the end of its run; what another run has made is not touched.
+/// An aborted attempt's pod is deleted at the end of its run; other runs' pods are untouched.
 ///
-/// Seen to fail with: the run's name not compared.
+/// Catches: the run name is not compared.
 #[tokio::test(start_paused = true)]
 async fn what_a_cancelled_step_left_is_swept() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;

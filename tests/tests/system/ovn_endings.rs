@@ -1,5 +1,4 @@
-//! Changes of ovn-central's members that go another way than most: cancelled in the middle, of a member without a node, in a window, over
-//! a slow line.
+//! Edge cases of ovn-central membership changes: cancellation, a member without a node, windows, a slow link.
 
 use std::time::Duration;
 
@@ -26,7 +25,7 @@ async fn advance_minutes(cluster: &TestCluster, minutes: u64) {
     cluster.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
 }
 
-/// The pods that reach disks.
+/// The number of disk access pods.
 fn host_pods(cluster: &TestCluster) -> usize {
     let ours = |pod: &Value| pod["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "windlass";
     cluster.sim.store().list(&PODS).iter().filter(|pod| ours(pod)).count()
@@ -36,7 +35,7 @@ fn held(cluster: &TestCluster) -> Vec<String> {
     cluster.state().map(|state| state.held.into_keys().collect()).unwrap_or_default()
 }
 
-/// Both databases whole, and each server that was to go taken out by one order.
+/// Asserts that both databases are healthy and each leaving server was kicked once.
 async fn assert_healthy(cluster: &TestCluster) {
     advance_minutes(cluster, 5).await;
     assert_eq!(ovn(cluster).violations().await, Vec::<String>::new());
@@ -46,7 +45,7 @@ async fn assert_healthy(cluster: &TestCluster) {
     assert_eq!(host_pods(cluster), 0);
 }
 
-/// Its Node object is gone, and with it, as Kubernetes does it, every pod that was on it.
+/// Deletes a Node and, as Kubernetes does, all its pods.
 fn delete_node(cluster: &TestCluster, node: &str) {
     let store = cluster.sim.store();
     store.delete(&NODES, None, node, &Preconditions::default()).expect("the node is there");
@@ -57,7 +56,7 @@ fn delete_node(cluster: &TestCluster, node: &str) {
     }
 }
 
-/// Seen to fail with: `NODE_IPS` compared with the address that is gone.
+/// Catches: `NODE_IPS` is compared with the removed address.
 #[test]
 fn a_member_whose_node_is_gone_goes_by_its_address() {
     for input in [json!({"node": "172.18.0.5"}), json!({"node": "172.18.0.5", "with": "worker-0"})] {
@@ -85,9 +84,9 @@ fn a_member_whose_node_is_gone_goes_by_its_address() {
     }
 }
 
-/// The worker is killed while its pod is on a disk, and the run is cancelled then: before its first change and in the middle of one.
+/// The worker is killed while its disk pod exists, then the run is cancelled: before the first change, and mid-change.
 ///
-/// Seen to fail with: nothing swept at the end of a run.
+/// Catches: there is no sweep at the end of a run.
 #[test]
 fn a_run_that_is_cancelled_leaves_no_pod() {
     for (nth, owed) in [(1, Vec::new()), (2, vec!["ovn-central-members".to_owned()])] {
@@ -116,9 +115,9 @@ fn a_run_that_is_cancelled_leaves_no_pod() {
     }
 }
 
-/// The image of the pod that looks at the disk takes three minutes to be pulled.
+/// Pulling the disk pod's image takes three minutes.
 ///
-/// Seen to fail with: two minutes for an attempt, as steps have that say nothing; a pod given up after one.
+/// Catches: the attempt has the default two-minute timeout; the pod times out after one minute.
 #[test]
 fn a_slow_line_is_waited_for() {
     on_paused_time(async {
@@ -144,7 +143,7 @@ fn by_night(input: &Value) -> Value {
     input
 }
 
-/// Seen to fail with: the databases copied before the window; no second look in it.
+/// Catches: the backup is taken before the window; there is no second check inside it.
 #[test]
 fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
     let input = by_night(&json!({"node": "control-plane-2", "with": "worker-0"}));

@@ -1,4 +1,4 @@
-//! The objects of ovn-central and the copies of its databases, one activity at a time, on a simulated cluster.
+//! ovn-central's objects and database backups, one activity at a time, on a simulated cluster.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -29,9 +29,9 @@ fn paths(harness: &OvnHarness) -> Vec<String> {
 const MEMBERS: [&str; 3] = ["control-plane-0", "control-plane-1", "control-plane-2"];
 const DEPLOYMENT: &str = "patch /apis/apps/v1/namespaces/kube-system/deployments/ovn-central";
 
-/// A fourth member is taken in, whatever reply is lost.
+/// A fourth member is added, whichever reply is lost.
 ///
-/// Seen to fail with: a repeat that patches again.
+/// Catches: a retry patches again.
 #[tokio::test(start_paused = true)]
 async fn members_are_set_once_whatever_reply_is_lost() -> Result<()> {
     let effects = [json!("reset_before"), json!("reset_after"), json!({"status": {"code": 504, "applied": true}})];
@@ -64,7 +64,7 @@ async fn members_are_set_once_whatever_reply_is_lost() -> Result<()> {
     Ok(())
 }
 
-/// Seen to fail with: the guard not asked; `NODE_IPS` without a voter let through.
+/// Catches: the guard is skipped; `NODE_IPS` that omits a voter is accepted.
 #[tokio::test(start_paused = true)]
 async fn nothing_is_done_to_members_that_are_needed() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
@@ -92,7 +92,7 @@ async fn nothing_is_done_to_members_that_are_needed() -> Result<()> {
     assert_eq!(paths(&harness), Vec::<String>::new());
     assert_eq!(harness.progress_log().len(), 8, "each refusal is looked at again: {:?}", harness.progress_log());
 
-    // Somebody else's change is none of ours to overwrite, and is found before the guard is asked.
+    // An external change must not be overwritten, and is detected before the guard runs.
     harness.kube_ovn().suspend("control-plane-1", false);
     tokio::time::sleep(Duration::from_secs(30)).await;
     let other =
@@ -102,13 +102,13 @@ async fn nothing_is_done_to_members_that_are_needed() -> Result<()> {
     Ok(())
 }
 
-/// Seen to fail with: the leader's pod taken first.
+/// Catches: the leader's pod is tried first.
 #[tokio::test(start_paused = true)]
 async fn databases_are_copied_from_a_follower_and_found_again() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
     let mut written = false;
     for node in MEMBERS {
-        // Only the leader takes it.
+        // Only the leader accepts the write.
         written |= harness.kube_ovn().exec(node, &["ovn-nbctl", "ls-add", "kept"]).await.context("a pod")?.code == 0;
     }
     assert!(written);
@@ -155,7 +155,7 @@ fn started_with(harness: &OvnHarness) -> BTreeSet<String> {
     env.filter(|one| one["name"] == "OVN_DB_IPS").map(|one| one["value"].to_string()).collect()
 }
 
-/// Seen to fail with: a set that waits for deletions waited for as if it replaced its pods itself.
+/// Catches: an `OnDelete` DaemonSet is awaited as if it replaced its own pods.
 #[tokio::test(start_paused = true)]
 async fn clients_learn_the_addresses_whoever_restarts_their_pods() -> Result<()> {
     for (version, on_delete) in [("1.13.2", false), ("1.11.0", true)] {

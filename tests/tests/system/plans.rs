@@ -1,4 +1,4 @@
-//! What a plan shows is what its run then does: the same steps in the same words, and no write that was not shown.
+//! A run matches its plan: the same steps and summaries, and no unplanned writes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 use windlass_workflows::plan::{Draft, draft};
 
-/// The steps of a draft that change something, and the requests that they are to make.
+/// A draft's mutating steps and their planned requests.
 struct Shown {
     steps: Vec<String>,
     requests: Vec<String>,
@@ -49,7 +49,7 @@ fn gates(draft: &Draft) -> Vec<String> {
     gates.collect()
 }
 
-/// The writing steps of the run, in the order of their begin.
+/// The run's mutating steps, in start order.
 fn done(test_cluster: &TestCluster) -> Vec<String> {
     let asked = test_cluster.history().into_iter().filter_map(|record| {
         let Event::ActivityScheduled { class, summary, .. } = record.event else { return None };
@@ -67,8 +67,7 @@ fn known(lines: &[String]) -> Vec<String> {
         .collect()
 }
 
-/// `PATCH /apis/…/worker merge {…}` of a plan and `patch /apis/…/worker?… {…}` of the audit log in one spelling. Names that the
-/// server gives, and what is only known then, are the same text on both sides or left out.
+/// Normalizes a plan's `PATCH /apis/…/worker merge {…}` and the audit log's `patch /apis/…/worker?… {…}`. Server-generated names and other runtime values are made identical or dropped.
 fn method_path_body(line: &str) -> String {
     let body_at = line.find(" {").or_else(|| line.find(" [")).unwrap_or(line.len());
     let (head, body) = line.split_at(body_at);
@@ -86,7 +85,7 @@ fn method_path_body(line: &str) -> String {
 fn check(workflow: &'static str, input: &Value, shape: ClusterShape) {
     on_paused_time(async {
         let test_cluster = TestCluster::new(workflow, shape, Scenario::default());
-        // Its operators take a minute to look at themselves for the first time.
+        // The operators take a minute for their first reconcile.
         tokio::time::sleep(Duration::from_secs(120)).await;
         let (draft, registry) = draft_of(&test_cluster, workflow, input).await;
         assert!(draft.dry_run.end.is_ok(), "{:?}", draft.dry_run.end);

@@ -15,7 +15,7 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 
 const TOKEN: &str = "may-read-alerts";
 
-/// A clock on which nothing is waited for.
+/// A clock that never waits.
 struct InstantClock;
 
 impl Clock for InstantClock {
@@ -28,7 +28,7 @@ impl Clock for InstantClock {
     }
 }
 
-/// A cluster on loopback, behind TLS, whose alerts are behind a token.
+/// A cluster on loopback with TLS and token-protected alerts.
 struct Harness {
     folder: tempfile::TempDir,
     server: SimServer,
@@ -67,7 +67,7 @@ impl Harness {
         HealthProbes { prometheus: Some(probe), ..HealthProbes::default() }
     }
 
-    /// What the probes come to: the evidence, or whether it is for good and why.
+    /// Runs the probes. Returns the evidence, or the failure kind and reason.
     async fn ask(&self, probes: HealthProbes) -> Result<String, (FailureKind, String)> {
         probes.check().expect("usable probes");
         let attempt = Attempt { run: RunId::new(Timestamp::from_micros(0), [1; 10]), command: CommandId(0), number: 1 };
@@ -110,7 +110,7 @@ async fn each_probe_that_is_not_well_is_named() {
         Harness::new(json!([{"name": "ShopDown", "severity": "critical", "namespace": "shop", "summary": "checkout is down"}]))
             .await;
     let url = |path: &str| format!("https://{}{path}", harness.server.address());
-    // Who has no token is told so, and that is an answer.
+    // A rejection for a missing token still counts as a response.
     let http = |ca_file| HttpProbe {
         url: url("/readyz"),
         url_file: None,
@@ -127,7 +127,7 @@ async fn each_probe_that_is_not_well_is_named() {
     let (kind, message) = harness.ask(probes).await.expect_err("not well");
     assert_eq!(kind, FailureKind::Permanent);
     assert!(message.starts_with("alerts: ShopDown has been firing since "), "{message}");
-    // An address that nobody vouches for does not answer, as far as a probe is concerned.
+    // A probe treats an untrusted certificate as no response.
     assert!(message.contains("/readyz: does not answer: ") && message.contains("certificate"), "{message}");
     assert!(message.ends_with("; command false: ended with exit status: 1 (run it by hand to see why)"), "{message}");
     assert!(!message.contains("command true"), "{message}");

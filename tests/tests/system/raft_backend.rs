@@ -1,7 +1,6 @@
-//! Real database servers in pods of ovn-central, started as Kube-OVN's start script starts them; skipped, loudly, where they are not.
+//! Real database servers in ovn-central pods, started as by Kube-OVN's start script. Skipped with a notice if they are not installed.
 //!
-//! The cases were seen to fail with: nobody said to lead; `NODE_IPS` not looked at; files that are there made anew; a suspended server
-//! that goes on; versions that delete databases and do not.
+//! Catches: no leader is reported; `NODE_IPS` is ignored; existing files are recreated; a suspended server keeps running; versions that should delete databases don't.
 
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::ffi::OsStrExt as _;
@@ -56,7 +55,7 @@ cases! {
     what_was_written_stays,
 }
 
-/// How many processes of this machine have `root` in their command line.
+/// Counts local processes with `root` in their command line.
 fn processes(root: &Path) -> Result<usize> {
     let named = |entry: std::io::Result<std::fs::DirEntry>| {
         let words = std::fs::read(entry.ok()?.path().join("cmdline")).ok()?;
@@ -65,7 +64,7 @@ fn processes(root: &Path) -> Result<usize> {
     Ok(std::fs::read_dir("/proc")?.filter_map(named).count())
 }
 
-/// Seen to fail with threads that are not told to end when what holds them is dropped.
+/// Catches: threads are not stopped when their owner is dropped.
 #[tokio::test]
 async fn nothing_is_left_when_it_is_dropped() -> Result<()> {
     let Some(raft) = real_raft(RealSettings::default()) else { return Ok(()) };
@@ -81,10 +80,10 @@ async fn nothing_is_left_when_it_is_dropped() -> Result<()> {
     Ok(())
 }
 
-/// Tells the test below that it is the process that will be killed.
+/// Marks the process that the test below will kill.
 const VICTIM: &str = "WINDLASS_TEST_VICTIM";
 
-/// Seen to fail with servers that are not tethered to the thread that started them.
+/// Catches: servers outlive the thread that started them.
 #[tokio::test]
 async fn nothing_outlives_a_process_that_is_killed() -> Result<()> {
     let Some(raft) = real_raft(RealSettings::default()) else { return Ok(()) };

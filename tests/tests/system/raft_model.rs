@@ -1,6 +1,6 @@
-//! The modelled raft, held to what real servers do: the cases of `raft_backend.rs` come out the same.
+//! The Raft model must match real servers on the cases in `raft_backend.rs`.
 //!
-//! Seen to fail with commands that know no time limit of their own.
+//! Catches: commands ignore their own timeout.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 use windlass_tests::migration::{by_openstack, to_ovn};
 use windlass_tests::{RunOutcome, TestCluster, windlass};
 
-/// What these runs don't use, by how its description begins, and when it is needed.
+/// Grants that these runs don't use, by description prefix, and when each is needed.
 const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
     ("create pods/eviction", "a canary wave that fails"),
     ("create configmaps openshift-config/", "a cluster without admin-acks"),
@@ -42,7 +42,7 @@ fn roles(args: &str) -> Vec<Value> {
     serde_json::from_slice(&output.stdout).expect("JSON")
 }
 
-/// Each verb on each object of the printed roles; no namespace or name stands for all.
+/// Each verb on each object in the printed roles. An absent namespace or name means all.
 fn granted(args: &str) -> BTreeSet<AuditedAccess> {
     let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
     let owned = |value: &Value| value.as_str().map(str::to_owned);
@@ -83,7 +83,7 @@ fn describe(access: &AuditedAccess) -> String {
     format!("{} {} {namespace}/{name}", access.verb, access.resource)
 }
 
-/// Kinds whose objects have names that are known before the cluster is.
+/// Kinds whose object names are known in advance.
 const WELL_KNOWN: [&str; 6] = ["secrets", "configmaps", "namespaces", "leases", "clusterversions", "networks"];
 
 fn compare(args: &str, used: &BTreeSet<AuditedAccess>) {
@@ -93,7 +93,7 @@ fn compare(args: &str, used: &BTreeSet<AuditedAccess>) {
     for grant in &granted {
         let described = describe(grant);
         let is_excused = NEEDED_ELSEWHERE.iter().any(|(beginning, _)| described.starts_with(beginning));
-        // A stage takes no lease; the run of the real command below does.
+        // The in-process fixture takes no lease; the real CLI run below does.
         if !is_excused && !grant.resource.starts_with("leases") && !used.iter().any(|request| allows(grant, request)) {
             faults.push(format!("unused: {described}"));
         }
@@ -105,14 +105,14 @@ fn compare(args: &str, used: &BTreeSet<AuditedAccess>) {
     assert!(faults.is_empty(), "windlass rbac {args}\n{}", faults.join("\n"));
 }
 
-/// What a whole run asks of its cluster.
+/// The accesses made by a complete run.
 async fn used(shape: ClusterShape, workflow: &'static str, input: Value, approvals: &[&str]) -> BTreeSet<AuditedAccess> {
     let cluster = TestCluster::new(workflow, shape, Scenario::calm());
     let approvals: Vec<String> = approvals.iter().map(|gate| (*gate).to_owned()).collect();
     cluster.start(&input, &approvals, None, None).await.expect("the stage works");
     assert_eq!(cluster.ending(), RunOutcome::Completed, "{workflow}");
     let mut used = cluster.sim.audit().accesses();
-    // The simulated server tells commands apart by what they do; a real one may ask for either verb for any of them.
+    // The simulated server picks the verb by what a command does; a real one may require either.
     for command in used.clone().iter().filter(|access| access.resource == "pods/exec") {
         used.extend(["get", "create"].map(|verb| AuditedAccess { verb: verb.to_owned(), ..command.clone() }));
     }
@@ -179,7 +179,7 @@ async fn the_roles_of_migrations_are_what_they_use() {
     let on = |network| ClusterShape { network, egress: true, ..ClusterShape::default() };
     let mut all = used(on(CniPlugin::Sdn), "sdn-to-ovn", json!({}), &MIGRATION_GATES).await;
     compare("sdn-to-ovn", &all);
-    // One that is done already, and is looked at as one that was started by hand.
+    // An already finished migration, inspected for adoption.
     all.extend(used(ClusterShape::default(), "sdn-to-ovn", json!({"adopt": true}), &MIGRATION_GATES).await);
     compare("sdn-to-ovn --with adopt-procedure", &all);
     compare("ovn-to-sdn", &used(on(CniPlugin::Ovn), "ovn-to-sdn", json!({}), &MIGRATION_GATES).await);
@@ -200,7 +200,7 @@ async fn the_roles_of_a_migration_from_kuryr_are_what_it_uses() {
     compare("kuryr-to-ovn", &used(shape, "kuryr-to-ovn", json!({"cloud": "openstack"}), &MIGRATION_GATES).await);
 }
 
-/// What the real command asks of a served cluster, its plan and its lease included.
+/// The real CLI's accesses to a served cluster, including its plan and lease.
 async fn used_by_command(args: &str) -> BTreeSet<AuditedAccess> {
     let sim =
         Sim::start(ClusterShape::default(), Scenario::calm(), SimClock::new(chrono::Utc::now(), 1500.0)).expect("a cluster");
@@ -225,7 +225,7 @@ async fn the_roles_of_commands_are_what_they_use() {
     assert!(granted("cluster-update").iter().filter(|one| one.resource.starts_with("leases")).all(|one| used.contains(one)));
 }
 
-/// Catches: applying the roles of one workflow takes rights from a run of another; Secrets are granted unasked.
+/// Catches: applying one workflow's roles revokes another's permissions; Secrets are granted by default.
 #[test]
 fn workflows_share_no_role_and_secrets_have_their_own() {
     let mut names = BTreeSet::new();

@@ -1,5 +1,4 @@
-//! Hosts that are told to reboot by OpenStack, in a migration of the network: each node reboots once to be prepared and once to take the
-//! new plugin, and Nova carried out one request a server, whatever was lost, repeated or away.
+//! Reboots through OpenStack in a network migration. Each node reboots once to be prepared and once into the new plugin. Nova executes one request per server, despite lost replies, repeats and outages.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,7 +25,7 @@ use windlass_tests::{
 };
 use windlass_workflows::plan::draft;
 
-/// What comes before the cloud is asked is proven in `network_migration.rs`.
+/// `network_migration.rs` covers the steps before the first cloud request.
 fn proof() -> Proof {
     let mut proof = by_openstack(to_ovn());
     proof.hooks = Hooks {
@@ -41,7 +40,7 @@ fn cloud(simulated: &TestCluster) -> &OpenStack {
     simulated.sim.openstack().expect("it stands on a cloud")
 }
 
-/// The requests for reboots that Nova got.
+/// The reboot requests that Nova received.
 fn requests(simulated: &TestCluster) -> Vec<CloudRecord> {
     cloud(simulated).audit().into_iter().filter(|record| record.path.ends_with("/action")).collect()
 }
@@ -57,31 +56,31 @@ fn assert_one_reboot_request(simulated: &TestCluster) {
     assert!(reported.values().all(|times| *times == 1), "{reported:?}");
 }
 
-/// Seen to fail with: the requests that Nova knows of not looked at.
+/// Catches: Nova's request history is not checked.
 #[test]
 fn it_survives_a_crash_at_every_append() {
     crash_at_every_append(&proof());
 }
 
-/// Seen to fail with: the requests that Nova knows of not looked at.
+/// Catches: Nova's request history is not checked.
 #[test]
 fn it_survives_a_crash_before_every_effect() {
     crash_before_every_effect(&proof());
 }
 
-/// Seen to fail with: the requests that Nova knows of not looked at.
+/// Catches: Nova's request history is not checked.
 #[test]
 fn it_survives_the_repeat_of_every_activity() {
     repeat_every_activity(&proof());
 }
 
-/// Seen to fail with: a host that is given up after one failure.
+/// Catches: a host is abandoned after one failure.
 #[test]
 fn it_survives_the_failure_of_every_activity() {
     fail_every_activity(&proof(), assert_revert_pending_if_started);
 }
 
-/// Seen to fail with: the requests that Nova knows of not looked at.
+/// Catches: Nova's request history is not checked.
 #[test]
 fn it_survives_the_loss_of_every_reply_of_the_cloud() {
     for nth in 1..=proof().shape.nodes_by_pool().iter().map(|(_, nodes)| nodes.len()).sum() {
@@ -95,7 +94,7 @@ fn it_survives_the_loss_of_every_reply_of_the_cloud() {
     }
 }
 
-/// The cloud is away when the first host is to be told, and for a while longer.
+/// Takes the cloud down for a while at the first reboot request.
 struct Gone(OpenStack);
 
 impl AttemptHook for Gone {
@@ -107,7 +106,7 @@ impl AttemptHook for Gone {
     }
 }
 
-/// Seen to fail with: a host that is given up after half a minute.
+/// Catches: a host is abandoned after 30 seconds.
 #[test]
 fn a_cloud_that_is_away_is_waited_for() {
     on_paused_time(async {
@@ -117,7 +116,7 @@ fn a_cloud_that_is_away_is_waited_for() {
     });
 }
 
-/// Seen to fail with: no cloud handed on to the wait.
+/// Catches: the cloud is not passed to the wait.
 #[test]
 fn what_nova_says_is_told_while_the_api_is_away() {
     on_paused_time(async {
@@ -139,7 +138,7 @@ async fn run(simulated: &TestCluster, hook: Option<Arc<dyn AttemptHook>>) {
     assert_eq!(simulated.ending(), RunOutcome::Completed, "{}", simulated.last_failure());
 }
 
-/// Single steps, past any workflow.
+/// Runs single steps outside a workflow.
 struct Harness<'a> {
     simulated: &'a TestCluster,
     cluster: Arc<Cluster>,
@@ -171,9 +170,9 @@ fn reboot(host: &HostServer) -> RebootServer {
     RebootServer { cloud: "openstack".to_owned(), host: host.clone() }
 }
 
-/// Two of three members are down: nobody but Nova can tell whether the third was told.
+/// With two of three members down, only Nova knows whether the third got its request.
 ///
-/// Seen to fail with: nothing decided without the node.
+/// Catches: the decision requires the node.
 #[test]
 fn the_last_of_the_control_plane_is_told_once_although_the_api_is_away() {
     on_paused_time(async {
@@ -196,9 +195,9 @@ fn the_last_of_the_control_plane_is_told_once_although_the_api_is_away() {
     });
 }
 
-/// Both look, and both ask: Nova refuses the second, because the server reboots already.
+/// Both attempts check, then send. Nova rejects the second because the server is already rebooting.
 ///
-/// Seen to fail with: a conflict taken for something to be tried again.
+/// Catches: the conflict is treated as retryable.
 #[test]
 fn a_server_that_reboots_already_is_not_told_again() {
     on_paused_time(async {
@@ -214,7 +213,7 @@ fn a_server_that_reboots_already_is_not_told_again() {
     });
 }
 
-/// Seen to fail with: the reboots of before not written down.
+/// Catches: earlier reboots are not recorded.
 #[test]
 fn a_reboot_of_before_counts_only_while_it_is_under_way() {
     on_paused_time(async {
@@ -229,7 +228,7 @@ fn a_reboot_of_before_counts_only_while_it_is_under_way() {
     });
 }
 
-/// Seen to fail with: the state of servers not looked at.
+/// Catches: server state is not checked.
 #[test]
 fn a_server_that_is_off_or_busy_is_left_alone() {
     on_paused_time(async {
@@ -250,7 +249,7 @@ fn a_server_that_is_off_or_busy_is_left_alone() {
     });
 }
 
-/// Seen to fail with: the state of servers not looked at.
+/// Catches: server state is not checked.
 #[test]
 fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
     on_paused_time(async {
@@ -290,7 +289,7 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
     });
 }
 
-/// Seen to fail with: another path shown than the one that is asked.
+/// Catches: the path shown differs from the one requested.
 #[test]
 fn a_plan_shows_the_request_to_each_server() {
     on_paused_time(async {
@@ -315,14 +314,14 @@ fn a_plan_shows_the_request_to_each_server() {
     });
 }
 
-/// Somebody switched the plugin by hand, and had Nova reboot one worker since.
+/// A user switched the plugin manually, then rebooted one worker through Nova.
 ///
-/// Seen to fail with: every host told, whatever was found.
+/// Catches: every host is rebooted regardless of the findings.
 #[test]
 fn hosts_that_were_rebooted_by_hand_are_not_told_again() {
     on_paused_time(async {
         let Proof { workflow, mut input, mut approvals, mut shape, .. } = proof();
-        // A health check would replace nodes that take long to boot for somebody else.
+        // A health check would replace slow-booting nodes during the manual steps.
         shape.health_check_minutes = None;
         input["adopt"] = json!(true);
         approvals.push("adopt".to_owned());

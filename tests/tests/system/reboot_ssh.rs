@@ -1,4 +1,4 @@
-//! Hosts that are told to reboot over ssh: by a real `sshd` on loopback, and through the whole migration on a simulated cluster.
+//! Reboots over ssh: against a real `sshd` on loopback, and through a full migration on a simulated cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use windlass_tests::sshd::{HostFault, Sshd};
 
 const UNIT: &str = "windlass-reboot-run-node";
 
-/// A cluster of five nodes, and the hosts that an `sshd` has under their addresses.
+/// A five-node cluster, and an `sshd` with a host for each address.
 struct Harness {
     sim: Sim,
     cluster: Arc<Cluster>,
@@ -30,7 +30,7 @@ fn address(boot: &Boot) -> String {
 }
 
 impl Harness {
-    /// The first control-plane node comes first; the last worker's host is one that nobody gets into, if it is `locked`.
+    /// The first control-plane node comes first. If `locked`, the last worker's host rejects all logins.
     async fn begin(locked: bool) -> Result<Option<Self>> {
         let shape = ClusterShape::default().with_nodes("3+2").map_err(anyhow::Error::msg)?;
         let sim = Sim::start(shape, Scenario::default(), SimClock::new(chrono::Utc::now(), 1.0))?;
@@ -60,7 +60,7 @@ impl Harness {
         Ok(attempt(&self.cluster, &self.clock, &check).await?.blockers)
     }
 
-    /// How many units wait, on all hosts.
+    /// The number of pending units across all hosts.
     fn waiting(&self) -> Result<usize> {
         let counts = self.boots.iter().map(|boot| Ok(self.sshd.units(&address(boot))?.len()));
         counts.sum::<Result<usize>>()
@@ -81,7 +81,7 @@ async fn attempt<A: Activity<World = Cluster>>(
     activity.clone().run(ActivityContext::new(cluster.clone(), attempt, clock.clone(), Arc::new(drop))).await
 }
 
-/// Seen to fail with: the timer's state not asked for; the boot left out of the script.
+/// Catches: the timer's state is not checked; the script omits the boot id.
 #[tokio::test]
 async fn a_host_is_armed_once_and_reboots_once() -> Result<()> {
     let Some(harness) = Harness::begin(false).await? else { return Ok(()) };
@@ -94,14 +94,14 @@ async fn a_host_is_armed_once_and_reboots_once() -> Result<()> {
     harness.sshd.elapse(&at, "another-boot")?;
     assert_eq!((harness.sshd.reboots(&at), harness.waiting()?), (1, 0));
 
-    // Its kubelet has not said so yet: the boot is one that nobody knows.
+    // The kubelet has not reported the new boot id yet, so it is unknown.
     let unknown = harness.arm(boot).await.unwrap_err();
     assert_eq!((unknown.kind, unknown.code.as_str()), (FailureKind::Transient, "unknown-boot"), "{unknown}");
     let name = boot.node.as_str();
     harness.sim.store().modify(&NODES, None, name, |node| node["status"]["nodeInfo"]["bootID"] = "another-boot".into())?;
     assert_eq!(harness.arm(boot).await?, RebootArmed::AlreadyRebooted { boot_id: "another-boot".to_owned() });
 
-    // Even a unit that is left over ends no other boot than its own.
+    // Even a stale unit applies only to its own boot id.
     harness.sshd.set_boot(&at, &boot.boot_id)?;
     harness.sim.store().modify(&NODES, None, name, |node| node["status"]["nodeInfo"]["bootID"] = boot.boot_id.as_str().into())?;
     assert_eq!(harness.arm(boot).await?, RebootArmed::Armed);
@@ -111,12 +111,12 @@ async fn a_host_is_armed_once_and_reboots_once() -> Result<()> {
     Ok(())
 }
 
-/// Seen to fail with: a broken connection said to have done nothing.
+/// Catches: a broken connection is reported as having had no effect.
 #[tokio::test]
 async fn an_answer_that_is_lost_arms_nothing_twice() -> Result<()> {
     let Some(harness) = Harness::begin(false).await? else { return Ok(()) };
     let (boot, at) = (&harness.boots[1], address(&harness.boots[1]));
-    // First the answer to the question for the boot, which changes nothing; then that to the act.
+    // First lose the response to the read-only boot id query, then to the reboot request.
     harness.sshd.inject_fault(&at, HostFault::HangsUp)?;
     let asked = harness.arm(boot).await.unwrap_err();
     assert_eq!((asked.kind, harness.waiting()?), (FailureKind::Transient, 0), "{asked}");
@@ -128,7 +128,7 @@ async fn an_answer_that_is_lost_arms_nothing_twice() -> Result<()> {
     Ok(())
 }
 
-/// Seen to fail with: the host's boot not asked for.
+/// Catches: the host's boot id is not checked.
 #[tokio::test]
 async fn another_host_behind_the_address_is_left_alone() -> Result<()> {
     let Some(harness) = Harness::begin(false).await? else { return Ok(()) };
@@ -145,7 +145,7 @@ async fn another_host_behind_the_address_is_left_alone() -> Result<()> {
     Ok(())
 }
 
-/// Seen to fail with: only the first host asked; what `sudo` says not looked at.
+/// Catches: only the first host is checked; the `sudo` result is ignored.
 #[tokio::test]
 async fn every_host_that_lets_nobody_in_is_named_before_anything_changes() -> Result<()> {
     let Some(harness) = Harness::begin(false).await? else { return Ok(()) };

@@ -1,4 +1,4 @@
-//! Clusters of a single node, whose API is away while it reboots, and the health checks of others.
+//! Single-node clusters, whose API is down during the reboot, and health checks on larger ones.
 
 use serde_json::json;
 use windlass_engine::Event;
@@ -6,7 +6,7 @@ use windlass_sim::check::ClusterBaseline;
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster};
 
-/// Drives an update to its end, and says which writes reached health checks.
+/// Drives an update to completion; returns its writes to health checks.
 async fn health_check_writes(nodes: &str) -> Vec<String> {
     let shape = ClusterShape::default().with_nodes(nodes).expect("a shape");
     let cluster = TestCluster::new("eus-update", shape, Scenario::calm());

@@ -1,4 +1,4 @@
-//! A cluster's shape on its way from the cluster through a file into a rehearsal.
+//! Snapshots end to end: from cluster to file to rehearsal.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -12,7 +12,7 @@ use windlass_sim::store::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHIN
 use windlass_sim::store::{ResourceType, Store};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 
-/// What must not be found in any file.
+/// Must not appear in any file.
 const SECRET: &str = "hunter2-correct-horse";
 
 struct Harness {
@@ -46,7 +46,7 @@ impl Harness {
         Ok(tokio::task::spawn_blocking(move || command.output()).await??)
     }
 
-    /// Takes a snapshot and says where it is.
+    /// Takes a snapshot and returns its path.
     async fn snapshot(&self) -> Result<PathBuf> {
         let output = self.windlass(&["snapshot"]).await?;
         ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -94,7 +94,7 @@ fn fields(store: &Store, resource: &ResourceType, paths: &[&str]) -> Vec<Vec<Val
     all
 }
 
-/// The steps of a plan, each with the microseconds since the first: the two clusters are planned for at two moments.
+/// A plan's steps, timed in microseconds from the first, because the two plans are made at different times.
 fn steps_from_the_first(plan: &Value) -> Vec<Value> {
     let mut steps = plan["steps"].as_array().cloned().unwrap_or_default();
     let at = |step: &Value| step["expected_at"].as_i64().expect("a moment");
@@ -155,7 +155,7 @@ async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
     Ok(())
 }
 
-/// Updates a cluster of another seed with a paused pool until one of its nodes drains.
+/// Updates a cluster with a different seed and a paused pool until a node drains.
 async fn in_the_middle_of_an_update() -> Result<Harness> {
     let (version, channel) = ("4.16.21-rc.1".to_owned(), "eus-4.18".to_owned());
     let mut shape = ClusterShape { seed: 2, version, channel, ..ClusterShape::default() };
@@ -254,7 +254,7 @@ async fn a_file_that_is_no_snapshot_is_refused_with_the_place() -> Result<()> {
     check(&edited(&|v| v["objects"][2]["spec"] = json!([])), &["objects[2]", "spec is not a mapping"]);
     check(&edited(&|v| v["objects"][2] = v["objects"][1].clone()), &["objects[2] is a duplicate of objects[1]: ClusterOperator"]);
     check(&edited(&|v| v["objects"][0]["status"]["desired"]["version"] = json!("latest")), &["status.desired.version", "latest"]);
-    // Each of these was once a panic or a cluster without an end further on.
+    // Each of these once caused a later panic or an unbounded cluster.
     let endless = edited(&|v| v["objects"][0]["status"]["desired"]["version"] = json!("4.18446744073709551615.0"));
     check(&endless, &["status.desired.version", "not a release"]);
     check(&edited(&|v| v["taken"] = json!("-262143-01-01T00:00:00Z")), &["it can't have been taken at -262143-01-01"]);

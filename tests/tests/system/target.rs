@@ -1,4 +1,4 @@
-//! Naming an update, and preparing credentials for it, on simulated clusters.
+//! Resolving an update's target and preparing its credentials, on simulated clusters.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use windlass_sim::shape::{CcoMode as Mode, CredentialsShape, MirrorShape};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
 struct Harness {
-    /// The cluster lives as long as this.
+    /// Keeps the cluster alive.
     _sim: Sim,
     clock: Arc<dyn Clock>,
     cluster: Arc<Cluster>,
@@ -67,7 +67,7 @@ fn every_way_to_name_an_update_leads_to_one_release_or_a_reason() {
         assert_eq!(refused("4.18.5", &[]).await, "giant-hop");
         assert_eq!(refused("4.16.1", &[]).await, "downgrade");
         assert_eq!(refused("newest", &["NoSuchRisk"]).await, "unknown-risk");
-        // The graph has a risk on one of the next minor's releases that nobody has judged.
+        // One of the next minor's releases has an unevaluated risk.
         assert_eq!(refused("4.17.10", &[]).await, "risk-not-accepted");
         let risky = harness.resolve("eus-4.18", "4.17.10", &["MonitoringConfigReset"]).await.unwrap();
         assert!(risky.risks.iter().all(|risk| risk.accepted), "{:?}", risky.risks);

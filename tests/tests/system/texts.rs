@@ -1,9 +1,8 @@
-//! What users read is written in the words of LANGUAGE: string literals and help pages are searched for phrases that read like a
-//! translation, and each is named with its file and line.
+//! Checks user-facing text against LANGUAGE. Searches string literals and help pages for phrases that read like a translation, and reports each with file and line.
 
 use std::path::{Path, PathBuf};
 
-/// A phrase that no user should read, and what to write instead.
+/// Banned phrases and their replacements.
 const PHRASES: &[(&str, &str)] = &[
     ("anew", "again"),
     ("anybody", "anyone, or nothing"),
@@ -28,10 +27,10 @@ const PHRASES: &[(&str, &str)] = &[
     ("whoever", "say who"),
 ];
 
-/// Texts of these crates reach users.
+/// Crates with user-facing text.
 const SOURCES: [&str; 7] = ["activities/src", "cli/src", "cluster/src", "engine/src", "runner/src", "sim/src", "workflows/src"];
 
-/// A text that users read, and its line.
+/// A user-facing text and its line.
 #[derive(PartialEq, Eq, Debug)]
 struct Text {
     line: usize,
@@ -57,7 +56,7 @@ fn users_read_the_words_of_the_field() {
     assert!(found.is_empty(), "{} texts to rewrite:\n{}", found.len(), found.join("\n"));
 }
 
-/// The files of a folder and those below it, without tests and what only they use.
+/// Lists source files recursively, excluding tests and test support.
 fn sources_in(folder: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).expect("the folder is readable").map(|entry| entry.expect("an entry").path());
     entries
@@ -70,7 +69,7 @@ fn sources_in(folder: &Path) -> Vec<PathBuf> {
         .collect()
 }
 
-/// The phrases in a text that should not be there, each with what to write instead.
+/// The banned phrases in a text, with their replacements.
 fn objections(text: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
     let words = words(text);
     let word = |at: usize| words.get(at).map_or("", String::as_str);
@@ -81,7 +80,7 @@ fn objections(text: &str) -> impl Iterator<Item = (&'static str, &'static str)> 
     listed.chain(calque.then_some(("is no", "is not a, or there is no")))
 }
 
-/// The words of a text in small letters, without the names of what is filled in.
+/// A text's words in lowercase, without placeholders.
 fn words(text: &str) -> Vec<String> {
     let mut spoken = String::new();
     let mut depth = 0_usize;
@@ -131,7 +130,7 @@ fn literals(source: &str) -> Vec<Text> {
     found
 }
 
-/// A literal that begins here, and how long it is: a line that ends with a backslash goes on at the next word.
+/// Parses the literal starting here and returns it with its length. A trailing backslash continues at the next word.
 fn quoted(letters: &[char]) -> (String, usize) {
     let (mut text, mut at) = (String::new(), 1);
     while at < letters.len() && letters[at] != '"' {
@@ -149,7 +148,7 @@ fn quoted(letters: &[char]) -> (String, usize) {
     (text, at + 1)
 }
 
-/// A raw literal that begins here, if one does.
+/// Parses a raw literal starting here, if any.
 fn raw(letters: &[char]) -> Option<(String, usize)> {
     let hashes = letters[1..].iter().take_while(|letter| **letter == '#').count();
     let start = 1 + hashes;
@@ -159,7 +158,7 @@ fn raw(letters: &[char]) -> Option<(String, usize)> {
     Some((letters[start + 1..start + 1 + length].iter().collect(), start + 1 + length + end.len()))
 }
 
-/// The comments that clap prints as help: those above and inside of what derives its traits.
+/// The comments that clap prints as help: on and inside items that derive its traits.
 fn help(source: &str) -> Vec<Text> {
     const TRAITS: [&str; 5] = ["Args", "Parser", "Subcommand", "ValueEnum", "clap::"];
     let (mut found, mut above, mut inside) = (Vec::new(), Vec::new(), false);

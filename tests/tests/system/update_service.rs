@@ -1,4 +1,4 @@
-//! An update service on another host than the API server: behind an authority of its own, behind a proxy, and out of reach.
+//! An update service on a different host from the API server: with its own CA, behind a proxy, and unreachable.
 
 use std::sync::Arc;
 
@@ -85,7 +85,7 @@ async fn head(stream: &mut (impl AsyncRead + Unpin)) -> String {
     String::from_utf8(read).expect("a request in ASCII")
 }
 
-/// Serves one document over HTTPS; returns the port and the certificate that vouches for it.
+/// Serves one document over HTTPS; returns the port and the certificate to trust.
 async fn service(document: Value) -> (u16, String) {
     let made = generate_simple_self_signed(vec!["localhost".to_owned()]).expect("a certificate can be made");
     let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
@@ -109,7 +109,7 @@ async fn service(document: Value) -> (u16, String) {
     (port, made.cert.pem())
 }
 
-/// A proxy into a network of its own, in which the service has port 9; everything else is where it is for us.
+/// A proxy that maps port 9 to the service and forwards everything else unchanged.
 async fn proxy(service: u16) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback can be listened on");
     let port = listener.local_addr().expect("an address").port();
@@ -149,7 +149,7 @@ async fn a_service_of_the_clusters_own_is_trusted_and_reached_through_the_proxy(
     assert_eq!(harness.resolve().await.expect("the proxy leads there").hops, path.hops);
 }
 
-/// Catches: the releases of one architecture are pinned, which such a cluster is never offered.
+/// Catches: single-arch releases are pinned, which a multi-arch cluster is never offered.
 ///
 /// upstream: `payload-architecture`
 #[tokio::test]

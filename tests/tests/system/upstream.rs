@@ -1,4 +1,4 @@
-//! docs/upstream.md against the code: what it names exists, and what tests name is in it.
+//! Checks that the code referenced in docs/upstream.md exists, as do the rows referenced by tests.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -31,7 +31,7 @@ fn rows(page: &str) -> Result<Vec<Row>> {
     lines.map(row).collect()
 }
 
-/// What stands in backticks.
+/// The spans in backticks.
 fn spans(text: &str) -> impl Iterator<Item = &str> {
     text.split('`').skip(1).step_by(2)
 }
@@ -46,7 +46,7 @@ fn defines(source: &str, item: &str) -> bool {
     })
 }
 
-/// What is wrong with the code locations of a row: a file, then the items in it.
+/// Errors in a row's code locations: a file, followed by items in it.
 fn missing(row: &Row) -> Vec<String> {
     let mut source = None;
     let mut wrong = Vec::new();

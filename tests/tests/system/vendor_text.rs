@@ -1,6 +1,4 @@
-//! What is wrong in the vendor's texts about migrations of the network, row by row: refused, or not possible here. Rows 000 are of the
-//! text about Kuryr, rows 001 of the one about OpenShift SDN. The rows about
-//! security groups and the router stand beside what captures them, in `activities/src/kuryr/capture/tests.rs`.
+//! Errors in the vendor's network migration docs, row by row. Each is rejected or impossible here. Rows 000 cover the Kuryr doc, rows 001 the OpenShift SDN doc. The security group and router rows are in `activities/src/kuryr/capture/tests.rs`.
 
 use serde_json::{Value, json};
 use windlass_activities::network::NetworkPlugin;
@@ -13,7 +11,7 @@ use windlass_engine::{Activity as _, Event};
 use windlass_sim::{ClusterShape, Scenario, shape};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
-/// `… ] "networkType"` lacks a comma, and `"hostPrefix": "23"` is no number.
+/// `… ] "networkType"` lacks a comma, and `"hostPrefix": "23"` is not a number.
 #[test]
 fn row_000_missing_comma_and_a_prefix_in_quotes() {
     assert!(serde_json::from_value::<ClusterRange>(json!({"cidr": "10.132.0.0/14", "hostPrefix": "23"})).is_err());
@@ -52,7 +50,7 @@ fn results<T: serde::de::DeserializeOwned>(cluster: &TestCluster) -> Vec<T> {
     cluster.history().iter().filter_map(|record| result(&record.event)).collect()
 }
 
-/// `shutdown -r -t 3`, of which systemd ignores `-t 3`; and `until oc rsh … shutdown`, which reboots twice where the answer is lost.
+/// systemd ignores the `-t 3` in `shutdown -r -t 3`, and `until oc rsh … shutdown` reboots twice if the response is lost.
 #[test]
 fn row_000_shutdown_minus_t_and_row_001_until_oc_rsh() {
     migrate(|cluster| {
@@ -66,8 +64,7 @@ fn row_000_shutdown_minus_t_and_row_001_until_oc_rsh() {
     });
 }
 
-/// `awk '{print $7}'` of `oc get pods -o wide` is another column once a pod was restarted "5h ago": each host is told in the pod that the
-/// API says runs on it.
+/// `awk '{print $7}'` on `oc get pods -o wide` picks the wrong column once a pod restarted "5h ago". We get each host's pod from the API.
 #[test]
 fn row_001_column_of_the_node() {
     migrate(|cluster| {
@@ -80,7 +77,7 @@ fn row_001_column_of_the_node() {
     });
 }
 
-/// `oc delete nncp FILE`: a name, and the uid with it.
+/// `oc delete nncp FILE`: we delete by name and uid.
 #[test]
 fn row_001_policy_by_the_name_of_a_file() {
     let policy = HostPolicy { name: "bond0-static".to_owned(), uid: "u".to_owned(), why: String::new() };
@@ -88,7 +85,7 @@ fn row_001_policy_by_the_name_of_a_file() {
     assert_eq!(requests, ["DELETE /apis/nmstate.io/v1/nodenetworkconfigurationpolicies/bond0-static"]);
 }
 
-/// Three `oc wait` in sequence are no picture: operators, nodes and pools are judged together, three times in a row.
+/// Three sequential `oc wait` calls give no consistent view. We check operators, nodes and pools together, three times in a row.
 #[test]
 fn row_001_three_waits_in_sequence() {
     migrate(|cluster| {
@@ -97,7 +94,7 @@ fn row_001_three_waits_in_sequence() {
     });
 }
 
-/// The title says rollback where a migration is meant: the plan says from where to where.
+/// The title says rollback but means migration. Our plan states source and target.
 #[test]
 fn row_001_title_that_means_the_other_way() {
     let say = |from, to| SwitchPlugin { from, to, cluster_network: Vec::new() }.summary();

@@ -1,5 +1,4 @@
-//! An EUS-to-EUS update of a large cluster over four weekends, with everything going wrong that goes wrong: it keeps its windows,
-//! ends well, and whoever kills it at any boundary of its journal finds the same writes at the end.
+//! An EUS-to-EUS update of a large cluster over four weekends, with all the usual faults. It stays within its windows, succeeds, and makes the same writes if killed at any journal boundary.
 
 use std::time::Duration;
 
@@ -12,7 +11,7 @@ use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
-/// Half of Saturday night. A hop takes seven hours at most, ten rounds of nodes take seven and some: one hop or one pool fits, never two.
+/// Half of Saturday night. A hop takes up to seven hours, ten rounds of nodes just over seven: one hop or one pool fits, never two.
 fn input() -> Value {
     json!({
         "channel": "eus-4.18", "target": "4.18", "pause_days": 60,
@@ -44,11 +43,10 @@ fn shape() -> ClusterShape {
     shape
 }
 
-/// A drain that a budget blocks, a first update that is refused, a person's cordon, a laptop that sleeps for a day; the API is gone
-/// while each control-plane node reboots.
+/// A drain blocked by a budget, a refused first update, a manual cordon, a laptop asleep for a day, and an API outage at each control-plane reboot.
 fn scenario() -> Scenario {
     let on = |update, after_minutes| When { update: Some(update), after_minutes, ..When::default() };
-    // The night of the worker pool, counted from the request for the second hop; an hour was lost to summer time meanwhile.
+    // The worker pool's night, counted from the second hop's request, minus an hour for daylight saving time.
     let workers = 21.0 * 24.0 * 60.0 - 60.0;
     Scenario {
         name: "weekends".into(),
@@ -71,7 +69,7 @@ fn test_cluster() -> TestCluster {
     TestCluster::new("eus-update", shape(), scenario())
 }
 
-/// The person who mends what a gate asks for, and resumes what stopped.
+/// Acts as the operator: fixes what gates report and resumes the run.
 async fn drive_to_end(cluster: &TestCluster) {
     for _ in 0..MAX_VISITS {
         if cluster.ending() == RunOutcome::Completed {
@@ -82,13 +80,13 @@ async fn drive_to_end(cluster: &TestCluster) {
     }
 }
 
-/// How long a person takes to look into what a gate says.
+/// How long the operator takes to investigate a gate.
 const FIX_TIME: Duration = Duration::from_secs(15 * 60);
 
 /// More visits than any one crash can need.
 const MAX_VISITS: usize = 12;
 
-/// What a person does before the run can go on, if anything.
+/// Performs any manual action that the run needs to continue.
 async fn fix(cluster: &TestCluster) {
     match cluster.ending() {
         RunOutcome::AtGates(gates) => {
@@ -103,7 +101,7 @@ async fn fix(cluster: &TestCluster) {
     }
 }
 
-/// The weekends on which something disruptive was begun, by what it was.
+/// The weekend on which each disruptive step started.
 fn weekends(history: &[Record]) -> Vec<(String, String)> {
     let disruptive = |record: &Record| {
         let Event::ActivityScheduled { activity, summary, .. } = &record.event else { return None };
@@ -155,7 +153,7 @@ fn killed_at_every_boundary_of_its_journal_it_writes_the_same() {
         while cluster.ending() != RunOutcome::Completed {
             assert!(kills < MAX_KILLS, "the run does not get on: {:?}", cluster.ending());
             fix(&cluster).await;
-            // One append says that the run was taken up again, one gets it further, and with the next one the worker dies.
+            // One append records the resume, one makes progress, and the next kills the worker.
             let journal = cluster.journal.reopen();
             journal.fail_after(2);
             cluster.drive(Box::new(journal), None, None).await.expect("the stage works");

@@ -10,7 +10,7 @@ async fn prepare_hop_1(ctx: WorkflowContext, input: (Release, CredentialsSpec)) 
     prepare(&ctx, "hop-1", &input.0, &input.1).await
 }
 
-/// Answers each activity in turn; the last answer stays.
+/// Scripted results for each activity, in order; the last one repeats.
 struct Script(BTreeMap<&'static str, Vec<Value>>);
 
 impl Oracle for Script {
@@ -101,10 +101,10 @@ fn with_commands_only_what_they_can_not_do_is_asked_for() {
             ("run-ccoctl", vec![json!({"ran": true, "note": "", "manifests": 2})]),
         ]
     };
-    // Nothing changed since the release before: nobody is asked.
+    // Nothing changed since the previous release, so there is no gate.
     let (steps, _) = done(&spec(true), &answers(vec![files(&[], &[])]));
     assert_eq!(steps, [&["read-credentials", "extract-requests", "check-credential-files"], TOLD.as_slice()].concat());
-    // A new request: its roles and manifest are made, a person applies it, and the secret is looked for.
+    // A new request: its roles and manifest are created, the user applies it, and the secret is checked.
     let open = files(&["storage"], &["openshift-storage/cloud"]);
     let made = json!({"requests": ["storage"], "changed": ["storage"], "without_file": [], "without_secret": ["openshift-storage/cloud"]});
     let (steps, gates) = done(&spec(true), &answers(vec![open, made, files(&["storage"], &[])]));

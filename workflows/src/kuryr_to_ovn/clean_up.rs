@@ -1,4 +1,4 @@
-//! The clean-up, in the order in which one thing needs another: what the cluster's objects name goes before the objects.
+//! The clean-up, in dependency order: resources are deleted before the cluster objects that reference them.
 
 use std::time::Duration;
 
@@ -15,19 +15,19 @@ use crate::limits::WAIT_RETRIES;
 use crate::network_migration::MigrationRun;
 use crate::retry_or_ask::retry_or_ask;
 
-/// A load balancer takes a minute or two to go; one that waits for another change takes longer.
+/// Deleting a load balancer takes a minute or two; longer if another change is pending.
 const BALANCER_LIMIT: Duration = Duration::from_secs(30 * 60);
 
-/// Load balancers that are deleted at a time: each is built down by a few workers of the cloud.
+/// Concurrent load balancer deletions. The cloud has only a few workers to tear them down.
 const BALANCERS_AT_A_TIME: usize = 4;
 
-/// A network of a few hundred ports, five a second.
+/// A few hundred ports, at five per second.
 const NETWORK_LIMIT: Duration = Duration::from_secs(30 * 60);
 
-/// Ten thousand pods, five a second.
+/// Ten thousand pods, at five per second.
 const FINALIZERS_LIMIT: Duration = Duration::from_secs(2 * 3600);
 
-/// A clean-up that is under way.
+/// A clean-up in progress.
 pub(super) struct CleanUp<'a> {
     pub(super) ctx: &'a WorkflowContext,
     pub(super) cloud: &'a str,
@@ -36,7 +36,7 @@ pub(super) struct CleanUp<'a> {
 }
 
 impl CleanUp<'_> {
-    /// Deletes everything, and says why the router stays, if it does.
+    /// Deletes everything; returns the reason if the router is kept.
     pub(super) async fn execute(&self, run: &mut MigrationRun<'_>, namespace: Option<String>) -> WorkflowResult<Option<String>> {
         self.services(run, namespace).await?;
         self.pods().await?;
@@ -45,7 +45,7 @@ impl CleanUp<'_> {
         }
         self.all(CloudKind::SecurityGroup, &self.inventory.groups).await?;
         self.all(CloudKind::SubnetPool, &self.inventory.pools).await?;
-        // The objects that name the networks go only once the networks are gone.
+        // Delete the objects that reference the networks only after the networks.
         let sweep = SweepKuryr { cloud: self.cloud.to_owned() };
         let swept =
             retry_or_ask(self.ctx, "sweep", |_| self.ctx.run(sweep.clone()).timeout(NETWORK_LIMIT).retry(WAIT_RETRIES)).await?;
@@ -54,7 +54,7 @@ impl CleanUp<'_> {
         self.router().await
     }
 
-    /// Services, their load balancers, the namespace of Kuryr's pods, and the network that services have their addresses in.
+    /// Cleans up services, their load balancers, Kuryr's namespace and the service network.
     async fn services(&self, run: &MigrationRun<'_>, namespace: Option<String>) -> WorkflowResult<()> {
         self.ctx.status("deleting Kuryr's load balancers and service network");
         self.strip(Finalized::Services).await?;
@@ -68,7 +68,7 @@ impl CleanUp<'_> {
         }
     }
 
-    /// Pods and policies keep nothing of Kuryr's, and the nodes' trunks carry none of its ports.
+    /// Removes Kuryr's state from pods and policies, and its ports from the nodes' trunks.
     async fn pods(&self) -> WorkflowResult<()> {
         self.ctx.status("removing Kuryr's finalizers, and its ports from the nodes");
         for kind in [Finalized::Pods, Finalized::Ports, Finalized::NetworkPolicies, Finalized::KuryrNetworkPolicies] {
@@ -88,7 +88,7 @@ impl CleanUp<'_> {
         Ok(())
     }
 
-    /// A network: its ports, then its way to the router, then itself with its subnets.
+    /// Deletes a network's ports, then its router interface, then the network and its subnets.
     async fn network(&self, net: &KuryrNet) -> WorkflowResult<()> {
         let ctx = self.ctx;
         ctx.status(format!("deleting network {} in cloud {}", net.name, self.cloud));
@@ -122,7 +122,7 @@ impl CleanUp<'_> {
         Ok(())
     }
 
-    /// Deletes a router that only Kuryr used, or says why it stays.
+    /// Deletes a router that only Kuryr used, or returns why it is kept.
     async fn router(&self) -> WorkflowResult<Option<String>> {
         match &self.inventory.router {
             Some(router) if router.stays.is_none() => {

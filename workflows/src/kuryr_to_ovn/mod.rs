@@ -1,6 +1,4 @@
-//! `kuryr-to-ovn`: the network goes from Kuryr to OVN-Kubernetes as it goes from OpenShift SDN, and then what Kuryr made in
-//! the cloud is deleted by ids that were written down before. Source: the vendor's "Migrating from the Kuryr network plugin"; what is
-//! done otherwise, and why, is in docs/kuryr-to-ovn.md.
+//! `kuryr-to-ovn`: migrates to OVN-Kubernetes the same way as from OpenShift SDN, then deletes Kuryr's cloud resources by previously recorded ids. Source: the vendor's "Migrating from the Kuryr network plugin"; docs/kuryr-to-ovn.md explains the deviations.
 
 mod clean_up;
 pub(crate) mod report;
@@ -41,19 +39,17 @@ const ACTIVITIES: &[Activities] = &[Activities::Always(cards![
 /// A project with ten thousand ports is listed within minutes.
 const CAPTURE_LIMIT: Duration = Duration::from_secs(30 * 60);
 
-/// Under which key Kuryr's objects in the cloud are listed as owed.
+/// The key that records Kuryr's cloud clean-up as pending.
 pub(crate) const UNFINISHED_KEY: &str = "kuryr-clean-up";
 
-/// The gate before anything of Kuryr's is deleted.
+/// The gate before any Kuryr resource is deleted.
 const CLEAN_UP_GATE: &str = "clean-up-kuryr";
 
-/// What is to be done.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KuryrMigration {
     /// The cloud's name in `clouds.yaml`; the file itself stays on the machine.
     pub cloud: String,
-    /// The migration of the network.
     #[serde(default)]
     pub migration: NetworkMigration,
 }
@@ -64,7 +60,7 @@ pub struct KuryrMigrated {
     /// As for any other plugin.
     #[serde(flatten)]
     pub migrated: NetworkMigrated,
-    /// The services' addresses and what stays in the cloud, one line each.
+    /// Service addresses and remaining cloud resources, one line each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub follow_up: Vec<String>,
 }
@@ -96,7 +92,7 @@ async fn execute(
     changes: &mut TemporaryChanges,
 ) -> WorkflowResult<Vec<String>> {
     let cloud = &input.cloud;
-    // Before anything is changed: the objects that name all of this in the cluster are deleted in the end.
+    // Capture before any change: the cluster objects that reference these resources are eventually deleted.
     let (before, namespace) = if input.migration.adopt {
         let before = capture(ctx, cloud, "before").await?;
         match run.catch_up(changes).await? {
@@ -111,7 +107,7 @@ async fn execute(
     };
     ctx.hold(UNFINISHED_KEY, unfinished_text(cloud), &before.cluster)?;
     run.end_migration().await?;
-    // Pods and services came and went since.
+    // Pods and services have changed since.
     let inventory = before.and(capture(ctx, cloud, "after").await?);
     let approval = ctx.gate(Gate::new(CLEAN_UP_GATE, report::question(cloud, &inventory))).await?;
     let clean_up = CleanUp { ctx, cloud, inventory: &inventory, approval: &approval };

@@ -1,4 +1,4 @@
-//! What people read about Kuryr's resources: in the plan, at the gate, and at the end.
+//! User-facing text about Kuryr's resources: in the plan, at the gate, and at the end.
 
 use windlass_activities::kuryr::exposed::{AddressSource, ExposedService};
 use windlass_activities::kuryr::{KuryrInventory, KuryrRemains};
@@ -12,7 +12,7 @@ const PREVIEW: &str = "the migration from Kuryr is a technology preview: the ven
 const HOW_TO_KEEP: &str = "to keep a service's address, set it as spec.loadBalancerIP before the switch; the service is then \
                            unreachable until the clean-up";
 
-/// The plan's warnings. They have no commands that delete, because Kuryr still needs everything.
+/// The plan's warnings. They include no delete commands, because Kuryr still needs everything.
 pub(crate) fn warnings(inventory: &KuryrInventory) -> Vec<String> {
     let remains = &inventory.remains;
     let mut lines = vec![PREVIEW.to_owned()];
@@ -44,7 +44,7 @@ pub(super) fn question(cloud: &str, inventory: &KuryrInventory) -> String {
     lines.join("\n- ")
 }
 
-/// What is left for a person to do after the clean-up. A command has an indented line of its own.
+/// Manual tasks after the clean-up. Each command gets its own indented line.
 pub(super) fn follow_up(cloud: &str, remains: &KuryrRemains) -> Vec<String> {
     let openstack = format!("  openstack --os-cloud {}", quote(cloud));
     let mut lines = Vec::new();

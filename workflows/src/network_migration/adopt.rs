@@ -1,4 +1,4 @@
-//! Going on with a migration that somebody began by hand: what was done is found out, shown, agreed to, and not done again.
+//! Adopts a manually started migration: detects completed steps, shows them for approval, and skips them.
 
 use windlass_activities::network::infer::{InferStep, Inferred, MigrationStep};
 use windlass_engine::{Gate, WorkflowError, WorkflowResult};
@@ -6,22 +6,22 @@ use windlass_engine::{Gate, WorkflowError, WorkflowResult};
 use super::MigrationRun;
 use crate::temporary_changes::TemporaryChanges;
 
-/// The gate before anything is taken over.
+/// The gate before adoption.
 pub(super) const ADOPT_GATE: &str = "adopt";
 
-/// A cluster that goes on changing while a person is asked is no cluster to take over.
+/// A cluster that keeps changing during approval should not be adopted.
 const MAX_CHECKS: u32 = 5;
 
-/// Where a migration stands that was taken over, once the cluster is well.
+/// The state of an adopted migration once the cluster is healthy.
 pub(crate) enum AdoptionOutcome {
-    /// The nodes run the new plugin, and the old one's namespace is to go, if there is one.
+    /// The nodes run the new plugin. The old plugin's namespace, if any, still has to be deleted.
     Over(Option<String>),
     /// Nothing of the old plugin is left in the cluster.
     Done,
 }
 
 impl MigrationRun<'_> {
-    /// Goes on from where the migration stands.
+    /// Continues from the migration's current step.
     pub(super) async fn take_over(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         match self.catch_up(changes).await? {
             AdoptionOutcome::Done => self.healthy("at-the-end").await,
@@ -29,7 +29,7 @@ impl MigrationRun<'_> {
         }
     }
 
-    /// Goes on from where the migration stands, to a cluster that is well on the new plugin.
+    /// Continues from the current step until the cluster is healthy on the new plugin.
     pub(crate) async fn catch_up(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<AdoptionOutcome> {
         let found = self.confirm_step().await?;
         self.evidence.extend(found.evidence.iter().map(|line| format!("found: {line}")));
@@ -65,14 +65,14 @@ impl MigrationRun<'_> {
         Ok(AdoptionOutcome::Over(found.old_namespace))
     }
 
-    /// Shows what was found until a person agrees to what still holds then.
+    /// Requests approval of the findings, repeating until they still hold afterwards.
     async fn confirm_step(&self) -> WorkflowResult<Inferred> {
         let check = InferStep { from: self.from, to: self.to };
         self.ctx.status("checking how far the migration has come");
         let mut found = refuse(self.ctx.run(check.clone()).await?)?;
         for _ in 0..MAX_CHECKS {
             self.ctx.gate(Gate::new(ADOPT_GATE, question(&found))).await?;
-            // A person may have taken days, and whoever began may have gone on.
+            // Approval may take days, and the manual migration may have advanced.
             let now = refuse(self.ctx.run(check.clone()).await?)?;
             if found.covers(&now) {
                 return Ok(now);

@@ -1,4 +1,4 @@
-//! Before anything is changed: the look, the copy, and what somebody else left behind.
+//! Steps before any change: checks, backup, and handling state left by others.
 
 use std::time::Duration;
 
@@ -16,23 +16,23 @@ use super::MigrationRun;
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
 
-/// The vendor's own limit for the operators before anything is changed, `OVN_SDN_MIGRATION_TIMEOUT`.
+/// The vendor's timeout for the initial operator check, `OVN_SDN_MIGRATION_TIMEOUT`.
 const HEALTH_SECONDS: u64 = 1200;
 
-/// A host that is gone is given up after a minute, eight at a time.
+/// An unreachable host times out after a minute; eight are checked at a time.
 const LOGINS_LIMIT: Duration = Duration::from_secs(30 * 60);
 
-/// The gate at which a person confirms that etcd was backed up.
+/// The gate for confirming the etcd backup.
 const BACKUP_GATE: &str = "etcd-backup";
 
-/// The gate before a migration of somebody else is taken back.
+/// The gate before reverting an externally requested migration.
 const LEFTOVER_GATE: &str = "take-back-migration";
 
-/// The gate before policies of the hosts' network are deleted.
+/// The gate before deleting node network policies.
 const POLICIES_GATE: &str = "delete-host-policies";
 
 impl MigrationRun<'_> {
-    /// Looks at everything that would stop the migration half way, and waits until the cluster is well.
+    /// Checks for anything that would stop the migration midway, and waits for a healthy cluster.
     pub(crate) async fn preflight(&mut self) -> WorkflowResult<MigrationReport> {
         let report = self.check().await?;
         let limit = Duration::from_secs(self.input.health_seconds.unwrap_or(HEALTH_SECONDS));
@@ -58,12 +58,12 @@ impl MigrationRun<'_> {
         Ok(report)
     }
 
-    /// Whether the hosts can be told that are still to reboot.
+    /// Checks access to the hosts that still have to reboot.
     pub(super) async fn check_logins(&self) -> WorkflowResult<()> {
         refuse(&self.login_blockers().await?)
     }
 
-    /// Which hosts could not be told to reboot: once the network is switched, it is too late to let anybody in.
+    /// The hosts that could not be sent a reboot request. After the switch it is too late to grant access.
     async fn login_blockers(&self) -> WorkflowResult<Vec<String>> {
         let found = match &self.input.reboot_by {
             RebootMethod::Daemon => return Ok(Vec::new()),
@@ -75,7 +75,7 @@ impl MigrationRun<'_> {
         Ok(found.blockers)
     }
 
-    /// Whether the cloud keeps the new plugin's tunnels from the nodes, where one is known.
+    /// Checks whether the cloud, if known, blocks the new plugin's tunnels.
     async fn tunnel_blockers(&self) -> WorkflowResult<Vec<String>> {
         let Some(cloud) = self.cloud.clone().filter(|_| self.to == NetworkPlugin::OvnKubernetes) else { return Ok(Vec::new()) };
         if !self.ctx.patched("tunnels-looked-at") {
@@ -85,7 +85,7 @@ impl MigrationRun<'_> {
         Ok(self.ctx.run(check).timeout(LOGINS_LIMIT).await?.blockers)
     }
 
-    /// A cluster keeps no record of its backups, so only a person can tell.
+    /// A cluster keeps no record of its backups, so the user must confirm.
     pub(super) async fn ask_for_etcd_backup(&self) -> WorkflowResult<()> {
         if !self.ctx.patched("etcd-backup-gate") {
             return Ok(());
@@ -97,7 +97,7 @@ impl MigrationRun<'_> {
         self.ctx.gate(Gate::new(BACKUP_GATE, question)).await.map(drop)
     }
 
-    /// Copies the network's configuration, and says where to.
+    /// Backs up the network configuration; returns the location.
     pub(super) async fn back_up(&mut self, report: Option<&MigrationReport>) -> WorkflowResult<String> {
         let has_egress = match report {
             Some(report) => report.egress.is_some(),
@@ -111,8 +111,7 @@ impl MigrationRun<'_> {
         Ok(copy.path)
     }
 
-    /// Deletes the policies of the hosts' network that would keep the new plugin's bridge from being made, once a person agrees; the
-    /// hosts stay as they are.
+    /// After approval, deletes node network policies that would block the new plugin's bridge. The hosts are unchanged.
     pub(super) async fn delete_host_policies(&mut self, report: &MigrationReport) -> WorkflowResult<()> {
         let policies = &report.host_policies;
         if policies.is_empty() {
@@ -142,7 +141,7 @@ impl MigrationRun<'_> {
         Ok(())
     }
 
-    /// Takes back a migration that somebody asked for before, once a person agrees: nodes that were prepared for it reboot.
+    /// After approval, reverts a previously requested migration. Nodes prepared for it reboot.
     pub(super) async fn end_leftover(&mut self, report: &MigrationReport, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         let Some(leftover) = &report.leftover else { return Ok(()) };
         let ctx = self.ctx;
@@ -164,7 +163,7 @@ impl MigrationRun<'_> {
         self.pools_rolled_out(&pools, "taken-back").await
     }
 
-    /// The migration that led to the present plugin was never ended, which is usual before a rollback. Ending it changes no node.
+    /// The migration to the current plugin was never ended, which is common before a rollback. Ending it changes no node.
     async fn end_finished_leftover(&mut self) -> WorkflowResult<()> {
         let question = format!(
             "End the earlier migration to {} first?\nIt was carried out, but is still requested. No node reboots for this; the \

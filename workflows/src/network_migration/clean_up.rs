@@ -1,4 +1,4 @@
-//! What only the old plugin needed is taken away, once the cluster is well on the new one.
+//! Removes the old plugin's resources once the cluster is healthy on the new one.
 
 use std::time::Duration;
 
@@ -10,18 +10,18 @@ use super::{MigrationRun, UNFINISHED_KEY};
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
 
-/// A namespace of a plugin has some hundred objects.
+/// A plugin's namespace has a few hundred objects.
 const NAMESPACE_LIMIT: Duration = Duration::from_secs(30 * 60);
 
 impl MigrationRun<'_> {
-    /// Takes away what only the old plugin needed, once the cluster is well on the new one.
+    /// Removes the old plugin's resources once the cluster is healthy on the new one.
     pub(super) async fn clean_up(&mut self, old_namespace: Option<String>) -> WorkflowResult<()> {
         self.end_migration().await?;
         self.delete_namespace(old_namespace).await?;
         self.healthy("at-the-end").await
     }
 
-    /// Tells the network operator that the migration is over, and forgets the old plugin's settings.
+    /// Ends the migration in the network operator and removes the old plugin's settings.
     pub(crate) async fn end_migration(&self) -> WorkflowResult<()> {
         let ctx = self.ctx;
         ctx.status(format!("removing what is left of {}", self.from));
@@ -38,7 +38,7 @@ impl MigrationRun<'_> {
         retry_or_ask(ctx, "settings", |_| ctx.run(clear.clone())).await.map(drop)
     }
 
-    /// Deletes the namespace that the old plugin lived in, the one that was seen at the beginning.
+    /// Deletes the old plugin's namespace, as observed at the start.
     pub(crate) async fn delete_namespace(&self, seen: Option<String>) -> WorkflowResult<()> {
         let (ctx, Some(uid)) = (self.ctx, seen) else { return Ok(()) };
         let name = self.from.namespace().to_owned();

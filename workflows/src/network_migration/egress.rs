@@ -1,4 +1,4 @@
-//! What leaves the cluster is held against what it was before, as long as the old plugin's objects are there.
+//! Compares the egress configuration with its pre-migration state, while the old plugin's objects still exist.
 
 use windlass_activities::network::check::MigrationReport;
 use windlass_activities::network::egress::{AwaitEgress, Egress};
@@ -9,14 +9,14 @@ use super::waits::OPERATOR_LIMIT;
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
 
-/// The network operator looks at its objects every three minutes; on the way back it waits until OpenShift SDN knows every namespace.
+/// The network operator resyncs every three minutes. On rollback it waits until OpenShift SDN knows every namespace.
 const EGRESS_MINUTES: u32 = 10;
 
-/// The gate before the migration is ended although something was lost.
+/// The gate before ending a migration that lost egress configuration.
 const EGRESS_GATE: &str = "egress-differs";
 
 impl MigrationRun<'_> {
-    /// Asks a person if not all came over: with the end of the migration the network operator deletes what the old plugin has of it.
+    /// Opens a gate if anything was not migrated: ending the migration makes the operator delete the old plugin's objects.
     pub(super) async fn compare_egress(&mut self, report: &MigrationReport, copy: &str) -> WorkflowResult<()> {
         // Reports of older builds do not have it.
         let Some(expected) = report.egress.as_ref().filter(|egress| !egress.is_empty()) else { return Ok(()) };

@@ -45,7 +45,7 @@ impl MigrationRun<'_> {
         self.healthy("at-the-end").await
     }
 
-    /// Returns what was found before, and where its copy is.
+    /// Returns the pre-migration report and the backup location.
     async fn start_live(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<(MigrationReport, String)> {
         let ctx = self.ctx;
         let report = self.preflight().await?;
@@ -64,7 +64,7 @@ impl MigrationRun<'_> {
         }
         self.record_unfinished()?;
         let started = ctx.run(StartLiveMigration { from: self.from, to: self.to }).approved(&approval).await;
-        // What was cancelled on its way may have arrived.
+        // A request cancelled in flight may still have been applied.
         if matches!(started, Err(WorkflowError::Activity { .. })) {
             ctx.mark_reverted(UNFINISHED_KEY);
         } else {

@@ -1,5 +1,4 @@
-//! `sdn-to-ovn` and `ovn-to-sdn`: the network plugin of a cluster is exchanged, offline or live. Source: the vendor's procedures; what is
-//! done otherwise, and why, is in docs/sdn-to-ovn.md.
+//! `sdn-to-ovn` and `ovn-to-sdn`: switch a cluster's network plugin, offline or live. Source: the vendor's procedures; docs/sdn-to-ovn.md explains the deviations.
 
 mod adopt;
 mod checks;
@@ -76,50 +75,47 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
     Activities::Optional(Purpose::AdoptProcedure, cards![InferStep]),
 ];
 
-/// Under which key the unfinished migration is listed as owed.
+/// The key that records an unfinished migration as pending.
 pub(crate) const UNFINISHED_KEY: &str = "network-migration";
 
-/// What is to be done, whichever way.
+/// The input for either direction.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct NetworkMigration {
-    /// What is carried over.
+    /// The features to migrate.
     #[serde(skip_serializing_if = "Features::is_default")]
     pub features: Features,
     /// Settings of the new plugin.
     #[serde(skip_serializing_if = "OvnSettings::is_default")]
     pub settings: OvnSettings,
-    /// Other addresses for the pods, if they are to change.
+    /// New pod address ranges, if they should change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cluster_network: Vec<ClusterRange>,
-    /// When nodes may begin to be prepared, and the network may be switched; at any time if absent.
+    /// When node preparation and the switch may start; any time if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub windows: Option<Calendar>,
-    /// How long the operators are given to be well before anything is changed, in seconds.
+    /// Seconds to wait for healthy operators before any change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub health_seconds: Option<u64>,
-    /// How the hosts are told to reboot.
+    /// The reboot method.
     #[serde(skip_serializing_if = "RebootMethod::is_daemon")]
     pub reboot_by: RebootMethod,
-    /// How long after one host the next reboots, in seconds; all at once if absent.
+    /// Seconds between host reboots; all at once if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reboot_interval_seconds: Option<u32>,
     /// Whether it is the limited live migration.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub live: bool,
-    /// Whether somebody began it by hand, and it is to be gone on with.
+    /// Whether to continue a manually started migration.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub adopt: bool,
 }
 
-/// What was done.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NetworkMigrated {
-    /// The plugin before.
     pub from: NetworkPlugin,
-    /// The plugin now.
     pub to: NetworkPlugin,
-    /// What was seen on the way, one line each.
+    /// Observations during the run, one line each.
     pub evidence: Vec<String>,
 }
 
@@ -151,7 +147,7 @@ pub async fn ovn_to_sdn(ctx: WorkflowContext, input: NetworkMigration) -> Workfl
     migrate(ctx, input, NetworkPlugin::OvnKubernetes, NetworkPlugin::OpenShiftSdn).await
 }
 
-/// Completed, failed or cancelled: health checks that were paused go on, unless nodes are still to reboot.
+/// On any outcome, resumes paused health checks unless reboots are pending.
 async fn migrate(
     ctx: WorkflowContext,
     input: NetworkMigration,
@@ -170,31 +166,31 @@ async fn migrate(
     run.end(changes, done).await
 }
 
-/// A migration that is under way.
+/// A migration in progress.
 pub(crate) struct MigrationRun<'a> {
     ctx: &'a WorkflowContext,
     input: &'a NetworkMigration,
     from: NetworkPlugin,
     to: NetworkPlugin,
-    /// The cloud under the cluster, if it is known.
+    /// The cluster's cloud, if known.
     cloud: Option<String>,
     pub(crate) evidence: Vec<String>,
     /// How many nodes the cluster had when it was checked.
     nodes: u32,
     outage: OutageState,
-    /// Whether the first change was made, or may be.
+    /// Whether the first change was made or is now allowed.
     is_open: bool,
 }
 
-/// Whether nodes are to boot without a network, or without having been drained.
+/// Whether nodes will boot without a network or without a drain.
 enum OutageState {
     /// The plugin is not switched, or every node is back.
     None,
-    /// The plugin is switched, and not every node was told to reboot.
+    /// The plugin is switched, but not every node got a reboot request.
     Switched,
-    /// These will reboot by themselves, whatever becomes of the run.
+    /// These will reboot regardless of the run's outcome.
     RebootsRequested(Vec<Boot>),
-    /// The network operator reboots them in turn, whatever becomes of the run.
+    /// The network operator reboots them in turn, regardless of the run's outcome.
     Rolling,
 }
 
@@ -207,7 +203,7 @@ impl<'a> MigrationRun<'a> {
         Self { ctx, input, from, to, cloud, evidence: Vec::new(), nodes: 0, outage: OutageState::None, is_open: false }
     }
 
-    /// On a cloud that is known, unless another one reboots the hosts.
+    /// Sets the cloud, unless one is already set for reboots.
     pub(crate) fn on_cloud(self, cloud: &str) -> Self {
         Self { cloud: self.cloud.or_else(|| Some(cloud.to_owned())), ..self }
     }
@@ -218,7 +214,7 @@ impl<'a> MigrationRun<'a> {
         self.clean_up(report.old_namespace).await
     }
 
-    /// From the first copy to a cluster that is well on the new plugin.
+    /// Runs from the first backup until the cluster is healthy on the new plugin.
     pub(crate) async fn cut_over(&mut self, report: &MigrationReport, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         self.ask_for_etcd_backup().await?;
         let copy = self.back_up(Some(report)).await?;
@@ -235,7 +231,7 @@ impl<'a> MigrationRun<'a> {
         self.compare_egress(report, &copy).await
     }
 
-    /// Ends the run, however it went.
+    /// Ends the run, on any outcome.
     pub(crate) async fn end(
         mut self,
         mut changes: TemporaryChanges,

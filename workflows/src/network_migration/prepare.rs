@@ -1,4 +1,4 @@
-//! The nodes are prepared: each drains and reboots once, pool by pool, while workloads go on.
+//! Node preparation: each drains and reboots once, pool by pool, while workloads keep running.
 
 use std::time::Duration;
 
@@ -13,15 +13,14 @@ use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
 use crate::window::in_window;
 
-/// The first node to drain and reboot, on bare metal in nine of ten cases. All of the pools fit no window of a large cluster, and a
-/// rollout that has begun is best let finish.
+/// P90 for the first node to drain and reboot on bare metal. A large cluster's full rollout fits no window, and is best left to finish once started.
 pub(super) const FIRST_NODE_P90: Duration = Duration::from_secs(30 * 60);
 
 /// The gate before nodes are prepared.
 pub(super) const PREPARE_GATE: &str = "prepare-nodes";
 
 impl MigrationRun<'_> {
-    /// Has every node drained, prepared and rebooted, a pool's at a time, and proves it.
+    /// Drains, prepares and reboots every node through its pool, and verifies the result.
     pub(super) async fn prepare(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         let ctx = self.ctx;
         let nodes: u32 = self.pools().await?.iter().map(|pool| pool.nodes).sum();
@@ -36,11 +35,11 @@ impl MigrationRun<'_> {
         );
         ctx.gate(Gate::new(PREPARE_GATE, question)).await?;
         self.first_window().await?;
-        // A health check would replace nodes that are long in booting.
+        // A health check would replace slow-booting nodes.
         changes.pause_health_checks_for_reboot(ctx).await?;
         self.record_unfinished()?;
         ctx.status(format!("preparing all nodes for {}", self.to));
-        // Right before the change, because a person may have taken days to agree: a green that is older is no proof.
+        // Read right before the change: approval may take days, so an older status proves nothing.
         let pools = self.pools().await?;
         ctx.run(self.prepare_request()).await?;
         self.applied(self.from, Some(self.to), "accepted").await?;
@@ -48,8 +47,7 @@ impl MigrationRun<'_> {
         self.verify_prepared().await
     }
 
-    /// Waits for the window in which the first change may be made, with the cluster healthy when it opens. A migration that was started by
-    /// hand does not wait: its nodes may be rebooting already.
+    /// Waits for the first change's window, and for a healthy cluster when it opens. An adopted migration does not wait: its nodes may already be rebooting.
     pub(super) async fn first_window(&mut self) -> WorkflowResult<()> {
         let Some(calendar) = self.input.windows.as_ref().filter(|_| !self.is_open && !self.input.adopt) else { return Ok(()) };
         if self.ctx.patched("window-before-first-change") {
@@ -60,19 +58,19 @@ impl MigrationRun<'_> {
         Ok(())
     }
 
-    /// Proves that every node is prepared, and that the cluster is well.
+    /// Verifies that every node is prepared and the cluster is healthy.
     pub(super) async fn verify_prepared(&self) -> WorkflowResult<()> {
         self.prepared("prepared").await?;
         self.healthy("before-switch").await
     }
 
-    /// The same where nodes get their configuration last.
+    /// The same, for when nodes get their configuration last.
     pub(super) async fn arrived(&self) -> WorkflowResult<()> {
         retry_or_ask(self.ctx, "prepared", |_| self.ctx.run(CheckPrepared { to: self.to }).timeout(HEALTH_LIMIT)).await?;
         self.healthy("after-reboots").await
     }
 
-    /// Looks whether every node is prepared; if a person has it looked at again, the migration is requested again where it was withdrawn.
+    /// Checks that every node is prepared. An approved retry requests the migration again if it was withdrawn.
     pub(super) async fn prepared(&self, name: &str) -> WorkflowResult<()> {
         let step = |asked| async move {
             if asked > 0 {
@@ -85,7 +83,7 @@ impl MigrationRun<'_> {
         retry_or_ask(self.ctx, name, step).await.map(drop)
     }
 
-    /// Waits for pools, wherever each of them is on its way.
+    /// Waits for pools, whatever their rollout progress.
     pub(super) async fn pools_prepared(&self, found: &Inferred, name: &str) -> WorkflowResult<()> {
         self.applied(self.from, Some(self.to), &format!("accepted-{name}")).await?;
         self.pools_rolled_out(&found.unrendered, &format!("prepared-{name}")).await?;
@@ -96,13 +94,13 @@ impl MigrationRun<'_> {
         PrepareMigration { to: self.to, features: self.input.features, settings: self.input.settings.clone() }
     }
 
-    /// Notes that the migration is under way until it is ended.
+    /// Records the migration as pending until it ends.
     pub(super) fn record_unfinished(&self) -> WorkflowResult<()> {
         let text = format!("the migration of the network to {} is not finished. To continue: {}", self.to, self.adopt_command());
         self.ctx.hold(UNFINISHED_KEY, text, &self.from)
     }
 
-    /// What continues the migration once this run has ended.
+    /// The command that continues the migration after this run.
     pub(super) fn adopt_command(&self) -> String {
         format!("windlass adopt-procedure {}{}", self.from.workflow(), if self.input.live { " --live" } else { "" })
     }

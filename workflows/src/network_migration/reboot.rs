@@ -1,4 +1,4 @@
-//! Every host is told to reboot once, and is waited for through the time without an API.
+//! Reboots every host once, and waits through the API outage.
 
 use std::time::Duration;
 
@@ -11,34 +11,34 @@ use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
 
-/// The vendor speaks of 20 minutes without an API; bare metal takes 20 for one boot.
+/// The vendor cites a 20-minute API outage; one bare-metal boot takes 20.
 const OUTAGE_MINUTES: u32 = 60;
 
-/// What can't be done while the API is away is done when it is back, without a person: hosts were told already. Two hours.
+/// Retries unattended for two hours until the API is back, since reboots were already requested.
 pub(super) const THROUGH_OUTAGE: RetryPolicy =
     RetryPolicy { initial: Duration::from_secs(2), factor: 2.0, longest: Duration::from_secs(60), attempts: 120 };
 
-/// From the first host that is told to reboot to the first that does, and as much again a node: a second or two to tell each.
+/// Lead time from the first request to the first reboot, plus a per-node allowance: each request takes a second or two.
 const LEAD: Duration = Duration::from_secs(60);
 const LEAD_A_NODE: Duration = Duration::from_secs(3);
 
-/// The control plane reboots so long after the others, so that all are told before the API goes.
+/// Delays the control plane's reboot, so that all requests are sent before the API goes down.
 const CONTROL_PLANE_AFTER: Duration = Duration::from_secs(180);
 
-/// Each host waits for its turn: hundreds are told within minutes.
+/// Requests queue up; hundreds are sent within minutes.
 const REBOOT_REQUEST_LIMIT: Duration = Duration::from_secs(10 * 60);
 
-/// Servers that are told to reboot at a time; the whole control plane, wherever it is not larger than etcd should be.
+/// Concurrent reboot requests: enough for any control plane with a sensible etcd size.
 const SERVERS_AT_A_TIME: usize = 8;
 
-/// A hundred servers are read within seconds. In doubt whether one was told, it is watched for two minutes.
+/// Reading a hundred servers takes seconds. One whose request is in doubt is watched for two minutes.
 const SERVERS_LIMIT: Duration = Duration::from_secs(15 * 60);
 
 /// All nodes reboot at once.
 const REBOOTS_LIMIT: Duration = Duration::from_secs(3 * 3600);
 
 impl MigrationRun<'_> {
-    /// Tells hosts when to reboot, the control plane after the others. All are told side by side: one that can't be holds nobody up.
+    /// Schedules the reboots, control plane last. Requests run concurrently, so a failing host delays no others.
     pub(super) async fn arm_all(&self, boots: &Boots, way: &HostAccess) -> WorkflowResult<()> {
         let count = u32::try_from(boots.workers.len() + boots.control_plane.len()).unwrap_or(u32::MAX);
         let at = self.ctx.now().plus(LEAD + LEAD_A_NODE * count);
@@ -55,7 +55,7 @@ impl MigrationRun<'_> {
         Ok(())
     }
 
-    /// How long so many hosts add when they reboot one after the other.
+    /// The extra time for this many staggered reboots.
     pub(super) fn intervals(&self, hosts: usize) -> Duration {
         Duration::from_secs(u64::from(self.input.reboot_interval_seconds.unwrap_or(0)) * hosts as u64)
     }
@@ -67,8 +67,7 @@ impl MigrationRun<'_> {
         retry_or_ask(self.ctx, &format!("arm-{}", boot.node), step).await.map(drop)
     }
 
-    /// Has the cloud reboot all nodes, the control plane last and its members side by side: the API goes with the second of them, and with
-    /// it the proof that the cluster is still ours, without which nobody is told anything.
+    /// Reboots all nodes through the cloud. Control-plane nodes go last and concurrently: the second one takes down the API, and with it the lease check that every request needs.
     pub(super) async fn reboot_servers(&self, boots: &Boots, cloud: &str) -> WorkflowResult<()> {
         let ctx = self.ctx;
         let read = ReadServers { cloud: cloud.to_owned(), boots: boots.clone() };
@@ -89,14 +88,14 @@ impl MigrationRun<'_> {
         retry_or_ask(self.ctx, &format!("reboot-{}", host.node), step).await.map(drop)
     }
 
-    /// Waits through the time without an API until every node is in another boot, and the cluster is well.
+    /// Waits through the API outage until every node has rebooted and the cluster is healthy.
     pub(super) async fn reboot(&mut self, boots: &[Boot]) -> WorkflowResult<()> {
         self.rebooted(boots).await?;
-        // The API may go once more: operators and its own servers settle.
+        // The API may go down again while operators and API servers settle.
         self.healthy_with(THROUGH_OUTAGE, "after-reboots").await
     }
 
-    /// Waits until every node is in another boot, and runs its pods.
+    /// Waits until every node has a new boot id and runs its pods.
     pub(super) async fn rebooted(&mut self, boots: &[Boot]) -> WorkflowResult<()> {
         self.ctx.status("all nodes are rebooting; the API will be unavailable for a while");
         self.await_reboots(boots).await?;
@@ -116,8 +115,7 @@ impl MigrationRun<'_> {
         Ok(())
     }
 
-    /// A run that ends in the outage gives health checks back only when it has seen every node come back: they would replace nodes that
-    /// boot. Nodes that nobody told to reboot are a person's, and the checks with them.
+    /// A run that ends mid-outage resumes health checks only after every node is back, since they would replace booting nodes. Nodes with no reboot request are left to the user, along with the checks.
     pub(super) async fn end_outage(&mut self, changes: &mut TemporaryChanges) {
         let boots = match std::mem::replace(&mut self.outage, OutageState::None) {
             OutageState::None => return,
@@ -133,7 +131,7 @@ impl MigrationRun<'_> {
     }
 
     fn reboots_of(&self, boots: &[Boot]) -> AwaitReboots {
-        // Runs that read their boots with a build that did not know of servers ask no cloud.
+        // Skip the cloud if the boots were read by an older build that recorded no servers.
         let cloud = self.cloud.clone().filter(|_| boots.iter().any(|boot| boot.server.is_some()));
         AwaitReboots { boots: boots.to_vec(), outage_minutes: OUTAGE_MINUTES, cloud }
     }

@@ -1,8 +1,6 @@
-//! The offline way back to OpenShift SDN. Its machine configuration removes the bridges that OVN-Kubernetes needs, so the pools are paused
-//! until the plugin is switched and every node has rebooted.
+//! The offline rollback to OpenShift SDN. Its machine config removes the bridges that OVN-Kubernetes needs, so the pools stay paused until the plugin is switched and every node has rebooted.
 //!
-//! Nothing here waits for a healthy cluster while the pools are paused: the machine-config operator is degraded for as long as the
-//! control plane's pool is paused with a configuration ahead of it.
+//! Nothing here waits for a healthy cluster while the pools are paused: the machine-config operator is degraded while the control-plane pool is paused with a pending config.
 
 use windlass_activities::network::infer::{Inferred, MigrationStep};
 use windlass_activities::network::operator::POOL_NOT_PAUSED;
@@ -22,7 +20,7 @@ const ADVICE: &str =
     "To continue (unpaused before the switch, its nodes lose their network): windlass adopt-procedure ovn-to-sdn";
 
 impl MigrationRun<'_> {
-    /// Runs of earlier builds replay in the order of the way there, and are stopped before they request it.
+    /// Runs from earlier builds replay in the forward migration's order, and are stopped before requesting the rollback.
     pub(super) fn is_rollback(&self) -> bool {
         self.to.is_prepared_after_switch() && self.ctx.patched("pools-paused-for-the-way-back")
     }

@@ -1,4 +1,4 @@
-//! Nodes on which pods don't come up after the reboots: a person may have them reboot once more.
+//! An optional extra reboot for nodes whose pods don't start after the switch.
 
 use std::time::Duration;
 
@@ -10,15 +10,15 @@ use super::MigrationRun;
 use super::reboot::THROUGH_OUTAGE;
 use crate::retry_or_ask::retry_or_ask;
 
-/// Pods start within a few minutes of their node; images that are gone are loaded anew.
+/// Pods start within a few minutes of their node; missing images are pulled again.
 const PODS_MINUTES: u32 = 15;
 const PODS_LIMIT: Duration = Duration::from_secs(30 * 60);
 
-/// The gate before nodes reboot once more on which pods don't come up.
+/// The gate before the extra reboot.
 const AGAIN_GATE: &str = "reboot-again";
 
 impl MigrationRun<'_> {
-    /// Nodes on which pods don't come up are told to reboot once more, if a person says so.
+    /// After approval, reboots nodes whose pods don't start.
     pub(super) async fn reboot_stranded(&mut self) -> WorkflowResult<()> {
         let check = || self.ctx.run(AwaitPods { minutes: PODS_MINUTES }).timeout(PODS_LIMIT).retry(THROUGH_OUTAGE);
         let seen = retry_or_ask(self.ctx, "pods", |_| check()).await?;

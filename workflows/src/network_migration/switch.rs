@@ -11,17 +11,17 @@ use super::waits::OPERATOR_LIMIT;
 use super::{MigrationRun, OutageState, UNFINISHED_KEY};
 use crate::window::in_window;
 
-/// Multus is waited for so long, as in the vendor's own tests; on nodes without a network it can't be rolled out.
+/// The Multus timeout from the vendor's tests. It can't roll out on nodes without a network.
 const MULTUS_MINUTES: u32 = 5;
 
-/// From the switch to a cluster that is well again, in nine of ten cases: multus, all hosts told, one boot of bare metal, operators.
+/// P90 from the switch to a healthy cluster: Multus, reboot requests, one bare-metal boot, operators.
 const OUTAGE_P90: Duration = Duration::from_secs(90 * 60);
 
 /// The gate before the plugin is switched.
 const SWITCH_GATE: &str = "switch-network";
 
 impl MigrationRun<'_> {
-    /// The point of no return: from here on only reboots bring the network back. Returns the boots that are to end.
+    /// The point of no return: from here only reboots restore the network. Returns the pre-reboot boot ids.
     pub(super) async fn switch(&mut self) -> WorkflowResult<Vec<Boot>> {
         let approval = self.ask_to_switch("the nodes stay prepared").await?;
         self.outage_window(|| async {
@@ -51,19 +51,19 @@ impl MigrationRun<'_> {
         ctx.status(format!("switching the network to {}", self.to));
         let switch = SwitchPlugin { from: self.from, to: self.to, cluster_network: self.input.cluster_network.clone() };
         let switched = ctx.run(switch).approved(approval).await;
-        // What was cancelled on its way may have arrived.
+        // A request cancelled in flight may still have been applied.
         if !matches!(switched, Err(WorkflowError::Activity { .. })) {
             self.outage = OutageState::Switched;
         }
         switched?;
         self.applied(self.to, Some(self.to), "switched").await?;
         ctx.run(AwaitMultus { minutes: MULTUS_MINUTES }).timeout(OPERATOR_LIMIT).await?;
-        // Only now: a node that rebooted before the switch was applied runs the old plugin.
+        // Read only now: a node that rebooted before the switch was applied runs the old plugin.
         let boots = ctx.run(ReadBoots {}).await?;
         self.request_reboots(boots).await
     }
 
-    /// Tells nodes to reboot, the control plane after the others, and returns all of them.
+    /// Requests reboots, control plane last, and returns all the nodes.
     pub(super) async fn request_reboots(&mut self, boots: Boots) -> WorkflowResult<Vec<Boot>> {
         self.ctx.status("telling nodes to reboot");
         match &self.input.reboot_by {
@@ -76,7 +76,7 @@ impl MigrationRun<'_> {
         Ok(reboots)
     }
 
-    /// Waits for a window that the whole outage fits, and checks again when it opens: days may have passed.
+    /// Waits for a window that fits the whole outage, and checks again when it opens: days may have passed.
     pub(super) async fn outage_window<F: Future<Output = WorkflowResult<()>>>(
         &self,
         check: impl Fn() -> F,

@@ -1,4 +1,4 @@
-//! What a migration waits for more than once: the operator, the pools, a cluster that is well.
+//! Shared migration waits: for the operator, the pools and cluster health.
 
 use std::time::Duration;
 
@@ -12,16 +12,16 @@ use super::MigrationRun;
 use crate::limits::{HEALTH_LIMIT, WAIT_RETRIES};
 use crate::retry_or_ask::retry_or_ask;
 
-/// A node takes 5 minutes in a cloud and 18 on bare metal; a drain that is blocked is called degraded after an hour.
+/// A node takes 5 minutes in a cloud and 18 on bare metal; a blocked drain turns degraded after an hour.
 const NODE_LIMIT: Duration = Duration::from_secs(45 * 60);
 
-/// Rendering, and the last node's way back.
+/// Covers rendering and the last node's recovery.
 const POOL_MARGIN: Duration = Duration::from_secs(3600);
 
-/// The operator applies a change of the network within a minute or two.
+/// The operator applies a network change within a minute or two.
 pub(super) const OPERATOR_LIMIT: Duration = Duration::from_secs(20 * 60);
 
-/// How long a pool of so many nodes may take.
+/// The rollout timeout for a pool of this size.
 pub(super) fn rollout_limit(nodes: u32) -> Duration {
     NODE_LIMIT * nodes.max(1) + POOL_MARGIN
 }
@@ -38,14 +38,14 @@ impl MigrationRun<'_> {
         retry_or_ask(self.ctx, &format!("operator-{name}"), step).await.map(drop)
     }
 
-    /// The pools that have nodes, each with the configuration that it has.
+    /// The non-empty pools and their current configurations.
     pub(super) async fn pools(&self) -> WorkflowResult<Vec<PoolState>> {
         let mut pools = self.ctx.run(ListPools {}).await?;
         pools.retain(|pool| pool.nodes > 0);
         Ok(pools)
     }
 
-    /// Waits for all pools at the same time, because they roll at the same time; each gets another target than the one it had.
+    /// Waits for all pools concurrently, since they roll out together. Each must get a new target.
     pub(super) async fn pools_rolled_out(&self, pools: &[PoolState], name: &str) -> WorkflowResult<()> {
         self.await_pools(pools, true, name).await
     }

@@ -1,4 +1,4 @@
-//! `ovn-central-add`: a node joins both databases, and everything that must know its address learns it.
+//! `ovn-central-add`: joins a node to both databases and adds its address wherever it is needed.
 
 use std::net::IpAddr;
 
@@ -12,12 +12,10 @@ use super::{CentralChanged, CentralTerms, DISK_LIMIT, MembershipChange, prefligh
 use crate::declaration::{Declaration, RoleScope};
 use crate::retry_or_ask::retry_or_ask;
 
-/// What is to be done.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OvnCentralAdd {
     /// The node that joins.
     pub node: NodeName,
-    /// What else was settled.
     #[serde(default, skip_serializing_if = "CentralTerms::is_default")]
     pub terms: CentralTerms,
 }
@@ -31,7 +29,7 @@ pub(crate) const OVN_CENTRAL_ADD: Declaration = Declaration {
     register: |declaration, registry| declaration.bind(registry, ovn_central_add),
 };
 
-/// Takes a member in.
+/// Adds a member.
 pub async fn ovn_central_add(ctx: WorkflowContext, input: OvnCentralAdd) -> WorkflowResult<CentralChanged> {
     let check = CheckCentral { remove: None, add: Some(input.node.clone()), add_first: false };
     let report = preflight(&ctx, &input.terms, check.clone()).await?;
@@ -54,14 +52,13 @@ async fn add(
     change.finish(report.central.node_ips.clone()).await
 }
 
-/// The address that a look found for a node that shall join.
+/// The joining node's address, as found by the check.
 pub(super) fn joining(found: Option<IpAddr>) -> WorkflowResult<IpAddr> {
     found.ok_or_else(|| WorkflowError::Failed("the node to add has no address".to_owned()))
 }
 
 impl MembershipChange<'_> {
-    /// Nothing of an earlier membership may lie on the disk of a node that joins; found before anything is changed. Tells whether there are
-    /// files that are to be moved once the window is open.
+    /// Checks the joining node's disk for stale database files, before any change. Returns whether there are files to move once the window opens.
     pub(super) async fn clear(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<bool> {
         self.ctx.status(format!("checking the disk of {node} for old databases"));
         self.reach_disks()?;
@@ -96,13 +93,13 @@ impl MembershipChange<'_> {
         if stale { self.move_directory_aside(node, address).await } else { Ok(()) }
     }
 
-    /// Into the Deployment, from where its pod joins both databases, then into the clients' addresses.
+    /// Adds the node to the Deployment, whose pod joins both databases, then to the clients' addresses.
     pub(super) async fn add_member(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<()> {
         self.ctx.status(format!("adding {node} to ovn-central"));
         let before = self.node_ips.clone();
         self.prepare_switch(&before).await?;
         self.label(node, true).await?;
-        // The new address comes last: a pod whose address is first and that finds no leader founds a cluster of its own.
+        // Append the new address: a pod whose address is first bootstraps its own cluster if it finds no leader.
         let members = before.iter().copied().chain([address]).collect();
         self.set_members(&format!("with-{node}"), members).await?;
         self.update_clients(&format!("with-{node}")).await

@@ -1,4 +1,4 @@
-//! The workloads that are told where the databases are, one after the other.
+//! Updates the database addresses of client workloads, one at a time.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -14,14 +14,14 @@ use super::MembershipChange;
 use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
 
-/// One node after the other, each within minutes; a thousand of them take a working day.
+/// Nodes update one at a time, within minutes each; a thousand take a working day.
 const CLIENT_LIMIT: Duration = Duration::from_secs(12 * 3600);
 
 /// One pod, on one node.
 const POD_LIMIT: Duration = Duration::from_secs(15 * 60);
 
 impl MembershipChange<'_> {
-    /// Tells every workload the members' addresses as they are now.
+    /// Sets the current member addresses on every client workload.
     pub(super) async fn update_clients(&mut self, name: &str) -> WorkflowResult<()> {
         for client in self.clients.clone() {
             self.ctx.status(format!("updating the database addresses of {}", client.name));
@@ -43,8 +43,7 @@ impl MembershipChange<'_> {
         if !client.on_delete && !rolled.held_up {
             return Ok(());
         }
-        // Older versions leave it to us, and a node that is dead stops newer ones: one node after the other, because a restart
-        // interrupts its node's traffic.
+        // Older versions don't restart their pods, and a dead node stalls newer ones. Go node by node, because a restart interrupts that node's traffic.
         let stale = ctx.run(ListStalePods { client: client.clone(), addresses }).await?;
         for pod in stale {
             let restart = RestartOvsPod { client: client.clone(), pod: pod.clone() };
@@ -55,7 +54,7 @@ impl MembershipChange<'_> {
     }
 }
 
-/// Lists the workloads that are told where the databases are; all of them must be told the same as ovn-central is.
+/// Lists the client workloads. All must have the same addresses as ovn-central.
 pub(super) async fn listed(
     ctx: &WorkflowContext,
     namespace: OvnNamespace,

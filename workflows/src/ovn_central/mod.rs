@@ -1,5 +1,4 @@
-//! The members of Kube-OVN's ovn-central: taken out, taken in, exchanged, one at a time, in both databases and in everything that
-//! knows their addresses. Source: Kube-OVN's "replace ovn-central node"; what is done otherwise, and why, is in docs/ovn-central.md.
+//! Removes, adds and replaces members of Kube-OVN's ovn-central, one at a time, in both databases and everywhere their addresses are configured. Source: Kube-OVN's "replace ovn-central node"; docs/ovn-central.md explains the deviations.
 
 mod add;
 mod clients;
@@ -72,39 +71,38 @@ const ROLLOUT_LIMIT: Duration = Duration::from_secs(20 * 60);
 /// A new member is sent the whole database first: hundreds of megabytes at most.
 const MEMBERS_LIMIT: Duration = Duration::from_secs(15 * 60);
 
-/// A database of half a gigabyte over a slow line.
+/// Half a gigabyte over a slow link.
 const BACKUP_LIMIT: Duration = Duration::from_secs(30 * 60);
 
-/// A look at a node's disk, or a new name on it: a pod is made for it, and its image may have to be pulled first.
+/// Inspecting or renaming on a node's disk needs a pod, whose image may have to be pulled.
 const DISK_LIMIT: Duration = Duration::from_secs(10 * 60);
 
-/// How long a member takes to leave or to join, in nine of ten cases; in a plan it is the sum of the steps.
+/// P90 for a member to leave or join. A plan uses the sum of its steps.
 const CHANGE_P90: Duration = Duration::from_secs(45 * 60);
 
-/// As long for each pod of ovs-ovn, where they are restarted one by one.
+/// P90 per ovs-ovn pod, if they are restarted one by one.
 const OVS_POD_P90: Duration = Duration::from_secs(60);
 
-/// Under which key the pods that reach disks are listed.
+/// The key that records the disk access pods.
 const HOST_PODS: &str = "host-pods";
 
-/// Under which key the unfinished change is listed as owed.
+/// The key that records an unfinished change as pending.
 pub(crate) const UNFINISHED_KEY: &str = "ovn-central-members";
 
-/// What was done.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CentralChanged {
     /// The members before, in the order of `NODE_IPS`.
     pub from: Vec<IpAddr>,
     /// The members now.
     pub to: Vec<IpAddr>,
-    /// What the last look showed, and where the copies of the databases are, one line each.
+    /// The final check's findings and the backup locations, one line each.
     pub evidence: Vec<String>,
-    /// What is left for the user to do.
+    /// Manual tasks for the user.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub follow_up: Vec<String>,
 }
 
-/// A change that is under way: what was found before it, and the members as they are by now.
+/// A change in progress: the initial findings and the current members.
 struct MembershipChange<'a> {
     ctx: &'a WorkflowContext,
     terms: &'a CentralTerms,
@@ -115,11 +113,11 @@ struct MembershipChange<'a> {
     node_ips: Vec<IpAddr>,
     clients: Vec<OvnClient>,
     evidence: Vec<String>,
-    /// Whether pods of ours may be out.
+    /// Whether our disk access pods may exist.
     reaches_disks: bool,
 }
 
-/// Looks at everything before anything is changed, and stops if it is not as the plan saw it.
+/// Runs all checks before any change, and stops on drift from the plan.
 async fn preflight(ctx: &WorkflowContext, terms: &CentralTerms, check: CheckCentral) -> WorkflowResult<CentralReport> {
     ctx.status("checking ovn-central before anything is changed");
     let report = ctx.run(check).await?;
@@ -167,8 +165,7 @@ impl<'a> MembershipChange<'a> {
         self.report.installation.as_ref().map(|found| found.directory.clone())
     }
 
-    /// The moment before the first write: inside a window that the whole change fits, with ovn-central as the plan saw it, and a copy of
-    /// both databases as they are then.
+    /// Prepares for the first write: waits for a window that fits the whole change, checks ovn-central against the plan, then backs up both databases.
     async fn ready(&mut self, check: CheckCentral, what: &str, nodes: u32) -> WorkflowResult<()> {
         if let Some(calendar) = &self.terms.windows {
             let ovs_pods = if self.clients.iter().any(|client| client.on_delete) { nodes } else { 0 };
@@ -176,7 +173,7 @@ impl<'a> MembershipChange<'a> {
             let needs = (CHANGE_P90 + OVS_POD_P90 * ovs_pods) * changes;
             loop {
                 let latest_start = in_window(self.ctx, calendar, UNFINISHED_KEY, what, needs).await?;
-                // Days may have passed since the plan's look.
+                // Days may have passed since planning.
                 preflight(self.ctx, self.terms, check.clone()).await?;
                 if latest_start.is_none_or(|latest| self.ctx.now() <= latest) {
                     break;
@@ -187,7 +184,7 @@ impl<'a> MembershipChange<'a> {
         self.record_unfinished()
     }
 
-    /// From the first write to the last, the databases, `NODE_IPS`, the labels and the clients do not say the same.
+    /// Between the first and last write, the databases, `NODE_IPS`, labels and clients are inconsistent.
     fn record_unfinished(&self) -> WorkflowResult<()> {
         let text = "the change of ovn-central's members is not finished: its databases, NODE_IPS, labels and clients may differ. To continue: \
                     windlass resume. By hand: see docs/ovn-central.md";
@@ -205,7 +202,7 @@ impl<'a> MembershipChange<'a> {
         Ok(())
     }
 
-    /// Waits until the members of both databases are these and agree.
+    /// Waits until the given databases agree on exactly these members.
     async fn await_members(&self, name: &str, databases: &[Database], members: &[IpAddr]) -> WorkflowResult<Vec<String>> {
         let mut evidence = Vec::new();
         for &(database, cluster) in self.clusters.iter().filter(|(database, _)| databases.contains(database)) {
@@ -217,7 +214,7 @@ impl<'a> MembershipChange<'a> {
         Ok(evidence)
     }
 
-    /// Sets replicas and `NODE_IPS`, and waits until every pod has them and both databases are whole again.
+    /// Sets replicas and `NODE_IPS`, and waits until every pod has them and both databases are healthy.
     async fn set_members(&mut self, name: &str, node_ips: Vec<IpAddr>) -> WorkflowResult<()> {
         let ctx = self.ctx;
         let set = SetCentralMembers {
@@ -236,7 +233,7 @@ impl<'a> MembershipChange<'a> {
         self.finish_placement(name, has_left).await
     }
 
-    /// Notes that pods of ours may be out, before the first of them is made.
+    /// Records that disk access pods may exist, before creating the first.
     fn reach_disks(&mut self) -> WorkflowResult<()> {
         if self.reaches_disks || !matches!(self.access, HostAccess::Pod { .. }) {
             return Ok(());
@@ -250,7 +247,7 @@ impl<'a> MembershipChange<'a> {
         self.ctx.hold(HOST_PODS, &text, &None::<String>)
     }
 
-    /// However it ended, cancelled too: no pod of ours stays out. A member that is half-way in or out stays owed.
+    /// Deletes our pods on any outcome, including cancellation. A partial membership change stays pending.
     async fn end(self, outcome: WorkflowResult<CentralChanged>) -> WorkflowResult<CentralChanged> {
         if self.reaches_disks {
             match retry_or_ask(self.ctx, HOST_PODS, |_| self.ctx.run(SweepHostPods { namespace: self.namespace() })).await {
@@ -261,7 +258,7 @@ impl<'a> MembershipChange<'a> {
         outcome
     }
 
-    /// The last look: both databases whole, with exactly these members.
+    /// The final check: both databases are healthy, with exactly these members.
     async fn finish(&mut self, from: Vec<IpAddr>) -> WorkflowResult<CentralChanged> {
         self.ctx.status("checking the result");
         let seen = self.await_members("at-the-end", &Database::BOTH, &self.node_ips).await?;
@@ -285,7 +282,7 @@ format!(
     }
 }
 
-/// What a person is asked before a member is taken out.
+/// The approval prompt for removing a member.
 fn question(leaving: &Leaving, members: usize) -> String {
     let each = leaving.servers.iter().map(|server| {
         let part = if server.leads { ", its leader" } else { "" };
@@ -310,7 +307,7 @@ fn question(leaving: &Leaving, members: usize) -> String {
     )
 }
 
-/// The gate before a member is taken out.
+/// The gate before a member is removed.
 fn kick_gate(node: &NodeName) -> String {
     format!("kick-{node}")
 }

@@ -1,4 +1,4 @@
-//! Keeps the nodes that are eligible for ovn-central, and for its monitor, the same as the members.
+//! Keeps the nodes eligible for ovn-central and its monitor in sync with the members.
 
 use std::net::IpAddr;
 

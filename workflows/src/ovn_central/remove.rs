@@ -1,4 +1,4 @@
-//! `ovn-central-remove`: a member leaves both databases, and everything that knows its address forgets it.
+//! `ovn-central-remove`: removes a member from both databases and everywhere its address is configured.
 
 use std::net::IpAddr;
 
@@ -15,12 +15,10 @@ use super::{CentralChanged, CentralTerms, DISK_LIMIT, MembershipChange, kick_gat
 use crate::declaration::{Declaration, RoleScope};
 use crate::retry_or_ask::retry_or_ask;
 
-/// What is to be done.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OvnCentralRemove {
-    /// The node that leaves; a member whose node is gone, by its address.
+    /// The leaving node, or the member's address if its node is gone.
     pub node: NodeName,
-    /// What else was settled.
     #[serde(default, skip_serializing_if = "CentralTerms::is_default")]
     pub terms: CentralTerms,
 }
@@ -34,7 +32,7 @@ pub(crate) const OVN_CENTRAL_REMOVE: Declaration = Declaration {
     register: |declaration, registry| declaration.bind(registry, ovn_central_remove),
 };
 
-/// Takes a member out.
+/// Removes a member.
 pub async fn ovn_central_remove(ctx: WorkflowContext, input: OvnCentralRemove) -> WorkflowResult<CentralChanged> {
     let check = CheckCentral { remove: Some(input.node), add: None, add_first: false };
     let report = preflight(&ctx, &input.terms, check.clone()).await?;
@@ -55,24 +53,24 @@ async fn remove(
     change.finish(report.central.node_ips.clone()).await
 }
 
-/// The member that a look found for a node that shall leave.
+/// The leaving node's member, as found by the check.
 pub(super) fn leaving(found: Option<&Leaving>) -> WorkflowResult<&Leaving> {
     found.ok_or_else(|| WorkflowError::Failed("the node to remove is not a member".to_owned()))
 }
 
 impl MembershipChange<'_> {
-    /// A person agrees before a member is taken out, with what is known of it.
+    /// Requests approval to remove a member, showing its known state.
     pub(super) async fn approve_removal(&self, leaving: &Leaving) -> WorkflowResult<()> {
         let gate = Gate::new(kick_gate(&leaving.node), question(leaving, self.node_ips.len()));
         self.ctx.gate(gate).await.map(drop)
     }
 
-    /// Out of both databases, then out of the Deployment, then out of the clients' addresses, then off its disk.
+    /// Removes a member from both databases, the Deployment, the clients' addresses and its disk, in that order.
     pub(super) async fn remove_member(&mut self, leaving: &Leaving) -> WorkflowResult<()> {
         let (node, address) = (&leaving.node, leaving.address);
         let before = self.node_ips.clone();
         let rest: Vec<IpAddr> = before.iter().copied().filter(|member| *member != address).collect();
-        // A member whose node is gone may have lost its place in NODE_IPS by hand.
+        // A member whose node is gone may have been removed from NODE_IPS manually.
         let voters: Vec<IpAddr> = rest.iter().copied().chain([address]).collect();
         self.prepare_switch(&rest).await?;
         for server in &leaving.servers {
@@ -89,28 +87,28 @@ impl MembershipChange<'_> {
                 placement: self.placement.clone(),
             };
             retry_or_ask(self.ctx, &format!("kick-{database}-{node}"), |_| self.ctx.run(kick.clone())).await?;
-            // The next database only once this one is sure: never two changes at a time.
+            // Confirm this database before the next: never two changes at a time.
             self.await_members(&format!("without-{node}"), &[database], &rest).await?;
         }
         self.ctx.status(format!("removing {node} from the deployment"));
         if !leaving.gone {
             self.label(node, false).await?;
         }
-        // Its pod goes first, by name: a ReplicaSet that is made smaller would choose one for itself, perhaps a healthy one.
+        // Delete its pod first, by name: a scaled-down ReplicaSet might pick a healthy one.
         let remove = RemoveCentralPod { node: node.clone(), address, namespace: self.namespace() };
         retry_or_ask(self.ctx, &format!("pod-{node}"), |_| self.ctx.run(remove.clone())).await?;
         self.set_members(&format!("without-{node}"), rest).await?;
         self.update_clients(&format!("without-{node}")).await?;
         if leaving.gone && matches!(self.access, HostAccess::Pod { .. }) {
             let directory = self.directory().unwrap_or_default();
-            // No pod reaches a machine that is no node; what joins is looked at before, whatever it was.
+            // Pods can't reach a machine that is not a node. Any joining node's disk is checked first anyway.
             self.evidence.push(format!("{address} is no longer a node: the files in {directory} on its disk were left there"));
             return Ok(());
         }
         self.move_directory_aside(node, address).await
     }
 
-    /// The files of a server that was taken out are of no use to the cluster, and in the way of the node's return.
+    /// A removed server's files are useless to the cluster and would block the node from rejoining.
     pub(super) async fn move_directory_aside(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<()> {
         self.ctx.status(format!("moving the databases on {node} aside"));
         self.reach_disks()?;

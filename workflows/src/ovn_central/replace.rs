@@ -10,17 +10,15 @@ use super::remove::leaving;
 use super::{CentralChanged, CentralTerms, MembershipChange, preflight};
 use crate::declaration::{Declaration, RoleScope};
 
-/// What is to be done.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OvnCentralReplace {
     /// The node that leaves.
     pub node: NodeName,
-    /// The node that joins; the one that leaves, with empty databases, if it is the same.
+    /// The joining node. If it is the leaving node, it rejoins with empty databases.
     pub with: NodeName,
-    /// Whether the new one joins before the old one leaves: not the vendor's order, and never below three members.
+    /// Whether the new member joins first. This departs from the vendor's order, and never drops below three members.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub add_first: bool,
-    /// What else was settled.
     #[serde(default, skip_serializing_if = "CentralTerms::is_default")]
     pub terms: CentralTerms,
 }
@@ -34,7 +32,7 @@ pub(crate) const OVN_CENTRAL_REPLACE: Declaration = Declaration {
     register: |declaration, registry| declaration.bind(registry, ovn_central_replace),
 };
 
-/// Exchanges a member.
+/// Replaces a member.
 pub async fn ovn_central_replace(ctx: WorkflowContext, input: OvnCentralReplace) -> WorkflowResult<CentralChanged> {
     if input.is_same() && input.add_first {
         return Err(WorkflowError::Failed(format!("{} can't join before it leaves; plan again without --add-first", input.node)));

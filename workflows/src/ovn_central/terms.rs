@@ -1,4 +1,4 @@
-//! What a person settles for a change of ovn-central's members, and what the plan pinned.
+//! User options for an ovn-central membership change, and the state pinned by the plan.
 
 use std::net::IpAddr;
 
@@ -9,32 +9,32 @@ use windlass_activities::ovn::{Database, Installation, list};
 use windlass_activities::windows::Calendar;
 use windlass_cluster::hosts::HostAccess;
 
-/// The terms of a change. Everything absent is as it was before the term existed, so that old runs replay.
+/// The options of a change. An absent option keeps the behavior from before it existed, so old runs replay.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct CentralTerms {
-    /// How the disks of nodes are reached; by a short-lived pod with ovn-central's image if absent.
+    /// How node disks are accessed. Defaults to a short-lived pod with ovn-central's image.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access: Option<HostAccess>,
-    /// Whether database files that lie on the joining node are moved aside; else they stop the run before anything is changed.
+    /// Whether to move aside database files on the joining node. Otherwise they stop the run before any change.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub move_stale: bool,
     /// When members may be changed; at any time if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub windows: Option<Calendar>,
-    /// What the plan saw and a person agreed to.
+    /// The state that was planned and approved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub planned: Option<Pins>,
 }
 
 impl CentralTerms {
-    /// Whether nothing was settled.
+    /// Whether no option is set.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }
 }
 
-/// What must be as the plan saw it; leaders and terms may change at any time and are not among it.
+/// State that must match the plan. Excludes leaders and Raft terms, which may change at any time.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Pins {
     /// The image of ovn-central.
@@ -43,9 +43,9 @@ pub struct Pins {
     pub node_ips: Vec<IpAddr>,
     /// Each database: its cluster's id and its voters, in order of their addresses.
     pub databases: Vec<(Database, Option<Uuid>, Vec<IpAddr>)>,
-    /// The servers that shall leave: the first digits of their ids.
+    /// Id prefixes of the leaving servers.
     pub leaving: Vec<String>,
-    /// The address that shall join.
+    /// The joining address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joining: Option<IpAddr>,
     /// Namespace, directory and selector.
@@ -54,7 +54,7 @@ pub struct Pins {
 }
 
 impl Pins {
-    /// What a look saw.
+    /// Pins the state in a report.
     pub fn of(report: &CentralReport) -> Self {
         let central = &report.central;
         let databases = central.databases.iter().map(|raft| {
@@ -72,7 +72,7 @@ impl Pins {
         }
     }
 
-    /// What is otherwise now, one line each.
+    /// The differences from `now`, one line each.
     pub fn moved(&self, now: &Self) -> Vec<String> {
         let mut lines = Vec::new();
         let mut differs = |what: &str, before: String, now: String| {

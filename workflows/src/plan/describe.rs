@@ -1,4 +1,4 @@
-//! From a draft of a run to the plan that people read and approve.
+//! Turns a run's draft into the plan that users read and approve.
 
 use windlass_activities::network::infer::Inferred;
 use windlass_activities::ovn::check::CentralReport;
@@ -18,7 +18,7 @@ use super::waits::{long_pause, wait_for_window};
 use super::{PlacedStep, Plan, PlannedStep};
 use crate::local::LocalUse;
 
-/// Puts a plan together. Pure.
+/// Builds a plan. Pure.
 pub fn plan(sources: &PlanSources<'_>) -> Plan {
     let preflight = sources.draft.preflight.as_ref();
     let mut blockers: Vec<String> = preflight.iter().flat_map(|report| report.blockers()).map(ToString::to_string).collect();
@@ -39,7 +39,7 @@ pub fn plan(sources: &PlanSources<'_>) -> Plan {
     warnings.extend(from_results::<ResolveTarget, _>(sources, |target: UpdateTarget| target.notes));
     warnings.extend(near_deadlines(sources));
     warnings.extend(long_pause(&sources.draft.dry_run.deeds));
-    // Without the members, or the step, that a look did not find there is no way on, which its blockers have said.
+    // The run can't continue if a check found no members or no step, but its blockers already report that.
     let is_reported = sources.draft.central.as_ref().is_some_and(|central| !central.blockers.is_empty())
         || sources.draft.adoption.as_ref().is_some_and(|adoption| !adoption.refusals.is_empty());
     if let Err(error) = sources.draft.dry_run.end.as_ref()
@@ -47,7 +47,7 @@ pub fn plan(sources: &PlanSources<'_>) -> Plan {
     {
         blockers.push(ending(error));
     }
-    // The preflight says the same of the longest step.
+    // The preflight reports the same for the longest step.
     if !preflight.iter().flat_map(|report| report.blockers()).any(|check| check.id == "window") {
         blockers.extend(never_fits(sources));
     }
@@ -71,7 +71,7 @@ pub fn plan(sources: &PlanSources<'_>) -> Plan {
     plan
 }
 
-/// How the times are known that count for this workflow: a change of members has its own, a migration of the network no update.
+/// The estimate sources relevant to this workflow. Membership changes have their own estimates; network migrations have no update.
 fn reckoned_from(sources: &PlanSources<'_>) -> Vec<String> {
     let counts = |line: &&String| sources.draft.migration.is_none() || !line.starts_with("control plane");
     let all = sources.estimates.source.iter().filter(counts).cloned();
@@ -82,7 +82,7 @@ fn ending(error: &WorkflowError) -> String {
     format!("the run would fail: {error}")
 }
 
-/// A step that no window can hold stops the plan, not the run on its second weekend.
+/// A step that fits no window blocks the plan, rather than the run on its second weekend.
 fn never_fits(sources: &PlanSources<'_>) -> Vec<String> {
     let refused = sources.draft.dry_run.deeds.iter().filter_map(|deed| match &deed.what {
         DryRunStep::Activity { asked, result: Err(error) } if is::<FindWindow>(asked) => Some(error.message.as_str()),
@@ -101,7 +101,7 @@ fn never_fits(sources: &PlanSources<'_>) -> Vec<String> {
     refused.map(|message| format!("{message}, {help}")).take(1).collect()
 }
 
-/// Deadlines that come nearer than they should before the run is expected to be over.
+/// Deadlines that get too close before the run's expected end.
 fn near_deadlines(sources: &PlanSources<'_>) -> Vec<String> {
     let Some(over) = sources.draft.dry_run.deeds.last().map(|deed| deed.ends) else { return Vec::new() };
     let mut lines = from_results::<ReadDeadlines, _>(sources, |deadlines: Vec<Deadline>| {
@@ -113,7 +113,7 @@ fn near_deadlines(sources: &PlanSources<'_>) -> Vec<String> {
     lines
 }
 
-/// What was resolved. An approval is for these words, and plan files have them: they stay as they are. People read those of the outline.
+/// The resolved values. Don't change the wording: approvals and plan files depend on it. Users read the outline instead.
 fn facts(sources: &PlanSources<'_>) -> Vec<String> {
     let mut facts = from_results::<ResolvePath, _>(sources, |path: UpdatePath| {
         let mut lines = vec![format!("from {} ({})", path.from.version, path.from.digest())];
@@ -121,7 +121,7 @@ fn facts(sources: &PlanSources<'_>) -> Vec<String> {
             Some(release) => format!("to {} ({})", release.version, release.digest()),
             None => format!("to {} (pinned right before its hop)", hop.minor),
         }));
-        // Where only pools are left, no edges were looked for.
+        // If only pools remain, no edges were looked up.
         lines.extend((!path.hops.is_empty()).then(|| format!("edges read from {}", path.source)));
         lines
     });
@@ -151,7 +151,7 @@ fn facts(sources: &PlanSources<'_>) -> Vec<String> {
     facts
 }
 
-/// How far a migration has come that is taken over, with all that this rests on.
+/// An adopted migration's progress, with the evidence.
 pub(super) fn of_adoption(adoption: &Inferred) -> Vec<String> {
     let seen = adoption.evidence.iter().map(|line| format!("seen: {line}"));
     seen.chain(adoption.done.iter().map(|line| format!("done, and not done again: {line}"))).collect()
@@ -161,7 +161,7 @@ fn of_pool(pool: &PoolState) -> String {
     format!("pool {}: {} nodes, {} at a time, at {}", pool.name, pool.nodes, pool.max_unavailable, pool.rolled_out)
 }
 
-/// The outage as a fact of the plan. The words are part of the digest.
+/// The outage as a plan fact. The wording is part of the digest.
 fn of_outage((p50, p90): (u64, u64)) -> String {
     // In tenths of an hour, rounded up.
     let hours = |seconds: u64| {
@@ -176,7 +176,7 @@ fn of_outage((p50, p90): (u64, u64)) -> String {
     )
 }
 
-/// ovn-central in words; who leads may change at any time, and is left to the warnings.
+/// Describes ovn-central. Leaders may change at any time, so they appear only in warnings.
 pub(super) fn of_central(report: &CentralReport) -> Vec<String> {
     let central = &report.central;
     let version = central.version.as_ref().map_or_else(|| "of no known version".to_owned(), ToString::to_string);
@@ -197,13 +197,13 @@ pub(super) fn of_central(report: &CentralReport) -> Vec<String> {
     lines
 }
 
-/// The keys of changes that are done, or owed.
+/// Keys of changes that must be completed, not reverted.
 const UNFINISHED_KEY: [&str; 3] =
     [crate::kuryr_to_ovn::UNFINISHED_KEY, crate::network_migration::UNFINISHED_KEY, crate::ovn_central::UNFINISHED_KEY];
 
 fn restores(sources: &PlanSources<'_>) -> Vec<String> {
     let held = sources.draft.dry_run.deeds.iter().filter_map(|deed| match &deed.what {
-        // A change that is not done is owed, not given back.
+        // An unfinished change stays pending; it is not reverted.
         DryRunStep::Hold { key, .. } if UNFINISHED_KEY.contains(&key.as_str()) => None,
         DryRunStep::Hold { text, .. } => Some(text.clone()),
         DryRunStep::Activity { .. } | DryRunStep::Gate { .. } | DryRunStep::Sleep | DryRunStep::GiveBack { .. } => None,
@@ -211,12 +211,12 @@ fn restores(sources: &PlanSources<'_>) -> Vec<String> {
     held.collect()
 }
 
-/// The steps that people read: what is written, what is waited for, what is checked. Short reads and sleeps are left out.
+/// The steps shown to users: writes, waits and checks. Omits short reads and sleeps.
 fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
     let mut steps = Vec::new();
     for (deed, spread) in sources.draft.dry_run.deeds.iter().zip(&sources.draft.spreads) {
         match &deed.what {
-            // That a deadline presses is a warning, not a point of the procedure.
+            // An approaching deadline is a warning, not a step.
             DryRunStep::Gate { gate, .. } if gate.starts_with("deadline-") => {}
             DryRunStep::Gate { gate, .. } => steps.push(PlannedStep {
                 summary: format!("gate {gate}"),
@@ -247,12 +247,12 @@ fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
     steps
 }
 
-/// What is not known yet is not shown as if it were.
+/// Values that are not known yet are not shown as known.
 fn requests(sources: &PlanSources<'_>, asked: &ActivityRequest) -> Vec<String> {
     if asked.summary.ends_with(UNKNOWN_UNTIL_HOP) { Vec::new() } else { sources.registry.requests(&asked.activity, &asked.input) }
 }
 
-/// The windows that the steps were foreseen to begin in.
+/// The windows that the steps are predicted to start in.
 fn placements(sources: &PlanSources<'_>) -> Vec<PlacedStep> {
     let mut placed = Vec::new();
     for deed in &sources.draft.dry_run.deeds {
@@ -260,7 +260,7 @@ fn placements(sources: &PlanSources<'_>) -> Vec<PlacedStep> {
             && is::<FindWindow>(asked)
             && let (Ok(find), Ok(placement)) = (asked.input.to::<FindWindow>(), output.to::<Placement>())
         {
-            // A step that waits for its window is looked at again when it opens; the last finding counts.
+            // A step that waits is placed again when its window opens; the last placement wins.
             placed.retain(|known: &PlacedStep| known.step != find.step);
             placed.push(PlacedStep { step: find.step, placement });
         }

@@ -1,4 +1,4 @@
-//! Plan files: a plan as it was shown, signed by who made it, good for a while, and carried out exactly.
+//! Plan files: a plan as shown, signed by its author, valid for a limited time, and executed exactly.
 
 use std::time::Duration;
 
@@ -11,25 +11,22 @@ use super::Plan;
 /// The format that this build writes and reads.
 const FORMAT: u32 = 1;
 
-/// A plan to be carried out as it is.
+/// A plan to execute unchanged.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PlanFile {
-    /// The format.
     windlass_plan: u32,
-    /// When it was made.
     made_at: Timestamp,
-    /// After this it is not carried out any more.
+    /// The plan cannot be executed after this.
     expires_at: Timestamp,
-    /// Who made it.
     made_by: String,
-    /// With which build.
+    /// The build that created it.
     build: String,
     /// The run's input, with everything pinned.
     pub input: Value,
-    /// What was shown.
+    /// The plan as shown.
     pub plan: Plan,
-    /// Who vouches for all of the above.
+    /// Covers all the fields above.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     signature: Option<Signature>,
 }
@@ -40,54 +37,49 @@ pub struct PlanFile {
 struct Signature {
     /// The public key.
     key: String,
-    /// The signature.
     value: String,
 }
 
-/// The format alone, which is looked at before anything else.
+/// Only the format version, which is checked first.
 #[derive(Deserialize)]
 struct AnyFormat {
     windlass_plan: u64,
 }
 
-/// Why a file is not a plan to be carried out; the words follow on the name of the file.
+/// Why a plan file is rejected. Messages are worded to follow the file name.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PlanFileError {
-    /// It is something else.
+    /// Not a plan file.
     #[error("is not a plan: {0}")]
     Foreign(String),
-    /// Another windlass wrote it.
+    /// Written by another windlass version.
     #[error("is a plan of format {0}, but this windlass supports format {FORMAT}")]
     OtherFormat(u64),
-    /// Nobody vouches for it.
     #[error("is not signed")]
     Unsigned,
-    /// The signature is under something else.
+    /// The signature does not match the contents.
     #[error("was changed after it was signed")]
     Changed,
-    /// Somebody vouches for it who is not trusted.
+    /// Signed by an untrusted key.
     #[error("is signed by {by} with a key that you do not trust yet")]
     Stranger {
-        /// Who, as they say.
+        /// The claimed author.
         by: String,
         /// The public key.
         key: String,
     },
-    /// What was signed does not agree with itself.
+    /// The signed contents are inconsistent.
     #[error("does not match its own digest, {0}")]
     OtherDigest(String),
-    /// It was good for a while only.
     #[error("was made at {made_at} and expired at {expires_at}")]
     Expired {
-        /// When it was made.
         made_at: Timestamp,
-        /// Since when it is not carried out any more.
         expires_at: Timestamp,
     },
 }
 
 impl PlanFile {
-    /// A plan that is good from `now` for `valid`.
+    /// A plan that expires `valid` after `now`.
     pub fn new(plan: Plan, input: &Json, made_by: String, now: Timestamp, valid: Duration) -> Self {
         Self {
             windlass_plan: FORMAT,
@@ -110,7 +102,7 @@ impl PlanFile {
         Ok(text)
     }
 
-    /// Reads the text of a file and refuses it unless somebody who is trusted signed exactly this, and it has not expired.
+    /// Parses a plan file. Rejects it unless it is unexpired and a trusted key signed exactly this content.
     pub fn read(text: &[u8], now: Timestamp, trusted: &[String]) -> Result<Self, PlanFileError> {
         match serde_json::from_slice::<AnyFormat>(text) {
             Ok(other) if other.windlass_plan != u64::from(FORMAT) => return Err(PlanFileError::OtherFormat(other.windlass_plan)),
@@ -127,7 +119,7 @@ impl PlanFile {
         Ok(file)
     }
 
-    /// The public key that it is signed with.
+    /// The signer's public key.
     pub fn signer(&self) -> Option<&str> {
         self.signature.as_ref().map(|signature| signature.key.as_str())
     }
@@ -144,7 +136,7 @@ impl PlanFile {
         Ok(())
     }
 
-    /// Everything but the signature, in one spelling: keys sorted, no spaces.
+    /// Everything but the signature, in canonical form: keys sorted, no spaces.
     fn signed_text(&self) -> Result<String, serde_json::Error> {
         let mut value = serde_json::to_value(self)?;
         if let Some(fields) = value.as_object_mut() {

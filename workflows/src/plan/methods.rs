@@ -1,4 +1,4 @@
-//! The two ways to migrate a network, offline and live, side by side in a plan.
+//! Compares offline and live network migration in a plan.
 
 use std::time::Duration;
 
@@ -13,24 +13,24 @@ use super::oracle::migration_of;
 use super::sources::{PlanSources, activities, outage};
 use crate::duration::format_duration;
 
-/// One way to migrate this cluster.
+/// One migration method for this cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct MigrationMethod {
     /// `offline` or `live`.
     pub name: &'static str,
-    /// Whether the plan is for this way.
+    /// Whether the plan uses this method.
     pub planned: bool,
-    /// Whether it is the better one here: live, unless something blocks only that.
+    /// Live is recommended, unless it has blockers that offline does not.
     pub recommended: bool,
-    /// How long pods have no network, in one of two cases.
+    /// The median pod network outage.
     pub outage_seconds: u64,
-    /// How long the migration takes, in one of two cases.
+    /// The median duration of the migration.
     pub p50_seconds: u64,
-    /// What blocks this way and not the other.
+    /// Blockers specific to this method.
     pub blockers: Vec<String>,
 }
 
-/// Compares the ways, given how long the planned one takes; empty where there is no choice.
+/// Compares the methods, given the planned one's duration; empty if there is no choice.
 pub(super) fn compare(sources: &PlanSources<'_>, planned_seconds: u64) -> Vec<MigrationMethod> {
     let (Some(report), Some(input)) = (&sources.draft.migration, migration_of(sources.input)) else { return Vec::new() };
     let Some(blockers) = report.ways.clone().filter(|_| !input.adopt) else { return Vec::new() };
@@ -82,7 +82,7 @@ pub(super) fn describe(ways: &[MigrationMethod]) -> Vec<(&'static str, String)> 
     lines
 }
 
-/// How often each node reboots in a migration; none for one that is taken over, whose nodes differ.
+/// Reboots per node; `None` for an adopted migration, where it varies by node.
 pub(super) fn reboots_per_node(sources: &PlanSources<'_>) -> Option<usize> {
     let pool = &sources.draft.migration.as_ref()?.pools.first()?.name;
     migration_of(sources.input).filter(|input| !input.adopt)?;
@@ -95,7 +95,7 @@ pub(super) fn reboots_per_node(sources: &PlanSources<'_>) -> Option<usize> {
     Some(at_once + rollouts + live)
 }
 
-/// All pools roll out, counted one after the other as in the steps of a plan.
+/// The rollout time of all pools, summed sequentially as in the plan's steps.
 fn rollout(estimates: &Estimates, pools: &[PoolState]) -> Spread {
     pools.iter().map(|pool| estimates.pool(pool.nodes, &pool.max_unavailable)).sum()
 }

@@ -23,19 +23,19 @@ pub use oracle::{Draft, DraftError, draft};
 pub use outline::{Canary, Outline, PlanSection, outline};
 pub use sources::PlanSources;
 
-/// The steps of a run in order, with what a person must know to approve it.
+/// A run's steps in order, with the information needed to approve it.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Plan {
     /// The workflow's registered name.
     pub workflow: String,
     /// The id of the cluster.
     pub cluster: String,
-    /// What was resolved, in words: versions, digests, pools.
+    /// Resolved values as text: versions, digests, pools.
     pub facts: Vec<String>,
     /// The nodes, by pool.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub nodes: BTreeMap<String, Vec<String>>,
-    /// What the run does, in order.
+    /// In execution order.
     pub steps: Vec<PlannedStep>,
     /// When disruptive steps may begin; at any time if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -43,64 +43,61 @@ pub struct Plan {
     /// The steps that wait for a window, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub placements: Vec<PlacedStep>,
-    /// What is changed for the time of the run and given back on every ending, with the way to do it by hand.
+    /// Temporary changes that are reverted on any outcome, with manual revert instructions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restores: Vec<String>,
-    /// What the run does on the machine that drives it. It follows from the input, so the digest covers it.
+    /// The run's actions on the local machine. Derived from the input, so the digest covers them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub local: Vec<String>,
-    /// What stops the run from being started; empty if nothing does.
+    /// Reasons the run cannot start, if any.
     pub blockers: Vec<String>,
-    /// What a person should know; it stops nothing.
+    /// Non-blocking warnings.
     pub warnings: Vec<String>,
-    /// Where the durations come from.
+    /// Sources of the duration estimates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reckoned_from: Vec<String>,
-    /// The digest of the run's input, which has the windows and whatever else was settled.
+    /// The digest of the run's input, including windows and other options.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub input_digest: String,
-    /// Names everything that was resolved: an approval is for this and for nothing else. Expected times are not part of it.
+    /// Identifies everything resolved; an approval applies only to this digest. Excludes time estimates.
     pub digest: String,
 }
 
 /// One step of a plan.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct PlannedStep {
-    /// What it does, imperative; the same words as in the history.
+    /// An imperative summary, identical to the one in the history.
     pub summary: String,
-    /// Its effect class.
     pub class: Effect,
-    /// The gate before it, if a person must approve.
+    /// The gate before it, if it needs approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gate: Option<String>,
     /// The exact requests that it makes, without the preconditions that are read right before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requests: Vec<String>,
-    /// How long it takes in one of two cases, in seconds.
+    /// Median duration.
     pub p50_seconds: u64,
-    /// How long it takes at most in nine of ten cases, in seconds.
+    /// 90th percentile duration.
     pub p90_seconds: u64,
-    /// When it begins if everything before it takes as long as in one of two cases.
+    /// The start time, assuming median durations for earlier steps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected_at: Option<Timestamp>,
 }
 
-/// A step that waits for its window, and where it fits if everything before it takes as long as in one of two cases.
+/// A step that waits for a window, and its placement assuming median durations for earlier steps.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PlacedStep {
-    /// The step.
     pub step: String,
-    /// Where it fits.
     pub placement: Placement,
 }
 
 impl Plan {
-    /// The digest of everything that was resolved: not of what is only expected, nor of what stops nothing.
+    /// The digest of everything resolved, excluding estimates and warnings.
     pub fn digest_of_content(&self) -> String {
         let steps: Vec<_> = self.steps.iter().map(|step| (&step.summary, step.class, &step.gate, &step.requests)).collect();
         let content =
             (&self.workflow, &self.cluster, &self.facts, &self.nodes, steps, &self.restores, &self.blockers, &self.input_digest);
-        // A plan is plain text and numbers, which JSON always holds.
+        // A plan is only text and numbers, so serializing can't fail.
         let text = serde_json::to_string(&content).unwrap_or_default();
         blake3::hash(text.as_bytes()).to_hex()[..16].to_owned()
     }
@@ -116,7 +113,7 @@ impl Plan {
         gates
     }
 
-    /// What is otherwise now than in this plan, one line each; empty if nothing is. `now` was made the same way.
+    /// The differences between this plan and `now`, one line each. `now` must be built the same way.
     pub fn drift(&self, now: &Self) -> Vec<String> {
         let mut lines = Vec::new();
         if self.cluster != now.cluster {
@@ -142,7 +139,7 @@ impl Plan {
 }
 
 impl PlannedStep {
-    /// Whether it is a point where a person decides, and nothing else.
+    /// Whether the step is only an approval gate.
     pub fn is_gate(&self) -> bool {
         self.gate.as_ref().is_some_and(|gate| self.summary == format!("gate {gate}"))
     }
@@ -152,7 +149,7 @@ impl PlannedStep {
     }
 }
 
-/// What is gone and what is new, as in a diff.
+/// Removed and added lines, as in a diff.
 fn changed(before: &[String], now: &[String]) -> Vec<String> {
     let (old, new): (BTreeSet<_>, BTreeSet<_>) = (before.iter().collect(), now.iter().collect());
     let gone = before.iter().filter(|line| !new.contains(line)).map(|line| format!("- {line}"));

@@ -1,4 +1,4 @@
-//! The plan of a run: its own workflow, led along what the cluster shows now and what its steps are taken to bring about.
+//! Dry runs for planning: drives the real workflow against current cluster state and the predicted results of its steps.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,31 +24,30 @@ use crate::catalogue;
 use crate::kuryr_to_ovn::KuryrMigration;
 use crate::network_migration::NetworkMigration;
 
-/// A run as it would go, with what was found out on the way.
+/// A dry run and its findings.
 pub struct Draft {
-    /// What it would do.
+    /// The predicted steps.
     pub dry_run: DryRun,
-    /// What the preflight found.
     pub preflight: Option<PreflightReport>,
-    /// What the look at ovn-central found.
+    /// The ovn-central check's findings.
     pub central: Option<CentralReport>,
-    /// What the look at the network found.
+    /// The network check's findings.
     pub migration: Option<MigrationReport>,
-    /// How far a migration had come that is taken over.
+    /// The progress of the migration being adopted.
     pub adoption: Option<Inferred>,
-    /// What Kuryr has in the cloud.
+    /// Kuryr's cloud resources.
     pub kuryr: Option<KuryrInventory>,
-    /// How long its steps take, by the place of their deed.
+    /// Estimated durations, by step index.
     pub spreads: Vec<Spread>,
 }
 
-/// Why there is no plan.
+/// Why planning failed.
 pub type DraftError = DryRunError<ActivityError>;
 
-/// Leads a workflow along what would happen; reads the cluster, changes nothing.
+/// Dry-runs a workflow. Reads the cluster but changes nothing.
 ///
 /// # Errors
-/// What a read of the cluster, or a rule of workflows, says against it.
+/// If a cluster read fails or a workflow rule is violated.
 pub async fn draft(
     cluster: &Arc<Cluster>,
     clock: &Arc<dyn Clock>,
@@ -120,7 +119,7 @@ impl Oracle for PlanOracle<'_> {
         if is::<AwaitControlPlane>(asked) {
             self.state.hops_done += 1;
         }
-        // A calendar that has run out is an answer that the workflow knows what to do with; the rest ends the plan.
+        // The workflow handles an exhausted calendar; any other error aborts planning.
         let result = match result {
             Err(error) if !is::<FindWindow>(asked) => return Err(error),
             result => result,
@@ -130,9 +129,9 @@ impl Oracle for PlanOracle<'_> {
 }
 
 impl PlanOracle<'_> {
-    /// Tries a read again for as long as an API server takes to restart.
+    /// Retries a read for as long as an API server restart takes.
     async fn read_with_retries(&self, asked: &ActivityRequest, now: Timestamp) -> Result<Json, ActivityError> {
-        // Each try begins at the same moment: what it took to be heard is no part of the run.
+        // Each attempt starts at the same time, so retries don't count toward the run.
         let clock = || Arc::new(ShiftedClock { base: self.clock.clone(), since: self.clock.now(), began: now });
         for attempt in 1..MAX_READ_ATTEMPTS {
             match self.registry.run_activity(&asked.activity, &asked.input, clock()).await {
@@ -147,11 +146,11 @@ impl PlanOracle<'_> {
         self.registry.run_activity(&asked.activity, &asked.input, clock()).await
     }
 
-    /// Keeps what later answers depend on, and answers as the cluster will be when the run comes there.
+    /// Saves data that later results depend on, and returns the result expected at that point in the run.
     fn learn(&mut self, asked: &ActivityRequest, card: &Card, mut output: Json) -> Result<Json, ActivityError> {
         if is::<Preflight>(asked) {
             self.preflight = Some(from_json(&output)?);
-            // A plan shows what comes after a blocker, too; it is the start that refuses.
+            // A plan also shows the steps after a blocker; only starting is refused.
             output = to_json(&PreflightReport { checks: Vec::new(), drains: Vec::new() })?;
         } else if is::<CheckCentral>(asked) {
             let report = self.central.insert(from_json(&output)?);
@@ -164,7 +163,7 @@ impl PlanOracle<'_> {
             self.adoption = Some(from_json(&output)?);
         } else if is::<CaptureKuryr>(asked) {
             let inventory = self.kuryr.insert(from_json(&output)?);
-            // Pods come and go every minute: what is there when its turn comes is shown at the gate, each with its id.
+            // Pods change constantly, so the gate lists the resources and ids that exist at that time.
             output = to_json(&KuryrInventory { cluster: inventory.cluster.clone(), ..KuryrInventory::default() })?;
         } else if is::<ChooseWaves>(asked) {
             self.waves = Some(from_json(&output)?);
@@ -173,7 +172,7 @@ impl PlanOracle<'_> {
             self.state.pools = rollouts(&self.estimates, &pools);
             output = to_json(&pools)?;
         } else if let Some(report) = &mut self.migration {
-            // Without a report the run itself says why it would end.
+            // Without a report, the run gives its own reason for ending.
             report.blockers.extend(card.take_blockers(&mut output).map_err(|e| unreadable(&e))?);
         }
         Ok(output)
@@ -193,13 +192,13 @@ fn unpredictable(asked: &ActivityRequest) -> ActivityError {
     ActivityError::permanent("unforeseeable", message)
 }
 
-/// How often a read is tried before the plan is given up: an API server that restarts is back within half a minute.
+/// Read attempts before planning fails. An API server restarts within 30 seconds.
 const MAX_READ_ATTEMPTS: u32 = 7;
 
-/// A server may ask for a delay, but nobody waits for a plan for long.
+/// Caps a server-requested retry delay, since a user is waiting for the plan.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(10);
 
-/// A clock that another one drives from a moment of its own: a look into a window of next week is made as if next week were now.
+/// A clock offset from another, so that a check in next week's window runs as if it were next week.
 struct ShiftedClock {
     base: Arc<dyn Clock>,
     since: Timestamp,
@@ -221,7 +220,7 @@ impl Clock for ShiftedClock {
     }
 }
 
-/// The pools as they are once the waves have theirs.
+/// The pools after the canary pools are created.
 fn with_waves(mut pools: Vec<PoolState>, waves: Option<&Waves>) -> Vec<PoolState> {
     for wave in waves.iter().flat_map(|waves| &waves.waves) {
         let count = u32::try_from(wave.nodes.len()).unwrap_or(u32::MAX);

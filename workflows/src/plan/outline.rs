@@ -1,6 +1,6 @@
-//! What a person reads of a plan first: where the cluster goes, how many nodes reboot, how many approvals it takes, and how long.
+//! A plan's summary: the target, node reboots, approvals and duration.
 //!
-//! It comes out of the same draft as the plan and is no part of what is approved, so its words may change.
+//! It comes from the same draft as the plan but is not covered by the approval, so its wording may change.
 
 use serde::Serialize;
 use windlass_activities::update::canary::{AwaitWaveHealthy, ChooseWaves, Wave, Waves};
@@ -18,7 +18,7 @@ use super::oracle::is;
 use super::sources::{PlanSources, activities, from_results, is_step, outage};
 use super::{Plan, PlannedStep};
 
-/// A plan in short.
+/// A plan's summary.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct Outline {
     /// The cluster's own name, if it has one: `harbour-k8l84`.
@@ -34,20 +34,20 @@ pub struct Outline {
     pub nodes_rebooted: usize,
     /// How many approvals it takes.
     pub approvals: usize,
-    /// How long the work takes in one of two cases, without the time between windows.
+    /// Median working time, excluding the time between windows.
     pub p50_seconds: u64,
-    /// How long it takes at most in nine of ten cases.
+    /// The 90th percentile of the same.
     pub p90_seconds: u64,
     /// When the run is expected to end.
     #[serde(skip)]
     pub ends: Option<Timestamp>,
-    /// The nodes that take an update first, by wave.
+    /// The nodes updated first, by wave.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub canaries: Vec<Canary>,
-    /// The ways to migrate the network, where there is a choice.
+    /// The network migration methods, if there is a choice.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ways: Vec<MigrationMethod>,
-    /// What else was resolved, each with a label.
+    /// Other resolved values, each with a label.
     #[serde(skip)]
     pub facts: Vec<(&'static str, String)>,
     /// The steps in groups; empty where one list reads better.
@@ -55,25 +55,22 @@ pub struct Outline {
     pub parts: Vec<PlanSection>,
 }
 
-/// Nodes that take an update before the others.
+/// Nodes updated before the others.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct Canary {
-    /// The wave.
     pub wave: String,
-    /// Its nodes.
     pub nodes: Vec<String>,
 }
 
-/// Steps that belong together.
+/// A group of related steps.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PlanSection {
-    /// What they do together.
     pub title: String,
-    /// The place of the first of them among the plan's steps.
+    /// The index of its first step in the plan.
     pub first_step: usize,
 }
 
-/// Sums up a plan that was made of these findings. Pure.
+/// Summarizes the plan made from these findings. Pure.
 pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
     let path = from_results::<ResolvePath, _>(sources, |path: UpdatePath| vec![path]).pop();
     let target = from_results::<ResolveTarget, _>(sources, |target: UpdateTarget| vec![target]).pop();
@@ -104,15 +101,14 @@ fn updated_to(asked: &ActivityRequest) -> Option<String> {
     Some(asked.input.to::<AwaitControlPlane>().ok()?.release.title())
 }
 
-/// The steps alone: waiting for a window is no work.
+/// Step time only, excluding waits for windows.
 fn work(sources: &PlanSources<'_>) -> (u64, u64) {
     let deeds = sources.draft.dry_run.deeds.iter().zip(&sources.draft.spreads);
     let steps = deeds.filter(|(deed, _)| matches!(&deed.what, DryRunStep::Activity { asked, .. } if is_step(asked)));
     steps.fold((0, 0), |(p50, p90), (_, spread)| (p50 + spread.p50_seconds, p90 + spread.p90_seconds))
 }
 
-/// Each release of the platform has its own operating system, so an update reboots the nodes of every pool that it waits for, and the
-/// control plane's; a migration of the network reboots all.
+/// Each release ships its own OS, so an update reboots the control plane and every pool it waits for. A network migration reboots all nodes.
 fn nodes_rebooted(sources: &PlanSources<'_>) -> usize {
     let of_pools = |pools: &[PoolState]| pools.iter().map(|pool| pool.nodes as usize).sum();
     if let Some(migration) = &sources.draft.migration {
@@ -176,7 +172,7 @@ fn of_pool(pool: &PoolState) -> String {
     }
 }
 
-/// An update goes hop by hop, then pool by pool: each ends with the wait for it.
+/// Groups an update by hop, then by pool. Each group ends with its wait.
 fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
     let asked = |step: &PlannedStep| {
         let same = |deed: &&TimedStep| matches!(&deed.what, DryRunStep::Activity { asked, .. } if asked.summary == step.summary);
@@ -210,7 +206,7 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
     parts
 }
 
-/// The part that a step is the last of.
+/// The group that this step ends.
 fn ended_by(asked: &ActivityRequest) -> Option<String> {
     if is::<AwaitControlPlane>(asked) {
         Some(format!("control plane to {}", updated_to(asked)?))

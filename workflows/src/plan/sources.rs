@@ -10,7 +10,7 @@ use windlass_engine::{Activity, Effect, Json, Registry};
 
 use super::oracle::{Draft, is};
 
-/// What a plan is made of.
+/// The inputs to a plan.
 pub struct PlanSources<'a> {
     /// The workflow's registered name.
     pub workflow: &'a str,
@@ -18,21 +18,21 @@ pub struct PlanSources<'a> {
     pub cluster: &'a str,
     /// The run's input.
     pub input: &'a Json,
-    /// The run as it would go.
+    /// The dry run.
     pub draft: &'a Draft,
     /// The cluster as the plan pins it.
     pub inventory: &'a Inventory,
-    /// How long steps take, and how that is known.
+    /// Step duration estimates and their sources.
     pub estimates: &'a Estimates,
     /// When steps may begin.
     pub calendar: Option<&'a Calendar>,
-    /// What else a person should know.
+    /// Additional notes for the user.
     pub notes: Vec<String>,
-    /// Knows the requests of each activity.
+    /// Provides each activity's requests.
     pub registry: &'a Registry,
 }
 
-/// What the foreseen results of an activity say, in order.
+/// Extracts values from an activity's predicted results, in order.
 pub(super) fn from_results<A: Activity, R>(sources: &PlanSources<'_>, extract: impl Fn(A::Output) -> Vec<R>) -> Vec<R> {
     let mut lines = Vec::new();
     for deed in &sources.draft.dry_run.deeds {
@@ -45,7 +45,7 @@ pub(super) fn from_results<A: Activity, R>(sources: &PlanSources<'_>, extract: i
     lines
 }
 
-/// How long pods are without a network: from the switch of the plugin until the cluster is well on the other one; P50 and P90 in seconds.
+/// P50 and P90 of the pod network outage, in seconds: from the plugin switch until the cluster is healthy.
 pub(super) fn outage(sources: &PlanSources<'_>) -> Option<(u64, u64)> {
     let deeds = &sources.draft.dry_run.deeds;
     let at = |name: &str| {

@@ -1,4 +1,4 @@
-//! What a plan says of waiting: for windows, and of pools that stay paused between two of them.
+//! Waits in a plan: for windows, and with pools paused between them.
 
 use std::time::Duration;
 
@@ -11,8 +11,7 @@ use crate::duration::format_duration;
 use crate::temporary_changes::paused_pool;
 use crate::window::reason_to_wait;
 
-/// The wait for a window as a step of the plan: there whenever the step is bound to windows, so that the same plan comes out when one is
-/// open.
+/// The plan step that waits for a window. Always present for a step bound to windows, so the plan is the same when one is open.
 pub(super) fn wait_for_window(now: Timestamp, asked: &ActivityRequest, output: &Json) -> Option<PlannedStep> {
     let (find, placement) = (asked.input.to::<FindWindow>().ok()?, output.to::<Placement>().ok()?);
     let wait = placement.begin_at.since(now).as_secs();
@@ -27,10 +26,10 @@ pub(super) fn wait_for_window(now: Timestamp, asked: &ActivityRequest, output: &
     })
 }
 
-/// Longer than this, people wonder why pools are paused.
+/// Pauses longer than this need an explanation.
 const LONG: Duration = Duration::from_secs(24 * 3600);
 
-/// That pools stay paused between windows, and why.
+/// A note that pools stay paused between windows, and why.
 pub(super) fn long_pause(deeds: &[TimedStep]) -> Option<String> {
     let paused = deeds.iter().find(|deed| matches!(&deed.what, DryRunStep::Hold { key, .. } if paused_pool(key).is_some()))?;
     let released = deeds.iter().rfind(|deed| matches!(&deed.what, DryRunStep::GiveBack { key } if paused_pool(key).is_some()))?;

@@ -1,4 +1,4 @@
-//! The watch over what ends while pools are paused: certificates, and the time that the vendor allows.
+//! Watches deadlines while pools are paused: certificate expiry and the vendor's pause limit.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,17 +9,17 @@ use windlass_engine::{Gate, RetryPolicy, Timestamp, WorkflowContext, WorkflowErr
 /// Deadlines are read again at least this often: certificates are renewed, and the cluster may have been replaced under us.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// The watching must not park the run that it watches over.
+/// The watch must never park its run.
 const UNLIMITED: RetryPolicy =
     RetryPolicy { initial: Duration::from_secs(60), factor: 2.0, longest: Duration::from_secs(6 * 3600), attempts: u32::MAX };
 
-/// Reads the deadlines now and then, and asks a person before one of them bites. Ends only when the run is cancelled.
+/// Reads the deadlines periodically, and opens a gate before one expires. Ends only when the run is cancelled.
 pub(super) async fn watch(ctx: &WorkflowContext, paused: &[PausedPool]) {
     let mut shown = BTreeSet::new();
     loop {
         let deadlines = match ctx.run(ReadDeadlines { paused: paused.to_vec() }).retry(UNLIMITED).await {
             Ok(deadlines) => deadlines,
-            // Whatever can't be read now is looked at again with the next look.
+            // Failed reads are retried in the next round.
             Err(WorkflowError::Activity { .. }) => Vec::new(),
             Err(_) => return,
         };
@@ -35,7 +35,7 @@ pub(super) async fn watch(ctx: &WorkflowContext, paused: &[PausedPool]) {
     }
 }
 
-/// A rejection is an answer too: the person has seen it. Only a cancellation is handed on.
+/// A rejection also shows that the user has seen it. Only a cancellation is propagated.
 async fn request_approval(ctx: &WorkflowContext, deadline: &Deadline, number: usize) -> Result<(), WorkflowError> {
     let question = format!(
         "Deadline ahead: {} at {} ({}).\n{}\nUnpause the pools before that. If no window comes in time, `windlass resume --now` starts the \

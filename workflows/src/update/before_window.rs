@@ -1,4 +1,4 @@
-//! Before the first window: people are asked in daylight, and nothing on the cluster changes until the window is open.
+//! Collects approvals in working hours, before the first window. Nothing on the cluster changes until it opens.
 
 use std::time::Duration;
 
@@ -10,11 +10,10 @@ use super::UpdateRun;
 use super::begin::{Disruptive, ready};
 use super::hop::{FirstHopApproval, confirm_acknowledgements, leaves_minor, needed, pin, title};
 
-/// What comes between the opening of the window and the request for the update: the channel's updates are read, pools are paused, and
-/// health is checked twice.
+/// Time from the window opening to the update request: reading the channel's updates, pausing pools, and two health checks.
 const PREPARATION: Duration = Duration::from_secs(15 * 60);
 
-/// Has people decide what the first hop needs of them, then waits for a window that it fits, and for the cluster's health.
+/// Collects the first hop's approvals, then waits for a long enough window and a healthy cluster.
 pub(super) async fn confirm(
     ctx: &WorkflowContext,
     update: &UpdateRun<'_>,
@@ -25,7 +24,7 @@ pub(super) async fn confirm(
     let release = pin(ctx, update, name, hop).await?;
     let hop = Hop { minor: hop.minor, release: Some(release.clone()) };
     if seen.asks_for(&release) {
-        // It is under way: there is no window left to wait for.
+        // Already in progress, so there is no window to wait for.
         return Ok(FirstHopApproval { hop, seen, credentials: None, acknowledged: Vec::new(), latest_start: None });
     }
     let credentials = match &update.terms.credentials {

@@ -1,4 +1,4 @@
-//! The moment before a disruptive step: inside a window that it fits, with the cluster well.
+//! Preconditions of a disruptive step: a long enough window and a healthy cluster.
 
 use std::time::Duration;
 
@@ -11,20 +11,19 @@ use crate::retry_or_ask::retry_or_ask;
 use crate::terms::Terms;
 use crate::window::in_window;
 
-/// A step that must not begin just anywhere.
+/// A step that may not start at just any time.
 pub(super) struct Disruptive<'a> {
-    /// Names it in gates: `hop-1`, `pool-worker`.
+    /// Its name in gates: `hop-1`, `pool-worker`.
     pub(super) name: &'a str,
-    /// Says what it is, to people: `update the control plane to 4.17`.
+    /// Its description: `update the control plane to 4.17`.
     pub(super) what: &'a str,
-    /// How long it takes at most in nine of ten cases.
+    /// Its P90 duration.
     pub(super) needs: Duration,
     /// Whether the cluster must accept a new minor release.
     pub(super) before_hop: bool,
 }
 
-/// Waits for the window and for the cluster's health; if the window is over before the cluster is healthy, for the next one. Gives the
-/// latest moment to start, none if the step is bound to no window.
+/// Waits for the window and a healthy cluster, moving to the next window if this one closes first. Returns the latest start time; `None` without a window.
 pub(super) async fn ready(ctx: &WorkflowContext, terms: &Terms, step: &Disruptive<'_>) -> WorkflowResult<Option<Timestamp>> {
     loop {
         let latest_start = match &terms.windows {
@@ -37,7 +36,7 @@ pub(super) async fn ready(ctx: &WorkflowContext, terms: &Terms, step: &Disruptiv
     }
 }
 
-/// The same for a step whose window was waited for already: only if too much of it has passed, the next one is waited for.
+/// The same for a step already in its window. Waits for the next one only if too little time is left.
 pub(super) async fn still_ready(
     ctx: &WorkflowContext,
     terms: &Terms,
@@ -47,7 +46,7 @@ pub(super) async fn still_ready(
     if healthy_by(ctx, terms, step, latest_start).await? { Ok(()) } else { ready(ctx, terms, step).await.map(drop) }
 }
 
-/// Waits until the cluster is healthy; tells whether that was in time.
+/// Waits until the cluster is healthy; returns whether that was in time.
 async fn healthy_by(
     ctx: &WorkflowContext,
     terms: &Terms,

@@ -1,4 +1,4 @@
-//! One hop: the control plane goes one minor release further, or to another release of the same one.
+//! One hop: updates the control plane to the next minor release, or within the current one.
 
 use std::time::Duration;
 
@@ -15,28 +15,27 @@ use crate::retry_or_ask::retry_or_ask;
 use crate::update::UpdateRun;
 use crate::update::begin::{Disruptive, ready, still_ready};
 
-/// Half of the measured control-plane updates take 81 minutes, nine in ten under 15 hours; past that a person looks anyway, and
-/// with the retries below that is when the run parks.
+/// Measured control plane updates: P50 81 minutes, P90 under 15 hours. Beyond that a person should check, and with retries that is when the run parks.
 const HOP_LIMIT: Duration = Duration::from_secs(4 * 3600);
 
 /// The operator reads the graph every few minutes and at once after a change of the channel.
 const OFFER_LIMIT: Duration = Duration::from_secs(1800);
 
-/// What was settled before the first change.
+/// The decisions made before the first change.
 pub(super) struct FirstHopApproval {
     /// The first hop, with its release pinned.
     pub(super) hop: Hop,
-    /// What the cluster was asked to run, read before anyone was asked anything.
+    /// The cluster's desired release, read before any gate opened.
     pub(super) seen: UpdateState,
-    /// The version that the credentials were prepared for, if the cluster has yet to be told.
+    /// The version that the credentials were prepared for, if not yet written to the cluster.
     pub(super) credentials: Option<String>,
     /// The acknowledgements that a person gave, to be written to the cluster.
     pub(super) acknowledged: Vec<admin_ack::AdminGate>,
-    /// The latest moment at which the hop can start; none if it is bound to no window.
+    /// The hop's latest start time; `None` without a window.
     pub(super) latest_start: Option<Timestamp>,
 }
 
-/// Takes the control plane along one hop. What was agreed before the first window is not asked again.
+/// Updates the control plane by one hop, reusing approvals from before the first window.
 pub(super) async fn hop(
     ctx: &WorkflowContext,
     update: &UpdateRun<'_>,
@@ -46,7 +45,7 @@ pub(super) async fn hop(
 ) -> WorkflowResult<Release> {
     ctx.status(format!("control plane to {}", hop.minor));
     let hop = agreed.as_ref().map_or(hop, |agreed| &agreed.hop);
-    // Read before anyone is asked anything: if the cluster is retargeted while a gate waits, that is noticed, not overruled.
+    // Read before any gate opens, so that a retarget during the wait is detected, not overwritten.
     let seen = match &agreed {
         Some(agreed) => agreed.seen.clone(),
         None => ctx.run(ReadUpdateState {}).await?,
@@ -65,13 +64,13 @@ pub(super) async fn hop(
         }
     })
     .await?;
-    // A release that a digest named has its version now.
+    // A release given by digest now has a known version.
     let release = updated.release;
     pause_for_layered(ctx, update, name, &release).await?;
     Ok(release)
 }
 
-/// Everything that must be so before a hop: its release offered, the vendor's questions answered, the cluster healthy.
+/// A hop's preconditions: the release is offered, the vendor's acknowledgements are confirmed, and the cluster is healthy.
 async fn prepare(
     ctx: &WorkflowContext,
     update: &UpdateRun<'_>,
@@ -132,17 +131,17 @@ pub(super) fn leaves_minor(update: &UpdateRun<'_>, release: &Release) -> bool {
     Minor::of(&release.version) != Minor::of(&update.from.version)
 }
 
-/// What a hop is to people.
+/// A hop's description.
 pub(super) fn title(release: &Release) -> String {
     format!("update the control plane to {}", release.title())
 }
 
-/// How long a hop takes at most in nine of ten cases.
+/// A hop's P90 duration.
 pub(super) fn needed(update: &UpdateRun<'_>) -> Duration {
     Duration::from_secs(update.terms.estimates().hop.p90_seconds)
 }
 
-/// Shows a person what the vendor wants confirmed before this hop; gives what the cluster is to be told.
+/// Has the user confirm the vendor's acknowledgements for this hop. Returns those to write to the cluster.
 pub(super) async fn confirm_acknowledgements(
     ctx: &WorkflowContext,
     name: &str,
@@ -162,7 +161,7 @@ pub(super) async fn confirm_acknowledgements(
     Ok(wanted.missing)
 }
 
-/// Products on top of the platform follow each hop before the next one begins.
+/// Layered products are updated after each hop, before the next starts.
 async fn pause_for_layered(ctx: &WorkflowContext, update: &UpdateRun<'_>, name: &str, release: &Release) -> WorkflowResult<()> {
     if update.terms.layered.is_empty() {
         return Ok(());

@@ -1,5 +1,4 @@
-//! The update that every update workflow is made of: hold the pools still, take the control plane along its hops, let the
-//! pools go one by one, prove it, and revert what was changed for the time of it.
+//! The core of every update workflow: pause the pools, update the control plane hop by hop, unpause the pools one by one, verify, and revert temporary changes.
 
 mod alarm;
 mod before_window;
@@ -67,33 +66,31 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
     Activities::Optional(Purpose::Disconnected, cards![CheckDisconnected]),
 ];
 
-/// Where an update goes, and on which terms.
+/// An update's target and terms.
 pub(crate) struct UpdateRun<'a> {
-    /// The channel to change to, if it is to be another one.
+    /// The channel to switch to, if any.
     pub(crate) new_channel: Option<&'a Channel>,
     /// The channel that offers the releases; none for a cluster without an update service.
     pub(crate) channel: Option<&'a Channel>,
-    /// The release before.
+    /// The starting release.
     pub(crate) from: &'a Release,
-    /// The releases to go through; none if only pools are left of an update that was stopped.
+    /// The releases to go through; empty if a stopped update has only pools left.
     pub(crate) hops: &'a [Hop],
-    /// What a person settled.
     pub(crate) terms: &'a Terms,
     /// The command that continues the update if this run ends early.
     pub(crate) continue_command: String,
 }
 
-/// What was done.
 pub(crate) struct UpdateOutcome {
     /// The releases gone through, in order.
     pub(crate) through: Vec<Release>,
-    /// The pools that were held and let go, in order.
+    /// The pools that were paused and released, in order.
     pub(crate) pools: Vec<PoolName>,
-    /// What the last look at the cluster showed.
+    /// Evidence from the final verification.
     pub(crate) evidence: Vec<String>,
 }
 
-/// Carries an update out. Completed, failed or cancelled: what was changed for the time of it is reverted.
+/// Runs an update. Temporary changes are reverted whether it completes, fails or is cancelled.
 pub(crate) async fn execute(ctx: &WorkflowContext, update: &UpdateRun<'_>) -> WorkflowResult<UpdateOutcome> {
     let mut changes = TemporaryChanges::continued_by(&update.continue_command, update.terms.windows.is_some());
     let done = if update.hops.is_empty() {
@@ -130,7 +127,7 @@ async fn full_update(
     with_deadline_alarm(ctx, update, &pools, hops_and_pools(ctx, update, (&pools, &waves), changes, agreed)).await
 }
 
-/// What is left of an update that was stopped with the control plane at its target: the pools that are still paused.
+/// Finishes the still-paused pools of an update that stopped with the control plane at its target.
 async fn finish_paused_pools(
     ctx: &WorkflowContext,
     update: &UpdateRun<'_>,
@@ -142,7 +139,7 @@ async fn finish_paused_pools(
     with_deadline_alarm(ctx, update, &pools, rest_of_pools(ctx, update, (&pools, &waves), changes)).await
 }
 
-/// Does the work while the deadlines of paused pools are watched, if they are to be.
+/// Runs the work while watching the deadlines of paused pools, if enabled.
 async fn with_deadline_alarm(
     ctx: &WorkflowContext,
     update: &UpdateRun<'_>,
@@ -158,7 +155,7 @@ async fn with_deadline_alarm(
     let mut work = Box::pin(work);
     match ctx.race(&mut work, alarm::watch(ctx, &paused)).await {
         Either::First(done) => done,
-        // The watching ends by itself only when the run is cancelled, which the work must hear for itself.
+        // The watch only ends on cancellation, which the work must receive itself.
         Either::Second(()) => work.await,
     }
 }
@@ -189,11 +186,11 @@ async fn rest_of_pools(
     (pools, waves): (&[PoolState], &[Wave]),
     changes: &mut TemporaryChanges,
 ) -> WorkflowResult<UpdateOutcome> {
-    // A wave that had failed is watched once more before the others follow it.
+    // A previously failed wave is observed again before the others follow.
     for wave in waves.iter().filter(|wave| pools.iter().all(|pool| pool.name != wave.pool)) {
         verify_wave(ctx, update, waves, &wave.pool).await?;
     }
-    // Nothing is changed before the first pool may go: its gate, its window and the cluster's health come first.
+    // Change nothing until the first pool has its approval, its window and a healthy cluster.
     let mut approval: Option<Approval> = None;
     if let Some(first) = pools.first() {
         approval = Some(rollout::ready_to_release(ctx, update.terms, first).await?);
@@ -213,7 +210,7 @@ async fn rest_of_pools(
     Ok(UpdateOutcome { through: Vec::new(), pools: without_waves(pools, waves), evidence })
 }
 
-/// Watches the canary wave that a pool was made for, if it was.
+/// Observes the pool's canary wave, if it has one.
 async fn verify_wave(ctx: &WorkflowContext, update: &UpdateRun<'_>, waves: &[Wave], pool: &PoolName) -> WorkflowResult<()> {
     match (&update.terms.canary, waves.iter().find(|wave| wave.pool == *pool)) {
         (Some(spec), Some(wave)) => crate::canary::verify(ctx, wave, spec).await,
@@ -221,12 +218,12 @@ async fn verify_wave(ctx: &WorkflowContext, update: &UpdateRun<'_>, waves: &[Wav
     }
 }
 
-/// The pools that were there before, and are after.
+/// The permanent pools, without those created for canary waves.
 fn without_waves(pools: &[PoolState], waves: &[Wave]) -> Vec<PoolName> {
     pools.iter().map(|pool| pool.name.clone()).filter(|name| waves.iter().all(|wave| wave.pool != *name)).collect()
 }
 
-/// Lets the health checks go on, and proves that all of the cluster is at the release.
+/// Resumes the health checks, and verifies that the whole cluster is at the release.
 async fn verify(ctx: &WorkflowContext, release: &Release, changes: &mut TemporaryChanges) -> WorkflowResult<Vec<String>> {
     changes.resume_health_checks(ctx).await?;
     let last = FinalVerification { release: release.clone() };
@@ -234,7 +231,7 @@ async fn verify(ctx: &WorkflowContext, release: &Release, changes: &mut Temporar
     Ok(retry_or_ask(ctx, "final-verification", verify).await?.evidence)
 }
 
-/// How a hop is called in gates.
+/// A hop's name in gates.
 fn hop_name(number: usize) -> String {
     format!("hop-{number}")
 }

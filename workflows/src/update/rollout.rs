@@ -1,4 +1,4 @@
-//! Letting a pool go: once a person agrees, in a window that it fits, and waited for until all of its nodes are back.
+//! Rolls out a pool: gets approval, waits for a long enough window, unpauses it, and waits for all its nodes.
 
 use std::time::Duration;
 
@@ -14,13 +14,13 @@ use crate::temporary_changes::TemporaryChanges;
 use crate::terms::Terms;
 use crate::update::begin::{Disruptive, ready};
 
-/// A node takes 5 minutes in a cloud and 18 on bare metal; a drain that is blocked is called degraded after an hour.
+/// A node takes 5 minutes in a cloud and 18 on bare metal; a blocked drain is marked degraded after an hour.
 const NODE_LIMIT: Duration = Duration::from_secs(45 * 60);
 
-/// Rendering, and the last node's way back.
+/// Time for rendering, and for the last node to return.
 const POOL_MARGIN: Duration = Duration::from_secs(3600);
 
-/// Lets one pool go and waits until all of its nodes are back.
+/// Unpauses one pool and waits until all its nodes are back.
 pub(super) async fn release(
     ctx: &WorkflowContext,
     terms: &Terms,
@@ -31,7 +31,7 @@ pub(super) async fn release(
     unpause(ctx, pool, &pool.target, &approval, changes).await
 }
 
-/// Asks a person, waits for a window that the pool fits, and for the cluster's health.
+/// Waits for approval, a long enough window and a healthy cluster.
 pub(super) async fn ready_to_release(ctx: &WorkflowContext, terms: &Terms, pool: &PoolState) -> WorkflowResult<Approval> {
     ctx.status(format!("pool {}", pool.name));
     let spread = terms.estimates().pool(pool.nodes, &pool.max_unavailable);
@@ -42,7 +42,7 @@ pub(super) async fn ready_to_release(ctx: &WorkflowContext, terms: &Terms, pool:
         before_hop: false,
     };
     let about = Duration::from_secs(spread.p50_seconds);
-    // With windows a person decides first, in daylight; the window and the cluster's health come last, right before the act.
+    // With windows, approval comes first, in working hours. The window and the health check come right before the change.
     if terms.windows.is_some() {
         let approval = request_approval(ctx, pool, about, " in the next maintenance window that is long enough").await?;
         ready(ctx, terms, &step).await?;
@@ -53,7 +53,7 @@ pub(super) async fn ready_to_release(ctx: &WorkflowContext, terms: &Terms, pool:
     }
 }
 
-/// Unpauses a pool, and waits until its nodes have another configuration than the one that they had.
+/// Unpauses a pool, and waits until its nodes have a new configuration.
 pub(super) async fn unpause(
     ctx: &WorkflowContext,
     pool: &PoolState,
@@ -70,7 +70,7 @@ pub(super) async fn unpause(
         .map(drop)
 }
 
-/// A paused pool is forgotten easily and gets no updates; letting it go reboots every node. So a person is asked each time.
+/// A paused pool is easily forgotten and gets no updates, but unpausing reboots every node. So each needs approval.
 async fn request_approval(ctx: &WorkflowContext, pool: &PoolState, about: Duration, when: &str) -> WorkflowResult<Approval> {
     let PoolState { name, nodes, max_unavailable, .. } = pool;
     let its_nodes = if *nodes == 1 {
@@ -95,7 +95,7 @@ async fn request_approval(ctx: &WorkflowContext, pool: &PoolState, about: Durati
     ctx.gate(Gate::new(release_gate(name), question)).await
 }
 
-/// The gate before a pool is let go.
+/// The gate before a pool is unpaused.
 fn release_gate(pool: &PoolName) -> String {
     format!("release-pool-{pool}")
 }

@@ -1,7 +1,6 @@
-//! What somebody who waits should know though it is not what is waited for: told beside a condition, never part of it.
+//! Diagnostics reported alongside a wait. They never affect its condition.
 //!
-//! Some of it can only be seen by comparing pictures: a second reboot, a target that moves, an update that stands still. What is
-//! remembered lasts as long as the attempt; a new one begins to compare anew.
+//! Some require comparing snapshots: a second reboot, a changed target, a stalled update. That state lasts for one attempt.
 
 mod nodes;
 mod pools;
@@ -14,7 +13,7 @@ use nodes::NodeDiagnostics;
 use pools::PoolDiagnostics;
 use progress::UpdateProgress;
 
-/// What is remembered from one picture to the next.
+/// State carried between snapshots.
 #[derive(Debug, Default)]
 pub struct Diagnostics {
     nodes: NodeDiagnostics,
@@ -23,20 +22,19 @@ pub struct Diagnostics {
 }
 
 impl Diagnostics {
-    /// Compares a picture with what was seen before, and says what is worth knowing.
+    /// Compares a snapshot with earlier ones and returns notable findings.
     pub fn look(&mut self, snapshot: &Snapshot) -> Vec<Reason> {
         let mut found = self.nodes.look(snapshot);
         found.extend(self.pools.look(snapshot));
         found.extend(self.progress.look(snapshot));
         let operators = snapshot.operators.values().flat_map(|operator| operator_troubles(operator, snapshot.now));
-        // An operator that takes its time is no news.
+        // Normal operator progress is not worth reporting.
         found.extend(operators.filter(|trouble| trouble.concern != Concern::Waiting));
         found
     }
 }
 
-/// What is told of a wait: the reasons of its condition and the asides. Of a node only the gravest is told, and of a drain that
-/// fails only the node, not the pool and the operator that are degraded for it.
+/// Merges a condition's reasons with the diagnostics. Keeps only the most severe per node. For a failed drain, reports the node but not the pool and operator it degrades.
 pub fn merged(reasons: &[Reason], diagnostics: Vec<Reason>) -> Vec<Reason> {
     let outdone = |reason: &&Reason| {
         let graver = |other: &Reason| other.subject == reason.subject && other.concern < reason.concern;
@@ -56,7 +54,7 @@ pub fn merged(reasons: &[Reason], diagnostics: Vec<Reason>) -> Vec<Reason> {
     told
 }
 
-/// Whether all that is said is which nodes failed to drain, in the daemon's words, which name no cause.
+/// Whether the reason only repeats the daemon's list of failed drains, which gives no cause.
 fn repeats_drains(reason: &Reason) -> bool {
     let count = |text: &str| reason.what.matches(text).count();
     let drains = count("failed to drain node");

@@ -11,27 +11,27 @@ use windlass_engine::Timestamp;
 use crate::condition::nodes::{configuring, not_ready, subject};
 use crate::condition::{Concern, Reason};
 
-/// How many boots as long as those seen a node may take.
+/// The boot timeout, as a multiple of the slowest observed boot.
 const WAIT_LIMIT: u32 = 3;
-/// A node that takes less is never called lost, whatever was seen of others: a check of disks or firmware takes so long.
+/// Minimum time before a node counts as lost: disk or firmware checks can take this long.
 const SHORTEST: Duration = Duration::from_secs(10 * 60);
-/// A node that takes longer is called lost, whatever was seen of others.
+/// Maximum time before a node counts as lost, regardless of observed boots.
 const LONGEST: Duration = Duration::from_secs(60 * 60);
-/// Until a boot was seen: a node of bare metal is back within 18 minutes.
+/// Used until a boot is observed: a bare-metal node returns within 18 minutes.
 const UNKNOWN: Duration = Duration::from_secs(20 * 60);
 
-/// For how long a node that left is told of: by then it is replaced, or was meant to go.
+/// How long a removed node is reported. By then it was replaced or removed on purpose.
 const REMEMBERED: Duration = Duration::from_secs(30 * 60);
 
-/// What is remembered of nodes.
+/// Node state carried between snapshots.
 #[derive(Debug, Default)]
 pub(super) struct NodeDiagnostics {
     known: BTreeMap<String, NodeHistory>,
-    /// The nodes of the last picture.
+    /// The nodes of the previous snapshot.
     seen: Objects<Node>,
-    /// Those that were rebooted more than once.
+    /// Nodes that rebooted more than once.
     often: BTreeSet<String>,
-    /// The longest boot that was seen from beginning to end.
+    /// The longest boot observed from start to finish.
     slowest_boot: Option<Duration>,
 }
 
@@ -47,7 +47,7 @@ struct NodeHistory {
 
 impl NodeDiagnostics {
     pub(super) fn look(&mut self, snapshot: &Snapshot) -> Vec<Reason> {
-        // The first lists may not be whole; a cluster without nodes is not one.
+        // The initial lists may be incomplete; a real cluster has nodes.
         if snapshot.nodes.is_empty() {
             return Vec::new();
         }
@@ -64,7 +64,7 @@ impl NodeDiagnostics {
         found
     }
 
-    /// Takes in the nodes that are not as they were in the last picture, and those that left since.
+    /// Records nodes that changed or disappeared since the previous snapshot.
     fn compare(&mut self, snapshot: &Snapshot) {
         if Arc::ptr_eq(&self.seen, &snapshot.nodes) {
             return;
@@ -120,7 +120,7 @@ impl NodeDiagnostics {
 }
 
 impl NodeHistory {
-    /// Takes in a picture of the node; returns how long a boot took that ended with it.
+    /// Records the node's state; returns the boot duration if a boot just finished.
     fn note(&mut self, node: &Node, now: Timestamp) -> Option<Duration> {
         let boot_id = &node.status.node_info.boot_id;
         let booted = !boot_id.is_empty() && !self.boot_id.is_empty() && *boot_id != self.boot_id;
@@ -136,7 +136,7 @@ impl NodeHistory {
         }
         let ready = node.condition("Ready");
         if ready.is_some_and(|ready| ready.status == Status::True) {
-            // A kubelet that fell silent for a moment is no boot to measure others by.
+            // A brief kubelet outage must not count as a boot time.
             return self.away_since.take().filter(|_| booted).map(|since| now.since(since));
         }
         let since = ready.and_then(windlass_cluster::views::Condition::since).unwrap_or(now);
@@ -152,7 +152,7 @@ fn odd_boots(node: &Node, memory: &NodeHistory) -> Option<Reason> {
     })
 }
 
-/// Cordoned though the operator neither drains it nor is about to let it go.
+/// Cordoned although the operator is neither draining it nor about to uncordon it.
 fn cordoned(node: &Node) -> Option<Reason> {
     let foreign = node.spec.unschedulable && !node.is_drained_by_operator() && !node.has_pending_drain_request();
     let what = "is cordoned, and not by the update: it counts as unavailable and may hold up others";
@@ -184,7 +184,7 @@ mod tests {
 
     type Picture<'a> = (i64, &'a dyn Fn(&mut Snapshot));
 
-    /// Shows the memory one picture after the other; returns what is told of the last.
+    /// Feeds in the snapshots in order; returns the findings for the last.
     fn told(snapshots: &[Picture<'_>]) -> Vec<String> {
         let (mut nodes, mut last) = (NodeDiagnostics::default(), Vec::new());
         let mut snapshot = healthy();
@@ -207,7 +207,7 @@ mod tests {
                     replace it by hand (since 2026-03-01 12:00:00Z)";
         assert_eq!(told(&[(0, &away), (19, &|_| {})]), [""; 0]);
         assert_eq!(told(&[(0, &away), (20, &|_| {})]), [lost]);
-        // Another node boots in five minutes: three times that is enough to wait.
+        // Another node boots in five minutes, so the timeout is three times that.
         let begins = on("worker-1", ready(0, Status::False));
         let back = on("worker-1", |node| {
             ready(5, Status::True)(node);

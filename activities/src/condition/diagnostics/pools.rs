@@ -1,4 +1,4 @@
-//! Pools that are degraded, or whose target moves while they roll.
+//! Pools that are degraded, or whose target changes mid-rollout.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +7,13 @@ use windlass_cluster::views::{MachineConfigPool, View as _};
 
 use crate::condition::{Concern, Reason, pool_troubles};
 
-/// What is remembered of pools: every target that each was seen to have, in order.
+/// Every observed target of each pool, in order.
 #[derive(Debug, Default)]
 pub(super) struct PoolDiagnostics {
     targets: BTreeMap<String, Vec<PoolTarget>>,
 }
 
-/// A rendered configuration, and what it was rendered from.
+/// A rendered config and its sources.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct PoolTarget {
     name: String,
@@ -44,7 +44,7 @@ impl PoolDiagnostics {
     }
 }
 
-/// An update moves the target once; every other time somebody changed a configuration.
+/// An update changes the target once; any further change is an external config change.
 fn moved(pool: &str, targets: &[PoolTarget]) -> Option<Reason> {
     let [_, .., before, last] = targets else { return None };
     if targets.len() < 3 {

@@ -1,4 +1,4 @@
-//! An update that stands still.
+//! Detects a stalled update.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use windlass_engine::Timestamp;
 
 use crate::condition::{Concern, Reason};
 
-/// The cluster-version operator gives one task forty minutes before it calls the update failing; some tasks it never does.
+/// The cluster-version operator reports failure after 40 minutes on one task, and for some tasks never.
 const STANDSTILL: Duration = Duration::from_secs(40 * 60);
 
-/// What is remembered of the update's progress: all that moves while it goes on, and since when it is so.
+/// A fingerprint of the update's progress, and when it last changed.
 #[derive(Debug, Default)]
 pub(super) struct UpdateProgress {
     last: Option<(String, Timestamp)>,
@@ -36,7 +36,7 @@ impl UpdateProgress {
     }
 }
 
-/// The message alone may stand for an hour while the control-plane nodes reboot one after the other.
+/// The message alone can stay the same for an hour while control-plane nodes reboot in turn.
 fn fingerprint(version: &ClusterVersion, snapshot: &Snapshot) -> String {
     let told = version.condition("Progressing").map(|condition| condition.message.as_str()).unwrap_or_default();
     let mut parts = vec![version.status.desired.image.clone(), told.to_owned()];

@@ -14,7 +14,7 @@ fn node(name: &str, cores: &str) -> Node {
     node
 }
 
-/// A pod of a replica set that asks for a core, on worker-0 unless the patch says otherwise.
+/// A ReplicaSet pod requesting one core, on worker-0 unless `patch` overrides it.
 fn pod(name: &str, patch: &Value) -> Pod {
     let mut object = json!({
         "metadata": {"name": name, "namespace": "shop", "labels": {"app": "cart"},
@@ -39,7 +39,7 @@ fn facts(pods: Vec<Pod>, budgets: Vec<Budget>) -> Facts {
     Facts { now: at(0), nodes: vec![node("worker-1", "4"), node("worker-0", "4")], pods, budgets, ..Facts::default() }
 }
 
-/// What is said of worker-0.
+/// Checks the prediction for worker-0.
 fn check(facts: &Facts, expect: &[&str]) -> PredictedDrain {
     let drains = predict(facts);
     assert_eq!(drains.iter().map(|drain| drain.node.as_str()).collect::<Vec<_>>(), ["worker-0", "worker-1"]);
@@ -130,7 +130,7 @@ fn room_is_reckoned_on_the_other_nodes() {
     let mut tainted = facts(vec![cart("cart-1", json!({}))], vec![]);
     tainted.nodes[0].spec.taints = serde_json::from_value(json!([{"key": "gpu", "effect": "NoSchedule"}])).unwrap();
     check(&tainted, &["shop/cart-1 can run only on this node: it is down until the node is back"]);
-    // With a budget that lets one go, the last of two without a place is never let go.
+    // A PDB that allows one disruption never releases the second of two unschedulable pods.
     let here = |name: &str| cart(name, json!({"spec": {"nodeSelector": {"kubernetes.io/hostname": "worker-0"}}}));
     check(
         &facts(vec![here("cart-1"), here("cart-2")], vec![budget("cart", 1, 2, 1, 2)]),

@@ -80,8 +80,7 @@ fn ids(named: &[CloudObjectRef]) -> Vec<&str> {
     named.iter().map(|one| one.id.as_str()).collect()
 }
 
-/// The vendor's text takes security groups by description alone, which would delete those of every cluster of the project: only what is
-/// Kuryr's and this cluster's is captured.
+/// The vendor's procedure selects security groups by description alone, which would delete those of every cluster in the project. Only this cluster's Kuryr groups are captured.
 #[test]
 fn row_000_security_groups_by_description_alone() {
     let found = judge(&in_cluster(), &in_cloud()).unwrap();
@@ -106,7 +105,7 @@ fn row_000_security_groups_by_description_alone() {
     }
 }
 
-/// The vendor's text takes the first line, which may be empty, and goes on with an argument less: here it is one router or none.
+/// The vendor's procedure takes the first line, which may be empty, and continues with a missing argument. We get one router or none.
 #[test]
 fn row_000_router_id_of_the_first_line() {
     let check = |edit: &dyn Fn(&mut InCluster, &mut InCloud), expect: Result<Option<Option<&str>>, &str>| {
@@ -135,7 +134,7 @@ fn row_000_router_id_of_the_first_line() {
         },
         Err("several-routers"),
     );
-    // It is gone.
+    // The router no longer exists.
     check(&|named, _| names_another(named), Ok(Some(None)));
     let unnamed = |named: &mut InCluster| named.networks.iter_mut().for_each(|net| net.status.router_id.clear());
     check(&|named, _| unnamed(named), Ok(Some(None)));

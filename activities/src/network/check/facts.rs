@@ -24,7 +24,7 @@ pub(super) struct NetworkFacts {
     pub(super) nodes: Vec<Node>,
     pub(super) policies: Vec<NodeNetworkPolicy>,
     pub(super) states: Vec<NodeNetworkState>,
-    /// The old plugin's.
+    /// The old plugin's namespace.
     pub(super) namespace: Option<Namespace>,
     pub(super) installed: Option<ConfigMap>,
     pub(super) login_needs_pods: bool,
@@ -74,7 +74,7 @@ impl NetworkFacts {
         Ok(facts)
     }
 
-    /// Reads what the roles of earlier versions do not grant.
+    /// Reads resources that the roles of earlier versions do not cover.
     pub(super) async fn read_optional(&mut self, cluster: &Cluster, from: NetworkPlugin) -> Result<(), CallError> {
         let (all, unchecked) = (Query::default(), &mut self.unchecked);
         let objects = |api_version: &'static str, plural: &'static str| async move {
@@ -113,7 +113,7 @@ impl NetworkFacts {
         self.release.as_ref().is_some_and(|release| (release.major, release.minor) >= (4, minor))
     }
 
-    /// The target of an offline migration that is requested.
+    /// The target of a requested offline migration.
     pub(super) fn offline_migration(&self) -> Option<&str> {
         let migration = &self.operator.spec.migration;
         Some(migration.network_type.as_str()).filter(|to| !to.is_empty() && migration.mode != "Live")

@@ -1,4 +1,4 @@
-//! What relies on the hosts' own network. OVN-Kubernetes moves the default interface into its bridge and bypasses the hosts' routes.
+//! Checks for dependencies on host networking. OVN-Kubernetes moves the default interface into its bridge and bypasses host routes.
 
 use std::collections::BTreeSet;
 
@@ -63,7 +63,7 @@ fn static_routes(facts: &NetworkFacts) -> Option<String> {
     })
 }
 
-/// A host's IPv4 routes that leave by another gateway than its default route, apart from the plugins' own and link-local ones.
+/// A host's IPv4 routes through a non-default gateway, excluding plugin and link-local routes.
 fn other_gateways(state: &NodeNetworkState) -> impl Iterator<Item = &HostRoute> {
     let routes = &state.status.current_state.routes.running;
     let default =

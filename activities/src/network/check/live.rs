@@ -1,4 +1,4 @@
-//! Where the limited live migration is available, and what it can't do. The other subjects add their own conditions for it.
+//! Availability and limits of the limited live migration. Other checks add their own conditions for it.
 
 use semver::Version;
 use windlass_cluster::views::{Conditions as _, View as _};

@@ -1,6 +1,6 @@
-//! What stands in the way of a migration to another plugin, seen before anything is changed.
+//! Detects migration blockers before anything is changed.
 //!
-//! The cluster is read once; each subject is then a pure function of what was read. `docs/network-checks.md` lists the checks.
+//! The cluster is read once; each check is a pure function of the result. `docs/network-checks.md` lists them.
 
 mod facts;
 mod hosts;
@@ -28,62 +28,59 @@ use facts::NetworkFacts;
 
 pub(super) use facts::PROBED_MTU;
 
-/// Looks at everything that would stop a migration half way.
+/// Checks for anything that would stop a migration halfway.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CheckMigration {
-    /// The plugin that is expected.
+    /// The expected current plugin.
     pub from: NetworkPlugin,
     /// The plugin to migrate to.
     pub to: NetworkPlugin,
-    /// What is carried over.
+    /// The features to migrate.
     #[serde(default, skip_serializing_if = "Features::is_default")]
     pub features: Features,
     /// Settings of the new plugin.
     #[serde(default, skip_serializing_if = "OvnSettings::is_default")]
     pub settings: OvnSettings,
-    /// Other addresses for the pods, if they are to change.
+    /// New pod ranges, if they change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cluster_network: Vec<ClusterRange>,
-    /// Whether the migration is asked for already, and its pools may be rolling.
+    /// Whether the migration was already requested, so pools may be rolling.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub adopt: bool,
-    /// Whether it is the limited live migration, which the network operator conducts, instead of the offline one.
+    /// Use the operator-driven limited live migration instead of the offline one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub live: bool,
 }
 
-/// What was found.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MigrationReport {
-    /// What must be fixed first, one line each.
+    /// Problems to fix first, one line each.
     pub blockers: Vec<String>,
-    /// What a person should know, one line each.
+    /// One line each.
     pub warnings: Vec<String>,
-    /// The pools, those with nodes, in the order of their names.
+    /// Non-empty pools, sorted by name.
     pub pools: Vec<PoolState>,
-    /// The old plugin's namespace: its uid.
+    /// The UID of the old plugin's namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub old_namespace: Option<String>,
     /// An offline migration that was requested earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leftover: Option<String>,
-    /// Policies of the hosts' network that the bridge of the new plugin is in conflict with.
+    /// Host network policies that conflict with the new plugin's bridge.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub host_policies: Vec<HostPolicy>,
-    /// What the network operator is to carry over, if the plugin has anything like it; absent in reports of older builds.
+    /// Egress config for the operator to migrate, if the plugin supports it. Absent in reports from older builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress: Option<Egress>,
-    /// What blocks one way only; absent for Kuryr, which has one way, and in reports of older builds.
+    /// Method-specific blockers. Absent for Kuryr, which has one method, and in reports from older builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ways: Option<ModeBlockers>,
 }
 
-/// The blockers that hold for one way to migrate and not for the other.
+/// Blockers that apply to only one migration method.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct ModeBlockers {
-    /// What blocks only the offline migration.
     pub offline: Vec<String>,
-    /// What blocks only the limited live migration.
     pub live: Vec<String>,
 }
 
@@ -145,7 +142,7 @@ struct Objections {
     warnings: Vec<String>,
 }
 
-/// Both ways are always judged, so that a plan can compare them.
+/// Both methods are always checked, so a plan can compare them.
 #[derive(Default)]
 struct ByMode {
     both: Objections,
@@ -158,7 +155,7 @@ impl CheckMigration {
         let mut found = ByMode::default();
         let accepted = self.live && self.adopt && live::is_accepted(facts, self.to);
         if accepted {
-            // The operator continues whatever is found here.
+            // The operator continues regardless of these findings.
             found.live.warnings.extend(state::stalled_pools(facts));
         } else {
             for subject in
@@ -196,13 +193,13 @@ impl CheckMigration {
         found.live.blockers.extend(stalls_live_rollback(&facts.nodes).filter(|_| self.to == NetworkPlugin::OpenShiftSdn));
     }
 
-    /// What the new plugin must have in the end.
+    /// The egress config that the new plugin must end up with.
     fn carried(&self, facts: &NetworkFacts) -> Option<Egress> {
         let moved = facts.moved_egress.egress().unwrap_or_default();
         Some(facts.egress.egress()?.with_moved(moved).carried(self.features(facts)))
     }
 
-    /// An adopted migration has its features in the cluster.
+    /// An adopted migration's features are read from the cluster.
     fn features(&self, facts: &NetworkFacts) -> Features {
         let MigrationFeatures { egress_ip, egress_firewall, multicast } = facts.operator.spec.migration.features;
         if self.adopt { Features { egress_ip, egress_firewall, multicast } } else { self.features }

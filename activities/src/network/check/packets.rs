@@ -12,7 +12,7 @@ const LEAST_MTU: u32 = 576;
 const LEAST_MTU_IPV6: u32 = 1280;
 const LARGEST_MTU: u32 = 65536;
 
-/// What hosts usually have: Ethernet, jumbo frames, AWS and GCP; and OpenStack's tenant networks.
+/// Common host MTUs: Ethernet, jumbo frames, AWS and GCP; and OpenStack tenant networks.
 const USUAL: [u32; 5] = [1500, 9000, 9001, 1460, 8896];
 const USUAL_ON_OPENSTACK: [u32; 4] = [1450, 1442, 8950, 8942];
 
@@ -60,7 +60,7 @@ struct Sizes {
     now: u32,
     /// The largest packet between hosts today: a lower bound for their MTU.
     on_the_wire: u32,
-    /// The new plugin's.
+    /// The new plugin's overhead.
     overhead: u32,
     back: bool,
 }
@@ -92,7 +92,7 @@ impl Sizes {
                  hosts, or use --mtu {equivalent}"
             ));
         }
-        // Forward, the operator limits only the routes of the old plugin's pods; back, those of the new plugin's.
+        // The operator limits route MTUs only for the old plugin's pods; on rollback, for the new plugin's.
         let shared = if self.back { self.now } else { equivalent };
         if mtu < shared || (mtu > shared && !self.back) {
             found.live.blockers.push(format!(

@@ -7,14 +7,14 @@ use crate::network::NetworkPlugin;
 use crate::network::live::ANNOTATION;
 use crate::update::release::Minor;
 
-/// The first minor releases that have no OpenShift SDN, and no Kuryr.
+/// The first minor releases without OpenShift SDN and without Kuryr.
 const WITHOUT_SDN: Minor = Minor::new(4, 17);
 const WITHOUT_KURYR: Minor = Minor::new(4, 15);
 
-/// From so many nodes on the vendor wants to hear of it first.
+/// From this size on, the vendor wants to be contacted first.
 const MANY_NODES: usize = 150;
 
-/// Hosts are told to reboot when pods have lost their network.
+/// Reboots are requested while pods have no network.
 const LOGIN_NEEDS_PODS: &str = "the kubeconfig has a token from `oc login`, which stops working between the switch and the \
                                 reboots, because the pods that check it have no network: the hosts could not be rebooted; use \
                                 the installer's auth/kubeconfig, or a service account's token";

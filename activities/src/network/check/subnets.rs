@@ -61,7 +61,7 @@ fn power_of_two(exponent: u8) -> u128 {
     1_u128.checked_shl(u32::from(exponent)).unwrap_or(u128::MAX)
 }
 
-/// How many nodes could get a share of these ranges.
+/// How many nodes could get a subnet from these ranges.
 fn room_for_nodes(pods: &[ClusterRange]) -> Result<u128, String> {
     pods.iter().try_fold(0_u128, |room, ClusterRange { cidr, host_prefix }| {
         if !(cidr.prefix_len()..=cidr.max_prefix_len() - 2).contains(host_prefix) {
@@ -90,7 +90,7 @@ impl Family {
 struct UsedRanges(Vec<(&'static str, IpNet)>);
 
 impl UsedRanges {
-    /// Adds a range, and names the first earlier one that it overlaps.
+    /// Adds a range, and returns the first earlier one it overlaps.
     fn claim(&mut self, name: &'static str, range: IpNet) -> Option<String> {
         let clash = self.0.iter().find(|(_, other)| range.contains(&other.network()) || other.contains(&range.network()));
         let clash = clash.map(|(whose, other)| format!("the {name} {range} overlaps the {whose} {other}"));
@@ -104,7 +104,7 @@ struct InternalSubnet {
     name: &'static str,
     configured: Option<String>,
     default: &'static str,
-    /// Whether each node needs an address of it.
+    /// Whether each node needs an address in it.
     per_node: bool,
     /// Whether this release uses it already.
     in_use: bool,
@@ -156,7 +156,7 @@ fn internal_subnets(family: Family, asked: &CheckMigration, facts: &NetworkFacts
         in_use: true,
         remedy: move_it(json!({"gatewayConfig": {ip: {"internalMasqueradeSubnet": "CIDR"}}})),
     };
-    // Where two of them overlap, the later one is named, and the last has an option.
+    // An overlap is reported for the later subnet, and the last one is configurable.
     Ok([masquerade, transit, join])
 }
 

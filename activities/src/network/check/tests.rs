@@ -9,7 +9,7 @@ fn of<T: DeserializeOwned>(value: Value) -> T {
     serde_json::from_value(value).unwrap()
 }
 
-/// A healthy cluster on OpenShift SDN, with hosts of 1500.
+/// A healthy cluster on OpenShift SDN, with a host MTU of 1500.
 fn on_sdn() -> NetworkFacts {
     let spec = json!({"networkType": "OpenShiftSDN", "serviceNetwork": ["172.30.0.0/16"],
         "clusterNetwork": [{"cidr": "10.128.0.0/14", "hostPrefix": 23}]});
@@ -60,7 +60,7 @@ fn with(settings: Value) -> CheckMigration {
     CheckMigration { settings: of(settings), ..offline() }
 }
 
-/// Exactly these blockers and warnings, each by a part of it.
+/// Expects exactly these blockers and warnings, matched by substring.
 #[track_caller]
 fn expect(asked: &CheckMigration, facts: &NetworkFacts, blockers: &[&str], warnings: &[&str]) {
     let report = asked.judge(facts);

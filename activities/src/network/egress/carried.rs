@@ -10,24 +10,21 @@ use crate::network::NetworkPlugin;
 use crate::network::rbac::LIST_EGRESS;
 use crate::rbac::Permission;
 
-/// How soon the objects are listed again.
+/// Poll interval.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// Waits until a plugin has all that the one before had, but not for ever: what is lost does not come by itself.
+/// Waits until a plugin has all of the previous plugin's egress config. Bounded, because lost config never reappears.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitEgress {
-    /// The plugin.
     pub plugin: NetworkPlugin,
-    /// What it is to have.
     pub expected: Egress,
-    /// How long at most.
+    /// Timeout.
     pub minutes: u32,
 }
 
-/// What came over.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct EgressObservation {
-    /// What is not there, is there twice or differs, one line each, with what there was before.
+    /// Missing, duplicated or changed items, one line each, with their previous values.
     pub astray: Vec<String>,
 }
 

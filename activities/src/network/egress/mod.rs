@@ -1,5 +1,4 @@
-//! Egress IPs, egress firewalls and multicast: what a plugin has of them, in the same words for each, and whether all of it came over to
-//! the next one. The network operator carries them over, and says nothing if some are lost.
+//! A plugin-independent model of egress IPs, egress firewalls and multicast, to verify their migration. The network operator migrates them but does not report losses.
 
 mod carried;
 mod ovn;
@@ -26,34 +25,34 @@ use sdn::SdnEgress;
 pub(super) use ovn::{ranges_unknown, stalls_live_rollback};
 pub(super) use sdn::egress_routers;
 
-/// A firewall may have thousands of rules, and a record of the journal 4 MiB: so many are kept in words, the others as a digest.
+/// A firewall may have thousands of rules, and a journal record is limited to 4 MiB. Rules beyond this are kept as a digest.
 const MAX_RULES: usize = 50;
 
-/// How many namespaces or nodes a line names.
+/// Maximum namespaces or nodes listed per line.
 const MAX_LISTED: usize = 6;
 
 /// Lets a node of OpenShift SDN host egress IPs.
 const ASSIGN_RANGE: &str = r#"`oc patch hostsubnet NODE --type=merge -p '{"egressCIDRs":["CIDR"]}'`"#;
 
-/// What is settled about the traffic that leaves the cluster, by namespace.
+/// Egress config by namespace.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Egress {
-    /// The addresses that it leaves with.
+    /// Egress source addresses.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub ips: BTreeMap<String, Vec<String>>,
-    /// The firewalls that it passes, each as its rules in words. There should be one.
+    /// Each firewall as formatted rules. There should be one per namespace.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub firewalls: BTreeMap<String, Vec<Vec<String>>>,
-    /// Where multicast is allowed.
+    /// Namespaces that allow multicast.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub multicast: BTreeSet<String>,
 }
 
-/// The objects in which a plugin has it.
+/// A plugin's egress objects.
 #[derive(Default)]
 pub(super) enum EgressObjects {
-    /// Kuryr has nothing like it.
+    /// Kuryr has no equivalent.
     #[default]
     None,
     Sdn(SdnEgress),
@@ -79,8 +78,7 @@ impl EgressObjects {
         }
     }
 
-    /// Why a migration must not be reverted: the operator would delete the `moved` objects and move nothing back. The objects
-    /// decide, not the release, because the time of the move changed within 4.16. On the way back nothing is removed early.
+    /// Why a migration must not be reverted: the operator would delete the `moved` objects and move nothing back. Based on the objects, not the release, because the timing changed within 4.16. A rollback removes nothing early.
     pub(super) fn egress_ips_lost(&self, moved: &Self) -> Option<String> {
         let (Self::Sdn(sdn), Self::Ovn(ovn)) = (self, moved) else { return None };
         let is_kept = |ip: &String| sdn.can_host(ip) && sdn.namespaces.iter().any(|namespace| namespace.egress_ips.contains(ip));
@@ -94,7 +92,7 @@ impl EgressObjects {
         })
     }
 
-    /// What is missing of `expected`, including egress IPs that a namespace has and no node may host.
+    /// The missing parts of `expected`, including egress IPs that no node may host.
     fn astray(&self, expected: &Egress) -> Vec<String> {
         let now = self.egress().unwrap_or_default();
         let mut lines = expected.astray(&now);
@@ -121,7 +119,7 @@ impl EgressObjects {
         })
     }
 
-    /// The kinds in which a plugin has it: version, plural, name.
+    /// A plugin's egress kinds: version, plural, name.
     pub(super) fn kinds(plugin: NetworkPlugin) -> &'static [(&'static str, &'static str, &'static str)] {
         match plugin {
             NetworkPlugin::OpenShiftSdn => &sdn::KINDS,
@@ -130,7 +128,7 @@ impl EgressObjects {
         }
     }
 
-    /// All that the plugin has; nothing is known of one that has nothing like it.
+    /// The plugin's egress config; `None` if it has no equivalent.
     pub(super) fn egress(&self) -> Option<Egress> {
         match self {
             Self::None => None,
@@ -139,7 +137,7 @@ impl EgressObjects {
         }
     }
 
-    /// What the other plugin can't have, and must be mended before.
+    /// Config that the other plugin does not support and that must be fixed first.
     pub(super) fn blockers(&self, features: Features) -> Vec<String> {
         match self {
             Self::None => Vec::new(),
@@ -148,7 +146,7 @@ impl EgressObjects {
         }
     }
 
-    /// What will be otherwise on the other plugin, and what is left behind.
+    /// Config that behaves differently on the other plugin, or is not migrated.
     pub(super) fn warnings(&self, features: Features) -> Vec<String> {
         let mut found = match self {
             Self::None => Vec::new(),
@@ -161,12 +159,11 @@ impl EgressObjects {
 }
 
 impl Egress {
-    /// Whether there is nothing of it.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Adds what only the other plugin's objects still have.
+    /// Adds config that now exists only in the other plugin's objects.
     #[must_use]
     pub(super) fn with_moved(self, mut moved: Self) -> Self {
         moved.ips.extend(self.ips);
@@ -175,7 +172,7 @@ impl Egress {
         moved
     }
 
-    /// What of it is to be carried over.
+    /// The part to be migrated.
     #[must_use]
     pub(super) fn carried(mut self, features: Features) -> Self {
         if !features.keeps_egress_ips() {
@@ -201,7 +198,7 @@ impl Egress {
         .collect()
     }
 
-    /// How much it is: `3 egress IPs, 1 egress firewall, multicast in 2 namespaces`.
+    /// A summary: `3 egress IPs, 1 egress firewall, multicast in 2 namespaces`.
     pub fn describe(&self) -> String {
         let of = |number: usize, what: &str| (number > 0).then(|| count(number, what));
         let multicast = of(self.multicast.len(), "namespace").map(|namespaces| format!("multicast in {namespaces}"));
@@ -210,7 +207,7 @@ impl Egress {
         [ips, firewalls, multicast].into_iter().flatten().collect::<Vec<_>>().join(", ")
     }
 
-    /// What of it is not there by now, is there twice or differs: one line each, with all that is needed to make it again.
+    /// Items missing, duplicated or changed in `now`: one line each, with enough detail to recreate them.
     pub(super) fn astray(&self, now: &Self) -> Vec<String> {
         let of = |namespace: &String| now.ips.get(namespace).map(Vec::as_slice).unwrap_or_default();
         let ips = self.ips.iter().filter_map(|(namespace, was)| ip_mismatches(namespace, was, of(namespace)));
@@ -249,7 +246,7 @@ fn firewall_mismatch(namespace: &str, was: &[Vec<String>], now: &[Vec<String>]) 
     }
 }
 
-/// The rules of a firewall in words, in their order.
+/// Formats a firewall's rules, in order.
 fn describe(rules: &EgressRules) -> Vec<String> {
     let mut lines: Vec<String> = rules.egress.iter().map(describe_rule).collect();
     let more = lines.split_off(lines.len().min(MAX_RULES));
@@ -274,7 +271,7 @@ fn describe_rule(rule: &EgressRule) -> String {
     format!("{} {}{}", rule.kind, to.join(" "), ports.concat())
 }
 
-/// The first few by name.
+/// Lists the first few names.
 pub(super) fn named<T: std::fmt::Display>(names: &[T]) -> String {
     list::and_more(names, MAX_LISTED)
 }

@@ -1,4 +1,4 @@
-//! What OVN-Kubernetes has, and what of it does not come over to OpenShift SDN as it is.
+//! OVN-Kubernetes egress config, and the parts that do not migrate unchanged to OpenShift SDN.
 
 use windlass_cluster::views::{EgressFirewall, EgressIp, LabelSelector, Namespace, Node, View};
 use windlass_cluster::{CallError, Cluster, Query};
@@ -6,14 +6,13 @@ use windlass_cluster::{CallError, Cluster, Query};
 use super::{ASSIGN_RANGE, Egress, describe, named};
 use crate::network::settings::Features;
 
-/// Its kinds.
 pub(super) const KINDS: [(&str, &str, &str); 2] =
     [("k8s.ovn.org/v1", "egressips", "EgressIP"), ("k8s.ovn.org/v1", "egressfirewalls", "EgressFirewall")];
 
 /// Allows multicast in a namespace, with the value `true`.
 const MULTICAST: &str = "k8s.ovn.org/multicast-enabled";
 
-/// The label that every namespace has with its name.
+/// The label that holds each namespace's name.
 const NAME: &str = "kubernetes.io/metadata.name";
 
 /// The label of the nodes that may host egress IPs.
@@ -22,7 +21,7 @@ const ASSIGNABLE: &str = "k8s.ovn.org/egress-assignable";
 /// The annotations in which the operator finds a node's range: from the migration to OVN-Kubernetes, or from the cloud.
 const RANGES: [&str; 2] = ["networkoperator.openshift.io/sdn-to-ovn-migration", "cloud.network.openshift.io/egress-ipconfig"];
 
-/// On the way back the operator gives up at the first egress node without a known range. Late builds of 4.16 use the node's subnet.
+/// On rollback, the operator stops at the first egress node without a known range. Late 4.16 builds use the node's subnet.
 pub(in crate::network) fn ranges_unknown(nodes: &[Node], may_use_subnet: bool) -> Option<String> {
     let names = without_range(nodes);
     let unless = if may_use_subnet { ", unless this 4.16 release is from April 2025 or later" } else { "" };
@@ -89,7 +88,7 @@ impl OvnEgress {
         egress
     }
 
-    /// OpenShift SDN has egress IPs by the namespace's name: at one without it the network operator stops, and carries no other over.
+    /// OpenShift SDN assigns egress IPs by namespace name. The network operator stops at the first one without a name and migrates no others.
     pub(super) fn blockers(&self, features: Features) -> Vec<String> {
         let nameless = |ip: &&EgressIp| !ip.spec.namespace_selector.match_labels.contains_key(NAME);
         let found = self.ips.iter().filter(|_| features.keeps_egress_ips()).filter(nameless);
@@ -104,7 +103,7 @@ impl OvnEgress {
             .collect()
     }
 
-    /// OpenShift SDN knows neither ports nor nodes in firewalls, nor egress IPs of some pods.
+    /// OpenShift SDN supports neither ports nor nodes in firewalls, nor per-pod egress IPs.
     pub(super) fn warnings(&self, features: Features) -> Vec<String> {
         let mut found = Vec::new();
         let finer = |firewall: &&EgressFirewall| {

@@ -1,4 +1,4 @@
-//! What OpenShift SDN has, and what of it does not come over to OVN-Kubernetes as it is.
+//! OpenShift SDN egress config, and the parts that do not migrate unchanged to OVN-Kubernetes.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,7 +11,6 @@ use super::{Egress, describe, named};
 use crate::network::NetworkPlugin;
 use crate::network::settings::Features;
 
-/// Its kinds.
 pub(super) const KINDS: [(&str, &str, &str); 3] = [
     ("network.openshift.io/v1", "netnamespaces", "NetNamespace"),
     ("network.openshift.io/v1", "hostsubnets", "HostSubnet"),
@@ -24,7 +23,7 @@ const MULTICAST: &str = "netnamespace.network.openshift.io/multicast-enabled";
 /// Makes a pod an egress router; the network operator ignores the value.
 const ROUTER: &str = "pod.network.openshift.io/assign-macvlan";
 
-/// The egress router pods of OpenShift SDN, which nobody carries over.
+/// OpenShift SDN egress router pods, which are not migrated.
 pub(in crate::network) async fn egress_routers(cluster: &Cluster, plugin: NetworkPlugin) -> Result<Vec<String>, CallError> {
     if plugin != NetworkPlugin::OpenShiftSdn {
         return Ok(Vec::new());
@@ -65,7 +64,7 @@ impl SdnEgress {
         }
     }
 
-    /// Whether a node has this egress IP, or a range with it.
+    /// Whether a node has this egress IP, or a range containing it.
     pub(super) fn can_host(&self, ip: &str) -> bool {
         let covers =
             |range: &String| matches!((range.parse::<IpNet>(), ip.parse::<IpAddr>()), (Ok(range), Ok(ip)) if range.contains(&ip));
@@ -80,7 +79,7 @@ impl SdnEgress {
         all
     }
 
-    /// With two policies OpenShift SDN drops all that leaves a namespace; the network operator makes one firewall of the last.
+    /// With two policies, OpenShift SDN drops all of a namespace's egress; the network operator converts only the last.
     pub(super) fn blockers(&self, features: Features) -> Vec<String> {
         if !features.keeps_egress_firewalls() {
             return Vec::new();
@@ -99,7 +98,7 @@ impl SdnEgress {
             .collect()
     }
 
-    /// The network operator carries egress IPs over only if a node has one, and the vendor vouches only for those given from a range.
+    /// The network operator migrates egress IPs only if a node has one, and the vendor supports only those assigned from a range.
     pub(super) fn warnings(&self, features: Features) -> Vec<String> {
         if !features.keeps_egress_ips() || self.namespaces.iter().all(|namespace| namespace.egress_ips.is_empty()) {
             return Vec::new();

@@ -30,7 +30,7 @@ fn check_lines(found: &[String], expected: &[&str]) {
     assert!(found.len() == expected.len() && found.iter().zip(expected).all(|(line, part)| line.contains(part)), "{found:#?}");
 }
 
-/// Seen to fail with the addresses of OVN-Kubernetes taken from the first object that selects the namespace.
+/// Catches: OVN-Kubernetes addresses are read only from the first object that selects the namespace.
 #[test]
 fn both_plugins_say_the_same_in_the_same_words() {
     let rules =
@@ -62,7 +62,7 @@ fn both_plugins_say_the_same_in_the_same_words() {
     assert_eq!(EgressObjects::None.egress(), None);
 }
 
-/// Seen to fail with it compared only whether a namespace has any.
+/// Catches: only presence per namespace is compared.
 #[test]
 fn what_is_lost_doubled_or_changed_is_named_with_what_there_was() {
     let was =
@@ -92,7 +92,7 @@ fn what_is_lost_doubled_or_changed_is_named_with_what_there_was() {
     );
 }
 
-/// Seen to fail with firewalls expected all the same.
+/// Catches: excluded firewalls are still expected.
 #[test]
 fn what_is_left_behind_is_counted_and_not_expected() {
     let objects = sdn(
@@ -106,7 +106,7 @@ fn what_is_left_behind_is_counted_and_not_expected() {
     assert_eq!(objects.egress().unwrap().carried(features), egress(json!({"ips": {"mail": ["10.0.0.7"]}})));
 }
 
-/// Seen to fail with nodes that have ranges and no egress IP taken for such as have some.
+/// Catches: nodes with ranges but no egress IP count as having one.
 #[test]
 fn what_openshift_sdn_has_otherwise_is_told() {
     let namespaces = json!([{"metadata": {"name": "mail"}, "egressIPs": ["10.0.0.7"]}]);
@@ -130,7 +130,7 @@ fn what_openshift_sdn_has_otherwise_is_told() {
     check(host(json!(null), json!(["10.0.0.0/24"])), json!([]), &[], &["no node has an egress IP now"]);
 }
 
-/// Seen to fail with any label taken for the name.
+/// Catches: any label is treated as the name label.
 #[test]
 fn what_openshift_sdn_can_not_have_is_told() {
     let selects = |name: &str, spec: Value| json!({"metadata": {"name": name}, "spec": spec});
@@ -150,7 +150,7 @@ fn what_openshift_sdn_can_not_have_is_told() {
     assert_eq!(objects.egress().unwrap().firewalls["mail"], [["Allow 10.1.0.0/16 TCP 25"]]);
 }
 
-/// Seen to fail with the others left out.
+/// Catches: rules beyond the limit are ignored.
 #[test]
 fn of_many_rules_the_last_ones_count_too() {
     let rules = |last: &str| -> EgressRules {

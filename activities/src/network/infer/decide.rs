@@ -1,4 +1,4 @@
-//! From a picture to the step at which a migration was left: pure, and never a guess.
+//! Infers from a snapshot where a migration stopped. Pure; never guesses.
 
 use std::time::Duration;
 
@@ -8,10 +8,9 @@ use super::super::reboot::{Boot, Boots};
 use super::snapshot::{MigratingNode, MigrationSnapshot, OtherNetworkChange};
 use super::{Inferred, MigrationStep};
 
-/// The clocks of hosts and of the API server may differ by so much; a boot this near to the switch tells nothing.
+/// Allowed clock skew between hosts and the API server. A boot this close to the switch is inconclusive.
 const SKEW: Duration = Duration::from_secs(60);
 
-/// Judges a picture.
 pub(super) fn decide(picture: &MigrationSnapshot) -> Inferred {
     let fates = RebootProgress::of(picture);
     let boots = |seen: &[&MigratingNode]| -> Vec<Boot> { seen.iter().map(|node| node.boot.clone()).collect() };
@@ -46,7 +45,7 @@ pub(super) fn decide(picture: &MigrationSnapshot) -> Inferred {
 struct RebootProgress<'a> {
     rebooted: Vec<&'a MigratingNode>,
     left: Vec<&'a MigratingNode>,
-    /// Those of which it can't be told, with the reason.
+    /// Inconclusive nodes, with the reason.
     unknown: Vec<(&'a MigratingNode, String)>,
 }
 
@@ -64,11 +63,10 @@ impl<'a> RebootProgress<'a> {
     }
 }
 
-/// Whether a node runs since after the switch. A namespace may be older than the switch, daemons may be younger: what lies between is
-/// not told by either.
+/// Whether a node booted after the switch. The namespace may predate the switch and the DaemonSet may postdate it, so a boot between them is inconclusive.
 fn has_rebooted(picture: &MigrationSnapshot, node: &MigratingNode) -> Result<bool, String> {
     let is_way_back = picture.to.is_prepared_after_switch();
-    // Its pool was unpaused, and reboots it right now.
+    // Its pool was unpaused and is rebooting it now.
     if is_way_back && node.is_updating && node.booted.is_err() {
         return Ok(true);
     }
@@ -92,7 +90,7 @@ fn between(first: Timestamp, last: Timestamp) -> String {
     if last.since(first) <= SKEW { first.to_string() } else { format!("some time between {first} and {last}") }
 }
 
-/// The step, or why nobody should go on from here.
+/// The step, or why it is unsafe to continue.
 fn standing(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Result<MigrationStep, Vec<String>> {
     let one = |line: String| Err(vec![line]);
     let (from, to) = (picture.from.name(), picture.to.name());
@@ -225,7 +223,7 @@ fn without_network(why: &str) -> String {
     )
 }
 
-/// On the way back, pools must be paused from the request until every node has rebooted.
+/// On rollback, pools must stay paused from the request until every node has rebooted.
 fn pools_paused(picture: &MigrationSnapshot) -> Result<(), Vec<String>> {
     let running = picture.pools.iter().filter(|(pool, _)| !pool.paused).map(|(pool, _)| {
         format!(
@@ -238,7 +236,7 @@ fn pools_paused(picture: &MigrationSnapshot) -> Result<(), Vec<String>> {
     if refusals.is_empty() { Ok(()) } else { Err(refusals) }
 }
 
-/// Whether the way back still has its pools to roll out.
+/// Whether a rollback still has pools to roll out.
 fn pools_are_left(picture: &MigrationSnapshot) -> bool {
     picture.to.is_prepared_after_switch() && picture.nodes.iter().any(|node| node.unprepared.is_some())
 }
@@ -286,7 +284,7 @@ fn evidence(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Vec<Stri
     lines
 }
 
-/// What is done and not made again, and what would be done next.
+/// Describes the completed steps, which are not repeated, and the next ones.
 fn describe(picture: &MigrationSnapshot, fates: &RebootProgress<'_>, step: MigrationStep) -> (Vec<String>, Vec<String>) {
     let (from, to, count) = (picture.from, picture.to, picture.nodes.len());
     let asked = format!("asking for the migration to {to}");

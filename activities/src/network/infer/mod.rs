@@ -1,5 +1,4 @@
-//! Where a migration stands that somebody began by hand: read from one picture of the cluster, judged by a pure function, and refused
-//! where it can't be told.
+//! Infers the progress of a manually started migration with a pure function over one snapshot. Refuses if it is ambiguous.
 
 mod decide;
 mod snapshot;
@@ -15,65 +14,63 @@ use crate::network::rbac::{EXEC_ON_HOSTS, READ_CONFIG, READ_OPERATOR};
 use crate::rbac::{CONFIG, MACHINE_CONFIG, Permission, on};
 use crate::update::pool::PoolState;
 
-/// Finds out how far a migration has come, whoever made its steps; changes nothing.
+/// Determines a migration's progress, regardless of who ran it. Read-only.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct InferStep {
-    /// The plugin that it leads away from.
     pub from: NetworkPlugin,
-    /// The plugin that it leads to.
     pub to: NetworkPlugin,
 }
 
-/// How far a migration has come.
+/// A migration's progress.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MigrationStep {
-    /// It is asked for, and not every node is prepared.
+    /// Requested, but not every node is prepared.
     Preparing,
-    /// Ready for the switch: every node is prepared, or on the way back every pool is paused.
+    /// Ready for the switch: every node is prepared or, on rollback, every pool is paused.
     Prepared,
     /// The plugin is switched, and not every node has rebooted since.
     Switched,
     /// Every node has rebooted since the switch.
     Rebooted,
-    /// The migration is ended, and something of the old plugin is left.
+    /// The migration has ended, but parts of the old plugin remain.
     CleanedInPart,
     /// Nothing is left to do.
     Done,
 }
 
-/// What was found, with all that it rests on.
+/// The inferred state and its evidence.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Inferred {
-    /// How far it has come; none if that can't be told.
+    /// `None` if it cannot be determined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<MigrationStep>,
-    /// What was seen, one line each.
+    /// One line per observation.
     pub evidence: Vec<String>,
-    /// Why nobody should go on, and what to do instead, one line each.
+    /// Reasons not to continue, with alternatives; one line each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refusals: Vec<String>,
-    /// What is done and will not be done again, one line each.
+    /// Completed steps that will not be repeated, one line each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub done: Vec<String>,
-    /// What would be done next, one line each.
+    /// Remaining steps, one line each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub next: Vec<String>,
-    /// The pools with nodes whose target does not prepare them yet.
+    /// Non-empty pools whose target config does not prepare their nodes yet.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unrendered: Vec<PoolState>,
-    /// The other pools with nodes.
+    /// The other non-empty pools.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rendered: Vec<PoolState>,
-    /// The nodes that have not rebooted since the switch, with the boots that they are in; empty before it.
+    /// Nodes not rebooted since the switch, with their boot IDs. Empty before the switch.
     pub left: Boots,
-    /// The old plugin's namespace: its uid.
+    /// The UID of the old plugin's namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub old_namespace: Option<String>,
 }
 
 impl Inferred {
-    /// Whether a person who agreed to this would agree to `later`, too: the same step, with no node more to reboot.
+    /// Whether approving this also covers `later`: the same step, and no additional node to reboot.
     pub fn covers(&self, later: &Self) -> bool {
         let known = |boot| self.left.all().any(|agreed| agreed == boot);
         self.step == later.step && later.refusals.is_empty() && later.left.all().all(known)

@@ -1,4 +1,4 @@
-//! One picture of a cluster whose network somebody migrates: both network objects, pools, nodes, daemons, and since when each host runs.
+//! A snapshot of a migrating cluster: both network objects, pools, nodes, DaemonSets and host boot times.
 
 use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::views::{
@@ -15,7 +15,7 @@ use super::super::reboot::{Boot, Daemon};
 use super::super::{CLUSTER, NetworkPlugin};
 use crate::update::pool::PoolState;
 
-/// What the cluster shows, all of it between two looks at which both network objects were the same.
+/// Cluster state, read between two identical reads of both network objects.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct MigrationSnapshot {
     pub(super) from: NetworkPlugin,
@@ -30,21 +30,21 @@ pub(super) struct MigrationSnapshot {
     pub(super) asked: String,
     /// Another kind of change that is under way.
     pub(super) otherwise: Option<OtherNetworkChange>,
-    /// What the network operator refuses, in its words.
+    /// The network operator's rejection message.
     pub(super) refused: Option<String>,
-    /// Whether the old plugin's settings are there.
+    /// Whether the old plugin's settings remain.
     pub(super) old_settings: bool,
     /// The old plugin's namespace: its uid, and whether it is being deleted.
     pub(super) old_namespace: Option<(String, bool)>,
     pub(super) old_daemons: bool,
-    /// Since when the new plugin's namespace is there, and its daemons.
+    /// Creation times of the new plugin's namespace and DaemonSet.
     pub(super) new_namespace: Option<Timestamp>,
     pub(super) new_daemons: Option<Timestamp>,
-    /// The pools with nodes, by name, each with whether its target prepares them.
+    /// Non-empty pools by name, each with whether its target prepares the nodes.
     pub(super) pools: Vec<(PoolState, bool)>,
     /// The nodes by name.
     pub(super) nodes: Vec<MigratingNode>,
-    /// The operators that are not well.
+    /// Unhealthy operators.
     pub(super) unwell: Vec<String>,
 }
 
@@ -55,28 +55,26 @@ pub(super) enum OtherNetworkChange {
     Mtu,
 }
 
-/// A node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct MigratingNode {
     pub(super) boot: Boot,
     pub(super) control_plane: bool,
     /// Why it is not prepared for the new plugin, if it is not.
     pub(super) unprepared: Option<String>,
-    /// Whether the machine-config operator is giving it another configuration.
+    /// Whether the machine-config operator is updating it.
     pub(super) is_updating: bool,
-    /// Since when its host runs; or why that can't be told.
+    /// The host's boot time, or why it is unknown.
     pub(super) booted: Result<Timestamp, String>,
 }
 
 impl MigrationSnapshot {
-    /// Whether nothing of the old plugin nor of the migration is left.
+    /// Whether no trace of the old plugin or the migration remains.
     pub(super) fn is_clean(&self) -> bool {
         let gone = !self.old_settings && self.old_namespace.is_none() && !self.old_daemons;
         gone && self.asked.is_empty() && self.accepted.is_empty()
     }
 }
 
-/// Takes the picture.
 pub(super) async fn take(
     cx: &ActivityContext<Cluster>,
     from: NetworkPlugin,
@@ -118,7 +116,7 @@ pub(super) async fn take(
         nodes: Vec::new(),
         unwell: operators.iter().filter_map(unwell).collect(),
     };
-    // Before the switch no boot says anything, and after all of it nobody has to know.
+    // Boot times are irrelevant before the switch and after completion.
     let ask = picture.applied == to.name() && !(picture.is_clean() && picture.unwell.is_empty());
     picture.nodes = seen(cx, (to, &configs), nodes, ask).await?;
     let (then, still) = objects(cluster).await?;
@@ -133,7 +131,7 @@ async fn objects(cluster: &Cluster) -> Result<(ClusterNetwork, NetworkOperator),
     Ok((cluster.must_get(None, CLUSTER).await?, cluster.must_get(None, CLUSTER).await?))
 }
 
-/// The pools with nodes, and the configurations that are their targets.
+/// The non-empty pools and their target configs.
 async fn pools(cluster: &Cluster, to: NetworkPlugin) -> Result<(Vec<(PoolState, bool)>, Configs), ActivityError> {
     let mut found: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
     found.retain(|pool| pool.status.machine_count > 0);
@@ -177,7 +175,7 @@ async fn seen(
     Ok(all)
 }
 
-/// Since when a host runs, by its own kernel; the inner error says why that can't be told.
+/// A host's boot time from its kernel; the inner error explains why it is unknown.
 async fn booted(cluster: &Cluster, node: &Node, name: &NodeName) -> Result<Result<Timestamp, String>, ActivityError> {
     if node.says("Ready") != Status::True {
         return Ok(Err("it is not ready".to_owned()));
@@ -195,7 +193,7 @@ async fn booted(cluster: &Cluster, node: &Node, name: &NodeName) -> Result<Resul
     }
 }
 
-/// The start of the boot in `/proc/stat`, if the host is in the boot that its node tells of.
+/// The boot time in `/proc/stat`, if the host's boot ID matches the node's.
 fn read_boot(text: &str, boot_id: &str) -> Result<Timestamp, String> {
     let seconds = text.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse::<i64>().ok());
     let seconds = seconds.ok_or_else(|| "its kernel does not report when it booted".to_owned())?;

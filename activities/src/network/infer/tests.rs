@@ -7,7 +7,7 @@ use crate::update::pool::PoolState;
 const SDN: &str = "OpenShiftSDN";
 const OVN: &str = "OVNKubernetes";
 
-/// When the network was switched, in the pictures that show it.
+/// The switch time used in the fixtures.
 fn switch() -> Timestamp {
     Timestamp::from_micros(1_772_431_200_000_000)
 }
@@ -28,7 +28,7 @@ fn node(name: &str, unprepared: Option<&str>, booted: Result<Timestamp, String>)
     }
 }
 
-/// OpenShift SDN, nothing begun.
+/// OpenShift SDN, with no migration started.
 fn before() -> MigrationSnapshot {
     let pool = PoolState {
         name: PoolName::new("worker"),
@@ -71,7 +71,7 @@ fn prepared() -> MigrationSnapshot {
     picture
 }
 
-/// Switched; the nodes run since this long after it.
+/// Switched; the nodes booted `seconds` after the switch.
 fn switched(seconds: [i64; 2]) -> MigrationSnapshot {
     let mut picture = prepared();
     (picture.wished, picture.applied) = (OVN.to_owned(), OVN.to_owned());
@@ -109,7 +109,7 @@ fn each_step_is_known_by_what_the_cluster_shows() {
     check(ended([300, 300]), &|picture| picture.old_settings = false, MigrationStep::CleanedInPart, &[]);
     let cleaned = |picture: &mut MigrationSnapshot| (picture.old_settings, picture.old_namespace) = (false, None);
     check(ended([300, 300]), &cleaned, MigrationStep::Done, &[]);
-    // A cluster that has had OVN-Kubernetes from its first day: nobody has to know since when its hosts run.
+    // Installed with OVN-Kubernetes, so boot times are irrelevant.
     check(ended([-900, -900]), &cleaned, MigrationStep::Done, &[]);
 }
 
@@ -153,7 +153,7 @@ fn what_is_mixed_or_contradicts_itself_is_refused_with_what_to_do() {
     check(switched([-30, 300]), &|_| {}, &["too close to the switch"]);
     let hangs = |picture: &mut MigrationSnapshot| picture.nodes[1].booted = Err("it is not ready".to_owned());
     check(switched([300, 300]), &hangs, &["can't tell whether worker-0 has rebooted since the switch: it is not ready"]);
-    // A namespace that an earlier migration left: boots between it and the daemons tell nothing.
+    // A namespace from an earlier migration: boots between its creation and the DaemonSet's are inconclusive.
     let old = |picture: &mut MigrationSnapshot| picture.new_namespace = Some(Timestamp::from_micros(1_770_000_000_000_000));
     check(switched([-900, 300]), &old, &["whether master-0 has rebooted", "some time between"]);
     let bare = |picture: &mut MigrationSnapshot| picture.nodes[0].unprepared = Some("master-0 runs old".to_owned());

@@ -29,7 +29,7 @@ pub(super) fn is_annotated(network: &ClusterNetwork) -> bool {
 /// Requests the live migration. The annotation and the new type go in one patch: the type alone is refused by the operator.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct StartLiveMigration {
-    /// The plugin now.
+    /// The current plugin.
     pub from: NetworkPlugin,
     /// The plugin to migrate to.
     pub to: NetworkPlugin,
@@ -116,10 +116,8 @@ pub struct EndLiveMigration {
     pub to: NetworkPlugin,
 }
 
-/// That the annotation is gone.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LiveMigrationEnded {
-    /// Whether it was gone already.
     pub already: bool,
 }
 

@@ -1,5 +1,4 @@
-//! How far the network operator has come. Its conditions turn false again in later phases and are reset at the end, so a phase counts as
-//! reached when it or a later one shows: a worker that was away for a day misses none.
+//! The network operator's progress. Its conditions turn false again in later phases and are reset at the end, so a phase counts as reached if it or a later one is reported. A worker that was down for a day misses none.
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{ClusterNetwork, Conditions as _};
@@ -21,7 +20,6 @@ pub enum LivePhase {
 }
 
 impl LivePhase {
-    /// All of them.
     pub const ALL: [Self; 4] = [Self::Deployed, Self::MtuReady, Self::InUse, Self::Finished];
 
     /// Whether every node drains and reboots on the way to it.
@@ -29,12 +27,12 @@ impl LivePhase {
         matches!(self, Self::MtuReady | Self::InUse)
     }
 
-    /// Its place, from 1.
+    /// Its 1-based position.
     pub fn number(self) -> usize {
         self as usize + 1
     }
 
-    /// The condition in which the operator says why it is not reached yet.
+    /// The condition that explains why the phase is not reached yet.
     pub(super) fn condition(self) -> &'static str {
         match self {
             Self::Deployed => "NetworkTypeMigrationTargetCNIAvailable",
@@ -60,7 +58,7 @@ fn reached(network: &ClusterNetwork, to: NetworkPlugin) -> Option<LivePhase> {
     if network.spec.network_type != to.name() {
         None
     } else if !is_in_progress(network) {
-        // The reason NetworkTypeMigrationCompleted also stands there before a migration.
+        // The reason NetworkTypeMigrationCompleted also appears before a migration.
         (is_applied && migration.network_type.is_empty() && migration.mtu.is_none()).then_some(LivePhase::Finished)
     } else if holds(LivePhase::InUse) {
         Some(LivePhase::InUse)
@@ -100,7 +98,7 @@ mod tests {
         check(ovn, ovn, &Value::Null, &[], Some(Finished));
         // An offline migration after its switch.
         check(ovn, ovn, &without_mtu, &[], None);
-        // On the way back the type changes with the first rollout.
+        // On rollback, the type changes with the first rollout.
         check(sdn, sdn, &with_mtu, &["InProgress", "TargetCNIAvailable"], Some(Deployed));
     }
 }

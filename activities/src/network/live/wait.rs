@@ -1,4 +1,4 @@
-//! Waiting for a phase of a live migration: the operator's conditions decide, and the pools explain why it takes its time.
+//! Waits for a live migration phase. The operator's conditions decide; the pools explain delays.
 
 use std::time::Duration;
 
@@ -27,11 +27,10 @@ const SUBJECT: &str = "the network operator";
 /// Waits until the network operator has reached a phase.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitLivePhase {
-    /// The plugin before.
+    /// The previous plugin.
     pub from: NetworkPlugin,
     /// The plugin to migrate to.
     pub to: NetworkPlugin,
-    /// The phase.
     pub phase: LivePhase,
 }
 
@@ -51,7 +50,7 @@ impl Activity for AwaitLivePhase {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NetworkApplied, ActivityError> {
         let (tell, told) = watch::channel(Reason::waiting(SUBJECT, "has not reported this phase yet"));
-        // Never met: it reports progress, and gives up when the API server stays away.
+        // Never met: it reports progress, and fails if the API server stays unreachable.
         let explain = Box::pin(wait_for(&cx, WaitOptions::default(), |snapshot| why_not_yet(told.borrow().clone(), snapshot)));
         tokio::select! {
             biased;
@@ -99,7 +98,7 @@ impl AwaitLivePhase {
         }
     }
 
-    /// What the operator says of the phase; none once it is reached.
+    /// The operator's status for the phase; `None` once it is reached.
     async fn pending(&self, cluster: &Cluster) -> Result<Option<Reason>, ActivityError> {
         let network: ClusterNetwork = cluster.must_get(None, CLUSTER).await?;
         if self.phase.is_reached(&network, self.to) {
@@ -132,7 +131,7 @@ impl AwaitLivePhase {
     }
 }
 
-/// A migration that is under way continues by itself when its trouble is fixed, so trouble is shown and does not end the wait.
+/// A running migration resumes once a problem is fixed, so problems are shown but do not end the wait.
 fn why_not_yet(of_operator: Reason, snapshot: &Snapshot) -> Verdict {
     let mut reasons = Vec::new();
     let operator = snapshot.operators.values().find(|operator| operator.name() == "network");

@@ -1,4 +1,4 @@
-//! One host is told to reboot, once.
+//! Schedules exactly one reboot of a host.
 
 use std::time::Duration;
 
@@ -17,35 +17,30 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::network::rbac::EXEC_ON_HOSTS;
 use crate::rbac::Permission;
 
-/// A host whose time has come is told to reboot after so long, for the answer to be heard.
+/// The delay for a reboot that is already due, so the response can arrive first.
 const CONCURRENCY: Duration = Duration::from_secs(10);
 
-/// Tells a host to reboot at a time, by a transient unit that compares the boot id first: told again before, the unit is there already;
-/// told again after, the boot is another one.
+/// Schedules a reboot with a transient unit that checks the boot ID first. Idempotent: before the reboot the unit already exists, and afterwards the boot ID differs.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ArmReboot {
-    /// The node, and the boot that is to end.
+    /// The node and its boot ID before the reboot.
     pub boot: Boot,
-    /// When.
     pub at: Timestamp,
-    /// The unit's name, which carries run and node.
+    /// The unit name, which includes the run and node.
     pub unit: String,
-    /// How the host is told.
     #[serde(default, skip_serializing_if = "HostAccess::is_daemon")]
     pub way: HostAccess,
 }
 
-/// What became of it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RebootArmed {
     /// The host will reboot.
     Armed,
-    /// It was told already.
+    /// The reboot was already scheduled.
     AlreadyArmed,
-    /// It has rebooted already.
     AlreadyRebooted {
-        /// The boot that it is in now.
+        /// The current boot ID.
         boot_id: String,
     },
 }
@@ -141,7 +136,7 @@ impl ArmReboot {
 mod tests {
     use super::*;
 
-    /// Seen to fail with: the way left out of what is written down; one way's words shown for the other.
+    /// Catches: the method is not recorded; the wrong method is described.
     #[test]
     fn a_plan_shows_how_a_host_is_told_and_histories_without_a_way_mean_the_daemon() {
         let old = serde_json::json!({"boot": {"node": "a", "boot_id": "1"}, "at": 0, "unit": "u"});

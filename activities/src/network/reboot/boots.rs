@@ -1,4 +1,4 @@
-//! Which boot every node is in.
+//! The boot IDs of all nodes.
 
 use std::net::IpAddr;
 
@@ -10,20 +10,19 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{Permission, on};
 
-/// A node and the boot that it is in.
+/// A node and its boot ID.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Boot {
-    /// The node.
     pub node: NodeName,
-    /// `status.nodeInfo.bootID`, the kernel's own.
+    /// The kernel's boot ID, from `status.nodeInfo.bootID`.
     pub boot_id: String,
-    /// Where its host is reached while there is no API; histories of before lack it.
+    /// For reaching the host while the API is down. Absent in older histories.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<IpAddr>,
-    /// Whether it is of the control plane; histories of before do not say so.
+    /// Absent in older histories.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub control_plane: bool,
-    /// The server that it is in its cloud, on OpenStack; histories of before do not say it.
+    /// Its OpenStack server. Absent in older histories.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server: Option<ServerId>,
 }
@@ -40,16 +39,16 @@ impl Boot {
     }
 }
 
-/// Lists all nodes with the boots that they are in, right before they are told to reboot.
+/// Reads all nodes' boot IDs just before the reboots are requested.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReadBoots {}
 
-/// The nodes of a cluster with their boots.
+/// A cluster's nodes and their boot IDs.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Boots {
-    /// Those of the control plane, by name.
+    /// Sorted by name.
     pub control_plane: Vec<Boot>,
-    /// All others, by name.
+    /// All other nodes, sorted by name.
     pub workers: Vec<Boot>,
 }
 
@@ -98,10 +97,10 @@ impl ClusterActivity for ReadBoots {
     }
 }
 
-/// What a host says of itself.
+/// The result of identifying a host.
 pub(super) enum BootComparison {
-    /// It is the one that is meant, in the boot that is to end.
+    /// The expected host, not yet rebooted.
     SameBoot,
-    /// It is the one that is meant, in this boot already.
+    /// The expected host, already rebooted into this boot ID.
     OtherBoot(String),
 }

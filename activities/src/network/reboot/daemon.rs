@@ -1,4 +1,4 @@
-//! A host by way of the machine-config daemon's pod on it.
+//! Host access through the machine-config daemon's pod.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use windlass_cluster::views::{Pod, View as _};
 use windlass_cluster::{Cluster, NodeName, Query};
 use windlass_engine::ActivityError;
 
-/// Where the machine-config daemon lives; its DaemonSet and its container have one name.
+/// The machine-config daemon's namespace. Its DaemonSet and container share a name.
 pub(super) const NAMESPACE: &str = "openshift-machine-config-operator";
 pub(super) const DAEMON: &str = "machine-config-daemon";
 

@@ -1,4 +1,4 @@
-//! A host, however it is told.
+//! Host access, independent of the method.
 
 use windlass_cluster::Cluster;
 use windlass_cluster::command::CommandOutput;
@@ -18,7 +18,7 @@ pub(super) enum RebootHost<'a> {
 }
 
 impl<'a> RebootHost<'a> {
-    /// Finds the way to a host; nothing is done there yet.
+    /// Resolves access to a host without running anything.
     pub(super) async fn reach(cluster: &'a Cluster, boot: &'a Boot, way: &'a HostAccess) -> Result<Self, ActivityError> {
         match way {
             HostAccess::Daemon => Daemon::on(cluster, &boot.node).await.map(Self::Daemon),
@@ -30,7 +30,7 @@ impl<'a> RebootHost<'a> {
         }
     }
 
-    /// Makes sure that it is the host that is meant: an address may lead elsewhere, a pod can't.
+    /// Verifies the host's identity: an address may lead elsewhere, a pod cannot.
     pub(super) async fn identify(&self) -> Result<BootComparison, ActivityError> {
         match self {
             Self::Daemon(_) => Ok(BootComparison::SameBoot),
@@ -38,7 +38,7 @@ impl<'a> RebootHost<'a> {
         }
     }
 
-    /// Runs a command there as root.
+    /// Runs a command on the host as root.
     pub(super) async fn command(&self, words: &[&str], effect: CommandEffect) -> Result<CommandOutput, ActivityError> {
         match self {
             Self::Daemon(daemon) => daemon.command(words, effect).await,
@@ -46,7 +46,7 @@ impl<'a> RebootHost<'a> {
         }
     }
 
-    /// How a person gets a shell there.
+    /// How a user gets a shell on the host.
     pub(super) fn shell(&self) -> String {
         match self {
             Self::Daemon(daemon) => daemon.shell(),

@@ -1,4 +1,4 @@
-//! Whether every host can be told to reboot, before anything is changed.
+//! Checks that every host can be rebooted, before anything is changed.
 
 use std::collections::BTreeMap;
 
@@ -15,19 +15,16 @@ use super::ssh::BOOT_ID;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{Permission, on};
 
-/// Logs in to every host, by the way in which it is to be told later, and asks it which boot it is in.
+/// Logs in to every host as the reboot will, and reads its boot ID.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CheckLogins {
-    /// Who logs in.
     pub user: String,
 }
 
-/// What became of it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Logins {
-    /// How many hosts there are.
     pub hosts: u32,
-    /// Which hosts could not be told, one line for each cause.
+    /// Inaccessible hosts, one line per cause.
     pub blockers: Vec<String>,
 }
 
@@ -67,7 +64,7 @@ impl ClusterActivity for CheckLogins {
     }
 }
 
-/// The hosts that have a trouble, by their names, with its cause; those with the same one together.
+/// Groups the names of failing hosts by cause.
 pub(super) fn by_cause<'a>(found: impl Iterator<Item = (&'a Boot, Option<String>)>) -> Vec<(String, String)> {
     let mut causes: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (boot, cause) in found {
@@ -79,7 +76,7 @@ pub(super) fn by_cause<'a>(found: impl Iterator<Item = (&'a Boot, Option<String>
 }
 
 impl CheckLogins {
-    /// Why a host could not be told; the same words for the same cause on every host.
+    /// Why a host is inaccessible. The same cause gives the same text on every host.
     async fn trouble(&self, cluster: &Cluster, boot: &Boot) -> Option<String> {
         let Some(address) = boot.addresses.first().copied() else { return Some("it has no address".to_owned()) };
         let ssh = match Ssh::new(cluster, address, &self.user) {
@@ -98,7 +95,7 @@ impl CheckLogins {
     }
 }
 
-/// What `ssh` says without whom and where it says it of: `core@10.0.0.5: Permission denied (publickey).`
+/// Strips user and host from an `ssh` error: `core@10.0.0.5: Permission denied (publickey).`
 fn without_place(said: &str) -> &str {
     match said.split_once(": ") {
         Some((place, cause)) if place.contains('@') && !place.contains(' ') => cause,

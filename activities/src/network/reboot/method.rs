@@ -1,20 +1,20 @@
-//! The ways in which a host is told to reboot.
+//! Reboot methods.
 
 use serde::{Deserialize, Serialize};
 
-/// How a host is told to reboot; histories that do not say it mean the daemon.
+/// How a host is rebooted. Histories without it default to the daemon.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RebootMethod {
-    /// By a command in the pod that the machine-config daemon has on it.
+    /// Through the host's machine-config daemon pod.
     #[default]
     Daemon,
-    /// Over the system's `ssh`, with the agent, the jump hosts and the ports that the person's own configuration of `ssh` names.
+    /// Over the system's `ssh`, with the agent, jump hosts and ports from the user's SSH config.
     Ssh {
-        /// Who logs in, and may use `sudo` without a password.
+        /// Needs passwordless `sudo`.
         user: String,
     },
-    /// By its cloud, which has Nova reboot the server that the host is.
+    /// Through Nova.
     #[serde(rename = "openstack")]
     OpenStack {
         /// The cloud's name in `clouds.yaml`.
@@ -23,10 +23,10 @@ pub enum RebootMethod {
 }
 
 impl RebootMethod {
-    /// Who logs in over `ssh` where nobody else is named: the user of the hosts' own system.
+    /// The default SSH user of the host OS.
     pub const USER: &'static str = "core";
 
-    /// Whether it is the daemon, which is not written down.
+    /// The daemon is the default and is not serialized.
     pub fn is_daemon(&self) -> bool {
         *self == Self::Daemon
     }

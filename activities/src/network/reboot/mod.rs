@@ -1,8 +1,6 @@
-//! Reboots that happen once: each host is told to reboot at a time, by a unit that ends only the boot that was journaled, and nothing
-//! has to reach it at that time any more. Or its cloud reboots it at once, and is asked what it did before it is told again.
+//! Exactly-once reboots. Each host gets a scheduled unit that reboots only from the journaled boot ID, so the host need not be reachable at that time. Alternatively the cloud reboots it immediately, and is checked before any retry.
 //!
-//! In the order of a migration: [`CheckLogins`] or [`CheckServers`], [`ReadBoots`], [`ArmReboot`] or [`ReadServers`] and [`RebootServer`],
-//! as the [`RebootMethod`] is, [`AwaitReboots`].
+//! In migration order: [`CheckLogins`] or [`CheckServers`]; [`ReadBoots`]; [`ArmReboot`], or [`ReadServers`] and [`RebootServer`], depending on the method; [`AwaitReboots`].
 
 mod arm;
 mod boots;

@@ -1,5 +1,4 @@
-//! A host's server is told to reboot by its cloud, which takes neither a time nor a key by which it would know a request again: so it is
-//! told once, and what became of that is found out from Nova's own list of what was done to the server.
+//! Reboots a host through Nova, which supports neither scheduling nor idempotency keys. The request is sent once, and its outcome is read from the server's instance actions.
 
 use std::time::Duration;
 
@@ -17,39 +16,37 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
 
-/// A request whose answer was lost may still be on its way for so long: the balancers in front of a cloud's services give one up after a
-/// minute or two.
+/// How long a request with a lost response may be in flight: cloud load balancers time out after a minute or two.
 const ARRIVES_WITHIN: Duration = Duration::from_secs(120);
 
-/// How soon a server is looked at again meanwhile.
+/// Poll interval during that time.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// Has Nova reboot a host's server, softly: its system is asked to go down.
+/// Soft-reboots a host's server through Nova, with a graceful OS shutdown.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RebootServer {
     /// The cloud's name in `clouds.yaml`.
     pub cloud: String,
-    /// The host, and what was known of it before.
+    /// The host and its earlier state.
     pub host: HostServer,
 }
 
-/// That a host reboots, or has.
+/// The host is rebooting or has rebooted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ServerRebooted {
-    /// How that shows.
     pub evidence: String,
 }
 
-/// How a host stands to being told.
+/// The state of a host's reboot request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum RebootState {
-    /// It was told, or has rebooted; how that shows.
+    /// Requested or already rebooted, with evidence.
     Requested(String),
-    /// It was not, and can be.
+    /// Not requested yet; ready for it.
     Idle(String),
-    /// Something is done to its server, which takes no request meanwhile.
+    /// The server is busy and accepts no request.
     Busy(String),
-    /// Its server does not run.
+    /// The server is not running.
     Off(String),
 }
 
@@ -132,7 +129,7 @@ impl RebootServer {
     async fn look(&self, cluster: &Cluster) -> Result<RebootState, ActivityError> {
         let node = cluster.get::<Node>(None, self.host.node.as_str());
         let (seen, node) = futures::future::join(ServerObservation::of(cluster, &self.cloud, &self.host.id), node).await;
-        // Once most of the control plane was told, the API is away, and what the cloud says must do.
+        // Once most of the control plane is rebooting, the API is down and the cloud's status must suffice.
         let boot_id = node.ok().flatten().map(|node| node.status.node_info.boot_id);
         self.judge(boot_id.as_deref(), seen)
     }
@@ -171,7 +168,7 @@ impl RebootServer {
 mod tests {
     use super::*;
 
-    /// Seen to fail with: a node that tells no boot taken for one in another.
+    /// Catches: a missing boot ID is treated as a new one.
     #[test]
     fn only_a_new_request_or_another_boot_counts_as_told() {
         let host = HostServer { node: "a".into(), boot_id: "1".to_owned(), id: "s1".into(), reboots: vec!["old".to_owned()] };
@@ -196,12 +193,12 @@ mod tests {
         check(Some("2"), seen("ACTIVE", "", &["old"]), "told: a has rebooted, its boot ID is now 2");
         check(Some("2"), away(), "told: a has rebooted, its boot ID is now 2");
         check(Some("1"), away(), "unreachable");
-        // Nova has begun, and has not written it down yet.
+        // Nova has started but not yet recorded the action.
         check(Some("1"), seen("REBOOT", "rebooting", &["old"]), "busy");
         check(Some("1"), seen("ACTIVE", "image_snapshot", &["old"]), "busy");
         check(Some("1"), seen("SHUTOFF", "", &["old"]), "off");
         check(Some("1"), Ok(None), "no-server");
-        // A kubelet that says nothing of its boot has not rebooted by that.
+        // An empty boot ID does not imply a reboot.
         check(Some(""), seen("ACTIVE", "", &["old"]), "idle");
     }
 }

@@ -1,4 +1,4 @@
-//! Which hosts answer while the API is away, and what their cloud says of them: evidence for a person, which decides nothing.
+//! Reports host reachability and cloud server status while the API is down. Informational only.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -13,23 +13,23 @@ use windlass_engine::{ActivityContext, Timestamp};
 use super::{AwaitReboots, Boot};
 use crate::text::list;
 
-/// The ports that are looked at: of every host, and of those of the control plane.
+/// The ports checked on all hosts, and on control-plane hosts.
 const SSH: u16 = 22;
 const API: u16 = 6443;
 
-/// How often at the most: sixty connections are no burden, and what boots takes minutes.
+/// Minimum check interval: sixty connections are cheap, and a boot takes minutes.
 const EVERY: Duration = Duration::from_secs(30);
 
-/// A host that is up takes a connection in milliseconds, across a continent too.
+/// A running host accepts a connection in milliseconds, even across a continent.
 const LIMIT: Duration = Duration::from_secs(3);
 
-/// Whoever waits is to hear of the hosts, however long their cloud takes to answer.
+/// Bounds the cloud query, so that a slow cloud does not delay the progress report.
 const CLOUD_LIMIT: Duration = Duration::from_secs(10);
 
-/// So many connections are tried at a time.
+/// Maximum concurrent connections.
 const CONCURRENCY: usize = 32;
 
-/// How many hosts are named in a line, and how many servers.
+/// Maximum hosts and servers listed per line.
 const MAX_LISTED: usize = 5;
 
 /// Which ports of a host answered.
@@ -39,7 +39,7 @@ struct HostReachability<'a> {
     api: Option<bool>,
 }
 
-/// Says, for as long as the API server is away, which hosts answer.
+/// Reports reachable hosts while the API server is down.
 pub(super) async fn report_reachability(cx: &ActivityContext<Cluster>, wait: &AwaitReboots, budget: Duration) -> Infallible {
     let snapshots = cx.world().snapshots();
     loop {
@@ -49,7 +49,7 @@ pub(super) async fn report_reachability(cx: &ActivityContext<Cluster>, wait: &Aw
             let ask = |address, port| cluster.port_is_open(address, port, LIMIT).map(Some).boxed();
             let (seen, servers) = futures::future::join(look(&ask, &wait.boots), servers(cluster, wait)).await;
             let seen = seen.unwrap_or_default();
-            // It may be back by now.
+            // The API may be back by now.
             if matches!(snapshots.borrow().api(), ApiState::Lost { .. }) {
                 cx.progress(format!("{}{seen}{servers}; {error}", away(since, cx.now(), budget)));
             }
@@ -69,7 +69,7 @@ pub async fn describe_reachability(external: &ExternalTransport, boots: &[Boot])
     look(&|address, port| external.port_is_open(address, port, LIMIT).boxed(), boots).await
 }
 
-/// Whether a port of a host takes a connection.
+/// Checks whether a host's port accepts a connection.
 type PortCheck<'a> = dyn Fn(IpAddr, u16) -> BoxFuture<'a, Option<bool>> + Sync + 'a;
 
 async fn look<'a>(ask: &'a PortCheck<'a>, boots: &'a [Boot]) -> Option<String> {
@@ -87,7 +87,7 @@ async fn look<'a>(ask: &'a PortCheck<'a>, boots: &'a [Boot]) -> Option<String> {
     Some(describe(&hosts.into_iter().collect::<Option<Vec<_>>>()?))
 }
 
-/// What the cloud says of the hosts' servers, as the end of a line; nothing if no cloud is known.
+/// The servers' cloud status as a line suffix; empty if no cloud is known.
 async fn servers(cluster: &Cluster, wait: &AwaitReboots) -> String {
     let Some(name) = &wait.cloud else { return String::new() };
     let asked = async { cluster.cloud(name).await?.list::<Server>(&[]).await };
@@ -142,7 +142,7 @@ mod tests {
         Boot { node: name.into(), boot_id: String::new(), addresses: vec![address.into()], control_plane, server: None }
     }
 
-    /// Seen to fail with: the ports of the control plane looked for on every host; silent hosts not named.
+    /// Catches: control-plane ports are checked on every host; unreachable hosts are not listed.
     #[test]
     fn what_answers_is_told_in_a_line() {
         let boots: Vec<Boot> = (0..8_u8).map(|at| boot(&format!("n{at}"), [10, 0, 0, at], at < 3)).collect();
@@ -159,7 +159,7 @@ mod tests {
         check(&[], &[], "none of 8 hosts answers: they are rebooting, or unreachable from here (is the VPN up?)");
     }
 
-    /// Seen to fail with: only servers that are off named.
+    /// Catches: only powered-off servers are listed.
     #[test]
     fn what_the_cloud_says_is_told_in_a_line() {
         let boots: Vec<Boot> = (0..8_u8)
@@ -181,7 +181,7 @@ mod tests {
         check(&some, "5 of 7 servers ACTIVE, n1 REBOOT, n3 SHUTOFF");
     }
 
-    /// Seen to fail with: a port that nobody listens on said to answer.
+    /// Catches: a closed port is reported as reachable.
     #[tokio::test]
     async fn a_port_answers_if_it_takes_a_connection() {
         let cluster = testing::FakeApiServer::healthy().cluster_with(ExternalTransport::default()).await;

@@ -1,24 +1,24 @@
-//! A host's server as Nova shows it, with the reboots that it was told.
+//! A host's Nova server and its reboot requests.
 
 use serde::Deserialize;
 use windlass_cluster::openstack::Server;
 use windlass_cluster::{Cluster, ServerId};
 use windlass_engine::ActivityError;
 
-/// What was done to a server, newest first; `os-instance-actions`.
+/// A server's `os-instance-actions`, newest first.
 #[derive(Deserialize)]
 struct InstanceActions {
     #[serde(rename = "instanceActions")]
     all: Vec<InstanceAction>,
 }
 
-/// Something that was done to a server.
+/// An instance action.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
 pub(super) struct InstanceAction {
     action: String,
-    /// The request that it began with.
+    /// The request that started it.
     pub(super) request_id: String,
-    /// When it began, by the cloud's clock.
+    /// By the cloud's clock.
     #[serde(default, deserialize_with = "windlass_cluster::views::nullable")]
     pub(super) start_time: String,
 }
@@ -27,7 +27,7 @@ pub(super) struct InstanceAction {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct ServerObservation {
     pub(super) server: Server,
-    /// The reboots that it was told, newest first.
+    /// Reboot requests, newest first.
     pub(super) reboots: Vec<InstanceAction>,
 }
 
@@ -35,7 +35,7 @@ impl ServerObservation {
     /// Reads both; `None` if the cloud has no such server.
     pub(super) async fn of(cluster: &Cluster, cloud: &str, id: &ServerId) -> Result<Option<Self>, ActivityError> {
         let cloud = cluster.cloud(cloud).await?;
-        // Nova says that it reboots before it writes the request down: whatever is missing here shows in what is read next.
+        // Nova reports the reboot before it records the action, so the next read covers anything missed here.
         let actions = match cloud.look::<Server>(id.as_str(), "os-instance-actions").await {
             Err(error) if error.code == "not-found" => return Ok(None),
             outcome => outcome?,
@@ -48,12 +48,11 @@ impl ServerObservation {
         Ok(server.map(|server| Self { server, reboots }))
     }
 
-    /// Whether it is being rebooted.
     pub(super) fn is_rebooting(&self) -> bool {
         self.server.task_state.starts_with("reboot") || self.server.status.ends_with("REBOOT")
     }
 
-    /// Whether it runs; one that is being rebooted will.
+    /// Whether it is running or rebooting.
     pub(super) fn runs(&self) -> bool {
         self.server.status == "ACTIVE" || self.is_rebooting()
     }

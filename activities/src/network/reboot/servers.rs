@@ -1,4 +1,4 @@
-//! The servers that the hosts are in their cloud: whether each can be told to reboot, and what is known of each before it is.
+//! Checks that the hosts' cloud servers can be rebooted, and records their state beforehand.
 
 use futures::{FutureExt as _, StreamExt as _};
 use serde::{Deserialize, Serialize};
@@ -12,23 +12,21 @@ use super::{Boot, Boots, Logins};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{Permission, on};
 
-/// So many servers are read at a time: a cloud's services answer a few dozen requests a second.
+/// Maximum concurrent reads: cloud services handle a few dozen requests per second.
 const CONCURRENCY: usize = 8;
 
-/// A host and its server, as they are before it is told to reboot.
+/// A host and its server before the reboot request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostServer {
-    /// The node.
     pub node: NodeName,
-    /// The boot that is to end.
+    /// The boot ID before the reboot.
     pub boot_id: String,
-    /// The server.
     pub id: ServerId,
-    /// The requests for reboots that its cloud knows of: whatever is not among them came later.
+    /// Reboot requests already known to the cloud; any other is newer.
     pub reboots: Vec<String>,
 }
 
-/// Looks whether each host is a server that runs, in a cloud that lets us read it.
+/// Checks that each host is a running server that we can read.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CheckServers {
     /// The cloud's name in `clouds.yaml`.
@@ -70,26 +68,26 @@ impl ClusterActivity for CheckServers {
     }
 }
 
-/// Writes down what is known of each host and its server, right before they are told to reboot.
+/// Records each host's and server's state just before the reboots.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReadServers {
     /// The cloud's name in `clouds.yaml`.
     pub cloud: String,
-    /// The nodes, and the boots that are to end.
+    /// The nodes and their boot IDs before the reboot.
     pub boots: Boots,
 }
 
 /// The hosts with their servers.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct HostServers {
-    /// Those of the control plane, by name.
+    /// Sorted by name.
     pub control_plane: Vec<HostServer>,
-    /// All others, by name.
+    /// All other nodes, sorted by name.
     pub workers: Vec<HostServer>,
 }
 
 impl ReadServers {
-    /// The servers as the nodes name them: for a plan, which nobody waits with until their cloud has been asked again.
+    /// Derives the servers from the nodes, so a plan need not query the cloud again.
     pub fn foreseen(&self) -> HostServers {
         let named = |boots: &[Boot]| {
             let each = boots.iter().filter_map(|boot| Some(HostServer::new(boot, boot.server.clone()?, Vec::new())));
@@ -142,7 +140,7 @@ impl HostServer {
         Self { node: boot.node.clone(), boot_id: boot.boot_id.clone(), id, reboots }
     }
 
-    /// Reads one; the causes of failures have the same words on every host.
+    /// Reads one server. The same failure gives the same text on every host.
     async fn read(cluster: &Cluster, cloud: &str, boot: &Boot) -> Result<Self, ActivityError> {
         let off = |cause: String| ActivityError::permanent("no-server", cause);
         let id = boot.server.clone().ok_or_else(|| off("its spec.providerID is not an OpenStack server".to_owned()))?;
@@ -154,7 +152,7 @@ impl HostServer {
         if !seen.runs() {
             return Err(off(format!("its server is {}", seen.server.status)));
         }
-        // Whatever reboots a server now ends the boot that is to end: it need not be told again.
+        // A reboot already in progress suffices; no new request is needed.
         let under_way = usize::from(seen.is_rebooting());
         let before = seen.reboots.into_iter().skip(under_way).map(|reboot| reboot.request_id);
         Ok(Self::new(boot, id, before.collect()))
@@ -166,7 +164,7 @@ async fn read_all(cluster: &Cluster, cloud: &str, boots: impl Iterator<Item = &B
     futures::stream::iter(reads).buffered(CONCURRENCY).collect().await
 }
 
-/// Which hosts could not be told, one line for each cause.
+/// Hosts that cannot be rebooted, one line per cause.
 fn troubles<'a>(boots: impl Iterator<Item = &'a Boot>, found: &[Result<HostServer, ActivityError>]) -> Vec<String> {
     let causes = found.iter().map(|found| found.as_ref().err().map(|error| error.message.clone()));
     let each = by_cause(boots.zip(causes)).into_iter();

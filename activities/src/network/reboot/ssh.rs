@@ -1,4 +1,4 @@
-//! A host by way of its address, over the system's `ssh`.
+//! Host access by address, over the system's `ssh`.
 
 use windlass_cluster::command::CommandOutput;
 use windlass_cluster::exec::CommandEffect;
@@ -10,10 +10,10 @@ use windlass_engine::ActivityError;
 use super::Boot;
 use super::boots::BootComparison;
 
-/// Which boot a host is in, by its kernel: no other host was ever in it.
+/// Reads the kernel's boot ID, which is unique across hosts.
 pub(super) const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
-/// A host that somebody may log in to.
+/// An SSH login to a host.
 pub(super) struct SshHost<'a> {
     cluster: &'a Cluster,
     boot: &'a Boot,
@@ -38,7 +38,7 @@ impl<'a> SshHost<'a> {
         format!("ssh {}", self.ssh.place())
     }
 
-    /// Asks the host which boot it is in; a boot that is not the journaled one is looked for among the nodes.
+    /// Reads the host's boot ID. If it is not the journaled one, looks it up among the nodes.
     pub(super) async fn identify(&self) -> Result<BootComparison, ActivityError> {
         let output = self.command(&["cat", BOOT_ID], CommandEffect::Read).await?;
         let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
@@ -53,7 +53,7 @@ impl<'a> SshHost<'a> {
     }
 }
 
-/// What it means that the host behind an address is in another boot than the node was.
+/// Interprets a host boot ID that differs from the node's recorded one.
 fn judge(said: &str, boot: &Boot, place: &str, nodes: &[Node]) -> Result<BootComparison, ActivityError> {
     let owner = nodes.iter().find(|node| node.status.node_info.boot_id == said).map(Node::name);
     match owner {
@@ -66,7 +66,7 @@ fn judge(said: &str, boot: &Boot, place: &str, nodes: &[Node]) -> Result<BootCom
             );
             Err(ActivityError::permanent("wrong-host", message))
         }
-        // A host that rebooted a moment ago is one that its kubelet has not told of yet.
+        // Right after a reboot, the kubelet has not reported the new boot ID yet.
         None => {
             let message = format!(
                 "{place} has boot ID {said}, but {} had {}; no node of this cluster has that boot ID, so it is another host, or \
@@ -89,7 +89,7 @@ mod tests {
         node
     }
 
-    /// Seen to fail with: every other boot taken for a reboot.
+    /// Catches: any different boot ID is treated as a reboot.
     #[test]
     fn another_boot_is_the_nodes_own_or_refused() {
         let boot = Boot { node: "a".into(), boot_id: "1".to_owned(), addresses: Vec::new(), control_plane: false, server: None };

@@ -1,4 +1,4 @@
-//! The wait for every node's other boot, through the time without an API.
+//! Waits for every node to reboot, across the API outage.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,27 +16,25 @@ use crate::text::list;
 use crate::text::requests::ASSUMED;
 use crate::wait::{WaitOptions, wait_for};
 
-/// How many nodes are named in a line.
+/// Maximum nodes listed per line.
 const MAX_LISTED: usize = 3;
 
-/// Waits until every node is in another boot, and ready; the API may be away meanwhile.
+/// Waits until every node has a new boot ID and is ready. Tolerates API outages.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitReboots {
-    /// The nodes, and the boots that are to end.
+    /// The nodes and their boot IDs before the reboot.
     pub boots: Vec<Boot>,
-    /// For how many minutes the API may be away at a time.
+    /// The longest tolerated API outage.
     pub outage_minutes: u32,
-    /// The cloud under them, if it is known: it is asked for their servers while the API is away.
+    /// If known, queried for server status while the API is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cloud: Option<String>,
 }
 
-/// That every node has rebooted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Rebooted {
-    /// The boots that the nodes are in now.
+    /// The new boot IDs.
     pub boots: Vec<Boot>,
-    /// What was seen.
     pub evidence: String,
 }
 
@@ -56,7 +54,7 @@ impl Activity for AwaitReboots {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Rebooted, ActivityError> {
         let outage_budget = Duration::from_secs(u64::from(self.outage_minutes) * 60);
-        // Without a network nothing else is well, and nobody should have to read that.
+        // Without a network everything else is unhealthy, so reporting it is noise.
         let wait = WaitOptions { outage_budget, alone: true, outage_reported_elsewhere: true, ..WaitOptions::default() };
         let seen = tokio::select! {
             seen = wait_for(&cx, wait, |snapshot| self.judge(snapshot)) => seen?,

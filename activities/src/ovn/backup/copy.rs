@@ -1,4 +1,4 @@
-//! The file of a copy: private, whole to its last record, on the disk before it has its name.
+//! The backup file: private, verified to the last record, and synced before it is renamed.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -10,14 +10,14 @@ use tokio::fs;
 use windlass_cluster::text::hex;
 use windlass_engine::ActivityError;
 
-/// A record's line with its length and hash is some sixty bytes.
+/// A record header with length and hash is about 60 bytes.
 const LONGEST_LINE: u64 = 256;
-/// OVN's schemas have some twenty kilobytes.
+/// OVN's schemas are about 20 KB.
 const LARGEST_SCHEMA: u64 = 16 << 20;
-/// Bytes that are read at once.
+/// Read buffer size.
 const PIECE: usize = 64 << 10;
 
-/// A copy that is whole.
+/// A verified, complete backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Copy {
     pub(super) path: PathBuf,
@@ -25,7 +25,7 @@ pub(super) struct Copy {
     pub(super) sha256: String,
 }
 
-/// Creates the file, or empties the one that an attempt before left.
+/// Creates the file, or truncates one left by an earlier attempt.
 pub(super) async fn create(path: &Path) -> Result<fs::File, ActivityError> {
     let mut options = fs::OpenOptions::new();
     options.write(true).create(true).truncate(true);
@@ -34,12 +34,12 @@ pub(super) async fn create(path: &Path) -> Result<fs::File, ActivityError> {
     options.open(path).await.map_err(|error| not_written(path, &error))
 }
 
-/// Ends the writing of a file; what it has is on the disk then.
+/// Syncs and closes a file.
 pub(super) async fn close(file: fs::File, path: &Path) -> Result<(), ActivityError> {
     file.sync_all().await.map_err(|error| not_written(path, &error))
 }
 
-/// Gives a file its name, for good.
+/// Durably renames a file.
 pub(super) async fn publish(from: &Path, to: &Path, folder: &Path) -> Result<(), ActivityError> {
     fs::rename(from, to).await.map_err(|error| not_written(to, &error))?;
     let synced = async { fs::File::open(folder).await?.sync_all().await };
@@ -62,7 +62,7 @@ pub(super) async fn is_same(path: &Path, copy: &Copy) -> bool {
     read.await.is_ok_and(|read| read.is_ok_and(|(bytes, sha256)| bytes == copy.bytes && sha256 == copy.sha256))
 }
 
-/// Reads a copy to its end; the inner error says why it is not a whole database of this schema.
+/// Reads a whole backup; the inner error explains why it is not a complete database of this schema.
 pub(super) async fn examine(path: PathBuf, schema: &'static str) -> Result<Result<Copy, String>, ActivityError> {
     let examined = tokio::task::spawn_blocking(move || (examine_file(&path, schema), path));
     match examined.await {
@@ -94,7 +94,7 @@ fn examine_file(path: &Path, schema: &str) -> Result<(u64, String), String> {
     Ok(whole.end())
 }
 
-/// `OVSDB JSON 14411 50d10d93980859ae89306dae6418f19d1ad3e3eb`: the bytes that follow, and their SHA-1.
+/// `OVSDB JSON 14411 50d10d93980859ae89306dae6418f19d1ad3e3eb`: the record's length and SHA-1.
 fn parse(header: &str) -> Option<(u64, String)> {
     let (length, hash) = header.strip_suffix('\n')?.strip_prefix("OVSDB JSON ")?.split_once(' ')?;
     Some((length.parse().ok()?, hash.to_owned()))
@@ -110,7 +110,7 @@ fn is_schema(text: &[u8], schema: &str) -> Result<(), String> {
     if found.name == schema { Ok(()) } else { Err(format!("the copy is of the database {}, not {schema}", found.name)) }
 }
 
-/// A file that is read once from its begin to its end, with the hash of all of it.
+/// Reads a file sequentially while hashing it.
 struct Reader {
     file: BufReader<File>,
     sha256: Context,
@@ -127,7 +127,7 @@ impl Reader {
         self.bytes += read.len() as u64;
     }
 
-    /// The next line; none at the end.
+    /// The next line; `None` at EOF.
     fn line(&mut self) -> std::io::Result<Option<String>> {
         let mut line = Vec::new();
         (&mut self.file).take(LONGEST_LINE).read_until(b'\n', &mut line)?;
@@ -135,7 +135,7 @@ impl Reader {
         Ok((!line.is_empty()).then(|| String::from_utf8_lossy(&line).into_owned()))
     }
 
-    /// The next bytes: their SHA-1, and themselves as far as they are to be kept.
+    /// Reads `length` bytes; returns their SHA-1 and up to `keep` of them.
     fn record(&mut self, length: u64, keep: u64) -> std::io::Result<(String, Vec<u8>)> {
         let (mut sha1, mut kept) = (Context::new(&SHA1_FOR_LEGACY_USE_ONLY), Vec::new());
         let (mut left, mut piece) = (length, vec![0; PIECE]);

@@ -18,7 +18,7 @@ fn whole() -> String {
     record(&schema) + &record(r#"{"_date":1}"#)
 }
 
-/// Seen to fail with: the hash of a record not compared; a file that ends after its schema taken for whole; the name not compared.
+/// Catches: record hashes are not compared; a file truncated after the schema is accepted; the name is not compared.
 #[tokio::test]
 async fn only_a_whole_database_of_the_schema_is_a_copy() {
     let folder = tempfile::tempdir().unwrap();
@@ -46,7 +46,7 @@ async fn only_a_whole_database_of_the_schema_is_a_copy() {
     check(&(record("[]") + &record("{}")), Err("the schema in the copy can't be read")).await;
 }
 
-/// Seen to fail with: a copy that was damaged since left as it is.
+/// Catches: a corrupted existing copy is not replaced.
 #[tokio::test]
 async fn the_same_copy_is_kept_once_and_privately() {
     let files = tempfile::tempdir().unwrap();

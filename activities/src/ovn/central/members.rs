@@ -16,15 +16,13 @@ use crate::ovn::{Central, CentralPod, DisruptiveAction, OvnNamespace, list};
 use crate::rbac::Permission;
 use crate::text::requests::patch_line;
 
-/// Sets `spec.replicas` and `NODE_IPS` of ovn-central in one patch, which restarts its pods one after the other; refuses if either is
-/// neither as it was nor as it shall be, if the quorum guard does not allow a restart, or if the eligible nodes are not the members.
+/// Sets ovn-central's `spec.replicas` and `NODE_IPS` in one patch, causing a rolling restart. Refuses if either has neither its old nor its new value, if the quorum guard forbids a restart, or if the eligible nodes are not the members.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SetCentralMembers {
-    /// `NODE_IPS` as it shall be, in order: a new address comes last.
+    /// The desired `NODE_IPS`, with a new address last.
     pub node_ips: Vec<IpAddr>,
-    /// `NODE_IPS` as it was.
+    /// The previous `NODE_IPS`.
     pub was: Vec<IpAddr>,
-    /// The namespace of Kube-OVN.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub namespace: OvnNamespace,
     /// The label that replaces its node selector and required node affinity, in the same patch.
@@ -32,12 +30,10 @@ pub struct SetCentralMembers {
     pub switch_to: Option<NodeLabel>,
 }
 
-/// That ovn-central is set so.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CentralSet {
-    /// The generation of the Deployment that has it.
+    /// The Deployment generation that includes the change.
     pub generation: i64,
-    /// Whether it was so already.
     pub already: bool,
 }
 
@@ -96,7 +92,7 @@ impl ClusterActivity for SetCentralMembers {
 }
 
 impl SetCentralMembers {
-    /// The operations of the patch; none if it is so already; the error says why it is not to be changed.
+    /// The patch operations; `None` if already applied. The error explains a refusal.
     fn decide(&self, deployment: &Deployment, told: &AddressVariable) -> Result<Option<Vec<Value>>, String> {
         let (was, goal) = (count(&self.was), count(&self.node_ips));
         let replicas = deployment.spec.replicas.unwrap_or(1);
@@ -122,8 +118,7 @@ impl SetCentralMembers {
         Ok(Some(operations))
     }
 
-    /// Until the switch, the old template can start a pod on a node that is no member. A ReplicaSet that shrinks deletes pods that are not
-    /// ready first, so that pod must be the only such one.
+    /// Until the switch, the old template can start a pod on a non-member node. A shrinking ReplicaSet deletes unready pods first, so that must be the only unready one.
     fn spares_members(&self, pods: &[CentralPod]) -> Result<(), ActivityError> {
         let is_member = |pod: &CentralPod| pod.address.is_some_and(|address| self.node_ips.contains(&address));
         let shrinks = self.switch_to.is_some() && self.node_ips.len() < self.was.len();
@@ -133,7 +128,7 @@ impl SetCentralMembers {
         Err(ActivityError::transient("quorum-guard", message))
     }
 
-    /// A pod whose address comes first founds a cluster of its own when it reaches no leader: no new address may come before an old one.
+    /// The pod with the first address bootstraps a new cluster if it reaches no leader, so new addresses must follow old ones.
     fn keeps_order(&self) -> Result<(), String> {
         let stay: Vec<_> = self.was.iter().filter(|address| self.node_ips.contains(address)).collect();
         let begins_so = self.node_ips.iter().zip(&stay).all(|(wished, stays)| wished == *stays);
@@ -144,7 +139,7 @@ impl SetCentralMembers {
         Ok(())
     }
 
-    /// A pod whose address is not in `NODE_IPS` ends: whoever has a vote must be there.
+    /// A pod exits if its address is not in `NODE_IPS`, so every voter must be listed.
     fn keeps_members(&self, central: &Central) -> Result<(), String> {
         for raft in &central.databases {
             if let Some(lost) = raft.voters().find(|server| !self.node_ips.contains(&server.address)) {
@@ -179,7 +174,7 @@ mod tests {
         serde_json::from_value(json!({"spec": {"replicas": replicas, "template": template}})).unwrap()
     }
 
-    /// Seen to fail with: replicas not compared; the test of the replicas left out of the patch.
+    /// Catches: replicas are not compared; the patch omits the replicas `test`.
     #[test]
     fn members_are_set_from_what_was_planned_or_not_at_all() {
         let check = |replicas: i32, found: &str, expect: Result<usize, &str>| {
@@ -199,7 +194,7 @@ mod tests {
         };
         check(3, "1,2,3", Ok(5));
         check(2, "1,3", Ok(0));
-        // Half done by hand, in either half.
+        // Either half was already applied manually.
         check(2, "1,2,3", Ok(5));
         check(3, "1,3", Ok(5));
         check(3, "1,2,4", Err("NODE_IPS of ovn-central is 10.0.0.1,10.0.0.2,10.0.0.4; it was"));

@@ -11,24 +11,21 @@ use crate::ovn::rbac::{DELETE_POD, READ_CENTRAL};
 use crate::ovn::{DisruptiveAction, OvnNamespace};
 use crate::rbac::Permission;
 
-/// Deletes every pod of ovn-central on a node that is a member of neither database any more, each by its uid.
+/// Deletes, by UID, every ovn-central pod on a node that has left both databases.
 ///
-/// Which pod that is is looked up right before: a rollout may have replaced the one that a plan saw.
+/// Pods are looked up just beforehand: a rollout may have replaced the one in the plan.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RemoveCentralPod {
-    /// The node.
     pub node: NodeName,
     /// Its address, which must be in neither database.
     pub address: IpAddr,
-    /// The namespace of Kube-OVN.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub namespace: OvnNamespace,
 }
 
-/// That a pod is gone or on its way.
+/// The pod is gone or terminating.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PodRemoved {
-    /// Whether it was gone already.
     pub already: bool,
 }
 
@@ -57,11 +54,11 @@ impl Activity for RemoveCentralPod {
         let mut already = true;
         for pod in pods.iter().filter(here).filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
             self.is_where_it_should_be(pod)?;
-            // The look at both databases is the last thing before the deletion.
+            // Check both databases immediately before deleting.
             permitted(&cx, &self.namespace, DisruptiveAction::Delete { address: self.address }).await?;
             match cx.world().delete::<Pod>(Some(self.namespace.as_str()), pod.name(), pod.uid_text()).await {
                 Ok(()) => already = false,
-                // Gone, or its successor has its name.
+                // Gone, or replaced by a pod with the same name.
                 Err(error) if error.is_not_found() || error.is_precondition() => {}
                 Err(error) => return Err(error.into()),
             }
@@ -83,10 +80,10 @@ impl ClusterActivity for RemoveCentralPod {
     }
 }
 
-/// The pods of ovn-central.
+/// Selects the ovn-central pods.
 const CENTRAL: &str = "app=ovn-central";
 
-/// The address of the node that a pod is on, which may be gone.
+/// The address of a pod's node, even if the node is gone.
 fn host(pod: &Pod) -> Option<IpAddr> {
     pod.status.host_ip.as_deref()?.parse().ok()
 }

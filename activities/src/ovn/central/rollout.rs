@@ -14,25 +14,22 @@ use crate::ovn::template::AddressVariable;
 use crate::ovn::{OvnNamespace, list};
 use crate::rbac::Permission;
 
-/// A member needs some ten seconds to come back.
+/// A member takes about ten seconds to come back.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// Each pod within a few minutes, its image pulled and its database joined.
+/// A few minutes per pod, to pull the image and join the database.
 const LIMIT: Duration = Duration::from_secs(15 * 60);
 
-/// Waits until every pod of ovn-central is one of the new template, and ready.
+/// Waits until every ovn-central pod is updated and ready.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitCentralRollout {
-    /// `NODE_IPS` that they were started with.
+    /// The `NODE_IPS` that the pods must have.
     pub node_ips: Vec<IpAddr>,
-    /// The namespace of Kube-OVN.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub namespace: OvnNamespace,
 }
 
-/// That a rollout is done.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RolledOut {
-    /// What was seen.
     pub evidence: String,
 }
 
@@ -102,7 +99,7 @@ impl AwaitCentralRollout {
         let (why, given_up) = match progress {
             WorkloadProgress::Waiting(why) => (why, false),
             WorkloadProgress::Stuck(why) => (why, true),
-            // The counts are the controller's; the pods themselves must show it.
+            // Verify the controller's counts against the pods themselves.
             WorkloadProgress::Done => match staying().find(|pod| !self.has_them(pod) || !pod.is_ready()) {
                 Some(pod) => (format!("pod {} was started with other addresses or is not ready", pod.name()), false),
                 None => return Ok(self.evidence(staying())),
@@ -139,7 +136,7 @@ mod tests {
         serde_json::from_value(pod).unwrap()
     }
 
-    /// Seen to fail with: the pods' own environment not looked at; pods that end counted.
+    /// Catches: the pods' environment is not checked; terminating pods are counted.
     #[test]
     fn a_rollout_is_done_when_the_pods_themselves_show_it() {
         let wait = AwaitCentralRollout { node_ips: vec!["10.0.0.1".parse().unwrap()], namespace: OvnNamespace::default() };

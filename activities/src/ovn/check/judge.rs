@@ -1,4 +1,4 @@
-//! Whether the members may be changed, by one look at everything.
+//! Decides from one observation whether a membership change is safe.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -70,7 +70,7 @@ fn stages(check: &CheckCentral, look: &CentralObservation) -> Vec<Vec<IpAddr>> {
 }
 
 impl CentralReport {
-    /// Asks the guard of each rollout now, with the labels as the run will have set them.
+    /// Checks each rollout's guard up front, with the labels that the run will have set.
     fn eligibility(&mut self, look: &CentralObservation, placement: &MemberPlacement, stages: &[Vec<IpAddr>]) {
         let changing = [look.central.node_ips.clone(), stages.concat()].concat();
         for members in stages {
@@ -80,8 +80,7 @@ impl CentralReport {
         }
     }
 
-    /// `NODE_IPS`, labels and the servers of both databases must name the same addresses, but for a member that shall leave and whose
-    /// node is gone: its label went with the node, and its place in `NODE_IPS` perhaps by hand.
+    /// `NODE_IPS`, labels and both databases must list the same addresses. The exception is a leaving member whose node is gone: its label went with the node, and it may have been removed from `NODE_IPS` manually.
     fn sets(&mut self, look: &CentralObservation, gone: Option<IpAddr>, installation: &Installation) {
         let central = &look.central;
         for node in
@@ -101,7 +100,7 @@ impl CentralReport {
             self.blockers.push(format!("the members of the {} database are unknown: {}", raft.database, why.join("; ")));
         }
         let known = || central.databases.iter().filter(|raft| is_known(raft));
-        // Labels that are not Kube-OVN's may be on any node; `eligibility` judges those.
+        // Non-Kube-OVN labels may be on any node; `eligibility` checks those.
         let by_label = matches!(installation.placement, MemberPlacement::Label(_));
         let differ = known().any(|raft| staying(voters(raft)) != given) || (by_label && labelled != given);
         if differ || twice {
@@ -159,7 +158,7 @@ impl CentralReport {
             });
         }
         if servers.len() == Database::BOTH.len() {
-            // Of several pods on its node the one that runs: others are remains.
+            // Prefer the running pod on its node; others are leftovers.
             let pods = central.pods.iter().filter(|pod| pod.node.as_ref() == Some(name) || pod.address == Some(address));
             let pod = pods.max_by_key(|pod| (pod.runs, pod.ready)).cloned();
             self.leaving = Some(Leaving { node: name.clone(), address, gone, pod, servers });
@@ -183,7 +182,7 @@ impl CentralReport {
         absent.map(|raft| raft.database).collect()
     }
 
-    /// Why nothing can be done about a node that is not there.
+    /// The error for an unknown node.
     fn unknown(&self, name: &NodeName, look: &CentralObservation) -> String {
         let node = name.as_str().parse().ok().and_then(|address| named(address, look));
         if let Some(node) = node {
@@ -192,14 +191,13 @@ impl CentralReport {
         self.with_sets(format!("node {name} does not exist{}", meant(name, look)))
     }
 
-    /// With the sets under it, if nothing before has shown them.
+    /// Appends the address sets, unless already shown.
     fn with_sets(&self, text: String) -> String {
         let sets = sets_side_by_side(&self.central);
         if self.blockers.iter().any(|blocker| blocker.ends_with(&sets)) { text } else { format!("{text}:\n{sets}") }
     }
 
-    /// One server leaves; then those that stay are restarted, which the same guard would let pass: it lets nobody go while another is
-    /// not well.
+    /// Checks the removal. That covers the restart of the remaining servers, since the guard allows no removal while another is unhealthy.
     fn leaves(&mut self, raft: &Raft, server: &RaftMember) {
         let (database, address, left) = (raft.database, server.address, raft.voters().count().saturating_sub(1));
         if let Err(refusal) = guard::allow(raft, DisruptiveAction::Kick { address }) {
@@ -262,7 +260,7 @@ impl CentralReport {
             ));
         }
         self.joining = Some(address);
-        // The same node, with empty databases, is an exchange, too.
+        // Re-adding the same node with empty databases is also a replacement.
         if check.remove.as_ref() != Some(name) {
             self.stranger(node, address, look, placement);
         }
@@ -281,7 +279,7 @@ impl CentralReport {
         }
     }
 
-    /// Nothing may know the new member yet (F57).
+    /// Nothing may reference the new member yet (F57).
     fn stranger(&mut self, node: &Node, address: IpAddr, look: &CentralObservation, placement: &MemberPlacement) {
         let name = node.name();
         for raft in &look.central.databases {
@@ -327,13 +325,13 @@ impl CentralReport {
     }
 }
 
-/// The node that was meant, where it has another spelling.
+/// Suggests a node with a similar name.
 fn meant(name: &NodeName, look: &CentralObservation) -> String {
     let found = find_node(name.as_str(), look.nodes.iter().map(View::name));
     found.map_or_else(|_| String::new(), |node| format!("; did you mean {node}?"))
 }
 
-/// Whether any server says who the members are.
+/// Whether any server reports the member list.
 fn is_known(raft: &Raft) -> bool {
     raft.voters().next().is_some()
 }
@@ -354,7 +352,7 @@ fn set(addresses: &[IpAddr]) -> BTreeSet<IpAddr> {
     addresses.iter().copied().collect()
 }
 
-/// The sets that must be equal, one under the other and each address in a column of its own, for a person to see where they differ.
+/// Formats the sets that must match as a table, one column per address, to show differences.
 fn sets_side_by_side(central: &Central) -> String {
     let unknown = |raft: &Raft| if is_known(raft) { "" } else { " (unknown)" };
     let rafts = central.databases.iter().map(|raft| (format!("{} servers{}", raft.database, unknown(raft)), voters(raft)));
@@ -374,18 +372,18 @@ fn sets_side_by_side(central: &Central) -> String {
     sets.iter().map(row).collect::<Vec<_>>().join("\n")
 }
 
-/// The address of a member whose node is gone, if it is named by that.
+/// The address of a member without a node, if `name` is that address.
 fn gone(name: &NodeName, look: &CentralObservation) -> Option<IpAddr> {
     let address = name.as_str().parse().ok()?;
     named(address, look).is_none().then_some(address)
 }
 
-/// The node that has an address.
+/// The node with this address.
 fn named(address: IpAddr, look: &CentralObservation) -> Option<&Node> {
     look.nodes.iter().find(|node| node.internal_addresses().any(|known| known == address))
 }
 
-/// How members without a node are taken out, if there are any.
+/// Explains how to remove members without a node, if there are any.
 fn by_address(look: &CentralObservation) -> Option<String> {
     let members: BTreeSet<IpAddr> = look.central.databases.iter().flat_map(voters).collect();
     let lost: Vec<IpAddr> = members.into_iter().filter(|member| named(*member, look).is_none()).collect();

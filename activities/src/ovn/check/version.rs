@@ -1,12 +1,11 @@
-//! Which versions of Kube-OVN let their members be exchanged.
+//! Which Kube-OVN versions allow replacing members.
 
 use semver::Version;
 
-/// When a member was taken out, the leader checker of these versions finds fewer servers than addresses in `NODE_IPS`, takes the
-/// database for damaged, and deletes it on every survivor (kube-ovn#6363).
+/// After a member is removed, these versions' leader checker sees fewer servers than `NODE_IPS` entries, assumes corruption, and deletes the database on every survivor (kube-ovn#6363).
 const DELETING: [(u64, u64, u64); 4] = [(1, 15, 9), (1, 15, 10), (1, 16, 0), (1, 16, 1)];
 
-/// What speaks against an exchange under a version, and what a person should know of it.
+/// Version-specific blocker and warning for a replacement.
 #[derive(Default)]
 pub(super) struct VersionVerdict {
     pub(super) blocker: Option<String>,
@@ -19,7 +18,7 @@ pub(super) fn judge(version: Option<&Version>, image: &str, add_first: bool) -> 
             "the image {image} does not show the version of Kube-OVN, and 1.15.9, 1.15.10, 1.16.0 and 1.16.1 delete databases \
              after a member was removed (kube-ovn#6363)"
         );
-        // Counting more servers than addresses is what these versions do wrong, too: in this order it is not left to trust.
+        // These versions also mishandle more servers than addresses, so adding first requires a known version.
         return if add_first {
             let blocker = format!("{text}; --add-first is only allowed with a known version: leave it out");
             VersionVerdict { blocker: Some(blocker), ..VersionVerdict::default() }
@@ -41,7 +40,7 @@ pub(super) fn judge(version: Option<&Version>, image: &str, add_first: bool) -> 
 mod tests {
     use super::*;
 
-    /// Seen to fail with 1.16.1 left out, and with versions compared as texts.
+    /// Catches: 1.16.1 is omitted; versions are compared as strings.
     #[test]
     fn versions_that_delete_databases_are_refused() {
         let check = |version: Option<&str>, add_first: bool, expect: (bool, bool)| {

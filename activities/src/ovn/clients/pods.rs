@@ -1,5 +1,4 @@
-//! Pods of a DaemonSet that only learn what they are told when they are deleted, by its strategy or because a node that is not ready
-//! holds its rollout up: one at a time, each by its uid.
+//! Restarts DaemonSet pods one at a time, by UID, when the strategy requires it or an unready node stalls the rollout.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -19,29 +18,24 @@ use crate::ovn::rollout::troubles;
 use crate::ovn::template::AddressVariable;
 use crate::rbac::Permission;
 
-/// OVS on a node is up again within seconds; every look is two lists.
+/// OVS restarts within seconds; each poll costs two list calls.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// An image may have to be pulled.
 const LIMIT: Duration = Duration::from_secs(10 * 60);
 
-/// A pod of ovs-ovn that was started with other addresses.
+/// An ovs-ovn pod with stale addresses.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OvsPod {
-    /// Its name.
     pub name: String,
-    /// Its uid.
     pub uid: String,
-    /// Its node.
     pub node: NodeName,
 }
 
-/// Lists the pods of a DaemonSet that were started with other addresses than these, by node; none if it can replace them itself, and
-/// none on nodes that are not ready.
+/// Lists a DaemonSet's pods with stale addresses, by node. Skips unready nodes; empty if the DaemonSet can replace them itself.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ListStalePods {
     /// The DaemonSet.
     pub client: OvnClient,
-    /// The addresses.
     pub addresses: Vec<IpAddr>,
 }
 
@@ -87,7 +81,7 @@ impl ClusterActivity for ListStalePods {
     }
 }
 
-/// The DaemonSet, the addresses in its template and its pods; none if these are not to be deleted by hand.
+/// The DaemonSet, its template's addresses and its pods; `None` if we need not delete them.
 async fn read(cluster: &Cluster, client: &OvnClient) -> Result<Option<(DaemonSet, Vec<IpAddr>, ClientPods)>, ActivityError> {
     if client.kind == ClientKind::Deployment {
         return Ok(None);
@@ -106,13 +100,11 @@ fn by_hand(found: ClientWorkload, pods: &ClientPods) -> Option<DaemonSet> {
     }
 }
 
-/// Deletes one pod of a DaemonSet by its uid, if all others of it are ready, and waits until its node has a new one that is ready;
-/// does nothing if the DaemonSet can replace its pods itself.
+/// Deletes a DaemonSet pod by UID if all others are ready, and waits for a ready replacement. Does nothing if the DaemonSet can replace its pods itself.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RestartOvsPod {
     /// The DaemonSet.
     pub client: OvnClient,
-    /// The pod.
     pub pod: OvsPod,
 }
 
@@ -170,7 +162,7 @@ impl ClusterActivity for RestartOvsPod {
 }
 
 impl RestartOvsPod {
-    /// Whether it was there to be deleted: else it is gone, or its successor has its name.
+    /// Returns false if the pod was gone or replaced by one with the same name.
     async fn delete(&self, cx: &ActivityContext<Cluster>) -> Result<bool, ActivityError> {
         match cx.world().delete::<Pod>(Some(self.client.namespace.as_str()), &self.pod.name, &self.pod.uid).await {
             Ok(()) => Ok(true),
@@ -194,7 +186,7 @@ impl RestartOvsPod {
     }
 }
 
-/// What comes next for a pod that shall be restarted.
+/// The next step in restarting a pod.
 #[derive(PartialEq, Eq, Debug)]
 enum RestartAction {
     Delete,
@@ -231,7 +223,7 @@ fn decide(pod: &OvsPod, look: &ClientObservation<'_>, set: &DaemonSet) -> Restar
     }
 }
 
-/// Why no other pod of the set may be taken down now: a node is without one, or with one that is not ready.
+/// Why no further pod may be deleted now: a node's pod is missing or not ready.
 fn disturbed(pod: &OvsPod, look: &ClientObservation<'_>, set: &DaemonSet) -> Option<String> {
     let others = || look.pods.within_reach().filter(|one| one.uid_text() != pod.uid);
     if let Some(ending) = others().find(|one| one.metadata.deletion_timestamp.is_some()) {

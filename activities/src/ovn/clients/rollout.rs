@@ -1,4 +1,4 @@
-//! Waiting for the clients of the databases to have the new addresses.
+//! Waits for database clients to pick up the new addresses.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -17,29 +17,24 @@ use crate::ovn::rollout::{WorkloadProgress, is_observed, of_daemon_set, of_deplo
 use crate::ovn::template::AddressVariable;
 use crate::rbac::Permission;
 
-/// A pod needs some seconds to come up.
+/// A pod takes a few seconds to start.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// A DaemonSet on hundreds of nodes replaces its pods one after the other.
 const LIMIT: Duration = Duration::from_secs(60 * 60);
-/// Controllers go on within seconds; where nothing has happened for so long, nothing will while a node is not ready.
+/// Controllers act within seconds. After this long, a rollout stays stalled while a node is not ready.
 const HELD_UP_AFTER: Duration = Duration::from_secs(60);
 
 /// Waits until every pod of a workload has the new addresses and is ready.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitClient {
-    /// The workload.
     pub client: OvnClient,
-    /// The addresses.
     pub addresses: Vec<IpAddr>,
 }
 
-/// How a rollout came out.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ClientRolledOut {
-    /// What was seen.
     pub evidence: String,
-    /// Whether pods with other addresses are left on nodes that are ready, because one that is not counts as the one that may be down:
-    /// a DaemonSet goes no further then.
+    /// Whether stale pods remain on ready nodes because an unready node uses up the DaemonSet's `maxUnavailable`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub held_up: bool,
 }
@@ -102,12 +97,12 @@ impl ClusterActivity for AwaitClient {
     }
 }
 
-/// Since when nothing has changed in a rollout that is held up.
+/// Tracks how long a stalled rollout has been unchanged.
 #[derive(Default)]
 struct RolloutStall(Option<(Vec<String>, Timestamp)>);
 
 impl RolloutStall {
-    /// Takes what holds for a moment into account; says whether it has been the same for long enough.
+    /// Records a sample; returns whether it has been unchanged long enough.
     fn lasts(&mut self, left: Option<Vec<String>>, now: Timestamp) -> bool {
         let since = |before: &(Vec<String>, Timestamp)| (Some(&before.0) == left.as_ref()).then_some(before.1);
         let since = self.0.as_ref().and_then(since).unwrap_or(now);
@@ -124,7 +119,7 @@ pub(super) struct ClientObservation<'a> {
 }
 
 impl ClientObservation<'_> {
-    /// What shows that the rollout is done; the error says why it is not.
+    /// Returns evidence that the rollout is done, or why it is not.
     fn judge(&self, found: &ClientWorkload) -> Result<String, String> {
         match found {
             ClientWorkload::Deployment(deployment) => self.deployment(deployment),
@@ -147,7 +142,7 @@ impl ClientObservation<'_> {
             && status.replicas <= status.updated_replicas;
         let ready = self.pods.within_reach().filter(|pod| pod.is_ready()).count();
         let lacking = || self.pods.pods.iter().filter(|pod| !pod.is_ready());
-        // With a dead node a pod may never come up again; then it is enough that all that can be up are.
+        // With a dead node a pod may never start; it is enough that all others are up.
         let rest_is_lost = replaced && ready > 0 && lacking().all(|pod| self.is_lost(pod));
         if progress == WorkloadProgress::Done || rest_is_lost {
             return Ok(format!("{ready} pods with the new addresses are ready{}", self.pods.left_out()));
@@ -171,8 +166,7 @@ impl ClientObservation<'_> {
         Ok(format!("{ready} pods with the new addresses are ready{}", self.pods.left_out()))
     }
 
-    /// The pods that a DaemonSet should replace and does not, as far as one moment tells: a node is not ready, and on the others
-    /// nothing is under way.
+    /// Pods that a DaemonSet is not replacing in this sample: a node is not ready, and the others are idle.
     fn held_up(&self, found: &ClientWorkload) -> Option<Vec<String>> {
         let ClientWorkload::DaemonSet(set) = found else { return None };
         let rests = |pod: &Pod| pod.is_ready() && pod.metadata.deletion_timestamp.is_none();
@@ -182,7 +176,7 @@ impl ClientObservation<'_> {
         (held && !stale.is_empty()).then_some(stale)
     }
 
-    /// Whether as many nodes have a pod as should have one.
+    /// Checks that the desired number of nodes have a pod.
     pub(super) fn every_node_is_served(&self, set: &DaemonSet) -> Result<(), String> {
         let staying = self.pods.pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
         let served = staying.filter_map(|pod| pod.spec.node_name.as_ref()).collect::<BTreeSet<_>>().len();
@@ -190,13 +184,13 @@ impl ClientObservation<'_> {
         if served >= wished { Ok(()) } else { Err(format!("{served} of {wished} nodes have a pod")) }
     }
 
-    /// Whether a pod stays and was started with other addresses.
+    /// Whether a pod has old addresses and is not terminating.
     pub(super) fn is_stale(&self, pod: &Pod) -> bool {
         let told = AddressVariable::read(&pod.spec, self.container, OVN_DB_IPS);
         pod.metadata.deletion_timestamp.is_none() && !told.is_ok_and(|told| told.addresses == self.addresses)
     }
 
-    /// Whether a pod can't come up while a node is not ready: it is there, or finds no other.
+    /// Whether an unready node keeps a pod from starting: it is on that node, or unschedulable.
     fn is_lost(&self, pod: &Pod) -> bool {
         let unscheduled = |one: &windlass_cluster::views::Condition| one.kind == "PodScheduled" && one.status == Status::False;
         let homeless = !self.pods.unready.is_empty() && pod.status.conditions.iter().any(unscheduled);

@@ -13,7 +13,7 @@ pub(in crate::ovn::clients) fn ips(text: &str) -> Vec<IpAddr> {
     text.split(',').filter(|last| !last.is_empty()).map(|last| format!("10.0.0.{last}").parse().unwrap()).collect()
 }
 
-/// A workload whose container `main` is told the addresses.
+/// A workload whose container `main` has the addresses.
 pub(in crate::ovn::clients) fn workload(name: &str, told: &str) -> Value {
     let env = json!([{"name": "A", "value": "a"}, {"name": OVN_DB_IPS, "value": super::super::list(&ips(told))}]);
     let template = json!({"metadata": {"labels": {"app": name}}, "spec": {"containers": [{"name": "main", "env": env}]}});
@@ -52,7 +52,7 @@ fn server() -> FakeApiServer {
     server
 }
 
-/// Seen to fail with: the controller left where its name sorts it; empty lists told to whoever finds the databases otherwise.
+/// Catches: the controller is sorted by name; workloads with an empty address list are included.
 #[tokio::test(start_paused = true)]
 async fn whoever_is_told_is_listed_in_the_order_of_need() {
     let server = server();
@@ -73,7 +73,7 @@ async fn whoever_is_told_is_listed_in_the_order_of_need() {
     );
 }
 
-/// Seen to fail with: a repeat that writes once more.
+/// Catches: a retry writes again.
 #[tokio::test(start_paused = true)]
 async fn addresses_are_set_once_whatever_reply_is_lost() {
     for fault in [Fault::ResetBefore, Fault::ResetAfter, Fault::Code(504), Fault::Silence] {
@@ -96,7 +96,7 @@ async fn addresses_are_set_once_whatever_reply_is_lost() {
     }
 }
 
-/// Seen to fail with: the patch sent whatever the workload was told.
+/// Catches: the patch is sent regardless of the current addresses.
 #[tokio::test(start_paused = true)]
 async fn what_somebody_else_told_is_not_overwritten() {
     let server = server();

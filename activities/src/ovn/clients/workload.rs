@@ -1,4 +1,4 @@
-//! A Deployment or a DaemonSet, where it makes no difference which; and its pods with the nodes that they are on.
+//! A common view of Deployments and DaemonSets, with their pods and nodes.
 
 use std::collections::BTreeSet;
 
@@ -60,7 +60,7 @@ impl ClientWorkload {
         }
     }
 
-    /// Its pods that have not ended, and the nodes of the cluster.
+    /// Its non-terminated pods, and the cluster's nodes.
     pub(super) async fn pods(&self, cluster: &Cluster) -> Result<ClientPods, CallError> {
         let selector = self.selector();
         let labels: Vec<String> = selector.match_labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
@@ -75,12 +75,12 @@ impl ClientWorkload {
     }
 }
 
-/// The pods of a workload, by node; and which nodes can run any.
+/// A workload's pods by node, and node readiness.
 pub(super) struct ClientPods {
     pub(super) pods: Vec<Pod>,
     /// Nodes that are ready, by name.
     pub(super) ready: BTreeSet<String>,
-    /// Nodes that are not: what is on them can't be waited for.
+    /// Unready nodes, whose pods cannot be awaited.
     pub(super) unready: BTreeSet<String>,
 }
 
@@ -90,12 +90,12 @@ impl ClientPods {
         self.pods.iter().filter(|pod| pod.spec.node_name.as_ref().is_some_and(|node| self.ready.contains(node)))
     }
 
-    /// Whether a pod is where nothing can be waited for.
+    /// Whether a pod is on a node that cannot be awaited.
     pub(super) fn is_out_of_reach(&self, pod: &Pod) -> bool {
         pod.spec.node_name.as_ref().is_some_and(|node| !self.ready.contains(node))
     }
 
-    /// What is said of the nodes that are not waited for; nothing if there are none.
+    /// A note on the skipped nodes; empty if there are none.
     pub(super) fn left_out(&self) -> String {
         if self.unready.is_empty() {
             return String::new();

@@ -16,31 +16,26 @@ use crate::ovn::rbac::{REACH_DISK, READ_CENTRAL};
 use crate::ovn::{CentralPod, DisruptiveAction, OvnNamespace};
 use crate::rbac::Permission;
 
-/// Moves the directory of the databases aside on a node that is a member of neither any more.
+/// Moves the database directory aside on a node that has left both databases.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MoveDirectoryAside {
-    /// The node.
     pub node: NodeName,
     /// Its address, which must be in neither database.
     pub address: IpAddr,
-    /// How its disk is reached.
     pub access: HostAccess,
-    /// What the new name ends in: the run and the step, so that a repeat is known.
+    /// The new name's suffix: run and step, so a retry is recognized.
     pub marker: String,
-    /// The namespace of Kube-OVN.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub namespace: OvnNamespace,
-    /// The directory as planned, if the run recorded it. The Deployment decides.
+    /// The planned directory, if recorded. The Deployment is authoritative.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub directory: Option<DatabaseDirectory>,
 }
 
-/// That a directory is aside.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DirectoryMoved {
-    /// Where it is now; none if there was nothing.
+    /// The new path; `None` if there was nothing to move.
     pub to: Option<String>,
-    /// Whether it was so already.
     pub already: bool,
 }
 
@@ -68,7 +63,7 @@ impl Activity for MoveDirectoryAside {
         let directory = DatabaseDirectory::read(cx.world(), &self.namespace, self.directory.as_ref()).await?;
         self.check_marker()?;
         self.place(&directory).check(cx.world(), &self.access).await?;
-        // Before a pod is made for it; and once more right before the move.
+        // Check before creating the pod, and again just before the move.
         self.is_free(&cx).await?;
         let host = HostDisk::new(&cx, self.place(&directory), &self.access)?;
         let moved = self.moved(&cx, &host, &directory).await;
@@ -89,7 +84,7 @@ impl ClusterActivity for MoveDirectoryAside {
     }
 }
 
-/// What is to be done, by what lies side by side.
+/// The next action, based on which directories exist.
 #[derive(PartialEq, Eq, Debug)]
 enum MoveDecision {
     Nothing,
@@ -117,7 +112,7 @@ impl MoveDirectoryAside {
         Err(ActivityError::permanent("bad-marker", format!("{:?} can't be part of a name; plan again", self.marker)))
     }
 
-    /// Whether the host has no part in ovn-central: no vote in either database, and no pod.
+    /// Checks that the host has no vote in either database and no ovn-central pod.
     async fn is_free(&self, cx: &ActivityContext<Cluster>) -> Result<(), ActivityError> {
         let central = permitted(cx, &self.namespace, DisruptiveAction::MoveDirectory { address: self.address }).await?.central;
         let here = |pod: &&CentralPod| pod.node.as_ref() == Some(&self.node) || pod.address == Some(self.address);
@@ -155,7 +150,7 @@ impl MoveDirectoryAside {
         self.is_free(cx).await?;
         let (from, target) = (host.path(directory.name()), host.path(&self.target(directory.name())));
         let ended = host.command(&["mv", "-T", "-n", &from, &target], CommandEffect::Write).await?;
-        // An `mv` that was not allowed to replace anything may say that all went well.
+        // A no-clobber `mv` may report success without moving anything.
         if self.judge(directory.name(), &host.names("").await?) == MoveDecision::Moved {
             return Ok(DirectoryMoved { to, already: false });
         }
@@ -173,7 +168,7 @@ impl MoveDirectoryAside {
         }
     }
 
-    /// Whether the databases were made for this host: those of another one on it are a sign that it is the wrong one.
+    /// Checks that the databases belong to this host; if not, it is probably the wrong host.
     async fn is_its_own(&self, host: &HostDisk<'_>, directory: &DatabaseDirectory) -> Result<(), ActivityError> {
         let names = host.names(directory.name()).await?;
         // A configured directory may be shared with other software, whose files must stay.
@@ -192,7 +187,7 @@ impl MoveDirectoryAside {
     }
 }
 
-/// `tcp:[172.18.0.5]:6643`: the address in it.
+/// Extracts the IP from `tcp:[172.18.0.5]:6643`.
 fn address_of(raft: &str) -> Option<IpAddr> {
     let (_, rest) = raft.split_once(':')?;
     let (address, _) = rest.rsplit_once(':')?;
@@ -203,7 +198,7 @@ fn address_of(raft: &str) -> Option<IpAddr> {
 mod tests {
     use super::*;
 
-    /// Seen to fail with: both there taken for moved already.
+    /// Catches: both directories existing counts as already moved.
     #[test]
     fn what_lies_side_by_side_says_what_is_to_be_done() {
         let access = HostAccess::Ssh { user: "root".to_owned() };

@@ -1,4 +1,4 @@
-//! A node's disk, however it is reached: opened only if the node is the one that is meant, and closed on every ending.
+//! Node disk access by any method. Opened only for the expected node, and always closed.
 
 use windlass_cluster::Cluster;
 use windlass_cluster::command::CommandOutput;
@@ -19,7 +19,7 @@ pub(super) enum HostDisk<'a> {
 }
 
 impl<'a> HostDisk<'a> {
-    /// Nothing is reached yet.
+    /// Does not connect yet.
     pub(super) fn new(
         cx: &'a ActivityContext<Cluster>,
         place: DiskLocation<'a>,
@@ -35,7 +35,7 @@ impl<'a> HostDisk<'a> {
         })
     }
 
-    /// Reaches the node and makes sure that it is the one at the address.
+    /// Connects and verifies that the node has the expected address.
     pub(super) async fn open(&self, place: DiskLocation<'_>) -> Result<(), ActivityError> {
         match self {
             Self::Pod(pod) => pod.open().await,
@@ -43,7 +43,7 @@ impl<'a> HostDisk<'a> {
         }
     }
 
-    /// Leaves nothing behind on the cluster, however the work ended.
+    /// Cleans up on the cluster, whatever the outcome.
     pub(super) async fn close<T>(self, outcome: Result<T, ActivityError>) -> Result<T, ActivityError> {
         match self {
             Self::Pod(pod) => pod.close(outcome).await,
@@ -51,7 +51,7 @@ impl<'a> HostDisk<'a> {
         }
     }
 
-    /// Runs a command there; no shell of ours reads it.
+    /// Runs a command on the node, without a local shell.
     pub(super) async fn command(&self, words: &[&str], effect: CommandEffect) -> Result<CommandOutput, ActivityError> {
         match self {
             Self::Pod(pod) => pod.command(words, effect).await,
@@ -59,7 +59,7 @@ impl<'a> HostDisk<'a> {
         }
     }
 
-    /// A path in the parent directory as it is called there.
+    /// The remote path of an entry in the parent directory.
     pub(super) fn path(&self, name: &str) -> String {
         let parent = match self {
             Self::Pod(_) => HostPod::MOUNTED,
@@ -68,7 +68,7 @@ impl<'a> HostDisk<'a> {
         if name.is_empty() { parent.to_owned() } else { format!("{parent}/{name}") }
     }
 
-    /// The names in a directory in the parent directory, which itself may be missing.
+    /// Lists a directory under the parent, which may itself be missing.
     pub(super) async fn names(&self, directory: &str) -> Result<Vec<String>, ActivityError> {
         let path = self.path(directory);
         let listed = self.command(&["ls", "-1A", &path], CommandEffect::Read).await?;
@@ -81,7 +81,7 @@ impl<'a> HostDisk<'a> {
         Err(ActivityError::transient("not-listed", format!("{path} can't be listed: {}", listed.describe())))
     }
 
-    /// The raft addresses that the database files in the directory were made for, as far as they tell.
+    /// The Raft addresses recorded in the directory's database files, where available.
     pub(super) async fn owners(&self, directory: &str, names: &[String]) -> Result<Vec<String>, ActivityError> {
         let mut owners = Vec::new();
         for database in Database::BOTH.into_iter().filter(|database| names.iter().any(|name| name == database.file())) {

@@ -13,35 +13,30 @@ use crate::ovn::OvnNamespace;
 use crate::ovn::rbac::{REACH_DISK, READ_CENTRAL};
 use crate::rbac::Permission;
 
-/// Lists what a database of an earlier membership left on a node.
+/// Lists database files left on a node by an earlier membership.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LookAtDirectory {
-    /// The node.
     pub node: NodeName,
-    /// Its address.
     pub address: IpAddr,
-    /// How its disk is reached.
     pub access: HostAccess,
-    /// The namespace of Kube-OVN.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub namespace: OvnNamespace,
-    /// The directory as planned, if the run recorded it. The Deployment decides.
+    /// The planned directory, if recorded. The Deployment is authoritative.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub directory: Option<DatabaseDirectory>,
 }
 
-/// What lies in a directory.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DirectoryFound {
-    /// The names of database files, headers and copies of them; empty if a new member can begin there.
+    /// Database files, headers and their copies; empty if a new member can start here.
     pub stale: Vec<String>,
-    /// The raft address that each database file belongs to, as far as it tells.
+    /// The Raft address of each database file, where available.
     pub belongs_to: Vec<String>,
 }
 
 impl Activity for LookAtDirectory {
     const NAME: ActivityName = ActivityName::new("look-at-ovn-directory");
-    // It reads, but a pod has to be made for it and deleted again.
+    // Read-only, but it creates and deletes a pod.
     const EFFECT: Effect = Effect::Declare;
     type World = Cluster;
     type Output = DirectoryFound;
@@ -101,7 +96,7 @@ async fn found(host: &HostDisk<'_>, place: DiskLocation<'_>) -> Result<Directory
     Ok(DirectoryFound { stale, belongs_to })
 }
 
-/// Whether the start script would take a file for a database, or for what it needs to come back to one.
+/// Whether the start script would use the file as a database, or to rejoin one.
 pub(super) fn is_stale(name: &str) -> bool {
     name.starts_with("ovnnb_db.") || name.starts_with("ovnsb_db.")
 }

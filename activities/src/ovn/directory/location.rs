@@ -20,7 +20,7 @@ pub(super) struct DiskLocation<'a> {
 }
 
 impl DiskLocation<'_> {
-    /// Whether the cluster knows the node by this address.
+    /// Checks that the cluster has this address for the node.
     pub(super) async fn check(self, cluster: &Cluster, access: &HostAccess) -> Result<(), ActivityError> {
         let node: Option<Node> = cluster.get(None, self.node.as_str()).await?;
         match (access, node) {
@@ -29,18 +29,18 @@ impl DiskLocation<'_> {
                 Err(self.wrong(&format!("the cluster has it at {}", has.join(", "))))
             }
             (HostAccess::Daemon | HostAccess::Pod { .. }, None) => Err(self.wrong("the cluster has no such node")),
-            // A node that has left the cluster may still be reached by its address, which it is asked for.
+            // A node that left the cluster may still be reachable; its address is verified on the host.
             (_, Some(_)) | (HostAccess::Ssh { .. }, None) => Ok(()),
         }
     }
 
-    /// Nothing may be done to a host that is not the one that is meant.
+    /// The error for reaching the wrong host, which must not be touched.
     pub(super) fn wrong(self, why: &str) -> ActivityError {
         let message = format!("node {} is not the host at {}: {why}; nothing was changed; plan again", self.node, self.address);
         ActivityError::permanent("wrong-host", message)
     }
 
-    /// The requests of a plan, with the command that changes something, if there is one.
+    /// The requests shown in a plan, including the mutating command, if any.
     pub(super) fn requests(self, access: &HostAccess, act: &[&str]) -> Vec<String> {
         let DiskLocation { node, address, namespace, directory } = self;
         let act = (!act.is_empty()).then(|| act.join(" "));

@@ -65,7 +65,7 @@ impl DatabaseDirectory {
         Ok(Self(format!("/{}", parts.join("/"))))
     }
 
-    /// The directory above it, in which it is renamed.
+    /// The parent directory, in which it is renamed.
     pub(super) fn parent(&self) -> &str {
         self.0.rsplit_once('/').map(|(parent, _)| parent).filter(|parent| !parent.is_empty()).unwrap_or("/")
     }

@@ -1,4 +1,4 @@
-//! A node's disk through a short-lived pod that is pinned to the node: made for one attempt, and deleted on every ending.
+//! Node disk access through a pinned, short-lived pod: created per attempt and always deleted.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -15,25 +15,24 @@ use windlass_engine::{ActivityContext, ActivityError};
 use super::location::DiskLocation;
 use crate::ovn::rollout::troubles;
 
-/// The image is on the node already, as a rule; if not, it is pulled, perhaps over a slow line. Shorter than an attempt may take, and
-/// than whatever else ends a pod on a dead node, so that it is this that ends the wait and says why.
+/// The image is usually present, but may need a slow pull. Shorter than the attempt timeout and pod eviction from a dead node, so this timeout fires first and gives the reason.
 const START_LIMIT: Duration = Duration::from_secs(4 * 60);
-/// A pod that is killed at once is gone at once, if its node lives.
+/// A pod without a grace period disappears immediately if its node is up.
 const END_LIMIT: Duration = Duration::from_secs(60);
-/// How long a pod lives that nobody deletes.
+/// The lifetime of a pod that is never deleted.
 const LIFE_SECONDS: u32 = 600;
-/// Each command is one look or one step.
+/// Each command is a single read or change.
 const COMMAND_LIMIT: Duration = Duration::from_secs(20);
-/// A directory with thousands of names.
+/// Enough to list thousands of entries.
 const MAX_BYTES: u64 = 256 << 10;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How often a deletion is tried: whoever can't be reached three times is left to the next attempt.
+/// Deletion tries before leaving it to the next attempt.
 const DELETIONS: u32 = 3;
 
 const CONTAINER: &str = "host";
-/// The label of every pod of ours, with its value.
+/// The label and value on all our pods.
 pub(super) const OURS: (&str, &str) = ("app.kubernetes.io/managed-by", "windlass");
-/// Whose it is.
+/// Identifies the owning run.
 pub(super) const RUN: &str = "windlass.dev/run";
 const STEP: &str = "windlass.dev/step";
 
@@ -50,13 +49,13 @@ impl<'a> HostPod<'a> {
 
     pub(super) fn new(cx: &'a ActivityContext<Cluster>, place: DiskLocation<'a>, image: &'a str) -> Self {
         let attempt = cx.attempt();
-        // The same for each attempt of a step, so that the next one finds what one before it left.
+        // Stable across a step's attempts, so each finds the previous one's pod.
         let seed = format!("{}/{}/{}", attempt.run, attempt.command.0, place.node);
         let name = format!("windlass-host-{}", &hex(&digest(&SHA256, seed.as_bytes()))[..16]);
         Self { cx, place, image, name }
     }
 
-    /// Makes the pod anew, and waits until it runs on the right host.
+    /// Recreates the pod and waits until it runs on the right host.
     pub(super) async fn open(&self) -> Result<(), ActivityError> {
         if let Some(left) = self.find().await? {
             self.cx.progress(format!("deleting pod {} of an earlier attempt", self.name));
@@ -72,7 +71,7 @@ impl<'a> HostPod<'a> {
         Ok(())
     }
 
-    /// Deletes the pod. If that fails, the step has failed: its next attempt finds both the pod and what was done.
+    /// Deletes the pod. A failure fails the step; the next attempt finds both the pod and the completed work.
     pub(super) async fn close<T>(&self, outcome: Result<T, ActivityError>) -> Result<T, ActivityError> {
         let Err(left) = self.sweep().await else { return outcome };
         match outcome {
@@ -176,8 +175,7 @@ impl<'a> HostPod<'a> {
         (attempt.run.to_string(), attempt.command.0.to_string())
     }
 
-    /// Asks for as little as moves a directory of another user on a host with SELinux: root, one capability, no network of pods, and
-    /// not to be ended gently, so that it is gone when it is deleted.
+    /// The minimum needed to move another user's directory under SELinux: root, one capability and no pod network. No grace period, so deletion is immediate.
     fn manifest(&self) -> Value {
         let (run, step) = self.owner();
         json!({

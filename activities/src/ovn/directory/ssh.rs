@@ -9,7 +9,7 @@ use windlass_engine::ActivityError;
 
 use super::location::DiskLocation;
 
-/// Asks the host for its own addresses: a route or a table of hosts may lead elsewhere.
+/// Verifies the host's own addresses: a route or hosts entry may lead elsewhere.
 pub(super) async fn check(ssh: &Ssh<'_>, place: DiskLocation<'_>) -> Result<(), ActivityError> {
     let mut output = ssh.command(&["hostname", "-I"], CommandEffect::Read).await?;
     if output.code != 0 {
@@ -24,7 +24,7 @@ pub(super) async fn check(ssh: &Ssh<'_>, place: DiskLocation<'_>) -> Result<(), 
     Err(place.wrong(&format!("over ssh it reports these addresses: {own}")))
 }
 
-/// Every word that is an address, with or without the length of its network.
+/// Extracts all addresses, with or without a prefix length.
 fn addresses(text: &str) -> Vec<IpAddr> {
     let bare = |word: &str| word.split('/').next().unwrap_or_default().parse().ok();
     text.split_whitespace().filter_map(bare).collect()

@@ -11,22 +11,20 @@ use crate::ovn::OvnNamespace;
 use crate::ovn::rbac::{DELETE_POD, LIST_PODS};
 use crate::rbac::Permission;
 
-/// A request that was on its way when its attempt was broken off arrives within seconds.
+/// An in-flight request from an aborted attempt arrives within seconds.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// How often in a row none must be seen.
+/// Consecutive empty samples required.
 const SAMPLES: u32 = 2;
-/// A pod that is killed at once is gone at once, if its node lives.
+/// A pod without a grace period disappears immediately if its node is up.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Deletes the pods that reached disks for this run, if one was left: an attempt that is broken off can't do it itself.
+/// Deletes this run's leftover disk access pods, which an aborted attempt cannot clean up.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SweepHostPods {
-    /// The namespace of Kube-OVN.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub namespace: OvnNamespace,
 }
 
-/// That no pod of the run is left.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HostPodsSwept {
     /// The pods that were deleted, by name.

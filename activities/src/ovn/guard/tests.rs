@@ -15,12 +15,9 @@ const STATES: [MemberFixture; 8] = [
     MemberFixture::Leaving,
 ];
 
-/// Every raft of up to five members in any states, and every act on it: what is allowed leaves a quorum of members that are alive.
-/// The numbers are counted here anew, from the states and not from what the guard is shown. Each raft is judged twice, the second time
-/// without its troubles: the count alone must hold, too.
+/// For every action on every cluster of up to five members, an allowed action leaves a live quorum. Counts are derived independently from the states. Each cluster is checked again without its problems, so the count alone must suffice.
 ///
-/// Seen to fail with a lagging member counted, with the victim counted as one who stays, with the only member let go, with the restart
-/// of one not counted, with that of a pair not declared as an outage, and with a member's pod deleted.
+/// Catches: a lagging member is counted; the removed member counts as staying; the only member is removed; a single restart is not counted; restarting a pair is not declared an outage; a member's pod is deleted.
 #[test]
 fn whatever_is_allowed_leaves_a_quorum_alive() {
     let mut allowed = 0;
@@ -34,7 +31,7 @@ fn whatever_is_allowed_leaves_a_quorum_alive() {
     assert!(allowed > 100, "only {allowed} acts were allowed at all");
 }
 
-/// Every member in every state; the last of five in the first three only, to keep their number in bounds.
+/// All state combinations. The fifth member uses only the first three states, to bound the count.
 fn cases(members: usize) -> Vec<Vec<MemberFixture>> {
     let mut cases = vec![Vec::new()];
     for member in 1..=members {
@@ -47,7 +44,7 @@ fn cases(members: usize) -> Vec<Vec<MemberFixture>> {
 fn every_act(states: &[MemberFixture], raft: &Raft) -> u32 {
     let (members, leader) = (states.len(), states.iter().position(|is| *is == MemberFixture::Leading));
     let alive = |at: usize| leader.is_some() && (leader == Some(at) || states[at] == MemberFixture::Following);
-    // Who lags has a vote for its leader all the same; it is not counted on afterwards.
+    // A lagging member still supports its leader, but is not counted on afterwards.
     let following =
         (0..members).filter(|at| alive(*at) || (leader.is_some() && matches!(states[*at], MemberFixture::Lagging(_)))).count();
     let without = |gone: usize| (0..members).filter(|at| *at != gone && alive(*at)).count();
@@ -76,7 +73,7 @@ fn every_act(states: &[MemberFixture], raft: &Raft) -> u32 {
     allowed
 }
 
-/// Seen to fail with every trouble forbidding every act, and with the quorum of those before needed of those after.
+/// Catches: every problem forbids every action; the old quorum is required of the remaining members.
 #[test]
 fn what_must_be_possible_is_allowed() {
     use MemberFixture::{Cut, Following as F, Foreign, Leading as L, Seeking, Silent};
@@ -95,7 +92,7 @@ fn what_must_be_possible_is_allowed() {
     check(&[L, F, F], DisruptiveAction::RestartAll);
     check(&[L, F], DisruptiveAction::RestartAll);
     check(&[L, F], DisruptiveAction::Kick { address: address(2) });
-    // A pod that was taken out runs on and serves nothing; that is no member's trouble.
+    // A removed server's pod keeps running without serving; that does not affect the members.
     let mut answers = answers(&[L, F]);
     answers.push(StatusResponse { said: PodReport::NotServed, pod: "rest".to_owned(), address: Some(address(9)), runs: true });
     let raft_of_two = Raft::of(Database::Northbound, &answers);
@@ -110,7 +107,7 @@ fn what_must_be_possible_is_allowed() {
     check(&[L, F, F], DisruptiveAction::MoveDirectory { address: address(9) });
 }
 
-/// Seen to fail with no leader needed, and with no cluster id needed.
+/// Catches: no leader is required; no cluster ID is required.
 #[test]
 fn what_is_not_known_is_no() {
     let whole = raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]);
@@ -169,7 +166,7 @@ fn a_refusal_says_all_that_stands_in_the_way() {
     );
 }
 
-/// Seen to fail with every trouble tolerated, and with changes tolerated when they are about the server that is to be taken out.
+/// Catches: every problem is tolerated; changes involving the server being removed are tolerated.
 #[test]
 fn nothing_else_is_done_while_members_change() {
     let check = |change: &dyn Fn(&mut [StatusResponse])| {

@@ -1,4 +1,4 @@
-//! What became of an order to take a server out, by what the servers say afterwards.
+//! Determines a removal's outcome from the servers' status.
 
 use std::time::Duration;
 
@@ -7,27 +7,26 @@ use windlass_engine::Timestamp;
 use super::super::{Raft, RaftMember, RaftMemberState, RaftProblemKind};
 use super::KickServer;
 
-/// How an order stands.
+/// The outcome of a removal request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum KickOutcome {
-    /// The server is out; what shows it.
+    /// Removed, with evidence.
     Gone(String),
-    /// It is a member, and nothing is under way that could change that.
+    /// Still a member, with no change in progress.
     Still(String),
-    /// That can't be said yet.
+    /// Not yet known.
     NotYet(String),
 }
 
-/// Whether a server is the one that was pinned, as far as the first digits tell.
+/// Whether a server matches the pinned one, by ID prefix.
 pub(super) fn is_pinned(kick: &KickServer, server: &RaftMember) -> bool {
     let pinned = kick.id.map_or_else(|| kick.short.clone(), |id| id.to_string());
     server.address == kick.address && (pinned.starts_with(&server.short) || server.short.starts_with(&pinned))
 }
 
-/// Judges one look.
+/// Evaluates one observation.
 ///
-/// A server is out once a leader with a majority behind it lists it no more and has nothing left to agree on: that can't be taken back.
-/// It is still in only if besides nobody who may have been told is out of hearing, because who hangs may yet pass the order on.
+/// A server is removed, irreversibly, once a majority-backed leader with nothing left to commit no longer lists it. It counts as still a member only if every possible recipient also responds, because a hung one may yet forward the request.
 pub(super) fn judge(kick: &KickServer, raft: &Raft) -> KickOutcome {
     let seen = raft.describe();
     if raft.leader.is_none() {
@@ -65,17 +64,17 @@ fn gone(kick: &KickServer, raft: &Raft, seen: &str) -> KickOutcome {
     KickOutcome::Gone(format!("{name} is no longer a member{itself}; seen: {seen}"))
 }
 
-/// How often in a row a server must be seen as a member: a request that was passed on may be on its way.
+/// Consecutive samples needed to confirm membership: a forwarded request may be in flight.
 const SAMPLES: u32 = 3;
 
-/// Besides a few election timers: pods that are asked and hang take ten seconds a look.
+/// Added to a few election timeouts: hung pods cost ten seconds per poll.
 const WAIT_LIMIT: Duration = Duration::from_secs(60);
 const TIMERS: u32 = 4;
 
-/// At least this long between two looks.
+/// Minimum poll interval.
 const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 
-/// A row of looks that ends when they agree, or after a bounded time.
+/// A series of observations that ends on agreement or timeout.
 pub(super) struct KickTracker {
     begun: Timestamp,
     still: u32,
@@ -89,17 +88,17 @@ impl KickTracker {
         Self { begun: now, still: 0, term: 0, timer: Duration::ZERO, last: String::new() }
     }
 
-    /// Takes one look into account; tells what is settled.
+    /// Records an observation; returns the outcome once settled.
     pub(super) fn take(&mut self, kick: &KickServer, raft: &Raft, now: Timestamp) -> Option<KickOutcome> {
         self.timer = self.timer.max(Duration::from_millis(raft.election_timer_ms));
         if self.term != raft.term {
-            // After an election everything has to be seen anew.
+            // An election invalidates earlier samples.
             (self.term, self.still) = (raft.term, 0);
         }
         self.weigh(judge(kick, raft), now)
     }
 
-    /// As [`KickTracker::take`], of a look that failed.
+    /// Records a failed observation.
     pub(super) fn miss(&mut self, why: String, now: Timestamp) -> Option<KickOutcome> {
         self.weigh(KickOutcome::NotYet(why), now)
     }
@@ -131,7 +130,7 @@ impl KickTracker {
         self.last.clone()
     }
 
-    /// An election timer: within it a leader that is gone is noticed.
+    /// One election timeout, within which a lost leader is noticed.
     pub(super) fn pause(&self) -> Duration {
         self.timer.max(SHORTEST_PAUSE)
     }

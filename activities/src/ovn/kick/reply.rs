@@ -1,8 +1,7 @@
-//! What a server says when it is told to take another one out.
+//! Interprets a server's response to a removal request.
 
 use windlass_cluster::command::CommandOutput;
 
-/// What an answer means.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum KickReply {
     /// The removal is under way, or done.
@@ -15,14 +14,14 @@ pub(super) enum KickReply {
     Unclear(String),
 }
 
-/// Exit codes of ovn-appctl: 1 if the server can't be reached, 2 if it answered with an error.
+/// Exit codes of ovn-appctl: 1 if the server is unreachable, 2 if it returned an error.
 const UNREACHED: i32 = 1;
 const ANSWERED_ERROR: i32 = 2;
 
 pub(super) fn read(ended: &CommandOutput) -> KickReply {
     let (stdout, stderr) = (String::from_utf8_lossy(&ended.stdout), String::from_utf8_lossy(&ended.stderr));
     let said = ended.describe();
-    // After the server's own words comes a line of ovn-appctl.
+    // ovn-appctl appends a line to the server's message.
     let (first, rest) = stderr.split_once('\n').unwrap_or((&stderr, ""));
     match ended.code {
         0 if stderr.is_empty() => match stdout.trim() {
@@ -51,8 +50,7 @@ fn is_about_removal(text: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// Texts of real servers (3.1), and those in the source of the raft server.
-    /// Seen to fail with unknown texts of exit code 0 taken for a removal, and with "in progress" taken for nothing done.
+    /// Messages from real servers (3.1) and the Raft server's source. Catches: unknown output with exit code 0 counts as a removal; "in progress" counts as nothing done.
     #[test]
     fn every_answer_has_one_meaning() {
         let check = |code: i32, stdout: &str, stderr: &str, expect: &str| {

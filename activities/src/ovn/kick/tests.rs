@@ -20,7 +20,7 @@ fn kick(member: u8, of: u8) -> KickServer {
 
 const WHOLE: [MemberFixture; 3] = [MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following];
 
-/// What the members answer once a member is out; it does not serve the database any more.
+/// The responses after a member is removed and no longer serves the database.
 fn after(member: u8) -> Vec<StatusResponse> {
     let mut answers = answers(&WHOLE);
     for other in (1..=3).filter(|other| *other != member) {
@@ -37,7 +37,7 @@ fn look(answers: &[StatusResponse]) -> Raft {
     Raft::of_cluster(Database::Northbound, Some(CLUSTER), answers)
 }
 
-/// Seen to fail with the order given in the victim's own pod, and with the digits of an id in place of all of it.
+/// Catches: the request is sent in the target's own pod; the ID prefix is used instead of the full ID.
 #[test]
 fn the_order_goes_to_the_leader_or_past_it() {
     let check = |kick: &KickServer, states: &[MemberFixture], teller: u8, server: &str| {
@@ -47,18 +47,18 @@ fn the_order_goes_to_the_leader_or_past_it() {
     check(&kick(3, 3), &WHOLE, 1, &id(3).to_string());
     check(&kick(1, 3), &WHOLE, 2, &id(1).to_string());
     check(&kick(3, 3), &[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent], 1, &id(3).to_string());
-    // An id that was never told: the exact raft address names one server as well.
+    // Without a reported ID, the exact Raft address also identifies the server.
     let nameless = KickServer { id: None, ..kick(3, 3) };
     check(&nameless, &[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent], 1, &raft_address(3));
     check(&nameless, &WHOLE, 1, &id(3).to_string());
-    // Of two followers the one that has everything passes it on.
+    // The caught-up follower forwards it.
     let mut answers = answers(&WHOLE);
     edit(&mut answers, 1, |status| status.servers[1].indexes = Some((10_000, 9_990)));
     let expect = KickDecision::Kick(KickRequest { pod: pod(3), server: id(1).to_string() });
     assert_eq!(kick(1, 3).decide(&look(&answers)), Ok(expect));
 }
 
-/// Seen to fail without the comparison of the id, of the members, and of the cluster.
+/// Catches: the ID, the members or the cluster is not compared.
 #[test]
 fn what_was_pinned_must_still_be_so() {
     let check = |kick: &KickServer, raft: &Raft, kind: FailureKind, code: &str, part: &str| {
@@ -76,7 +76,7 @@ fn what_was_pinned_must_still_be_so() {
         "members-changed",
         "the server at 172.18.0.5 was 99990000-0000-0000-0000-000000000000 and is now 33330000",
     );
-    // The first four digits are the same, and it is another server.
+    // A different server with the same four-digit prefix.
     let alike = Uuid::from_u128(id(3).as_u128() + 1);
     check(
         &KickServer { id: Some(alike), ..kick(3, 3) },
@@ -134,7 +134,7 @@ fn a_server_that_left_by_itself_is_out() {
         "it was removed before anything was sent: 172.18.0.5 (3333) is no longer a member; seen: cluster \
          af0d3812-a907-40a2-b06c-26573f91e464, term 5: 172.18.0.3 (1111) leads, 172.18.0.4 (2222) follows"
     );
-    // Somebody else's order is under way.
+    // An external removal is in progress.
     let mut answers = after(3);
     edit(&mut answers, 1, |status| status.changes.push(removing(3)));
     assert_eq!(kick(3, 3).decide(&look(&answers)).unwrap_err().code, "kick-unsettled");
@@ -144,8 +144,7 @@ fn removing(member: u8) -> PendingMemberChange {
     PendingMemberChange { server: short(member), address: raft_address(member), phase: ChangePhase::Removing }
 }
 
-/// Seen to fail with a removal that is not agreed on taken for done, with a list of one follower passed over, with a member taken for
-/// still in while one that may have received the request is silent, and with a new server at the address taken for the old one.
+/// Catches: an uncommitted removal counts as done; one follower's list is ignored; a member counts as still present while a possible recipient is unresponsive; a new server at the address is mistaken for the old one.
 #[test]
 fn what_became_of_an_order_is_told_by_all() {
     let check = |raft: &Raft, expect: &str| {
@@ -182,13 +181,13 @@ fn what_became_of_an_order_is_told_by_all() {
         "not yet: 172.18.0.5 (3333) is asking to leave",
     );
     check(&raft(&[MemberFixture::Following, MemberFixture::Following, MemberFixture::Following]), "not yet: no server leads");
-    // One that hangs may have the order before it.
+    // A hung server may still have the request queued.
     check(
         &raft(&[MemberFixture::Leading, MemberFixture::Silent, MemberFixture::Following]),
         "not yet: 172.18.0.4 (2222) may have received the request, and does \
                                                              not answer",
     );
-    // It came back under a new id, as a host does whose start script is left to itself.
+    // It rejoined under a new ID, as the start script does if left alone.
     let mut answers = answers(&WHOLE);
     for member in 1..=3 {
         edit(&mut answers, member, |status| status.servers[2].id = short(7));
@@ -201,7 +200,7 @@ fn what_became_of_an_order_is_told_by_all() {
     );
 }
 
-/// Seen to fail with one look enough to say that nothing happened, and with looks before an election counted.
+/// Catches: one sample suffices to conclude nothing happened; samples from before an election are counted.
 #[test]
 fn still_a_member_is_believed_after_some_looks_in_one_term() {
     let (kick, still, out, unclear) = (

@@ -15,8 +15,7 @@ fn at(seconds: i64) -> Timestamp {
     Timestamp::from_micros(seconds * 1_000_000)
 }
 
-/// Seen to fail with members counted and not compared, with a lagging one taken for caught up, and with troubles of a server that is
-/// out held against the others.
+/// Catches: members are counted, not compared; a lagging one counts as caught up; a removed server's problems count against the rest.
 #[test]
 fn members_agree_or_it_is_said_why_not() {
     use MemberFixture::{Cut, Following as F, Lagging, Leading as L, Silent};
@@ -54,13 +53,13 @@ fn members_agree_or_it_is_said_why_not() {
     two.push(answers(&[Silent, Silent, MemberFixture::Foreign]).remove(2));
     let known = Raft::of_cluster(Database::Northbound, Some(CLUSTER), &two);
     assert!(matches!(judge(&wait(2), &known), MembershipVerdict::Met(_)), "{:?}", known.troubles);
-    // The pod of a server that was taken out runs on for a while.
+    // A removed server's pod keeps running for a while.
     two[2].said = PodReport::NotServed;
     let known = Raft::of_cluster(Database::Northbound, Some(CLUSTER), &two);
     assert!(!known.troubles.is_empty() && matches!(judge(&wait(2), &known), MembershipVerdict::Met(_)), "{:?}", known.troubles);
 }
 
-/// Seen to fail with one look enough, and with the time without a leader counted from the first look.
+/// Catches: one sample suffices; leaderless time is measured from the first sample.
 #[test]
 fn a_row_of_looks_decides() {
     let (whole, leaderless) = (

@@ -1,4 +1,4 @@
-//! How one server stands, by what it says and by what the leader says of it.
+//! Derives a server's state from its own report and the leader's.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -25,7 +25,7 @@ impl<'a> RaftViews<'a> {
         }
     }
 
-    /// Of a server that is no member by the leader's list.
+    /// The state of a server missing from the leader's list.
     pub(super) fn standing_without_vote(&self, view: &RaftView<'_>) -> RaftMemberState {
         match (&view.status.membership, view.status.cluster) {
             (_, Some(id)) if Some(id) != self.cluster => down(&format!("belongs to another cluster, {id}")),
@@ -37,7 +37,7 @@ impl<'a> RaftViews<'a> {
         }
     }
 
-    /// Why nothing is heard from a member.
+    /// Why a member is not responding.
     fn absence(&self, listed: &status::RaftPeer, address: IpAddr) -> RaftMemberState {
         if let Some(other) = self.own.iter().chain(&self.foreign).find(|view| view.address == address) {
             let (id, pod) = (other.status.server, other.pod);
@@ -62,7 +62,7 @@ fn member(leader: Option<RaftView<'_>>, listed: &status::RaftPeer, view: &RaftVi
             (Role::Follower, other) => down(&format!("follows {}, in term {}", who(other), view.status.term)),
         };
     }
-    // It must hear the leader, and the leader it: one may be true without the other.
+    // Check both directions to the leader: one can work without the other.
     let timer = leader.status.election_timer;
     let heard = view.status.servers.iter().find(|server| leader.is(server)).and_then(|server| server.heard_ago);
     match (listed.heard_ago, heard) {
@@ -93,7 +93,7 @@ fn who(who: &ServerRef) -> &str {
     }
 }
 
-/// In seconds what is longer than a few.
+/// Formats longer durations in seconds.
 pub(super) fn ago(time: Duration) -> String {
     if time < Duration::from_secs(10) { format!("{} ms ago", time.as_millis()) } else { format!("{} s ago", time.as_secs()) }
 }

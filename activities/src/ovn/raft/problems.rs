@@ -1,4 +1,4 @@
-//! What is not as it should be in a raft, each with its evidence.
+//! Detects Raft problems, with evidence.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -7,11 +7,11 @@ use super::super::guard::MAX_BEHIND;
 use super::super::status::{ChangePhase, Role};
 use super::{Raft, RaftMember, RaftMemberState, RaftProblemKind, RaftView, RaftViews, address_of};
 
-/// What a storage that is well says.
+/// The status of healthy storage.
 const STORED: &str = "status: ok";
 
 impl<'a> RaftViews<'a> {
-    /// Adds every trouble to a raft whose servers are known.
+    /// Adds all problems, once the servers are known.
     pub(super) fn tell(&self, leader: Option<RaftView<'a>>, raft: &mut Raft) {
         self.clusters(raft);
         self.leaders(leader, raft);
@@ -71,7 +71,7 @@ impl<'a> RaftViews<'a> {
         }
     }
 
-    /// Servers that are no members, and pods that run and tell nothing.
+    /// Non-member servers, and running pods that report nothing.
     fn strangers(&self, raft: &mut Raft) {
         let strangers: Vec<(IpAddr, String, RaftProblemKind)> = raft
             .servers
@@ -87,14 +87,14 @@ impl<'a> RaftViews<'a> {
             raft.trouble(kind, [address], text);
         }
         for (answer, why) in &self.mute {
-            // Of members it was said already, and a pod that does not run can't be a server.
+            // Members were already reported, and a stopped pod cannot be a server.
             if answer.runs && !raft.servers.iter().any(|server| server.votes && Some(server.address) == answer.address) {
                 raft.amiss(answer.address, format!("pod {}: {why}", answer.pod));
             }
         }
     }
 
-    /// Every member names the same members.
+    /// Checks that all member lists match.
     fn lists(&self, leader: Option<RaftView<'a>>, raft: &mut Raft) {
         let bound = || self.own.iter().filter(|view| view.is_bound());
         let Some(by) = leader.as_ref().or_else(|| bound().next()) else { return };
@@ -106,7 +106,7 @@ impl<'a> RaftViews<'a> {
         }
     }
 
-    /// Every two members that are alive are connected with each other.
+    /// Checks that every pair of live members is connected.
     fn links(&self, raft: &mut Raft) {
         let live: Vec<RaftMember> = raft.voters().filter(|server| server.is_live()).cloned().collect();
         for from in &live {
@@ -136,7 +136,7 @@ impl<'a> RaftViews<'a> {
                 );
                 raft.amiss([view.address, node], text);
             }
-            // Followers learn of what is decided a heartbeat late; more than that is not late but stuck.
+            // Followers learn of commits one heartbeat late; any more means stuck.
             let stuck = view.status.not_committed.max(view.status.not_applied);
             if view.status.role != Role::Leader && stuck > MAX_BEHIND {
                 raft.amiss([view.address], format!("{} has {stuck} entries that are not in its database yet", view.address));
@@ -145,7 +145,7 @@ impl<'a> RaftViews<'a> {
     }
 }
 
-/// Two ways of writing the first digits of one id.
+/// Whether two prefixes denote the same ID.
 fn is_prefix(a: &str, b: &str) -> bool {
     a.starts_with(b) || b.starts_with(a)
 }

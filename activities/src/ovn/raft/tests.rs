@@ -6,7 +6,7 @@ use super::*;
 
 const WHOLE: [MemberFixture; 3] = [MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following];
 
-/// A raft of three that is whole, changed: its troubles, one a line.
+/// Modifies a healthy three-member cluster and returns its problems, one per line.
 fn told(change: impl FnOnce(&mut Vec<StatusResponse>)) -> (Raft, Vec<String>) {
     let mut answers = answers(&WHOLE);
     change(&mut answers);
@@ -33,7 +33,7 @@ fn a_whole_raft_has_no_troubles() {
     assert_eq!((third.id, third.behind, third.pod.clone()), (Some(id(3)), Some(0), Some(pod(3))));
 }
 
-/// Seen to fail with each of the checks left out, one at a time.
+/// Catches: any one check is omitted.
 #[test]
 fn everything_that_is_not_as_it_should_be_is_told() {
     let check = |change: &dyn Fn(&mut Vec<StatusResponse>), expect: &[&str]| {
@@ -65,7 +65,6 @@ fn everything_that_is_not_as_it_should_be_is_told() {
     );
 }
 
-/// As above.
 #[test]
 fn what_only_two_of_them_know_is_told() {
     let check =
@@ -143,7 +142,7 @@ fn a_server_that_is_coming_in_or_going_out_is_a_change() {
     assert_eq!((raft.voters().count(), raft.at(address(4)).unwrap().votes), (3, false));
 }
 
-/// Seen to fail with any id that is told taken, and with foreign servers not named.
+/// Catches: any reported ID is accepted; foreign servers are not listed.
 #[test]
 fn another_cluster_is_told_from_the_right_one() {
     let of = |states: &[MemberFixture], known: Option<Uuid>| Raft::of_cluster(Database::Northbound, known, &answers(states));
@@ -155,7 +154,7 @@ fn another_cluster_is_told_from_the_right_one() {
         foreign.troubles[0],
         RaftProblem { kind: RaftProblemKind::Foreign, concerns: vec![address(3)], text: text.to_owned() }
     );
-    // Two against two: only who knows the right one can tell.
+    // A tie: only a known cluster ID can resolve it.
     let even = of(&[MemberFixture::Leading, MemberFixture::Foreign], None);
     assert_eq!((even.cluster, even.leader, even.voters().count()), (None, None, 0));
     assert_eq!(of(&[MemberFixture::Leading, MemberFixture::Foreign], Some(CLUSTER)).voters().count(), 2);
@@ -163,7 +162,7 @@ fn another_cluster_is_told_from_the_right_one() {
     assert_eq!(of(&[MemberFixture::Foreign, MemberFixture::Foreign], None).cluster, Some(OTHER));
 }
 
-/// Seen to fail with the claim alone enough.
+/// Catches: claiming leadership suffices.
 #[test]
 fn who_leads_has_a_majority_behind_it() {
     let leader = |states: &[MemberFixture]| super::super::fixtures::raft(states).leader;
@@ -184,8 +183,7 @@ fn who_lists_other_members_is_named() {
     assert!(raft.troubles[0].kind == RaftProblemKind::Disagree && raft.troubles[0].is_only_about(&[address(3)]));
 }
 
-/// A host whose directory was emptied comes back under another id: it is not the member that the others list.
-/// Seen to fail with members known by their address alone.
+/// A host with an emptied directory returns under a new ID, so it is not the listed member. Catches: members are matched by address alone.
 #[test]
 fn a_server_is_known_by_address_and_id() {
     let (raft, troubles) = told(|answers| edit(answers, 3, |status| status.server = id(9)));

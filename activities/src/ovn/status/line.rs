@@ -1,4 +1,4 @@
-//! One line of a status, and the values that stand in it.
+//! Parses the values in one status line.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ impl RaftStatusLine<'_> {
         }
     }
 
-    /// The first digits of an id.
+    /// An ID prefix.
     fn short_id<'v>(&self, value: &'v str) -> Parsed<&'v str> {
         let hex = value.len() >= 4 && value.len() <= 36 && value.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
         hex.then_some(value).ok_or_else(|| self.bad(value, "the first digits of an id"))
@@ -185,7 +185,7 @@ fn phase(text: &str) -> Option<ChangePhase> {
     })
 }
 
-/// Enough to recognise it, by the length at which it is shown: what can't be printed takes several characters.
+/// Truncates by displayed length, since unprintable characters expand when escaped.
 fn short(text: &str) -> String {
     const MOST: usize = 80;
     let mut shown = 0;

@@ -1,6 +1,6 @@
 use super::*;
 
-/// Texts that real servers (ovsdb-server 3.1) printed in states that they were brought into.
+/// Output of real servers (ovsdb-server 3.1) in induced states.
 const CAPTURES: [(&str, &str); 25] = [
     ("single", include_str!("../captures/single.txt")),
     ("leader", include_str!("../captures/leader.txt")),
@@ -106,7 +106,7 @@ fn what_only_some_servers_say_is_read() {
     assert_eq!(read("joining-nowhere").membership, Membership::Joining { remotes });
 }
 
-/// Seen to fail with "(adding: committing)" taken for a server that has caught up.
+/// Catches: "(adding: committing)" is parsed as caught up.
 #[test]
 fn members_that_are_not_agreed_on_yet_are_seen() {
     let s = read("adding-catchup");
@@ -118,7 +118,7 @@ fn members_that_are_not_agreed_on_yet_are_seen() {
     assert_eq!(read("timer-changing").election_timer_next, Some(Duration::from_secs(8)));
 }
 
-/// What a server says of itself is not enough: one whose disk is full says that it follows, or even that it leads.
+/// A server's own status is not enough: with a full disk it still reports follower, or even leader.
 #[test]
 fn a_full_disk_shows_elsewhere() {
     let failed = read("failed-leader");
@@ -152,7 +152,7 @@ fn states_that_pass_too_fast_to_be_caught_are_read() {
     assert_eq!(RaftStatus::parse(&timer).unwrap().election_timer_next, Some(Duration::from_secs(2)));
 }
 
-/// Seen to fail with unknown lines passed over, and with the second of two equal keys taken.
+/// Catches: unknown lines are skipped; a duplicate key overrides the first.
 #[test]
 fn anything_else_is_refused_by_name() {
     let check = |from: &str, to: &str, expect: &str| {
@@ -181,8 +181,7 @@ fn anything_else_is_refused_by_name() {
     assert!(matches!(RaftStatus::parse(&" ".repeat(70_000)), Err(StatusError::TooLong { bytes: 70_000 })));
 }
 
-/// Every line of every capture in turn: a line that is lost is noticed, unless it is one that a server need not say.
-/// Seen to fail with a missing "Connections:" let pass.
+/// Drops each line of each capture in turn; only optional lines may go unnoticed. Catches: a missing "Connections:" is accepted.
 #[test]
 fn a_lost_line_is_noticed() {
     let optional = ["Last Election", "Remotes for", "Adding server", "Removing server", "    "];

@@ -1,4 +1,4 @@
-//! The facts that the checks judge, read once.
+//! The input to the checks, read once.
 
 mod optional;
 mod optional_read;
@@ -24,20 +24,16 @@ use crate::update::machine_health::health_checks;
 use crate::update::release::Minor;
 use retry::patiently;
 
-/// A cluster as it was at one moment.
+/// A point-in-time view of a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     /// The cluster's time.
     pub now: Timestamp,
-    /// How far the cluster's clock and ours are apart.
+    /// The difference between the cluster's clock and ours.
     pub clock_skew: Duration,
-    /// The ClusterVersion.
     pub version: ClusterVersion,
-    /// The cluster operators.
     pub operators: Vec<ClusterOperator>,
-    /// The machine config pools.
     pub pools: Vec<MachineConfigPool>,
-    /// The nodes.
     pub nodes: Vec<Node>,
     /// The disruption budgets of all namespaces.
     pub budgets: Vec<Budget>,
@@ -45,49 +41,43 @@ pub struct Facts {
     pub pods: Vec<Pod>,
     /// The machine health checks, without the platform's own.
     pub health_checks: Vec<MachineHealthCheck>,
-    /// The signers whose end kubelets and the API server feel.
+    /// The signers whose expiry affects kubelets and the API server.
     pub signers: Vec<TlsSecret>,
     /// How often each API was used.
     pub request_counts: Vec<ApiRequestCount>,
-    /// The acknowledgements that are asked for, by key.
+    /// Required acknowledgements, by key.
     pub gates: BTreeMap<String, String>,
     /// The acknowledgements that were given, by key.
     pub acks: BTreeMap<String, String>,
-    /// The requests for certificates.
     pub signing_requests: Vec<SigningRequest>,
-    /// What could not be read, by the check that judges it.
+    /// Failed reads, by the check that needs them.
     pub unread: BTreeMap<&'static str, String>,
-    /// The volumes.
     pub volumes: OptionalRead<Vec<PersistentVolume>>,
     /// The running virtual machines.
     pub virtual_machines: OptionalRead<Vec<VirtualMachineInstance>>,
-    /// What the cluster stands on.
     pub platform: OptionalRead<Infrastructure>,
-    /// The cluster's network.
     pub network: OptionalRead<ClusterNetwork>,
-    /// What the operator of etcd says.
+    /// The etcd operator's status.
     pub etcd: OptionalRead<EtcdOperator>,
     /// The voting members of etcd, by id.
     pub etcd_endpoints: OptionalRead<ConfigMap>,
     /// The machines that are reached out of band.
     pub hosts: OptionalRead<Vec<BareMetalHost>>,
-    /// The node health checks.
     pub node_health_checks: OptionalRead<Vec<NodeHealthCheck>>,
     /// The storage clusters.
     pub storage: OptionalRead<Vec<CephCluster>>,
-    /// Who drives the cluster.
+    /// The windlass lease.
     pub lock: OptionalRead<Lease>,
-    /// Who we are, if that is known: what our own journal left behind is no other's.
+    /// Our identity, if known, so our journal's old lease is not seen as foreign.
     pub us: Option<Holder>,
-    /// Rendered configurations that nodes or pools name and that do not exist.
+    /// Missing rendered configs that nodes or pools reference.
     pub unrendered: OptionalRead<BTreeSet<String>>,
-    /// Operators that the lifecycle manager installed, metadata only.
+    /// Operators installed by OLM, metadata only.
     pub installed: OptionalRead<Vec<InstalledOperator>>,
     /// Admission webhooks, each with the name of its configuration.
     pub webhooks: OptionalRead<Vec<(String, Webhook)>>,
-    /// The services.
     pub services: OptionalRead<Vec<Service>>,
-    /// The components whose only replica must not be away unnoticed.
+    /// Critical components to check for single replicas.
     pub replicas: OptionalRead<Vec<ComponentReplicas>>,
     /// The permissions that the run needs and the login lacks.
     pub denied: OptionalRead<Vec<Permission>>,
@@ -95,31 +85,27 @@ pub struct Facts {
     pub signed: OptionalRead<Vec<SignatureStatus>>,
     /// How operators get their cloud credentials.
     pub credentials: OptionalRead<CredentialsState>,
-    /// What Prometheus says; absent if none is configured.
+    /// The Prometheus result; absent if none is configured.
     pub alerts: OptionalRead<Result<Vec<String>, String>>,
 }
 
-/// A component and how many replicas of it are wished.
+/// A component and its desired replica count.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ComponentReplicas {
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
-    /// How many.
     pub wished: i32,
 }
 
-/// What a cluster without a way to the vendor lacks for a release.
+/// A release's missing prerequisites on a disconnected cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SignatureStatus {
-    /// The release.
     pub release: String,
-    /// What is lacking, each with what to do.
+    /// Each missing item, with its remedy.
     pub lacking: Vec<String>,
 }
 
-/// Signers whose end cuts nodes off from the API server or the API server from nodes.
+/// Signers whose expiry breaks traffic between nodes and the API server.
 const SIGNERS: [(&str, &str); 3] = [
     ("openshift-kube-apiserver-operator", "kube-apiserver-to-kubelet-signer"),
     ("openshift-kube-apiserver-operator", "loadbalancer-serving-signer"),
@@ -127,7 +113,7 @@ const SIGNERS: [(&str, &str); 3] = [
 ];
 
 impl Facts {
-    /// Reads them, saying what is being read.
+    /// Reads the facts and reports progress.
     pub async fn read(
         cx: &ActivityContext<Cluster>,
         plan: &Preflight,
@@ -151,7 +137,7 @@ impl Facts {
         Ok(facts)
     }
 
-    /// Reads what every cluster has, and what a login may still be refused.
+    /// Reads resources that every cluster has but that may be forbidden.
     async fn observe_surroundings(
         &mut self,
         cx: &ActivityContext<Cluster>,
@@ -181,7 +167,7 @@ impl Facts {
         Ok(())
     }
 
-    /// What was read; nothing if there is nothing, and then the checks that judge it are told if it was refused.
+    /// The value read, or the default. A denial is recorded for `checks`.
     fn kept<T: Default>(&mut self, checks: &[&'static str], outcome: Result<T, CallError>) -> Result<T, ActivityError> {
         Ok(match OptionalRead::of(outcome)? {
             OptionalRead::Seen(seen) => seen,
@@ -193,7 +179,7 @@ impl Facts {
         })
     }
 
-    /// The minor release that is wholly applied.
+    /// The fully applied minor release.
     pub(super) fn minor(&self) -> Option<Minor> {
         Some(Minor::of(&self.version.completed()?.version.parse().ok()?))
     }

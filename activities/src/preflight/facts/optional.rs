@@ -1,4 +1,4 @@
-//! The optional reads of a preflight: each may be refused or have nothing to read without stopping the others.
+//! Optional preflight reads. Each may be denied or empty without affecting the others.
 
 use std::collections::BTreeSet;
 
@@ -18,10 +18,10 @@ use crate::update::health::{HealthProbes, ProbeHealth, PrometheusProbe};
 use crate::update::node_health::PauseNodeHealthCheck;
 use crate::update::target::CheckDisconnected;
 
-/// A cluster has a handful of rendered configurations in use; each is asked for by name, never listed.
+/// Only a handful of rendered configs are in use; each is fetched by name, never listed.
 const RENDERED_LIMIT: usize = 100;
 
-/// Where components run whose only replica must not be away unnoticed, and how their names begin.
+/// Namespaces and name prefixes of critical components to check for single replicas.
 const CRUCIAL: [(&str, &[&str]); 3] = [
     ("openshift-image-registry", &["image-registry"]),
     ("openshift-ingress", &["router-"]),
@@ -29,7 +29,7 @@ const CRUCIAL: [(&str, &[&str]); 3] = [
 ];
 
 impl Facts {
-    /// Adds what the checks can do without.
+    /// Adds the optional facts.
     pub(super) async fn read_details(
         &mut self,
         cx: &ActivityContext<Cluster>,
@@ -88,7 +88,7 @@ async fn one<K: View>(
     })
 }
 
-/// Every rendered configuration that a node or a pool names.
+/// Every rendered config that a node or pool references.
 fn named_configs(facts: &Facts) -> BTreeSet<String> {
     let of_node = |node: &Node| [node.current_config().to_owned(), node.desired_config().to_owned()];
     let of_pools = facts.pools.iter().map(|pool| pool.spec.configuration.name.clone());
@@ -140,7 +140,7 @@ async fn replicas(cx: &ActivityContext<Cluster>) -> Result<Vec<ComponentReplicas
     Ok(found)
 }
 
-/// Looks for signature and mirrors of every pinned release.
+/// Checks the signature and mirrors of every pinned release.
 async fn signed(cx: &ActivityContext<Cluster>, plan: &Preflight) -> Result<OptionalRead<Vec<SignatureStatus>>, ActivityError> {
     let (cluster, all) = (cx.world(), Query::default());
     let mirrored = || async {
@@ -152,7 +152,7 @@ async fn signed(cx: &ActivityContext<Cluster>, plan: &Preflight) -> Result<Optio
     let mirrored = OptionalRead::of(patiently!(cx, mirrored()))?;
     match mirrored {
         OptionalRead::Seen(true) => {}
-        // Without mirrors the nodes reach the vendor, and so does the operator for the signatures.
+        // Without mirrors, images and signatures come directly from the vendor.
         OptionalRead::Seen(false) | OptionalRead::Absent => return Ok(OptionalRead::Absent),
         OptionalRead::Unreadable(why) => return Ok(OptionalRead::Unreadable(why)),
     }
@@ -178,7 +178,7 @@ async fn credentials(cx: &ActivityContext<Cluster>) -> Result<OptionalRead<Crede
     }
 }
 
-/// Asks Prometheus, if one is configured; its answer or its silence is evidence, not an error.
+/// Queries Prometheus, if configured. A failed query is evidence, not an error.
 async fn alerts(
     cx: &ActivityContext<Cluster>,
     prometheus: Option<&PrometheusProbe>,

@@ -1,22 +1,20 @@
-//! Reads that a preflight can do without: what they gave, or why they gave nothing.
+//! Optional preflight reads.
 
 use windlass_cluster::{CallError, CallFailure};
 use windlass_engine::ActivityError;
 
-/// What an optional read gave.
+/// The result of an optional read.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum OptionalRead<T> {
-    /// It was read.
     Seen(T),
     /// The cluster has no such thing.
     #[default]
     Absent,
-    /// It could not be read; why, and what to ask for.
+    /// The read failed; carries the reason and what to request.
     Unreadable(String),
 }
 
 impl<T> OptionalRead<T> {
-    /// What was read, if it was.
     pub fn seen(&self) -> Option<&T> {
         match self {
             Self::Seen(seen) => Some(seen),
@@ -32,8 +30,7 @@ impl<T> OptionalRead<T> {
         }
     }
 
-    /// Sorts the outcome of a read. What a second attempt may bring (an API server that restarts, a login that is
-    /// renewed) ends the whole look; a refusal does not.
+    /// Classifies a read's outcome. A transient error (API server restart, login renewal) aborts the attempt; a denial does not.
     pub(super) fn of(outcome: Result<T, CallError>) -> Result<Self, ActivityError> {
         match outcome {
             Ok(seen) => Ok(Self::Seen(seen)),
@@ -52,7 +49,7 @@ impl<T> OptionalRead<T> {
                 | CallFailure::TimedOut(_)
                 | CallFailure::NoCredentials(_)
                 | CallFailure::Fenced(_) => {
-                    // A question changes nothing, so an answer that was lost is asked for again.
+                    // A query changes nothing, so a lost response is retried.
                     let verdict = ActivityError::from(error);
                     Err(ActivityError::transient(&verdict.code, verdict.message))
                 }
@@ -62,7 +59,7 @@ impl<T> OptionalRead<T> {
 }
 
 impl<T> OptionalRead<Vec<T>> {
-    /// All that was read; nothing if it could not be.
+    /// The items read; empty if unavailable.
     pub fn all(&self) -> &[T] {
         self.seen().map(Vec::as_slice).unwrap_or_default()
     }

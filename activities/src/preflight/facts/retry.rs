@@ -1,18 +1,18 @@
-//! A preflight makes a hundred reads: one that fails in passing is repeated alone, not with all the others.
+//! A preflight makes about a hundred reads, so transient failures are retried individually.
 
 use std::time::Duration;
 
 use windlass_cluster::{CallError, Cluster, classify};
 use windlass_engine::{ActivityContext, ActivityError, FailureKind};
 
-/// An API server that restarts is back within half a minute; past that the attempt ends and its policy decides.
+/// An API server restarts within 30 seconds. After that the attempt fails and its retry policy applies.
 const TRIES: u32 = 5;
-/// A server may ask for a delay, within reason.
+/// Caps the delay that a server may request.
 const LONGEST_WISH: Duration = Duration::from_secs(10);
 
-/// Errors that tell what another try may bring.
+/// Errors that can be classified for retries.
 pub(super) trait Retryable {
-    /// What the error means for the attempt.
+    /// The corresponding activity error.
     fn verdict(&self) -> ActivityError;
 }
 
@@ -28,8 +28,7 @@ impl Retryable for ActivityError {
     }
 }
 
-/// Makes a read again while its failure may pass. A macro, for a closure that borrows would have to live longer than it can
-/// in a future that is sent between threads.
+/// Retries a read on transient failures. A macro, because a borrowing closure cannot satisfy the lifetimes of a `Send` future.
 macro_rules! patiently {
     ($cx:expr, $read:expr) => {{
         let mut tried = 1;
@@ -46,14 +45,13 @@ macro_rules! patiently {
 }
 pub(super) use patiently;
 
-/// Whether another try may bring what this one did not. `Unknown` is only said of writes, and no question here is one that
-/// changes anything.
+/// Whether a retry may succeed. `Unknown` only arises from writes, and none here changes anything.
 pub(super) fn may_pass(error: &impl Retryable, tried: u32) -> bool {
     let verdict = error.verdict();
     tried < TRIES && verdict.kind != FailureKind::Permanent && verdict.code != "unauthorized"
 }
 
-/// Waits before the next try, longer each time, and as long as the server asks for.
+/// Backs off before the next try, honoring the server's requested delay.
 pub(super) async fn pause(cx: &ActivityContext<Cluster>, error: &impl Retryable, tried: u32) {
     let wished = Duration::from_secs(error.verdict().retry_after_seconds.unwrap_or(0));
     cx.sleep(wished.clamp(Duration::from_secs(1), LONGEST_WISH) * tried).await;

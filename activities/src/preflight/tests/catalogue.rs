@@ -1,4 +1,4 @@
-//! The first half of the catalogue, to P19, one test for a number or a few: what passes, what warns, what blocks, and the evidence.
+//! Verdicts and evidence for the checks up to P19, one or a few per test.
 
 use serde_json::json;
 
@@ -289,11 +289,11 @@ fn p15_installed_operators_go_along_or_not() {
         "block: logs/logging.v5 supports up to 4.16, but the first update \
                                                             goes to 4.17",
     );
-    // A number keeps its last digit.
+    // A number keeps its trailing zero.
     let number = r#"[{"type": "olm.maxOpenShiftVersion", "value": 4.20}]"#;
     let written = json!([{"metadata": {"name": "a", "annotations": {"olm.properties": number}}}]);
     look("installed-operators", |facts, _| facts.installed = seen(written), "pass: /a supports up to 4.20");
-    // What the lifecycle manager keeps counts, whatever the author wrote.
+    // OLM's stored properties override the author's.
     let kept = r#"{"properties": [{"type": "olm.maxOpenShiftVersion", "value": "4.17"}]}"#;
     let both =
         json!([{"metadata": {"name": "a", "annotations": {"operatorframework.io/properties": kept, "olm.properties": number}}}]);

@@ -121,7 +121,7 @@ fn p23_p27_p29_others_and_what_they_left() {
         lease("2026-03-01T08:00:00Z"),
         "warn: run 7 left the lease windlass/windlass behind, last renewed at 2026-03-01 08:00Z",
     );
-    // A clock that is ahead is no sign of life: it would block for as long as it is ahead.
+    // A future timestamp does not prove liveness; it would block until that time.
     look(
         "lock",
         lease("2026-03-01T14:00:00Z"),

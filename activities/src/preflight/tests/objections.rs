@@ -1,4 +1,4 @@
-//! What the cluster says against leaving its minor release, in the words of old and new releases.
+//! Minor-update blockers, as old and new releases word them.
 
 use windlass_cluster::testing::fixtures::condition;
 use windlass_cluster::views::Condition;
@@ -10,7 +10,7 @@ fn objection(reason: &str) -> Condition {
     Condition { reason: reason.to_owned(), ..condition("Upgradeable", Status::False, "think first") }
 }
 
-/// Says so on the version, and on the operators that are named.
+/// Sets the blocker on the ClusterVersion and the named operators.
 fn objecting(sum: &str, operators: &[(&str, &str)]) -> impl Fn(&mut Facts) {
     let (sum, operators) = (objection(sum), operators.iter().map(|(name, reason)| ((*name).to_owned(), objection(reason))));
     let operators: Vec<(String, Condition)> = operators.collect();

@@ -1,4 +1,4 @@
-//! Reading the facts from a server: what may fail, and what that comes to.
+//! Failure handling when reading the facts from a server.
 
 use std::time::Duration;
 

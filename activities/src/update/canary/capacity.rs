@@ -1,4 +1,4 @@
-//! Whether the pods of a wave find room elsewhere while its nodes are down. Pure.
+//! Checks that a wave's pods fit elsewhere while its nodes are down. Pure.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +9,10 @@ use super::wave::Wave;
 use crate::drain::{ClusterCapacity, SchedulingFailure};
 use crate::text::list;
 
-/// How many pods one line names.
+/// Maximum pods listed per line.
 const MAX_LISTED: usize = 4;
 
-/// Waves whose pods find no room: while as many nodes are down as may be at once, or all of them where a failed wave is drained.
+/// Waves whose pods do not fit elsewhere with `max_unavailable` nodes down, or with all down if failed waves are drained.
 pub(super) fn crowded(waves: &[Wave], on_failure: OnFailure, nodes: &[Node], pods: &[Pod]) -> Vec<String> {
     let places = ClusterCapacity::new(nodes, pods, &[]);
     waves.iter().filter_map(|wave| lacking(wave, on_failure, &places, pods)).collect()
@@ -28,7 +28,7 @@ fn lacking(wave: &Wave, on_failure: OnFailure, places: &ClusterCapacity<'_>, pod
     largest.sort_by_cached_key(|node| (std::cmp::Reverse(load(node)), *node));
     let gone: BTreeSet<&str> = largest.into_iter().take(count).collect();
     let evicted: Vec<&Pod> = gone.iter().flat_map(|node| on(node, pods)).collect();
-    // A pod that is tied to its node has no place whatever the size of the wave; the preflight tells of those.
+    // A pinned pod is unschedulable regardless of wave size; the preflight reports those.
     let left: Vec<String> = places
         .lacking(&gone, &evicted)
         .into_iter()
@@ -60,7 +60,7 @@ mod tests {
     use super::super::wave::fixtures::wave;
     use super::*;
 
-    /// Four workers with four cores each, on each of which a pod asks for so many.
+    /// Four workers with four cores each, each running a pod that requests `cores`.
     fn check(cores: &str, on_failure: OnFailure, names: &[&str], limit: Option<&str>, expect: Option<&str>) {
         let name = |index: usize| format!("worker-{index}");
         let node = |index: usize| -> Node {

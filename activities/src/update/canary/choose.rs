@@ -10,10 +10,9 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{Permission, READ_WAVES};
 use crate::update::image_mode::ImageMode;
 
-/// Chooses the nodes of each wave, and refuses waves that cannot be.
+/// Chooses the nodes of each wave and rejects invalid waves.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ChooseWaves {
-    /// What is asked for.
     pub spec: CanarySpec,
 }
 
@@ -34,7 +33,7 @@ impl Activity for ChooseWaves {
         let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
         let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
         let corrected = |problems: Vec<String>| match problems.as_slice() {
-            // Most problems say what to do.
+            // Most problems include their own remedy.
             [one] if one.contains("; ") => refuse(one.clone()),
             several => refuse(format!("{}; correct that and plan again", several.join(" | ").replace("; ", ", "))),
         };

@@ -8,19 +8,16 @@ use super::wave::{OWNER, owner_of};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{EDIT_NODE, Permission};
 
-/// Keeps new pods from a node, in the name of the run.
+/// Cordons a node and marks the run as the owner.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CordonNode {
-    /// Which.
     pub node: NodeName,
 }
 
-/// A node that is cordoned.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NodeCordoned {
-    /// Which.
     pub node: NodeName,
-    /// Whether the cordon is the run's own: only such a one is to be given back.
+    /// Whether this run owns the cordon; only then is it reverted.
     pub ours: bool,
 }
 
@@ -39,7 +36,7 @@ impl Activity for CordonNode {
     }
 
     fn assumed(&self) -> Option<NodeCordoned> {
-        // Who says so has cordoned it, or left it out: either way it is not the run's to give back.
+        // The user cordoned it or skipped it; either way the run must not revert it.
         Some(NodeCordoned { node: self.node.clone(), ours: false })
     }
 
@@ -50,7 +47,7 @@ impl Activity for CordonNode {
             return Ok(NodeCordoned { ours: node.annotation(OWNER) == Some(owner.as_str()), node: self.node });
         }
         let patch = Patch::Merge(json!({
-            // Two who cordon at the same moment must not both believe that it was them.
+            // Two concurrent callers must not both claim the cordon.
             "metadata": {"annotations": {OWNER: owner}, "resourceVersion": node.metadata.resource_version},
             "spec": {"unschedulable": true},
         }));
@@ -72,20 +69,17 @@ impl ClusterActivity for CordonNode {
     }
 }
 
-/// Lets pods onto a node again, if it was this run that cordoned it.
+/// Uncordons a node if this run cordoned it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UncordonNode {
-    /// Which.
     pub node: NodeName,
 }
 
-/// What became of a cordon.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeUncordoned {
-    /// Pods may come again.
     Uncordoned,
-    /// The run has no cordon on it; how it is now is somebody else's wish.
+    /// The run owns no cordon on the node, so it is left as is.
     NotOurs,
     /// The node no longer exists.
     Gone,

@@ -15,14 +15,12 @@ use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::image_mode::ImageMode;
 use crate::wait::{WaitOptions, wait_for};
 
-/// Finds out whether a wave can be given back without a reboot.
+/// Checks whether a wave can be dissolved without a reboot.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReadWave {
-    /// The wave.
     pub wave: Wave,
 }
 
-/// How a wave stands.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WaveState {
@@ -30,14 +28,14 @@ pub enum WaveState {
     Gone,
     /// Its nodes can go back without a reboot.
     Movable {
-        /// The pool's uid; none if the pool is gone and only labels are left.
+        /// `None` if the pool is gone and only labels remain.
         uid: Option<String>,
-        /// The wave as it is now: the nodes that are left, in the boots that they are in.
+        /// The remaining nodes, with their current boot IDs.
         wave: Wave,
     },
-    /// Giving it back would reboot nodes or break them; a person decides when.
+    /// Dissolving it would reboot or break nodes; the user decides when.
     Owed {
-        /// Why, and how.
+        /// The reason and the manual steps.
         why: String,
     },
 }
@@ -53,7 +51,7 @@ impl Activity for ReadWave {
     }
 
     fn assumed(&self) -> Option<WaveState> {
-        // The uid fits no pool: a deletion that relies on it is refused.
+        // The UID matches no pool, so a deletion that uses it is rejected.
         Some(WaveState::Movable { uid: Some(String::new()), wave: self.wave.clone() })
     }
 
@@ -85,7 +83,7 @@ async fn look(cluster: &Cluster, wave: &Wave, owner: &str) -> Result<WaveState, 
     let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
     let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
     let state = judge(&pools, &nodes, wave, owner);
-    // Images may have come to the cluster since the wave was formed.
+    // Images may have been added to the cluster since the wave was formed.
     let WaveState::Movable { uid: Some(_), wave: current } = &state else { return Ok(state) };
     let why = current.reboots_on_move(&ImageMode::read(cluster).await?, &nodes);
     Ok(why.map_or(state, |why| WaveState::Owed { why: format!("{why}; {}", wave.by_hand()) }))
@@ -95,7 +93,7 @@ fn judge(pools: &[MachineConfigPool], nodes: &[Node], wave: &Wave, owner: &str) 
     let inside: Vec<&Node> = nodes.iter().filter(|node| node.has_label(&wave.label)).collect();
     let current = Wave { nodes: inside.iter().map(|node| as_it_is(node)).collect(), ..wave.clone() };
     let Some(pool) = pools.iter().find(|pool| pool.name() == wave.pool.as_str()) else {
-        // Without the pool the label puts its bearer nowhere, and goes without effect.
+        // Without the pool the label has no effect and is safe to remove.
         return if inside.is_empty() { WaveState::Gone } else { WaveState::Movable { uid: None, wave: current } };
     };
     let why = match pool.annotation(OWNER) {
@@ -116,7 +114,7 @@ pub(super) fn as_it_is(node: &Node) -> CanaryNode {
     CanaryNode { name: NodeName::new(node.name()), boot_id, rendered: RenderedConfig::new(node.current_config()) }
 }
 
-/// Why the nodes of a wave must stay where they are, if they must.
+/// Why the wave's nodes cannot be moved back, if they cannot.
 fn stays(pool: &MachineConfigPool, inside: &[&Node], wave: &Wave, pools: &[MachineConfigPool], nodes: &[Node]) -> Option<String> {
     if inside.is_empty() {
         return None;
@@ -150,7 +148,7 @@ fn unsettled(inside: &[&Node], target: &str) -> Option<String> {
     reason.map(|reason| reason.to_string())
 }
 
-/// Nodes that are cordoned or not ready use up what a pool may have down at once, and then it takes no other node.
+/// Cordoned or unready nodes use up a pool's `maxUnavailable`, after which it accepts no further node.
 fn full(source: &MachineConfigPool, nodes: &[Node], pools: &[MachineConfigPool]) -> Option<String> {
     let is_in = |node: &&Node| membership(node, pools.iter()).is_some_and(|pool| pool.name() == source.name());
     let members: Vec<&Node> = nodes.iter().filter(is_in).collect();
@@ -167,17 +165,14 @@ fn full(source: &MachineConfigPool, nodes: &[Node], pools: &[MachineConfigPool])
     })
 }
 
-/// Takes the label off the nodes of a wave, if that reboots none of them.
+/// Removes the wave's label from its nodes, unless that would reboot any.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UnlabelWave {
-    /// The wave.
     pub wave: Wave,
 }
 
-/// Nodes that a wave's label was taken off.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct WaveUnlabelled {
-    /// The nodes.
     pub nodes: Vec<NodeName>,
 }
 
@@ -232,19 +227,17 @@ impl ClusterActivity for UnlabelWave {
     }
 }
 
-/// Waits until the nodes of a wave are back in the pool that they came from.
+/// Waits until the wave's nodes are back in their source pool.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitWaveDissolved {
-    /// The wave as it was right before its label was taken off.
+    /// The wave just before its label was removed.
     pub wave: Wave,
 }
 
-/// That the nodes of a wave are back.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Dissolved {
-    /// What was seen.
     pub evidence: String,
-    /// Nodes that rebooted on the way; none should.
+    /// Nodes that rebooted during the move; should be empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rebooted: Vec<NodeName>,
 }
@@ -296,19 +289,16 @@ fn dissolved(snapshot: &Snapshot, wave: &Wave) -> Verdict {
     })
 }
 
-/// Deletes the pool of a wave, once it is empty and no node holds on to what it rendered.
+/// Deletes a wave's pool once it is empty and no node uses its rendered config.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DeleteWavePool {
-    /// The pool.
     pub pool: PoolName,
-    /// Its uid; a pool of the same name with another one is left alone.
+    /// A pool with the same name but another UID is left alone.
     pub uid: String,
 }
 
-/// That the pool is gone.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct WavePoolDeleted {
-    /// Whether it was gone already.
     pub already: bool,
 }
 
@@ -363,7 +353,7 @@ impl ClusterActivity for DeleteWavePool {
     }
 }
 
-/// What a pool renders is deleted with it, and a node that has it is degraded from then on: "rendered-… not found".
+/// Deleting a pool deletes its rendered configs, which degrades any node still using one: "rendered-… not found".
 fn in_use(pool: &MachineConfigPool, nodes: &[Node]) -> Option<String> {
     let name = pool.name();
     let label = Wave::label_of(&PoolName::new(name));

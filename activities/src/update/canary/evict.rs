@@ -11,26 +11,23 @@ use crate::drain::explain_blocked_drain;
 use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
 
-/// Budgets move as pods come up elsewhere, which takes them some seconds.
+/// PDBs recover as replacement pods start, which takes a few seconds.
 const BETWEEN_ROUNDS: Duration = Duration::from_secs(15);
 
-/// Evicts the pods of a cordoned node, as far as their budgets allow; nothing is forced.
+/// Evicts a cordoned node's pods as far as their PDBs allow; never forces.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DrainNode {
-    /// Which.
     pub node: NodeName,
-    /// When what is left is left.
+    /// Pods remaining after this long are left in place.
     pub limit_minutes: u32,
 }
 
-/// How far a node was drained.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct NodeDrained {
-    /// Which.
     pub node: NodeName,
     /// Pods that this attempt evicted.
     pub evicted: usize,
-    /// What is left on it, and why; empty if nothing is.
+    /// Remaining pods and why they remain; empty if fully drained.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left: Vec<String>,
 }
@@ -102,10 +99,10 @@ impl ClusterActivity for DrainNode {
     }
 }
 
-/// The pods of a node that a drain is about.
+/// A node's pods that are subject to the drain.
 struct PodsOnNode<'a> {
     movable: Vec<&'a Pod>,
-    /// Pods that nothing would start again elsewhere, in words.
+    /// Descriptions of pods that no controller would recreate.
     bare: Vec<String>,
 }
 
@@ -117,18 +114,18 @@ fn sort(pods: &[Pod]) -> PodsOnNode<'_> {
     PodsOnNode { movable, bare: bare.into_iter().map(describe).collect() }
 }
 
-/// Whether this very pod is on its way; a budget that forbids it now may allow it later.
+/// Returns whether this pod was evicted. A PDB that forbids it now may allow it later.
 async fn evict(cluster: &Cluster, pod: &Pod) -> Result<bool, ActivityError> {
     match cluster.evict(pod.namespace_name(), pod.name(), pod.uid_text()).await {
         Ok(()) => Ok(true),
-        // Gone, or its successor has its name.
+        // Gone, or replaced by a pod with the same name.
         Err(error) if error.is_not_found() || error.is_precondition() => Ok(false),
         Err(error) if is_held(&error) => Ok(false),
         Err(error) => Err(error.into()),
     }
 }
 
-/// Whether a budget stands in the way; with two of them on one pod the server says so with an internal error.
+/// Whether a PDB blocked the eviction. With two PDBs on one pod, the server returns an internal error.
 fn is_held(error: &CallError) -> bool {
     match &error.failure {
         CallFailure::Answered { status, .. } => {

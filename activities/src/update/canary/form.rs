@@ -12,22 +12,19 @@ use crate::text::plural::count;
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::wait::{WaitOptions, wait_for};
 
-/// What a pool rendered, without its own name: equal suffixes are equal contents, and then nodes move without a reboot.
+/// The rendered config's name without the pool name. Equal suffixes mean equal contents, so nodes move without a reboot.
 pub(super) fn suffix<'a>(rendered: &'a str, pool: &str) -> &'a str {
     rendered.strip_prefix("rendered-").and_then(|rest| rest.strip_prefix(pool)?.strip_prefix('-')).unwrap_or(rendered)
 }
 
-/// Waits until the empty pool of a wave has rendered, and fails for good if that is not what its nodes have.
+/// Waits until a wave's empty pool has rendered. Fails permanently if the config differs from its nodes'.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitWaveRendered {
-    /// The wave.
     pub wave: Wave,
 }
 
-/// That nodes can move without a reboot.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct WaveRendered {
-    /// What was seen.
     pub evidence: String,
 }
 
@@ -99,19 +96,17 @@ pub(super) fn check_same(pool: &MachineConfigPool, source: &MachineConfigPool) -
     ))
 }
 
-/// Puts the nodes of a wave into its pool, by their label and nothing else.
+/// Moves a wave's nodes into its pool, changing only their label.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LabelWave {
-    /// The wave.
     pub wave: Wave,
 }
 
-/// Nodes that have a wave's label.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct WaveLabelled {
-    /// Those that had no such label before.
+    /// Newly labelled nodes.
     pub labelled: Vec<NodeName>,
-    /// Those that had it.
+    /// Nodes that already had the label.
     pub already: Vec<NodeName>,
 }
 
@@ -179,17 +174,14 @@ pub(super) fn labelled(wave: &Wave, inside: bool) -> Patch {
     Patch::Merge(json!({"metadata": {"labels": {&wave.label: inside.then_some("")}}}))
 }
 
-/// Waits until the nodes of a wave are in its pool, and fails for good if one of them rebooted for it.
+/// Waits until a wave's nodes are in its pool. Fails permanently if the move rebooted one.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitWaveFormed {
-    /// The wave.
     pub wave: Wave,
 }
 
-/// That a wave is formed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct WaveFormed {
-    /// What was seen.
     pub evidence: String,
 }
 

@@ -12,21 +12,18 @@ use crate::text::requests::ASSUMED;
 use crate::update::verify::{SETTLED, healthy};
 use crate::wait::wait_for;
 
-/// Waits until the cluster is healthy with a wave at the new release, and fails for good if that takes too long.
+/// Waits until the cluster is healthy with a wave on the new release. Fails permanently on timeout.
 ///
-/// Other waits end by a person who looks; this one ends by itself, since a wave that does not become healthy has failed.
+/// Other waits leave that decision to the user; here, a wave that does not become healthy has failed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitWaveHealthy {
-    /// The wave.
     pub wave: Wave,
-    /// How long it may take.
     pub limit_minutes: u32,
 }
 
-/// That the cluster is healthy.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct WaveHealthy {
-    /// What was seen in the last sample.
+    /// Describes the last sample.
     pub evidence: String,
 }
 
@@ -75,7 +72,7 @@ fn judge(snapshot: &Snapshot, wave: &Wave, now: Timestamp, until: Timestamp) -> 
     Verdict::Failed { code: "not-healthy", message: verdict.to_string() }
 }
 
-/// A node that vanished is no node that is well.
+/// A missing node does not count as healthy.
 fn gone(snapshot: &Snapshot, wave: &Wave) -> Option<Verdict> {
     let missing = wave.nodes.iter().find(|node| !snapshot.nodes.contains_key(node.name.as_str()))?;
     let message = format!("node {} of wave {} no longer exists", missing.name, wave.name);

@@ -1,4 +1,4 @@
-//! Canary waves that an earlier run left: found, and taken over by the run that continues.
+//! Finds and adopts canary waves left by an earlier run.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -49,7 +49,7 @@ impl ClusterActivity for FindLeftWaves {
     }
 }
 
-/// The wave that a pool was made for, with its nodes as they are now; none if no run made the pool.
+/// The wave a pool was created for, with its current nodes; `None` if no run created the pool.
 fn wave_of(pool: &MachineConfigPool, nodes: &[Node]) -> Option<Wave> {
     pool.annotation(OWNER)?;
     let name = pool.name().strip_prefix("workerpool-")?.to_owned();
@@ -62,17 +62,15 @@ fn wave_of(pool: &MachineConfigPool, nodes: &[Node]) -> Option<Wave> {
     Some(Wave { name, source: PoolName::new(source), pool: pool_name, label, max_unavailable, nodes: inside })
 }
 
-/// Makes the pool of such a wave the run's own, so that it may move the nodes back and delete it.
+/// Takes ownership of a leftover wave's pool, so the run can move the nodes back and delete it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AdoptWave {
-    /// The wave.
     pub wave: Wave,
 }
 
-/// A wave that was taken over.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct WaveAdopted {
-    /// The run that it belonged to.
+    /// The run that previously owned it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
 }
@@ -120,7 +118,7 @@ impl ClusterActivity for AdoptWave {
     }
 }
 
-/// Only the pool that was read is taken over: another run may do the same at this moment.
+/// Conditional on the version that was read: another run may adopt the pool concurrently.
 fn owned_by(owner: &str, version: Option<&str>) -> Patch {
     let mut metadata = json!({"annotations": {OWNER: owner}});
     if let Some(version) = version {

@@ -1,9 +1,6 @@
-//! Canary pools: some nodes of a pool take the update first, watched, before the others follow.
+//! Canary pools: a few nodes are updated and monitored before the rest of their pool.
 //!
-//! A wave is a custom pool that renders the same configuration as `worker`, so that nodes move into it and back out of it without
-//! a reboot (procedures of the vendor's "Updating clusters", chapter 10). [`ChooseWaves`] says which nodes, [`CreateWavePool`]
-//! and [`LabelWave`] move them, [`UnlabelWave`] and [`DeleteWavePool`] move them back, in the one order that leaves no node with a
-//! configuration that was deleted. docs/canary.md has the whole of it.
+//! A wave is a custom pool that renders the same config as `worker`, so nodes move in and out without a reboot (the vendor's "Updating clusters", chapter 10). [`ChooseWaves`] selects the nodes, and [`CreateWavePool`] and [`LabelWave`] move them. [`UnlabelWave`] and [`DeleteWavePool`] move them back, in the only order that leaves no node on a deleted config. See docs/canary.md.
 
 mod capacity;
 mod choose;

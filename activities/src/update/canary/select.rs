@@ -1,4 +1,4 @@
-//! Which nodes go into which wave. Pure.
+//! Assigns nodes to waves. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use crate::parse::{find_node, in_natural_order};
 const ZONE: &str = "topology.kubernetes.io/zone";
 const MACHINE_TYPE: &str = "node.kubernetes.io/instance-type";
 
-/// Chooses the nodes of every wave: those that are named first, then the shares, each spread over zones and machine types.
+/// Chooses each wave's nodes: explicit ones first, then percentages, spread over zones and machine types.
 pub(super) fn choose(spec: &CanarySpec, pools: &[MachineConfigPool], nodes: &[Node]) -> Result<Waves, Vec<String>> {
     let mut problems = source_problems(spec, pools);
     problems.extend(spec.waves.iter().flat_map(|wave| name_problems(wave, pools, nodes)));
@@ -36,7 +36,7 @@ pub(super) fn choose(spec: &CanarySpec, pools: &[MachineConfigPool], nodes: &[No
     if problems.is_empty() { Ok(choice.waves()) } else { Err(problems) }
 }
 
-/// Nodes move without a reboot only from a pool that is at rest.
+/// Nodes move without a reboot only if the source pool is idle.
 fn source_problems(spec: &CanarySpec, pools: &[MachineConfigPool]) -> Vec<String> {
     let name = &spec.pool;
     let Some(pool) = pools.iter().find(|pool| pool.name() == name.as_str()) else {
@@ -184,7 +184,7 @@ impl<'a> WaveSelection<'a> {
         }
     }
 
-    /// A release that does not boot on one type of machine is found only on such a machine.
+    /// A boot failure specific to a machine type only shows on that type.
     fn unseen_types(&self) -> Vec<String> {
         let Some(first) = self.spec.waves.first() else { return Vec::new() };
         let seen: BTreeSet<&str> = self
@@ -209,7 +209,7 @@ fn label<'a>(node: &'a Node, key: &str) -> &'a str {
     node.metadata.labels.as_ref().and_then(|labels| labels.get(key)).map(String::as_str).unwrap_or_default()
 }
 
-/// Takes so many nodes, each from the zone and of the machine type that have given the fewest so far; among equals by name.
+/// Picks `count` nodes, each from the zone and machine type least used so far. Ties break by name.
 fn spread<'a>(nodes: &[&'a Node], count: usize) -> Vec<&'a Node> {
     let mut left: Vec<&'a Node> = nodes.to_vec();
     let (mut zones, mut types): (BTreeMap<&str, usize>, BTreeMap<&str, usize>) = (BTreeMap::new(), BTreeMap::new());
@@ -228,14 +228,13 @@ fn spread<'a>(nodes: &[&'a Node], count: usize) -> Vec<&'a Node> {
     chosen
 }
 
-/// The waves.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Waves {
-    /// Each with its nodes, in order.
+    /// In rollout order.
     pub waves: Vec<Wave>,
     /// The nodes that stay in the pool.
     pub rest: Vec<NodeName>,
-    /// What was looked at, one line each.
+    /// One line per check.
     pub evidence: Vec<String>,
 }
 

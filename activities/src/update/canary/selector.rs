@@ -1,8 +1,8 @@
-//! Label selectors as people write them on command lines.
+//! Label selectors in command-line syntax.
 
 use windlass_cluster::views::{LabelSelector, Requirement};
 
-/// Reads `zone=a,!gpu,tier in (web, api)` as the API server would.
+/// Parses `zone=a,!gpu,tier in (web, api)` as the API server would.
 pub(super) fn parse_selector(text: &str) -> Result<LabelSelector, String> {
     let parts = split_outside_brackets(text);
     let requirements = parts.iter().map(|part| requirement(part.trim()));

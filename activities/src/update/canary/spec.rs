@@ -7,54 +7,52 @@ use crate::parse::{duration, number, one_or_many, read_yaml};
 use crate::update::canary::selector::parse_selector;
 use crate::update::health::HealthProbes;
 
-/// The only pool that can give nodes away: a node may be in one custom pool, and in `worker` at the same time.
+/// The only valid source pool: a node can be in `worker` and at most one custom pool.
 const SOURCE: &str = "worker";
 
-/// What begins the name of every wave's pool and label.
+/// Prefix of every wave's pool and label name.
 const PREFIX: &str = "workerpool-";
 
 /// The name part of a label may have 63 characters, and `workerpool-` takes eleven of them.
 const LONGEST_NAME: usize = 40;
 
-/// Each wave is a window and an approval of its own; nobody wants more of them than this.
+/// Each wave needs its own window and approval, so more would be impractical.
 const MAX_WAVES: usize = 20;
 
-/// Paused pools wait while a wave is watched; a week is a sixth of what the vendor allows for the whole update.
+/// Pools stay paused during a soak; a week is a sixth of what the vendor allows for the whole update.
 const LONGEST_SOAK_MINUTES: u32 = 7 * 24 * 60;
 
 /// Operators, alerts and caches that break after an update mostly do so within half an hour.
 const USUAL_SOAK_MINUTES: u32 = 30;
 
-/// Which nodes take the update first, how long they are watched, and what is done when they fail.
+/// Which nodes update first, how long they soak, and what happens if they fail.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CanarySpec {
-    /// The pool that the nodes are taken from: `worker`.
+    /// The source pool: `worker`.
     #[serde(default = "source_pool")]
     pub pool: PoolName,
-    /// The waves, in the order in which they are let go; the rest of the pool follows them.
+    /// In rollout order; the rest of the pool follows.
     #[serde(deserialize_with = "one_or_many")]
     pub waves: Vec<WaveSpec>,
-    /// How long a wave is watched before the next one follows.
+    /// How long a wave is monitored before the next one starts.
     #[serde(default = "usual_soak", deserialize_with = "minutes")]
     pub soak_minutes: u32,
-    /// What is asked, besides the cluster itself, before the next wave follows.
+    /// Checked in addition to cluster health before the next wave starts.
     #[serde(default, skip_serializing_if = "HealthProbes::is_empty")]
     pub probes: HealthProbes,
-    /// What is done with a wave that failed.
     #[serde(default)]
     pub on_failure: OnFailure,
 }
 
-/// Nodes that take the update together.
+/// Nodes that update together.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WaveSpec {
-    /// Its name; the pool is called `workerpool-<name>`.
+    /// The pool is named `workerpool-<name>`.
     pub name: String,
-    /// Which nodes.
     pub select: WaveSelect,
-    /// How many of them may be down at once, as pools have it: `1`, `10%`; one if absent.
+    /// Same syntax as in a pool: `1`, `10%`. Defaults to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_unavailable: Option<String>,
 }
@@ -63,15 +61,14 @@ pub struct WaveSpec {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WaveSelect {
-    /// So many of a hundred nodes of the pool, rounded up, spread over zones and machine types.
+    /// A percentage of the pool, rounded up and spread over zones and machine types.
     Percent(#[serde(deserialize_with = "percent")] u8),
-    /// These.
     Nodes(#[serde(deserialize_with = "one_or_many")] Vec<NodeName>),
-    /// Those that a label selector selects: `zone=a,!gpu`.
+    /// A label selector: `zone=a,!gpu`.
     Labels(String),
 }
 
-/// What is done with a wave that failed, before a person decides.
+/// How a failed wave is handled until the user decides.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OnFailure {
@@ -82,26 +79,23 @@ pub enum OnFailure {
     Drain,
 }
 
-/// Why a canary specification is refused.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum SpecError {
-    /// The file is not one.
+    /// The file is malformed.
     #[error("{0}")]
     File(String),
-    /// The flag is not one.
+    /// The flag is malformed.
     #[error("{item:?} is not a canary wave: {cause}")]
     Flag {
-        /// The part that was given.
         item: String,
-        /// What is wrong with it.
         cause: String,
     },
-    /// It asks for something that can't be.
+    /// Well-formed but invalid.
     #[error("the canary waves can't be formed: {}{}", .0, advice(.0))]
     Wrong(String),
 }
 
-/// Some causes say what to write.
+/// Some causes include their own advice.
 fn advice(cause: &str) -> &'static str {
     if cause.contains("; ") { "" } else { "; correct that and plan again" }
 }
@@ -115,12 +109,12 @@ fn usual_soak() -> u32 {
 }
 
 impl CanarySpec {
-    /// Reads a file, in the form that docs/canary.md shows, and checks it.
+    /// Parses and validates a file in the format of docs/canary.md.
     pub fn parse(yaml: &str) -> Result<Self, SpecError> {
         read_yaml::<Self>(yaml).map_err(SpecError::File)?.checked()
     }
 
-    /// Reads a flag, and checks it: `canary=10%,second=worker-3+worker-4,third=zone=b`, or `10%` for one wave.
+    /// Parses and validates a flag: `canary=10%,second=worker-3+worker-4,third=zone=b`, or `10%` for one wave.
     pub fn from_flag(text: &str) -> Result<Self, SpecError> {
         let waves = text.split(',').map(|item| wave_of_flag(item.trim())).collect::<Result<Vec<_>, _>>()?;
         let spec = Self {
@@ -133,7 +127,7 @@ impl CanarySpec {
         spec.checked()
     }
 
-    /// Names of waves become names of pools, which are in small letters.
+    /// Wave names become pool names, which are lowercase.
     fn checked(mut self) -> Result<Self, SpecError> {
         for wave in &mut self.waves {
             wave.name = wave.name.trim().to_lowercase();
@@ -142,7 +136,7 @@ impl CanarySpec {
         Ok(self)
     }
 
-    /// Refuses what can be seen to be wrong without a look at the cluster.
+    /// Validates everything that does not need the cluster.
     pub fn check(&self) -> Result<(), SpecError> {
         if self.pool.as_str() != SOURCE {
             let cause = format!(
@@ -226,7 +220,7 @@ fn check_limit(limit: &str) -> Result<(), String> {
     }
 }
 
-/// The wave of a flag that names none: `--canary 10%`.
+/// The default wave name, as in `--canary 10%`.
 const USUAL_NAME: &str = "canary";
 
 fn wave_of_flag(item: &str) -> Result<WaveSpec, SpecError> {
@@ -252,7 +246,7 @@ fn wave_of_flag(item: &str) -> Result<WaveSpec, SpecError> {
     Ok(WaveSpec { name: name.to_owned(), select, max_unavailable: None })
 }
 
-/// `10`, `10%`; whether it is a share of a pool is checked later, with the name of the wave.
+/// Parses `10` or `10%`. The range is checked later, where the wave's name is known.
 fn share(text: &str) -> Result<u8, String> {
     let number = text.trim_end_matches(['%', ' ']);
     number.parse().map_err(|_| format!("{text} is not a share of a pool; write 1% to 100%"))

@@ -9,38 +9,34 @@ use crate::rbac::{MACHINE_CONFIG, Permission, on};
 use crate::text::plural::count;
 use crate::update::image_mode::ImageMode;
 
-/// Names the run that made a pool or cordoned a node.
+/// Identifies the run that created a pool or cordoned a node.
 pub(super) const OWNER: &str = "windlass.dev/owner";
 
-/// By what pools select the configurations that they render from.
+/// The label by which pools select their machine configs.
 const ROLE: &str = "machineconfiguration.openshift.io/role";
 
-/// Nodes that take the update together, in a pool of their own.
+/// Nodes that update together in a dedicated pool.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Wave {
-    /// Its name.
     pub name: String,
-    /// Its pool: `workerpool-<name>`.
+    /// `workerpool-<name>`.
     pub pool: PoolName,
     /// The pool that its nodes come from.
     pub source: PoolName,
     /// The label that puts a node into the pool.
     pub label: String,
-    /// How many of its nodes may be down at once; one if absent.
+    /// Defaults to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_unavailable: Option<String>,
     /// Its nodes, by name.
     pub nodes: Vec<CanaryNode>,
 }
 
-/// A node of a wave as it was when it was chosen.
+/// A wave's node at the time it was chosen.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CanaryNode {
-    /// Its name.
     pub name: NodeName,
-    /// Which boot it was in.
     pub boot_id: String,
-    /// The configuration that it had.
     pub rendered: RenderedConfig,
 }
 
@@ -50,7 +46,7 @@ impl Wave {
         format!("node-role.kubernetes.io/{pool}")
     }
 
-    /// How many of its nodes may be down at once: as the operator reckons, at least one.
+    /// How many nodes may be down at once, computed as the operator does; at least one.
     pub(super) fn at_once(&self) -> usize {
         let Some(limit) = &self.max_unavailable else { return 1 };
         let share = limit.strip_suffix('%').and_then(|share| share.parse::<usize>().ok());
@@ -58,14 +54,14 @@ impl Wave {
         count.clamp(1, self.nodes.len().max(1))
     }
 
-    /// Why a move between the two pools would reboot the wave's nodes though both render the same, if it would.
+    /// Why moving between the two pools would reboot the nodes despite identical rendered configs, if it would.
     pub(super) fn reboots_on_move(&self, images: &ImageMode, nodes: &[Node]) -> Option<String> {
         let own = |node: &&Node| self.nodes.iter().any(|of| of.name.as_str() == node.name());
         let why = images.reboots_on_move([self.source.as_str(), self.pool.as_str()], nodes.iter().filter(own))?;
         Some(format!("wave {}: {why}", self.name))
     }
 
-    /// How a person gives the wave's nodes back.
+    /// Instructions for moving the nodes back manually.
     pub fn by_hand(&self) -> String {
         let nodes: Vec<&str> = self.nodes.iter().map(|node| node.name.as_str()).collect();
         format!(
@@ -78,7 +74,7 @@ impl Wave {
         )
     }
 
-    /// What selects the configurations that the wave's pool renders from: all that its nodes have now.
+    /// Selects the machine configs for the wave's pool: all that its nodes have now.
     fn config_selector(&self) -> LabelSelector {
         let values = vec![self.source.as_str().to_owned(), self.pool.as_str().to_owned()];
         let role = Requirement { key: ROLE.to_owned(), operator: "In".to_owned(), values };
@@ -107,24 +103,20 @@ impl Wave {
     }
 }
 
-/// The value by which a run's own changes are known.
+/// The owner value that marks a run's changes.
 pub(super) fn owner_of(run: RunId) -> String {
     format!("windlass/{run}")
 }
 
-/// Creates the pool of a wave, empty.
+/// Creates a wave's empty pool.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CreateWavePool {
-    /// The wave.
     pub wave: Wave,
 }
 
-/// The pool of a wave.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct WavePool {
-    /// Its name.
     pub pool: PoolName,
-    /// Its uid.
     pub uid: String,
     /// Whether this run had created it already.
     pub already: bool,
@@ -174,12 +166,12 @@ impl ClusterActivity for CreateWavePool {
     }
 }
 
-/// Where pools are served.
+/// The API path of pools.
 pub(super) fn collection() -> String {
     MachineConfigPool::RESOURCE.path(None)
 }
 
-/// Whether a pool that is there is the one that this run makes.
+/// Checks that an existing pool is the one this run would create.
 fn check_own(pool: &MachineConfigPool, wave: &Wave, owner: &str) -> Result<(), String> {
     let name = pool.name();
     match pool.annotation(OWNER) {
@@ -209,7 +201,7 @@ pub(super) mod fixtures {
         Wave { name: "canary".to_owned(), pool, source: "worker".into(), label, max_unavailable: None, nodes: vec![node] }
     }
 
-    /// The pool of a wave as the server has it once it rendered `config`.
+    /// A wave's pool as the server returns it after rendering `config`.
     pub(in crate::update::canary) fn pool_of(wave: &Wave, owner: &str, config: &str, nodes: i32) -> MachineConfigPool {
         let mut object = wave.manifest(owner);
         let rendered = json!({"name": format!("rendered-{}-{config}", wave.pool)});

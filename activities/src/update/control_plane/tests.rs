@@ -28,7 +28,7 @@ fn a_request_is_recognised_wherever_it_got_to() {
     check(&|snapshot| version(snapshot, |version| version.spec.desired_update = Some(asked_for("4.17.9"))), &ours);
     check(&|snapshot| version(snapshot, |version| version.spec.desired_update = Some(asked_for("4.17.10"))), &foreign);
     check(&|snapshot| version(snapshot, |version| version.status.desired.image = release("4.17.9").image), &ours);
-    // Completed, and somebody else asked for a later one since: it still happened.
+    // Completed, then superseded by a later request: it still happened.
     check(
         &|snapshot| {
             updated_to(snapshot, &release("4.17.9"));
@@ -36,7 +36,7 @@ fn a_request_is_recognised_wherever_it_got_to() {
         },
         &ours,
     );
-    // A change of something else in the wish is not a change of the update.
+    // An unrelated spec change does not change the update.
     check(&|snapshot| version(snapshot, |version| version.metadata.generation = Some(8)), &untouched);
 }
 
@@ -117,7 +117,7 @@ fn a_request_left_lying_for_five_minutes_is_refused() {
              check `oc -n openshift-cluster-version logs deployment/cluster-version-operator`, then retry",
         ),
     );
-    // The cluster gives a reason: that is said, and what may pass gets the time for it.
+    // The cluster's reason is reported, and a transient one gets more time.
     let refused = |reason: &str, message: &str| {
         let mut snapshot = snapshot.clone();
         version(&mut snapshot, |version| {

@@ -1,4 +1,4 @@
-//! Telling the cluster that credentials are prepared, and waiting until it believes it.
+//! Marks credentials as prepared, and waits for the cluster to accept that.
 
 use semver::Version;
 use serde::{Deserialize, Serialize};
@@ -14,8 +14,7 @@ use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::release::{Minor, present};
 use crate::wait::{WaitOptions, wait_for};
 
-/// Names the release for which credentials are prepared; only its minor release counts. The operator ignores a value that is no
-/// release, without a word.
+/// The release that credentials are prepared for; only the minor counts. The operator silently ignores invalid values.
 pub(super) const UPGRADEABLE_TO: &str = "cloudcredential.openshift.io/upgradeable-to";
 
 /// The minor release of `4.17`, `4.17.3` or `v4.17.3`.
@@ -24,19 +23,16 @@ pub(crate) fn minor_in(text: &str) -> Option<Minor> {
     text.parse().ok().or_else(|| Some(Minor::of(&text.parse().ok()?)))
 }
 
-/// Tells the cluster for which release its hand-kept credentials are prepared.
+/// Records which release the manually maintained credentials are prepared for.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SetUpgradeableTo {
-    /// The release, a whole version: `4.17.9`.
+    /// A full version: `4.17.9`.
     pub to: String,
 }
 
-/// The release that the cluster was told.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UpgradeableToSet {
-    /// What stands there now.
     pub to: String,
-    /// What stood there before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<String>,
 }
@@ -94,7 +90,7 @@ impl SetUpgradeableTo {
         Patch::Merge(json!({"metadata": {"annotations": {UPGRADEABLE_TO: self.to}}}))
     }
 
-    /// Whether it has to be written: a later release that somebody else prepared for is left as it is.
+    /// Whether a write is needed. An existing later release is left alone.
     fn is_change(&self, here: &Version, before: Option<&str>) -> Result<bool, ActivityError> {
         let refuse = |message: String| Err(ActivityError::permanent("bad-version", message));
         let to = match self.to.parse::<Version>() {
@@ -115,10 +111,8 @@ impl SetUpgradeableTo {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitCredentialsUpgradeable {}
 
-/// That the cluster agrees.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CredentialsUpgradeable {
-    /// What was seen.
     pub evidence: String,
 }
 
@@ -161,7 +155,7 @@ fn upgradeable(snapshot: &Snapshot) -> Verdict {
     };
     match operator.condition("Upgradeable") {
         Some(condition) if condition.status == Status::False => {
-            // The operator needs minutes to see the annotation; every other reason is a finding of its own.
+            // The operator takes minutes to notice the annotation; any other reason is a real problem.
             let concern = if condition.reason == "MissingUpgradeableAnnotation" { Concern::Waiting } else { Concern::Broken };
             let what = format!("blocks the next minor release ({}): {}", condition.reason, condition.explanation());
             Verdict::not_yet(Reason::waiting(format!("operator {OPERATOR}"), what).since(condition.since()).graded(concern))
@@ -170,7 +164,7 @@ fn upgradeable(snapshot: &Snapshot) -> Verdict {
     }
 }
 
-/// The operator that hands out credentials.
+/// The operator that issues credentials.
 pub(crate) const OPERATOR: &str = "cloud-credential";
 
 #[cfg(test)]

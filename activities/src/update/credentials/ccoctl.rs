@@ -1,4 +1,4 @@
-//! Making credentials in the cloud with the vendor's `ccoctl`.
+//! Creates cloud credentials with the vendor's `ccoctl`.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -12,28 +12,25 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
-/// Says in a directory that `ccoctl` was begun for it.
+/// Marker file: `ccoctl` was started for this directory.
 const MARK: &str = ".windlass-ccoctl-begun";
 
-/// Has `ccoctl` make the credentials for extracted requests: roles in the cloud, and manifests of secrets.
+/// Runs `ccoctl` on extracted requests to create cloud roles and secret manifests.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RunCcoctl {
-    /// What follows `ccoctl` but the directories; it takes the cloud's login from its surroundings.
+    /// Excludes the directories. `ccoctl` reads the cloud login from its environment.
     pub arguments: Vec<String>,
-    /// The extracted requests.
     pub requests_dir: String,
-    /// Where to put what is made; the manifests come into its folder `manifests`.
+    /// Manifests go into its `manifests` subdirectory.
     pub output_dir: String,
 }
 
-/// What became of it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CcoctlRan {
-    /// Whether it was run.
     pub ran: bool,
-    /// What was found or done.
+    /// A summary of the result.
     pub note: String,
-    /// How many secrets there are manifests for.
+    /// Number of secrets that have a manifest.
     pub manifests: usize,
 }
 
@@ -56,7 +53,7 @@ impl Activity for RunCcoctl {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CcoctlRan, ActivityError> {
-        // What it changes is no object of the cluster, so no call to the cluster would notice.
+        // `ccoctl` changes nothing in the cluster, so no API call would check the lease.
         cx.world().check_lease("ccoctl").await?;
         self.make(command::find("ccoctl").as_deref()).await
     }
@@ -108,7 +105,7 @@ impl RunCcoctl {
             return Ok(CcoctlRan { ran: false, note: "ccoctl is not on the PATH".to_owned(), manifests: made });
         };
         command::make_private(Path::new(&self.output_dir)).await?;
-        // On disk before the first change in the cloud, so that a crash from here on is not taken for nothing done.
+        // Persist before the first cloud change, so a later crash is not mistaken for nothing done.
         begin(&self.mark()).await?;
         command::run(ccoctl, &self.whole()).await?;
         let (missing, made) = self.missing().await?;
@@ -124,7 +121,7 @@ impl RunCcoctl {
         Err(ActivityError::permanent("incomplete", message))
     }
 
-    /// The secrets that no manifest makes yet, and how many manifests there are.
+    /// The secrets that have no manifest yet, and the manifest count.
     async fn missing(&self) -> Result<(BTreeSet<windlass_cluster::views::SecretRef>, usize), ActivityError> {
         let requests = manifests::requests(Path::new(&self.requests_dir)).await?.unwrap_or_default();
         let made = manifests::secrets(&Path::new(&self.output_dir).join("manifests")).await?;

@@ -1,4 +1,4 @@
-//! Extracting a release's requests for credentials.
+//! Extracts a release's credentials requests.
 
 use std::path::Path;
 
@@ -12,28 +12,24 @@ use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 use crate::update::release::Release;
 
-/// Says in a directory which release its requests are of.
+/// Marker file: the release that a directory's requests belong to.
 const MARK: &str = ".windlass-release";
 
-/// Extracts a release's requests for credentials with `oc`, by digest; a directory that has them is left as it is.
+/// Extracts a release's credentials requests with `oc`, by digest, unless the directory already has them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ExtractRequests {
-    /// The release.
     pub release: Release,
-    /// Where to.
     pub dir: String,
     /// The cloud as `oc` names it: `aws`.
     pub cloud: String,
 }
 
-/// What became of the extraction.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RequestsExtracted {
     /// Whether `oc` was run.
     pub ran: bool,
-    /// What was found or done.
+    /// A summary of the result.
     pub note: String,
-    /// How many requests there are.
     pub requests: usize,
 }
 
@@ -106,7 +102,7 @@ impl ExtractRequests {
         };
         command::make_private(dir).await?;
         command::run(oc, &self.arguments()).await?;
-        // Marked when it is whole: what a crash left half is extracted again.
+        // Mark only when complete, so an interrupted extraction is repeated.
         tokio::fs::write(&mark, self.release.digest()).await.map_err(|error| {
             ActivityError::unknown("unwritable-directory", format!("file {} can't be written: {error}", mark.display()))
         })?;

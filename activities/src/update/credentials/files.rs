@@ -1,4 +1,4 @@
-//! Whether the files and secrets for a release's requests are there.
+//! Checks that the files and secrets for a release's requests exist.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -13,14 +13,14 @@ use super::state::absent;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{LIST_CREDENTIALS_REQUESTS, Permission};
 
-/// Compares a release's requests for credentials, as they were extracted, with the files and the secrets that answer them.
+/// Compares a release's extracted credentials requests with the matching files and secrets.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CheckCredentialFiles {
     /// Where the release's requests were extracted to.
     pub requests_dir: String,
-    /// Where the manifests of the secrets are.
+    /// The directory of secret manifests.
     pub manifests_dir: String,
-    /// The cluster's platform: requests of other clouds do not count.
+    /// Requests for other platforms are ignored.
     pub platform: String,
     /// Whether a missing secret is a failure.
     #[serde(default)]
@@ -30,19 +30,19 @@ pub struct CheckCredentialFiles {
 /// How far the credentials for a release are prepared. Names only.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct CredentialFiles {
-    /// The release's requests; absent if they were not extracted.
+    /// `None` if the requests were not extracted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests: Option<Vec<String>>,
-    /// Requests that the cluster does not have, or has otherwise.
+    /// Requests that are missing or different on the cluster.
     pub changed: Vec<String>,
-    /// Secrets, as `namespace/name`, that no manifest makes.
+    /// Secrets without a manifest, as `namespace/name`.
     pub without_file: Vec<String>,
     /// Secrets that are not on the cluster.
     pub without_secret: Vec<String>,
 }
 
 impl CredentialFiles {
-    /// Whether the cluster has everything that the release asks for already.
+    /// Whether the cluster already has everything the release requests.
     pub fn nothing_to_do(&self) -> bool {
         self.requests.is_some() && self.changed.is_empty() && self.without_secret.is_empty()
     }
@@ -119,7 +119,7 @@ mod tests {
         json!({"kind": "CredentialsRequest", "metadata": {"name": name}, "spec": spec}).to_string()
     }
 
-    /// A server that has `ingress` as wished, and its secret; and `storage` otherwise.
+    /// A server with a matching `ingress` and its secret, and a differing `storage`.
     fn server() -> FakeApiServer {
         let server = FakeApiServer::healthy();
         for text in [request("ingress", "AWS", "dns:write"), request("storage", "AWS", "disk:read")] {

@@ -1,4 +1,4 @@
-//! Files of manifests: which requests and which secrets they name. The rest of a secret's file is not kept.
+//! Reads requests and secret names from manifest files. Secret contents are discarded.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -7,12 +7,12 @@ use serde::Deserialize;
 use windlass_cluster::views::{CredentialsRequest, SecretRef, View as _};
 use windlass_engine::ActivityError;
 
-/// A release has some ten requests for a cloud; a directory with hundreds of files is another one.
+/// A release has about ten requests per cloud; hundreds of files mean the wrong directory.
 const MAX_FILES: usize = 500;
-/// A manifest has a few kilobytes.
+/// A manifest is a few kilobytes.
 const LARGEST: u64 = 1 << 20;
 
-/// What a manifest is and is called.
+/// A manifest's kind and name.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct ManifestId {
@@ -20,7 +20,7 @@ struct ManifestId {
     metadata: SecretRef,
 }
 
-/// Reads the requests for credentials in a directory; none if it does not exist.
+/// Reads the credentials requests in a directory; `None` if it does not exist.
 pub(super) async fn requests(directory: &Path) -> Result<Option<Vec<CredentialsRequest>>, ActivityError> {
     let Some(files) = files(directory).await? else { return Ok(None) };
     let mut found = Vec::new();
@@ -39,14 +39,14 @@ pub(super) async fn requests(directory: &Path) -> Result<Option<Vec<CredentialsR
     Ok(Some(found))
 }
 
-/// Requests that a release takes away, and those of feature sets that are not the default, are none to prepare.
+/// Excludes requests that the release deletes, and those of non-default feature sets.
 fn is_wanted(request: &CredentialsRequest) -> bool {
     let deleted = request.annotation("release.openshift.io/delete") == Some("true");
     let sets = request.annotation("release.openshift.io/feature-set");
     !deleted && sets.is_none_or(|sets| sets.split(',').any(|set| set.trim() == "Default"))
 }
 
-/// The secrets that the manifests in a directory make; none if it does not exist.
+/// The secrets defined by a directory's manifests; empty if it does not exist.
 pub(super) async fn secrets(directory: &Path) -> Result<BTreeSet<SecretRef>, ActivityError> {
     let mut found = BTreeSet::new();
     for file in files(directory).await?.unwrap_or_default() {
@@ -92,7 +92,7 @@ async fn text_of(file: &Path) -> Result<String, ActivityError> {
     tokio::fs::read_to_string(file).await.map_err(|error| failed(error.to_string()))
 }
 
-/// The error of the parser may quote the file, and the file may hold a secret: it is not repeated.
+/// Drops the parser's error: it may quote the file, which may contain a secret.
 fn documents<T: serde::de::DeserializeOwned>(file: &Path, text: &str) -> Result<Vec<T>, ActivityError> {
     serde_saphyr::from_multiple(text).map_err(|_| {
         let message = format!("file {} is not the YAML expected here; correct or remove it", file.display());

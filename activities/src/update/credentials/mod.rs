@@ -1,7 +1,6 @@
-//! Cloud credentials: how the cluster's operators get them, and what must be prepared before a minor update.
+//! Cloud credentials: how cluster operators get them, and what to prepare before a minor update.
 //!
-//! Source: the vendor's procedure for clusters whose credentials are kept by hand. Secrets are looked at by name only; what is
-//! in them is neither read from the cluster nor recorded from files.
+//! Source: the vendor's procedure for manually maintained credentials. Secrets are checked by name only; their contents are never read from the cluster or recorded from files.
 
 mod annotation;
 mod ccoctl;
@@ -20,17 +19,17 @@ pub use state::{CredentialsMode, CredentialsState, ReadCredentials};
 
 use serde::{Deserialize, Serialize};
 
-/// Where a person keeps what a cluster with hand-kept credentials needs; references only, never a secret.
+/// Inputs for a cluster with manually maintained credentials. References only, never secrets.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CredentialsSpec {
-    /// A directory with one folder for each hop (`hop-1`), in it `requests/` and `manifests/`.
+    /// Has one subdirectory per hop (`hop-1`), containing `requests/` and `manifests/`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manifests_dir: Option<String>,
-    /// Whether `oc` and `ccoctl` may be run, if they are there.
+    /// Whether `oc` and `ccoctl` may be run, if installed.
     #[serde(default)]
     pub use_commands: bool,
-    /// What follows `ccoctl` but the directories: `["aws", "create-iam-roles", "--name=prod", …]`.
+    /// Excludes the directories: `["aws", "create-iam-roles", "--name=prod", …]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ccoctl_arguments: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! How the cluster's operators get their credentials, as far as the cluster tells.
+//! The credentials mode and state, as reported by the cluster.
 
 use std::fmt;
 
@@ -25,7 +25,7 @@ const ROOT: [(&str, &str); 7] = [
     ("Ovirt", "ovirt-credentials"),
     ("VSphere", "vsphere-creds"),
 ];
-/// What the operator found the root credentials to be good for.
+/// The mode that the operator found the root credentials to support.
 const ROOT_MODE: &str = "cloudcredential.openshift.io/mode";
 
 /// Reads how the cluster's operators get their cloud credentials.
@@ -35,33 +35,31 @@ pub struct ReadCredentials {}
 /// How the cluster's operators get their cloud credentials.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CredentialsState {
-    /// How they are made.
     pub mode: CredentialsMode,
-    /// Whether the cloud trusts the cluster's own tokens, so that `ccoctl` makes the credentials.
+    /// Whether the cloud trusts the cluster's tokens, so `ccoctl` creates the credentials.
     pub ccoctl: bool,
-    /// The release for which a person said that credentials are prepared.
+    /// The release that credentials were marked as prepared for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgradeable_to: Option<String>,
-    /// Why the operator refuses the next minor release, if it does.
+    /// Why the operator blocks the next minor release, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub objection: Option<String>,
-    /// The platform: `AWS`, `None`.
+    /// For example `AWS` or `None`.
     pub platform: String,
-    /// Secrets that should be there and are not, as `namespace/name`.
+    /// As `namespace/name`.
     pub missing_secrets: Vec<String>,
-    /// The minor release that the cluster is at.
+    /// The cluster's current minor release.
     pub at: Minor,
 }
 
-/// How credentials are made.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CredentialsMode {
-    /// The operator makes them from an administrator's.
+    /// The operator mints them from admin credentials.
     Mint,
-    /// The operator hands an administrator's out, or has nothing to hand out on this platform.
+    /// The operator passes admin credentials through, or this platform needs none.
     Passthrough,
-    /// A person makes them.
+    /// An administrator creates them.
     Manual,
 }
 
@@ -76,8 +74,7 @@ impl fmt::Display for CredentialsMode {
 }
 
 impl CredentialsState {
-    /// Whether a person has to prepare something before the cluster may take a release: a patch release asks for nothing, and
-    /// what was prepared and accepted needs no second time.
+    /// Whether the release needs manual preparation. Patch releases and already accepted preparations do not.
     pub fn needs_preparation(&self, release: &Release) -> bool {
         let target = self.minor_of(release);
         let prepared = self.upgradeable_to.as_deref().and_then(minor_in);
@@ -128,7 +125,7 @@ impl Activity for ReadCredentials {
     }
 }
 
-/// The secrets that operators ask for are looked up where the login may; a role over all secrets would be too much for that.
+/// Operators' secrets are looked up only where permitted; access to all secrets would be excessive.
 const READ_CREDENTIALS: &[Permission] = &[
     READ_VERSION,
     on("get", CONFIG, "infrastructures").named("cluster"),
@@ -152,7 +149,7 @@ impl ClusterActivity for ReadCredentials {
     }
 }
 
-/// The secrets that the cluster's own requests name and that are not there.
+/// Missing secrets referenced by the cluster's own requests.
 async fn missing_secrets(cluster: &Cluster, platform: &str) -> Result<Vec<String>, ActivityError> {
     let requests: Vec<CredentialsRequest> = cluster.list_if_served(&Query::default()).await?;
     let wanted = requests.iter().filter(|request| request.is_for(platform)).map(|request| &request.spec.secret_ref);
@@ -176,15 +173,15 @@ pub(super) async fn absent<'a>(
     Ok(missing)
 }
 
-/// What a look for a secret brought.
+/// The result of a secret lookup.
 enum SecretLookup {
     There(Box<TlsSecret>),
     Absent,
-    /// The login may not look; most should not, and what can't be seen is not called missing.
+    /// Access denied, as it should be for most logins. Not reported as missing.
     Hidden,
 }
 
-/// Looks for a secret, metadata only.
+/// Looks up a secret's metadata only.
 async fn look_up(cluster: &Cluster, namespace: &str, name: &str) -> Result<SecretLookup, ActivityError> {
     match cluster.get_metadata::<TlsSecret>(Some(namespace), name).await {
         Ok(found) => Ok(found.map_or(SecretLookup::Absent, |secret| SecretLookup::There(Box::new(secret)))),
@@ -193,7 +190,7 @@ async fn look_up(cluster: &Cluster, namespace: &str, name: &str) -> Result<Secre
     }
 }
 
-/// What the cluster tells.
+/// Observed cluster state.
 struct CredentialFacts {
     at: Minor,
     credential: Option<CloudCredential>,

@@ -4,7 +4,7 @@ use windlass_cluster::testing::{FakeApiServer, POOLS, VERSIONS, attempt};
 
 use super::*;
 
-/// So many days after the fixtures' now.
+/// The fixtures' current time plus `days`.
 fn days(days: i64) -> Timestamp {
     at(days * 24 * 60)
 }
@@ -42,7 +42,7 @@ fn paused(name: &str, since: i64) -> PausedPool {
     PausedPool { pool: name.into(), since: days(since) }
 }
 
-/// What comes to pass, and in how many days.
+/// `expect` lists each event and the days until it.
 fn check(facts: &DeadlineFacts, expect: &[(&str, i64)]) {
     let found: Vec<(String, Timestamp)> = deadlines(facts).into_iter().map(|deadline| (deadline.what, deadline.at)).collect();
     let expect: Vec<(String, Timestamp)> = expect.iter().map(|(what, day)| ((*what).to_owned(), days(*day))).collect();
@@ -137,7 +137,7 @@ async fn deadlines_are_read_from_the_cluster() {
     let ends = ("signer kube-apiserver-to-kubelet-signer expires".to_owned(), days(80));
     let limit = |day: i64| ("pool worker has been paused for 60 days".to_owned(), days(day));
     assert_eq!(read(Vec::new()).await, [replaced.clone(), limit(55), ends.clone()]);
-    // Who paused it knows better than the field's last writer.
+    // An explicit pause time overrides the field's last write.
     assert_eq!(read(vec![paused("worker", -20)]).await, [replaced, limit(40), ends]);
     assert!(server.writes().is_empty());
 }

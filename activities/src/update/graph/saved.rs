@@ -1,4 +1,4 @@
-//! Graphs that a person saved where the update service can be reached.
+//! Graphs saved on a machine that can reach the update service.
 
 use serde_json::{Deserializer, Value};
 use windlass_cluster::encoding::decode;
@@ -7,7 +7,7 @@ use windlass_engine::ActivityError;
 use super::{ConditionalEdges, UpdateGraph};
 use crate::update::release::Release;
 
-/// Reads saved graphs as one, and says where it was read.
+/// Merges saved graphs; returns the result and its source.
 pub(crate) async fn read(files: &[String], from: &Release) -> Result<(UpdateGraph, String), ActivityError> {
     let refuse = |file: &str, why: &str| {
         let message = format!(
@@ -44,7 +44,7 @@ pub(crate) async fn read(files: &[String], from: &Release) -> Result<(UpdateGrap
     Ok((whole, format!("{source} {}", files.join(", "))))
 }
 
-/// The graph in a file as people save it: with the headers of the answer above it, or in the encoding of PowerShell.
+/// Parses a saved graph, tolerating leading HTTP headers and PowerShell's encoding.
 fn parse(bytes: &[u8]) -> Result<UpdateGraph, String> {
     let text = decode(bytes).map_err(|error| format!("can't be read: {error}"))?;
     let begin = text.find('{').ok_or("is not JSON")?;
@@ -58,7 +58,7 @@ fn parse(bytes: &[u8]) -> Result<UpdateGraph, String> {
 }
 
 impl UpdateGraph {
-    /// Takes over what another channel's graph has beyond this one; an edge that both have counts once.
+    /// Merges another channel's graph, deduplicating edges.
     fn join(&mut self, other: UpdateGraph) {
         let places: Vec<usize> = other
             .nodes
@@ -131,7 +131,7 @@ mod tests {
         let files = [write("one", GRAPH), write("again", GRAPH), write("later", &later)];
         let (graph, source) = read(&files, &release("4.16.20")).await.unwrap();
         assert_eq!(source, format!("the saved graphs {}", files.join(", ")));
-        // The edge that two files have still counts as one edge with a risk.
+        // An edge present in both files still counts once, with its risk.
         assert_eq!(graph.successors(&"4.16.20".parse().unwrap())[0].risks.len(), 1);
         assert_eq!(graph.successors(&"4.17.9".parse().unwrap()).len(), 1);
 

@@ -1,5 +1,4 @@
-//! The update service, asked from here as the cluster-version operator asks it from the cluster: through a proxy where one is
-//! set, and with the authorities that the cluster trusts where this machine's are not enough.
+//! Queries the update service as the cluster-version operator does: through a proxy if set, and with the cluster's CAs if this machine's are not enough.
 
 use std::time::Duration;
 
@@ -13,21 +12,20 @@ use windlass_cluster::views::{ConfigMap, Proxy};
 
 use super::{GraphQuery, UpdateGraph};
 
-/// The vendor's own update service, asked when the cluster names no other.
+/// The vendor's update service, used unless the cluster names another.
 const DEFAULT: &str = "https://api.openshift.com/api/upgrades_info/v1/graph";
 
-/// The graph for clusters whose payload has several architectures.
+/// The graph for multi-architecture payloads.
 const MULTI: &str = "multi";
 
-/// The service works the graph out for each request.
+/// The service computes the graph per request.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The public certificates that the cluster trusts, and that of its own ingress, behind which a private update service is.
+/// The cluster's trusted CAs, and the CA of its ingress, which fronts a private update service.
 const AUTHORITIES: (&str, [&str; 2], &str) =
     ("openshift-config-managed", ["trusted-ca-bundle", "default-ingress-cert"], "ca-bundle.crt");
 
-/// Reads the graph, from the API server itself when that is what the cluster's upstream names (simulated clusters do),
-/// and says where it was read; the error says who could not be asked, and why.
+/// Returns the graph and its source. Reads from the API server if that is the upstream, as in simulated clusters. The error names the server and the cause.
 pub(crate) async fn fetch(
     cluster: &Cluster,
     upstream: Option<&str>,
@@ -46,7 +44,7 @@ pub(crate) async fn fetch(
         }
     };
     let found = graph(&query.architecture).await?;
-    // Up to 4.20 the cluster does not say that its payload has several architectures; the payload's digest does.
+    // Through 4.20 the cluster does not report a multi-architecture payload; its digest reveals it.
     if query.architecture != MULTI
         && !found.has(query.from)
         && let Ok(multi) = graph(MULTI).await
@@ -57,7 +55,7 @@ pub(crate) async fn fetch(
     Ok((found, address.clone()))
 }
 
-/// An address without the user, password or query that it may hold.
+/// The URL without user, password or query.
 fn shown(url: &Uri) -> String {
     format!("{}{}", base(url), url.path())
 }
@@ -67,13 +65,13 @@ fn base(url: &Uri) -> String {
     format!("{}://{}{port}", url.scheme_str().unwrap_or("https"), url.host().unwrap_or_default())
 }
 
-/// What the address asks for already stays.
+/// Preserves the URL's existing query.
 fn path_and_query(url: &Uri, query: &str) -> String {
     let own = url.query().map(|own| format!("{own}&")).unwrap_or_default();
     format!("{}?{own}{query}", url.path())
 }
 
-/// Asks directly or through each proxy that is set, in this order: the kubeconfig's, the environment's, the cluster's.
+/// Sends the request directly or through each configured proxy, in order: kubeconfig, environment, cluster.
 async fn ask(cluster: &Cluster, url: &Uri, path: &str) -> Result<Vec<u8>, String> {
     let mut trusted = ClusterCaBundle::default();
     let mut causes = Vec::new();
@@ -102,7 +100,7 @@ enum ProxySource {
 }
 
 impl ProxySource {
-    /// The proxy that is set here for an address, `Some(None)` for the direct way; none if this place says nothing.
+    /// This source's proxy for a URL: `Some(None)` for a direct connection, `None` if unspecified.
     async fn proxy(self, cluster: &Cluster, url: &Uri) -> Option<Option<Uri>> {
         let first = |names: &[&str]| names.iter().find_map(|name| std::env::var(name).ok().filter(|value| !value.is_empty()));
         let of_environment = match url.scheme_str() {
@@ -110,7 +108,7 @@ impl ProxySource {
             _ => first(&["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"]),
         };
         match self {
-            // The client takes the environment's where the kubeconfig has none.
+            // The client falls back to the environment's proxy.
             Self::Kubeconfig => {
                 let environment = of_environment.and_then(|proxy| proxy_address(&proxy));
                 cluster.proxy().cloned().filter(|proxy| Some(proxy) != environment.as_ref()).map(Some)
@@ -128,20 +126,20 @@ impl ProxySource {
     }
 }
 
-/// The proxy for an address, unless it is one of those that are reached without.
+/// The proxy for a URL, unless the no-proxy list matches it.
 fn unless(without: &str, proxy: &str, url: &Uri) -> Option<Uri> {
     Matcher::builder().all(proxy).no(without).build().intercept(url)?;
     proxy_address(proxy)
 }
 
-/// As curl takes it: without a scheme it speaks HTTP.
+/// As in curl, the scheme defaults to HTTP.
 fn proxy_address(text: &str) -> Option<Uri> {
     let text = text.replacen("socks5h://", "socks5://", 1);
     let text = if text.contains("://") { text } else { format!("http://{text}") };
     text.parse().ok()
 }
 
-/// The authorities that the cluster trusts; read once, and only if this machine's are not enough.
+/// The cluster's trusted CAs; read once, and only if this machine's are not enough.
 #[derive(Default)]
 struct ClusterCaBundle(Option<Result<Vec<Vec<u8>>, String>>);
 
@@ -164,7 +162,7 @@ async fn authorities(cluster: &Cluster) -> Result<Vec<Vec<u8>>, String> {
     Ok(found)
 }
 
-/// The certificates of a PEM text; what is none is passed over.
+/// Extracts the certificates from PEM text, skipping anything else.
 fn certificates(pem: &str) -> Vec<Vec<u8>> {
     let blocks = pem.split("-----BEGIN CERTIFICATE-----").skip(1).filter_map(|rest| rest.split("-----END").next());
     let decoded = blocks.map(|block| STANDARD.decode(block.split_whitespace().collect::<String>()));
@@ -210,7 +208,7 @@ async fn exchange(
     cluster.http_get(&get).await
 }
 
-/// The service says why in the field `value`.
+/// The service gives the reason in the `value` field.
 fn refusal(answer: &HttpResponse) -> String {
     let said = serde_json::from_slice::<serde_json::Value>(&answer.body).ok();
     let said = said.and_then(|said| said["value"].as_str().map(|text| format!(": {text}")));

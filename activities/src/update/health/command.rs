@@ -7,12 +7,12 @@ use tokio::process::Command;
 use super::finding::ProbeFinding;
 use super::spec::CommandProbe;
 
-/// Runs a command and judges how it ends. What it prints is not read: it may hold secrets, and findings are recorded.
+/// Runs a command and checks its exit status. Output is ignored: it may contain secrets, and findings are recorded.
 pub(super) async fn look(probe: &CommandProbe) -> ProbeFinding {
     let who = format!("command {}", probe.program);
     let mut command = Command::new(&probe.program);
     command.args(&probe.args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    // A group of its own: at the end of its time all that it started goes with it.
+    // Use a separate process group so a timeout also kills its children.
     command.process_group(0).kill_on_drop(true);
     let mut child = match command.spawn() {
         Ok(child) => child,
@@ -30,13 +30,13 @@ pub(super) async fn look(probe: &CommandProbe) -> ProbeFinding {
     }
 }
 
-/// A command's process group, which ends with it, also when the attempt is given up.
+/// A command's process group, killed when the command ends or the attempt is cancelled.
 struct Group(Option<Pid>);
 
 impl Drop for Group {
     fn drop(&mut self) {
         if let Some(pid) = self.0 {
-            // None is left when all of them ended on their own.
+            // Fails if all processes have already exited.
             let _ = kill_process_group(pid, Signal::KILL);
         }
     }

@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-/// What one probe said.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct ProbeFinding {
     probe: String,
@@ -14,7 +13,7 @@ pub(super) struct ProbeFinding {
 pub(super) enum ProbeState {
     Healthy,
     Unhealthy,
-    /// It could not be asked, which says nothing of the applications.
+    /// The probe could not run, so application health is unknown.
     Unknown,
 }
 

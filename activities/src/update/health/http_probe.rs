@@ -5,7 +5,7 @@ use super::finding::ProbeFinding;
 use super::request::{ProbeCredentials, ask, trimmed};
 use super::spec::HttpProbe;
 
-/// Asks an address. That it does not answer is what an unwell application does.
+/// Probes a URL. No response counts as unhealthy.
 pub(super) async fn look(cluster: &Cluster, probe: &HttpProbe) -> ProbeFinding {
     let who = format!("http {}", probe.name());
     let allowed = |url: String| if probe.url_file.is_some() { cluster.plain_http().check(&url).map(|()| url) } else { Ok(url) };
@@ -21,7 +21,7 @@ pub(super) async fn look(cluster: &Cluster, probe: &HttpProbe) -> ProbeFinding {
 
 fn judge(who: String, probe: &HttpProbe, answer: &HttpResponse) -> ProbeFinding {
     let (code, body) = (answer.status.as_u16(), String::from_utf8_lossy(&answer.body));
-    // Error pages repeat the path that was asked for.
+    // Error pages echo the requested path.
     let shown = if probe.url_file.is_some() { String::new() } else { format!(": {}", trimmed(&body)) };
     if code != probe.expect_status {
         return ProbeFinding::unhealthy(who, format!("answered {code}, not {}{shown}", probe.expect_status));

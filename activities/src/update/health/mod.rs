@@ -1,6 +1,6 @@
-//! Probes of the user's own: alerts, HTTP addresses, commands. What must be well before the next nodes follow.
+//! User-defined health probes (alerts, HTTP, commands) that must pass before more nodes are updated.
 //!
-//! A specification holds references to secrets, a token's file and never a token: it stands in the journal as it is.
+//! A spec is journaled verbatim, so it holds only references to secrets, such as a token file.
 
 mod command;
 mod finding;

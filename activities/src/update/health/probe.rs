@@ -12,25 +12,22 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::Permission;
 use crate::text::requests::ASSUMED;
 
-/// One bad answer while a load balancer moves on is no news; three in a row are.
+/// One bad response during a load balancer failover is noise; three in a row are not.
 const TRIES: u32 = 3;
 
-/// How far apart they are.
 const BETWEEN_TRIES: Duration = Duration::from_secs(20);
 
-/// Asks every probe, and fails for good if one of them keeps saying that something is not well.
+/// Runs every probe, and fails permanently if one stays unhealthy.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ProbeHealth {
-    /// What is asked.
     pub probes: HealthProbes,
-    /// For what: `wave canary`.
+    /// The subject: `wave canary`.
     pub label: String,
 }
 
-/// That every probe was well.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ProbesPassed {
-    /// What each of them said.
+    /// Each probe's result.
     pub evidence: Vec<String>,
 }
 

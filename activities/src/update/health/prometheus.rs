@@ -9,11 +9,10 @@ use super::request::{ProbeCredentials, ask, trimmed};
 use super::spec::PrometheusProbe;
 use crate::text::list;
 
-/// Alerts that paused pools raise themselves, until 4.12: they would keep the update from ever going on
-/// (openshift/managed-upgrade-operator #112). The certificate deadline behind them is watched on its own.
+/// Alerts caused by paused pools through 4.12, which would block the update indefinitely (openshift/managed-upgrade-operator #112). The underlying certificate deadline is monitored separately.
 const RAISED_BY_US: [&str; 1] = ["MachineConfigControllerPausedPoolKubeletCA"];
 
-/// How many alerts one line names.
+/// Maximum alerts listed per line.
 const MAX_LISTED: usize = 10;
 
 #[derive(Deserialize)]
@@ -32,7 +31,7 @@ struct Alerts {
     alerts: Vec<PrometheusAlert>,
 }
 
-/// One alert, as Prometheus tells it.
+/// An alert as returned by Prometheus.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct PrometheusAlert {
@@ -42,7 +41,7 @@ struct PrometheusAlert {
     active_at: String,
 }
 
-/// Asks for the critical alerts that fire.
+/// Queries the firing critical alerts.
 pub(super) async fn look(cluster: &Cluster, probe: &PrometheusProbe) -> ProbeFinding {
     let url = format!("{}/api/v1/alerts", probe.url.trim_end_matches('/'));
     let access = ProbeCredentials { token_file: probe.token_file.as_deref(), ca_file: probe.ca_file.as_deref() };

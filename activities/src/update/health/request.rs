@@ -1,4 +1,4 @@
-//! One question over HTTP, bounded in time and size; nothing is followed, nothing is sent through a proxy.
+//! One HTTP request, bounded in time and size, without redirects or proxies.
 
 use std::time::Duration;
 
@@ -6,10 +6,9 @@ use windlass_cluster::Cluster;
 use windlass_cluster::http_get::{HttpGet, HttpResponse};
 use windlass_engine::secrets::scrub;
 
-/// Something that is well answers within seconds.
+/// A healthy endpoint responds within seconds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// With what one asks.
 #[derive(Clone, Copy)]
 pub(super) struct ProbeCredentials<'a> {
     pub(super) token_file: Option<&'a str>,
@@ -32,10 +31,10 @@ pub(super) async fn ask(cluster: &Cluster, url: &str, access: ProbeCredentials<'
     cluster.http_get(&get).await
 }
 
-/// The beginning of a text that came from outside, on one line: enough for a person, and little for the journal.
+/// Truncates external text to one line: readable, but small in the journal.
 pub(super) fn trimmed(text: &str) -> String {
     const SHOWN: usize = 300;
-    // Before it is cut: half a secret no longer looks like one.
+    // Scrub before truncating: half a secret is no longer recognizable.
     let line = scrub(text).split_whitespace().collect::<Vec<_>>().join(" ");
     let printable: String = line.chars().filter(|c| !c.is_control()).take(SHOWN).collect();
     if line.chars().count() > SHOWN { format!("{printable}…") } else { printable }

@@ -7,22 +7,22 @@ use windlass_cluster::{PlainHttp, shell};
 
 use crate::parse::{one_or_many, read_yaml};
 
-/// Each probe is asked at once with all others; more than this is a monitoring system, which has alerts.
+/// Probes run concurrently. More than this belong in a monitoring system, as alerts.
 const MAX_PROBES: usize = 50;
 
-/// A check that takes longer belongs into a monitoring system, too.
+/// Longer checks also belong in a monitoring system.
 const LONGEST_COMMAND_SECONDS: u32 = 600;
 
 const USUAL_COMMAND_SECONDS: u32 = 60;
 
-/// What is asked to learn whether the applications are well.
+/// Probes of application health.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HealthProbes {
     /// The cluster's alerts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prometheus: Option<PrometheusProbe>,
-    /// Addresses that must answer.
+    /// URLs that must respond.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub http: Vec<HttpProbe>,
     /// Commands that must succeed.
@@ -30,16 +30,16 @@ pub struct HealthProbes {
     pub commands: Vec<CommandProbe>,
 }
 
-/// Asks Prometheus, or what speaks like it, for critical alerts that fire.
+/// Queries a Prometheus-compatible API for firing critical alerts.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PrometheusProbe {
-    /// Where its API is, without `/api/v1`.
+    /// The base URL, without `/api/v1`.
     pub url: String,
-    /// The file that holds the bearer token; it is read anew for every question.
+    /// The bearer token file, reread for every request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_file: Option<String>,
-    /// The file with the certificates that vouch for the address, in PEM form; the machine's own if absent.
+    /// A PEM CA bundle; defaults to the system's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_file: Option<String>,
     /// Alerts that may fire.
@@ -47,37 +47,37 @@ pub struct PrometheusProbe {
     pub allow: Vec<String>,
 }
 
-/// An address that must answer.
+/// A URL that must respond.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HttpProbe {
-    /// The address; empty if it is in a file.
+    /// Empty if `url_file` is used.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub url: String,
-    /// The file that holds an address with a secret in it; it is read again for every request.
+    /// For a URL that contains a secret; reread for every request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url_file: Option<String>,
-    /// The status that it must answer with; redirects are not followed.
+    /// Redirects are not followed.
     #[serde(default = "ok_status")]
     pub expect_status: u16,
-    /// What the answer must contain.
+    /// Text that the response must contain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contains: Option<String>,
-    /// The file with the certificates that vouch for the address, in PEM form; the machine's own if absent.
+    /// A PEM CA bundle; defaults to the system's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_file: Option<String>,
 }
 
-/// A command that must end with success; no shell is involved.
+/// A command that must exit successfully; no shell is involved.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CommandProbe {
-    /// The program, looked for as a shell would.
+    /// Looked up as a shell would.
     pub program: String,
-    /// Its arguments; they stand in the journal, so no secret may be among them.
+    /// These are journaled, so they must not contain secrets.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub args: Vec<String>,
-    /// When it is killed, with all it started.
+    /// On timeout, the command and its children are killed.
     #[serde(default = "usual_command_seconds")]
     pub timeout_seconds: u32,
 }
@@ -90,7 +90,7 @@ fn usual_command_seconds() -> u32 {
     USUAL_COMMAND_SECONDS
 }
 
-/// What a file of probes may have.
+/// The schema of a probes file.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ProbesFile {
@@ -105,8 +105,7 @@ struct ProbesFile {
 }
 
 impl HealthProbes {
-    /// Reads a file, in the form that docs/canary.md shows, and checks it. The probes may stand under `probes`, as they do in a
-    /// canary file.
+    /// Parses and validates a file in the format of docs/canary.md. Probes may be nested under `probes`, as in a canary file.
     pub fn parse(yaml: &str) -> Result<Self, String> {
         let is_blank = yaml.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#'));
         let ProbesFile { prometheus, http, commands, probes } = if is_blank { ProbesFile::default() } else { read_yaml(yaml)? };
@@ -125,19 +124,19 @@ impl HealthProbes {
         Ok(probes)
     }
 
-    /// Refuses programs that this machine does not have, which would otherwise be found out in the night.
+    /// Rejects missing programs now, rather than in the middle of the night.
     pub fn check_programs(&self) -> Result<(), String> {
         self.commands.iter().try_for_each(CommandProbe::check_program)
     }
 
-    /// Refuses probes that would send a token or a secret address unencrypted, or whose address can't be read.
+    /// Rejects probes that would send a token or secret URL unencrypted, or whose URL is unreadable.
     pub fn check_transport(&self, allowed: &PlainHttp) -> Result<(), String> {
         let with_token = self.prometheus.iter().filter(|probe| probe.token_file.is_some()).map(|probe| Ok(probe.url.clone()));
         let secret = self.http.iter().filter(|probe| probe.url_file.is_some()).map(HttpProbe::address);
         with_token.chain(secret).try_for_each(|address| allowed.check(&address?))
     }
 
-    /// What the probes run, read and contact from this machine, one line each.
+    /// The programs, files and URLs that the probes use from this machine, one line each.
     pub fn local_uses(&self) -> Vec<String> {
         let trusting =
             |file: &Option<String>| file.as_ref().map(|file| format!(", trusting {}", shell::quote(file))).unwrap_or_default();
@@ -151,12 +150,11 @@ impl HealthProbes {
         commands.chain(alerts).chain(requests).collect()
     }
 
-    /// Whether there is nothing to ask.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Refuses what can be seen to be wrong without asking anybody.
+    /// Validates everything that needs no request.
     pub fn check(&self) -> Result<(), String> {
         if self.http.len() + self.commands.len() > MAX_PROBES {
             return Err(format!("there are more than {MAX_PROBES} probes"));
@@ -191,7 +189,7 @@ impl HealthProbes {
 }
 
 impl HttpProbe {
-    /// What it is called in plans and histories.
+    /// The name used in plans and histories.
     pub(super) fn name(&self) -> String {
         self.url_file.as_ref().map_or_else(|| self.url.clone(), |file| format!("the address in {}", shell::quote(file)))
     }
@@ -222,7 +220,7 @@ impl CommandProbe {
     }
 }
 
-/// Whether a program can be started: by its path, or from a folder of `$PATH`.
+/// Whether a program can be run, by path or from `$PATH`.
 fn is_there(program: &str) -> bool {
     let can_run = |path: &Path| path.metadata().is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0);
     if program.contains('/') {
@@ -231,7 +229,7 @@ fn is_there(program: &str) -> bool {
     std::env::var_os("PATH").is_some_and(|path| std::env::split_paths(&path).any(|folder| can_run(&folder.join(program))))
 }
 
-/// The error does not repeat the address where it may hold a password.
+/// The error omits the URL if it may contain a password.
 fn check_url(text: &str) -> Result<(), String> {
     let url: http::Uri = text.parse().map_err(|error| format!("{text:?} is not an address: {error}"))?;
     let Some(authority) = url.authority() else {

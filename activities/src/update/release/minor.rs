@@ -6,9 +6,9 @@ use std::str::FromStr;
 use semver::Version;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A minor release: `4.18`. All that is known about their order, their support and the Kubernetes inside.
+/// A minor release such as `4.18`, with its ordering, support status and Kubernetes version.
 ///
-/// 4.23 and 5.0 are two names of one release, and equal here; each is written as it was read.
+/// 4.23 and 5.0 name the same release and compare equal; each is written as it was read.
 #[derive(Clone, Copy, Debug)]
 pub struct Minor {
     major: u64,
@@ -19,12 +19,10 @@ pub struct Minor {
 const CALLED_5_0: u64 = 23;
 
 impl Minor {
-    /// A minor release by its two numbers.
     pub const fn new(major: u64, minor: u64) -> Self {
         Self { major, minor }
     }
 
-    /// The minor release of a version.
     pub const fn of(version: &Version) -> Self {
         Self::new(version.major, version.minor)
     }
@@ -34,14 +32,14 @@ impl Minor {
         Version::new(self.major, self.minor, 0)
     }
 
-    /// The release that the cluster-version operator lets follow this one.
+    /// The next minor that the cluster-version operator allows.
     #[must_use]
     pub fn next(self) -> Self {
         let Self { major, minor } = self.normalized();
         Self::new(major, minor + 1).normalized()
     }
 
-    /// How many minor releases lead from this one to a later one; none if it is not later, or of an unknown major.
+    /// The hop count to a later minor; `None` if it is not later or its major is unknown.
     pub fn hops_to(self, later: Self) -> Option<u64> {
         let (here, there) = (self.normalized(), later.normalized());
         match (here.major, there.major) {
@@ -51,7 +49,7 @@ impl Minor {
         }
     }
 
-    /// How many minor releases lie between two, whichever is the later one; the most for those of unknown majors.
+    /// The absolute distance in minor releases; the maximum for unknown majors.
     pub fn distance(self, other: Self) -> u64 {
         if self == other { 0 } else { self.hops_to(other).or_else(|| other.hops_to(self)).unwrap_or(u64::MAX) }
     }
@@ -87,24 +85,24 @@ impl Minor {
         before.path_to(self)
     }
 
-    /// How many minor releases the kubelets may be behind this control plane: as many as lie since the last EUS release.
+    /// The allowed kubelet skew: the number of minors since the last EUS release.
     pub fn kubelet_lag(self) -> u64 {
         let Self { major, minor } = self.normalized();
         if major <= 4 { 2 - minor % 2 } else { minor % 3 + 1 }
     }
 
-    /// The minor release of Kubernetes inside: 31 for 1.31.
+    /// Its Kubernetes minor: 31 for 1.31.
     pub fn kubernetes(self) -> u64 {
         let Self { major, minor } = self.normalized();
         if major <= 4 { minor + 13 } else { minor + 36 }
     }
 
-    /// The oldest minor release of Kubernetes that a kubelet may have beside this control plane.
+    /// The oldest kubelet minor that this control plane supports.
     pub fn oldest_kubelet(self) -> u64 {
         self.kubernetes() - self.kubelet_lag()
     }
 
-    /// By the name that a later release counts on from.
+    /// The canonical name, from which later releases are numbered.
     const fn normalized(self) -> Self {
         match self {
             Self { major: 4, minor: CALLED_5_0.. } => Self::new(5, self.minor - CALLED_5_0),
@@ -185,7 +183,7 @@ mod tests {
     /// upstream: `releases-after-4.22`
     #[test]
     fn releases_count_on_from_4_22_to_5_0() {
-        // The release, its Kubernetes, the kubelets' lag, whether it is EUS, and what follows.
+        // Release, Kubernetes minor, kubelet skew, EUS status and successors.
         let check = |text: &str, kubernetes: u64, lag: u64, eus: bool, next: &str, next_eus: &str| {
             let here = minor(text);
             assert_eq!((here.kubernetes(), here.kubelet_lag(), here.is_eus()), (kubernetes, lag, eus), "{text}");

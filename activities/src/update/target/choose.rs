@@ -1,4 +1,4 @@
-//! The choice among the updates on offer: pure.
+//! Chooses among the offered updates. Pure.
 
 use semver::Version;
 use windlass_engine::ActivityError;
@@ -9,10 +9,9 @@ use super::{Risk, Wanted};
 use crate::text::list;
 use crate::update::release::{Minor, Release};
 
-/// How many other releases a refusal names.
+/// Maximum alternative releases listed in an error.
 const MAX_LISTED: usize = 3;
 
-/// What was chosen.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Choice {
     pub(super) release: Release,
@@ -20,7 +19,7 @@ pub(super) struct Choice {
     pub(super) notes: Vec<String>,
 }
 
-/// Finds the release that is meant, or says why it must not or can't be it.
+/// Finds the requested release, or explains why it is forbidden or unavailable.
 pub(super) fn choose(
     from: &Release,
     wanted: &Wanted,
@@ -41,7 +40,7 @@ pub(super) fn choose(
     }
 }
 
-/// The offers with the acceptances marked, newest first.
+/// The offers with accepted risks marked, newest first.
 fn with_accepted(market: &AvailableUpdates, accepted: &[String]) -> Vec<Offer> {
     let mut offers = market.offers.clone();
     offers.iter_mut().flat_map(|offer| &mut offer.risks).for_each(|risk| risk.accepted = accepted.contains(&risk.name));
@@ -85,7 +84,7 @@ fn by_digest(
     if asked.digest() == from.digest() {
         return Err(already_there(from));
     }
-    // A mirror has the same digest under another name; the image is asked for as the person wrote it.
+    // A mirror has the same digest under another name; request the image as the user wrote it.
     if let Some(offer) = offers.iter().find(|offer| offer.release.digest() == asked.digest()) {
         refuse_direction(from, &offer.release.version)?;
         let release = Release { version: offer.release.version.clone(), image: image.to_owned() };
@@ -105,7 +104,7 @@ fn by_digest(
     Ok(Choice { release: asked, risks: Vec::new(), notes: vec![note] })
 }
 
-/// Refuses what is open, and notes what is special.
+/// Rejects unaccepted risks, and notes anything unusual.
 fn settle(from: &Release, offer: Offer, accepted: &[String]) -> Result<Choice, ActivityError> {
     let Offer { release, risks } = offer;
     refuse_unknown_risks(accepted, risks.iter(), &release.version.to_string())?;
@@ -192,7 +191,7 @@ fn close_ones(market: &AvailableUpdates, version: Option<&Version>) -> String {
     list::entries(&named, MAX_LISTED).join(", ")
 }
 
-/// A misspelt acceptance would look like an acceptance.
+/// A misspelled risk would otherwise appear to be accepted.
 fn refuse_unknown_risks<'a>(accepted: &[String], known: impl Iterator<Item = &'a Risk>, who: &str) -> Result<(), ActivityError> {
     let known: std::collections::BTreeSet<&str> = known.map(|risk| risk.name.as_str()).collect();
     let Some(unknown) = accepted.iter().find(|name| !known.contains(name.as_str())) else { return Ok(()) };

@@ -1,4 +1,4 @@
-//! What a cluster without the vendor's servers needs for an update by digest: a signature, and mirrors.
+//! Prerequisites for updating a disconnected cluster by digest: a signature and mirrors.
 
 use std::collections::BTreeSet;
 
@@ -13,33 +13,28 @@ use crate::update::release::Release;
 
 /// Where signatures are kept.
 const SIGNATURES: &str = "openshift-config-managed";
-/// Without this label the cluster-version operator does not look at a signature.
+/// The cluster-version operator ignores signatures without this label.
 const LABEL: &str = "release.openshift.io/verification-signatures";
-/// Where the vendor's payloads take their images from, whatever the release image itself is called.
+/// The repository of the payload's component images, regardless of the release image's name.
 const COMPONENTS: &str = "quay.io/openshift-release-dev/ocp-v4.0-art-dev";
 
-/// Sees whether a cluster without the vendor's servers can verify and fetch a release.
+/// Checks that a disconnected cluster can verify and fetch a release.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CheckDisconnected {
-    /// The release.
     pub release: Release,
 }
 
-/// What a disconnected cluster has for a release, and what it lacks.
+/// A release's present and missing prerequisites on a disconnected cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Disconnected {
-    /// What is missing; empty if nothing is.
     pub findings: Vec<DisconnectedFinding>,
-    /// What was found.
     pub evidence: Vec<String>,
 }
 
-/// Something that a disconnected cluster lacks.
+/// A missing prerequisite.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DisconnectedFinding {
-    /// What is missing.
     pub what: String,
-    /// What to create, and how.
     pub remedy: String,
 }
 
@@ -128,7 +123,7 @@ fn judge(release: &Release, digest: &str, signature: Option<&ConfigMap>, mirrors
     found
 }
 
-/// Whether a mirror rule for `source` is about a repository: the same, or one below it.
+/// Whether `repository` is `source` or lies below it.
 fn covers(source: &str, repository: &str) -> bool {
     repository.strip_prefix(source).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
@@ -168,7 +163,7 @@ mod tests {
             &[("quay.io/openshift-release-dev/ocp-release", "mirror.example.com/ocp")],
             &["no mirror is set up for quay.io/openshift-release-dev/ocp-v4.0-art-dev"],
         );
-        // A rule is about whole path elements.
+        // A rule matches whole path segments.
         check(
             Some(true),
             &[("quay.io/openshift-release", "m"), (COMPONENTS, "m")],

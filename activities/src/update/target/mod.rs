@@ -1,7 +1,6 @@
-//! What to update to: the newest, a version, one with accepted risks, a digest; and from which update service.
+//! Selects the update service and the target: the newest release, a version, one with accepted risks, or a digest.
 //!
-//! Sources: the ClusterVersion API (`availableUpdates`, `conditionalUpdates`, `desiredUpdate`), the update graph's format, and
-//! the vendor's procedures for conditional and disconnected updates.
+//! Sources: the ClusterVersion API (`availableUpdates`, `conditionalUpdates`, `desiredUpdate`), the update graph format, and the vendor's procedures for conditional and disconnected updates.
 
 mod choose;
 mod disconnected;

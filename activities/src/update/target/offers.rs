@@ -1,4 +1,4 @@
-//! The updates on offer: from the cluster's own lists where it follows the channel, else from the graph.
+//! Available updates: from the cluster's lists if it follows the channel, otherwise from the graph.
 
 use windlass_cluster::views::{
     ClusterVersion, ConditionalRisk, ConditionalUpdate, Conditions as _, Node, PublishedRelease, Status,
@@ -11,27 +11,27 @@ use crate::update::graph::{GraphQuery, UpdateGraph, saved, service};
 use crate::update::path::{OWN_LIST, architecture, list_unread};
 use crate::update::release::Release;
 
-/// A release on offer, with what is known to go wrong; no risk is accepted yet.
+/// An available release and its known risks, none accepted yet.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Offer {
     pub(super) release: Release,
     pub(super) risks: Vec<Risk>,
 }
 
-/// What is on offer, and who says so.
+/// The available updates and their source.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct AvailableUpdates {
     pub(super) offers: Vec<Offer>,
     pub(super) source: String,
-    /// Releases that the graph has but offers no way to.
+    /// Releases in the graph that cannot be reached.
     pub(super) unreachable: Vec<Release>,
     /// Why no list could be read.
     pub(super) unread: Option<String>,
-    /// The same, with what to do then.
+    /// The same reason, with a remedy.
     pub(super) refusal: String,
 }
 
-/// Reads what is on offer from a release in a channel.
+/// Reads the updates available from a release in a channel.
 pub(super) async fn read(
     cluster: &Cluster,
     version: &ClusterVersion,
@@ -68,7 +68,7 @@ fn unread(why: &str, refusal: String) -> AvailableUpdates {
     }
 }
 
-/// Whether the cluster's lists are those of the channel and server, and about the present wish.
+/// Whether the cluster's lists match the channel, the server and the current spec.
 pub(crate) fn follows(version: &ClusterVersion, channel: Option<&Channel>, upstream: Option<&str>) -> bool {
     let same_channel = channel.is_some_and(|channel| version.spec.channel == channel.as_str());
     let same_server = upstream.is_none_or(|url| version.spec.upstream.as_deref().unwrap_or_default() == url);
@@ -76,7 +76,7 @@ pub(crate) fn follows(version: &ClusterVersion, channel: Option<&Channel>, upstr
     same_channel && same_server && retrieved && version.is_observed()
 }
 
-/// What the cluster itself offers, with its judgement of each risk.
+/// The cluster's own offers, with its evaluation of each risk.
 pub(super) fn of_cluster(version: &ClusterVersion) -> Vec<Offer> {
     let plain = version.plain_updates().map(|release| (release, Vec::new()));
     let conditional = version.status.conditional_updates.iter().map(|update| (&update.release, judged(update)));
@@ -95,7 +95,7 @@ fn as_risk(risk: &ConditionalRisk, state: Status) -> Risk {
     Risk { name: risk.name.clone(), message: risk.message.clone(), url: risk.url.clone(), state, accepted: false }
 }
 
-/// What the graph offers; a risk that the cluster has not judged is unknown.
+/// The graph's offers. Risks that the cluster has not evaluated are unknown.
 fn of_graph(graph: &UpdateGraph, version: &ClusterVersion, from: &Release, source: String) -> AvailableUpdates {
     let judged = |release: &Release, risk: &ConditionalRisk| {
         let known = version.status.conditional_updates.iter().find(|update| update.release.image == release.image);

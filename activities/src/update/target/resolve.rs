@@ -1,4 +1,4 @@
-//! Resolving a wish to one release, pinned by digest.
+//! Resolves a requested target to one release, pinned by digest.
 
 use std::fmt;
 use std::str::FromStr;
@@ -18,15 +18,14 @@ use crate::update::path::OWN_LIST;
 use crate::update::pool::PoolState;
 use crate::update::release::{Release, present};
 
-/// How a person names the release to update to.
+/// How the user specifies the target release.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Wanted {
-    /// The newest that the channel offers from where the cluster is.
+    /// The newest that the channel offers from the current release.
     Newest,
-    /// This version.
     Version(Version),
-    /// This image, `repository@sha256:…`: for clusters that no update service can be read from.
+    /// `repository@sha256:…`, for clusters without a reachable update service.
     Digest(String),
 }
 
@@ -68,40 +67,39 @@ pub(super) fn check_pullspec(image: &str) -> Result<(), String> {
     ))
 }
 
-/// Finds the release that is meant, of the present minor or the next, and what is known to go wrong with it.
+/// Finds the requested release, in the current or next minor, and its known risks.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ResolveTarget {
-    /// The channel whose updates count; the cluster's own if absent.
+    /// Defaults to the cluster's channel.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub channel: Option<Channel>,
-    /// Which release.
     pub wanted: Wanted,
-    /// Risks that a person accepted by name.
+    /// Risks accepted by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accept_risks: Vec<String>,
-    /// Another update server to ask; the cluster's own if absent.
+    /// Overrides the cluster's update server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upstream: Option<String>,
-    /// Files with saved graphs, read instead of asking.
+    /// Saved graph files to use instead of the server.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub graphs: Vec<String>,
 }
 
-/// The release that is meant.
+/// The resolved target.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UpdateTarget {
-    /// The release that the cluster has.
+    /// The cluster's current release.
     pub from: Release,
     /// The release to update to; its version reads `0.0.0` if only the digest is known.
     pub release: Release,
-    /// The channel whose updates counted, if any.
+    /// The channel used, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub channel: Option<Channel>,
-    /// What is known to go wrong with this update on some clusters.
+    /// Known issues with this update on some clusters.
     pub risks: Vec<Risk>,
     /// Where the updates were read: an update server's address, or the cluster's own list.
     pub source: String,
-    /// What a person should know about the choice.
+    /// Notes on the choice, for the user.
     pub notes: Vec<String>,
     /// Whether no list of updates could be read at all.
     pub disconnected: bool,
@@ -112,18 +110,16 @@ pub struct UpdateTarget {
 pub struct Risk {
     /// Its name, by which it is accepted.
     pub name: String,
-    /// What happens.
     pub message: String,
-    /// Where it is described.
     pub url: String,
-    /// Whether the cluster recommends the update in spite of it: true, false, or unknown while nobody could judge.
+    /// Whether the cluster recommends the update despite it; unknown until evaluated.
     pub state: Status,
-    /// Whether a person accepted it by name.
+    /// Whether the user accepted it by name.
     pub accepted: bool,
 }
 
 impl Risk {
-    /// Whether the update must not be asked for because of it.
+    /// Whether it blocks requesting the update.
     pub fn blocks(&self) -> bool {
         self.state != Status::True && !self.accepted
     }
@@ -195,7 +191,7 @@ impl ClusterActivity for ResolveTarget {
     }
 }
 
-/// The refusals that say that the control plane is where it is to go.
+/// Error codes meaning that the control plane is already at the target.
 const NOTHING_NEW: [&str; 2] = ["already-there", "no-update"];
 
 /// Whether an update was stopped before every pool was unpaused.
@@ -218,7 +214,7 @@ fn only_pools(from: Release) -> UpdateTarget {
     }
 }
 
-/// An update that has not ended yet: the offers are those of its target, not of the release before it.
+/// An update in progress, during which the offers are relative to its target.
 fn under_way(version: &ClusterVersion) -> Option<String> {
     let head = version.status.history.first()?;
     let open = head.state == windlass_cluster::views::HistoryState::Partial;

@@ -1,4 +1,4 @@
-//! The last look at an update's risks, right before it is asked for: a plan may be weeks old.
+//! Rechecks an update's risks just before requesting it: a plan may be weeks old.
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
@@ -12,22 +12,20 @@ use crate::rbac::{Permission, READ_VERSION};
 use crate::text::requests::ASSUMED;
 use crate::update::release::Release;
 
-/// Sees that a release is still offered, with no other risks than those that a person accepted.
+/// Checks that a release is still offered, with only accepted risks.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CheckRisks {
-    /// The release.
     pub release: Release,
     /// The risks that were accepted by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepted: Vec<String>,
 }
 
-/// What the cluster says of a release's risks.
+/// The cluster's evaluation of a release's risks.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RisksChecked {
-    /// The risks, with the cluster's judgement and the person's.
+    /// Each with the cluster's evaluation and the user's acceptance.
     pub risks: Vec<Risk>,
-    /// What was seen.
     pub evidence: String,
 }
 

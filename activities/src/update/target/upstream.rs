@@ -1,4 +1,4 @@
-//! The update server that the cluster asks.
+//! The cluster's update server.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -10,24 +10,23 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{PATCH_VERSION, Permission, READ_VERSION};
 use crate::text::requests::patch_line;
 
-/// Has the cluster ask another update server, if nobody changed it since `seen`.
+/// Sets the cluster's update server, unless it changed since `seen`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SetUpstream {
-    /// The server's address; the vendor's own service if absent.
+    /// `None` means the vendor's service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
-    /// The address before, as it was seen.
+    /// The previously observed URL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seen: Option<String>,
 }
 
-/// The update server as it was and is.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UpstreamSet {
-    /// The address now; absent for the vendor's own service.
+    /// The current URL; `None` means the vendor's service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
-    /// The address before, to be given back; the same if it was so already.
+    /// The URL to revert to; equal to `url` if nothing changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<String>,
 }
@@ -73,7 +72,7 @@ impl ClusterActivity for SetUpstream {
 }
 
 impl SetUpstream {
-    /// The patch, with the version that was read as its precondition; none if it is so already.
+    /// The patch, conditional on the version that was read; `None` if already applied.
     fn change(&self, version: &ClusterVersion) -> Result<Option<Value>, ActivityError> {
         if let Some(url) = &self.url {
             check_address(url)?;
@@ -99,10 +98,10 @@ fn shown(url: Option<&str>) -> &str {
     url.unwrap_or("the vendor's own service")
 }
 
-/// Refuses what is not the address of an update server. Credentials in it would end up in the cluster's spec, in the journal and in logs.
+/// Validates an update server URL. Credentials in it would end up in the cluster's spec, the journal and logs.
 ///
 /// # Errors
-/// What is wrong with it, and how it is written.
+/// Describes the problem and the expected form.
 pub fn check_address(url: &str) -> Result<(), ActivityError> {
     let refuse = |why: &str| Err(ActivityError::permanent("bad-upstream", format!("the update server's address {why}")));
     let Ok(parsed) = url.parse::<http::Uri>() else {

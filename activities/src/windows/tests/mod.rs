@@ -1,4 +1,4 @@
-//! Calendars as tables, and as anything at all.
+//! Table-driven and property tests for calendars.
 
 mod properties;
 mod reading;
@@ -24,7 +24,7 @@ fn utc(window: Window) -> String {
     format!("{} {}", text(window.begins), text(window.ends))
 }
 
-/// The first windows of a calendar in flow style, against those expected.
+/// Checks the first windows of a flow-style YAML calendar.
 fn check(yaml: &str, from: &str, expect: &[&str]) {
     let calendar = Calendar::parse(&format!("{{{yaml}}}")).unwrap();
     let found: Vec<String> = calendar.windows_from(at(from)).take(expect.len()).map(utc).collect();
@@ -38,7 +38,7 @@ fn a_night_keeps_its_wall_clock_ends_whatever_the_clock_does() {
     };
     let saturdays = ["2026-11-21T21:00 2026-11-22T05:00", "2026-11-28T21:00 2026-11-29T05:00"];
     night("Europe/Berlin", "2026-11-21T12:00", &saturdays);
-    // One that has begun counts until it ends, and no longer.
+    // An open window counts until it ends, and no longer.
     night("Europe/Berlin", "2026-11-22T04:59", &saturdays);
     night("Europe/Berlin", "2026-11-22T05:00", &saturdays[1..]);
     night("Europe/Berlin", "2026-03-27T12:00", &["2026-03-28T21:00 2026-03-29T04:00", "2026-04-04T20:00 2026-04-05T04:00"]);
@@ -71,14 +71,14 @@ fn a_time_that_does_not_exist_counts_at_the_jump() {
         let slot = format!("{{days: [sun], from: '{from}', until: '{until}'}}");
         check(&format!("zone: {zone}, slots: [{slot}]"), day, &[expect]);
     };
-    // 02:00 to 03:00 is left out.
+    // 02:00 to 03:00 is skipped.
     sunday("Europe/Berlin", "02:30", "05:00", "2026-03-28T12:00", "2026-03-29T01:00 2026-03-29T03:00");
     sunday("Europe/Berlin", "01:00", "02:30", "2026-03-28T12:00", "2026-03-29T00:00 2026-03-29T01:00");
     sunday("America/New_York", "02:30", "05:00", "2026-03-07T12:00", "2026-03-08T07:00 2026-03-08T09:00");
     sunday("America/New_York", "01:00", "02:30", "2026-03-07T12:00", "2026-03-08T06:00 2026-03-08T07:00");
-    // 02:00 to 02:30 is left out.
+    // 02:00 to 02:30 is skipped.
     sunday("Australia/Lord_Howe", "02:15", "03:00", "2026-10-03T12:00", "2026-10-03T15:30 2026-10-03T16:00");
-    // All of it is left out: the next is a week later.
+    // The whole window is skipped; the next is a week later.
     sunday("Europe/Berlin", "02:15", "02:45", "2026-03-28T12:00", "2026-04-05T00:15 2026-04-05T00:45");
     sunday("Australia/Lord_Howe", "02:05", "02:25", "2026-10-03T12:00", "2026-10-10T15:05 2026-10-10T15:25");
 }
@@ -89,14 +89,14 @@ fn a_time_that_exists_twice_opens_the_second_time_and_closes_the_first() {
         let slot = format!("{{days: [sun], from: '{from}', until: '{until}'}}");
         check(&format!("zone: {zone}, slots: [{slot}]"), day, &[expect]);
     };
-    // 02:00 to 03:00 comes twice.
+    // 02:00 to 03:00 repeats.
     sunday("Europe/Berlin", "02:30", "05:00", "2026-10-24T12:00", "2026-10-25T01:30 2026-10-25T04:00");
     sunday("Europe/Berlin", "01:00", "02:30", "2026-10-24T12:00", "2026-10-24T23:00 2026-10-25T00:30");
     sunday("Europe/Berlin", "02:15", "02:45", "2026-10-24T12:00", "2026-10-25T01:15 2026-10-25T01:45");
-    // 01:00 to 02:00 comes twice.
+    // 01:00 to 02:00 repeats.
     sunday("America/New_York", "01:30", "05:00", "2026-10-31T12:00", "2026-11-01T06:30 2026-11-01T10:00");
     sunday("America/New_York", "00:00", "01:30", "2026-10-31T12:00", "2026-11-01T04:00 2026-11-01T05:30");
-    // 01:30 to 02:00 comes twice.
+    // 01:30 to 02:00 repeats.
     sunday("Australia/Lord_Howe", "01:45", "03:00", "2026-04-04T12:00", "2026-04-04T15:15 2026-04-04T16:30");
     sunday("Australia/Lord_Howe", "01:00", "01:45", "2026-04-04T12:00", "2026-04-04T14:00 2026-04-04T14:45");
 }
@@ -107,7 +107,7 @@ fn windows_that_touch_are_one() {
                    {days: [mon], from: '00:00', until: '06:00'}";
     let expect = ["2026-11-20T21:00 2026-11-23T05:00", "2026-11-27T21:00 2026-11-30T05:00"];
     check(&format!("zone: Europe/Berlin, slots: [{weekend}]"), "2026-11-22T12:00", &expect);
-    // Midnight exists twice there: nothing comes apart.
+    // Midnight repeats there, which must not split the window.
     check(
         "zone: America/Havana, slots: [{days: [sat, sun], from: '00:00', until: '24:00'}]",
         "2026-10-31T12:00",
@@ -127,7 +127,7 @@ fn cron_opens_by_the_wall_clock() {
     let cron = |cron: &str, expect: &[&str]| {
         check(&format!("zone: Europe/Berlin, slots: [{{cron: '{cron}', for: 8h}}]"), "2026-10-20T12:00", expect);
     };
-    // The first is over the change: it closes at six, after nine hours.
+    // The first spans the DST change: it closes at six, after nine hours.
     cron("0 22 * * 6", &["2026-10-24T20:00 2026-10-25T05:00", "2026-10-31T21:00 2026-11-01T05:00"]);
     cron("0 22 * * SAT", &["2026-10-24T20:00 2026-10-25T05:00"]);
     // Classic: day of the month or day of the week.

@@ -1,4 +1,4 @@
-//! What holds for every calendar, against a slow and simple reading of it.
+//! Property tests against a slow, simple reference implementation.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::super::{Calendar, CalendarError, RecurringWindow, Window};
 const ZONES: [&str; 6] = ["UTC", "Europe/Berlin", "America/New_York", "Australia/Lord_Howe", "America/Havana", "Asia/Kathmandu"];
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// A day near one of the changes of the clock, or any other of 2026.
+/// A day near a DST change, or any other day of 2026.
 fn day() -> impl Strategy<Value = NaiveDate> {
     let changes =
         [(3, 8), (3, 29), (4, 5), (10, 4), (10, 25), (11, 1)].map(|(month, day)| NaiveDate::from_ymd_opt(2026, month, day));
@@ -23,7 +23,7 @@ fn day() -> impl Strategy<Value = NaiveDate> {
 }
 
 fn time() -> impl Strategy<Value = String> {
-    // Quarters of an hour: they meet each other, and the changes of the clock.
+    // Quarter hours, so times coincide with each other and with DST changes.
     (0..24_u32, 0..4_u32).prop_map(|(hour, quarter)| format!("{hour:02}:{:02}", quarter * 15))
 }
 
@@ -57,7 +57,7 @@ fn moment() -> impl Strategy<Value = Timestamp> {
         .prop_map(|(day, minute)| (day.and_time(chrono::NaiveTime::MIN) + TimeDelta::minutes(minute)).and_utc().into())
 }
 
-/// Whether work is allowed at a time on the wall, read slot by slot.
+/// Whether work is allowed at a local time, checked slot by slot.
 fn allowed(calendar: &Calendar, local: NaiveDateTime) -> bool {
     let blacked_out = calendar.blackouts.iter().any(|blackout| (blackout.first..=blackout.last).contains(&local.date()));
     let inside = |from: NaiveDateTime, until: NaiveDateTime| from <= local && local < until;
@@ -97,7 +97,7 @@ proptest! {
         let (local, twice) = local(&calendar, at);
         let open = is_open(&calendar, from, at);
         prop_assert!(!open || allowed(&calendar, local), "open at {local}");
-        // Where the clock shows a time twice, one of the two may stay closed.
+        // One occurrence of a repeated time may stay closed.
         prop_assert!(open || twice || !allowed(&calendar, local), "closed at {local}");
     }
 
@@ -105,7 +105,7 @@ proptest! {
     fn windows_come_in_order_and_apart(calendar in calendar(), from in moment()) {
         let windows: Vec<Window> = calendar.windows_from(from).take(50).collect();
         prop_assert!(windows.iter().all(|window| window.begins < window.ends && window.ends > from));
-        // Between two of them there is time; if it is none, a blackout of no length would have cut them.
+        // Gaps are non-empty; an empty one would imply a zero-length blackout.
         prop_assert!(windows.is_sorted_by(|a, b| a.ends < b.begins));
     }
 
@@ -140,7 +140,7 @@ proptest! {
     }
 }
 
-/// The slow reading, for every quarter of an hour: more would take minutes.
+/// Consults the reference only on quarter hours; more would take minutes.
 fn allowed_or_known(calendar: &Calendar, local: NaiveDateTime) -> bool {
     !chrono::Timelike::minute(&local).is_multiple_of(15) || allowed(calendar, local)
 }

@@ -1,4 +1,4 @@
-//! What is read, and what is refused with which words.
+//! Parsing and error messages.
 
 use super::super::Calendar;
 

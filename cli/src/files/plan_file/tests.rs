@@ -4,7 +4,7 @@ use super::*;
 
 const NOW: Timestamp = Timestamp::from_micros(1_700_000_000_000_000);
 
-/// What is in it is up to `tests/tests/bytes.rs`.
+/// The content is covered by `tests/tests/bytes.rs`.
 #[test]
 fn a_plan_is_written_for_its_owner_and_read_again() {
     use std::os::unix::fs::PermissionsExt as _;

@@ -85,7 +85,7 @@ fn plan() -> Event {
     }
 }
 
-/// What a wait for pool worker reports whose first node does not drain, since so many seconds.
+/// A wait report for pool worker, whose first node has failed to drain from second `since` on.
 fn blocked_drain(nodes: usize, since: i64) -> WaitReport {
     let finding = |severity: Severity, text: &str, look: Option<&str>| Finding {
         severity,
@@ -125,7 +125,7 @@ fn report(board: &mut WatchedRun, command: u32, text: &str, at: i64, details: Op
     board.on_progress(&Progress { run, command: CommandId(command), text: text.to_owned(), at: seconds(at), details });
 }
 
-/// Lines with what stands at their right end.
+/// `expect` pairs each line with its right-aligned text.
 fn check(board: &WatchedRun, now: i64, size: (usize, usize), expect: &[(&str, &str)]) {
     let spread = |(left, right): &(&str, &str)| {
         let gap = if right.is_empty() { 0 } else { size.0 - console::measure_text_width(left) - right.len() };
@@ -185,7 +185,7 @@ fn finished_steps_fold_and_the_last_two_are_named() {
     );
 }
 
-/// What a person on call must see at once, whatever the window.
+/// On-call must see this at once, at any window size.
 #[test]
 fn a_blocked_drain_is_told_in_full_on_every_size() {
     for (size, nodes) in [((59, 24), 4), ((79, 24), 4), ((79, 24), 60), ((110, 34), 12), ((79, 16), 60)] {

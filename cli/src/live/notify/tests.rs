@@ -8,7 +8,7 @@ use windlass_engine::{ActivityError, Effect, Event, Json, ParkReason, Progress, 
 use super::*;
 use crate::output::ui::{Detail, Format};
 
-/// A run that grows, and who is called for it.
+/// A growing run and its notifier.
 struct Harness {
     board: WatchedRun,
     dir: tempfile::TempDir,
@@ -45,7 +45,7 @@ impl Harness {
         Self { board: WatchedRun::new(RunView::begin(&record(1, started)).unwrap()), dir, notifier }
     }
 
-    /// Another process goes on with the run.
+    /// Resumes the run as another process would.
     fn resume(&mut self) {
         self.notifier = notifier(self.dir.path(), &write_to(self.dir.path()));
     }
@@ -54,7 +54,7 @@ impl Harness {
         assert!(self.board.apply(&record(self.board.view.state.next_seq, event)));
     }
 
-    /// Looks twice, and returns what the command was told since the last time.
+    /// Checks twice, and returns the notifications sent since the last call.
     async fn calls(&mut self) -> Vec<Value> {
         for _ in 0..2 {
             assert_eq!(self.notifier.poll(&self.board, LATER), Vec::<String>::new());
@@ -92,7 +92,7 @@ fn gate(command: u32) -> Event {
     }
 }
 
-/// Catches: a gate, a parked run or an end that calls nobody, or calls twice.
+/// Catches: a gate, a parked run or a run's end notifies twice or not at all.
 #[tokio::test]
 async fn each_event_calls_once() {
     let mut scene = Harness::new();
@@ -120,7 +120,7 @@ async fn each_event_calls_once() {
     assert!(calls[0]["text"].as_str().unwrap().ends_with(": the graph moved"), "{calls:?}");
 }
 
-/// Catches: a blocked drain that calls nobody, or calls again whenever its numbers change.
+/// Catches: a blocked drain never notifies, or notifies whenever its numbers change.
 #[tokio::test]
 async fn a_drain_that_hangs_calls_once() {
     let mut scene = Harness::new();

@@ -1,4 +1,4 @@
-//! Asking a person at gates, beside what is drawn or printed.
+//! Gate prompts in the live view.
 
 use windlass_engine::control::Action;
 use windlass_engine::view::GateView;
@@ -11,18 +11,17 @@ use crate::live::prompt::GateReply;
 use crate::output::printable::quoted;
 use crate::render::wrap::wrap;
 
-/// Text that stays is no wider, however wide the window is.
+/// Maximum width of permanent output.
 const WIDEST: usize = 100;
 
-/// What a person is asked at a gate.
 const QUESTION: &str =
     "Approve? [y]es, [n]o (ends the run), [l]ater (exit; resume asks again). Add a reason if you like: \"y graphs look fine\"";
 
-/// What a person is told who answered something else.
+/// Shown after an invalid answer.
 const UNCLEAR: &str = "please answer y, n or l";
 
 impl LiveView<'_> {
-    /// Puts a question for the first gate that is open, and takes back one that somebody else has answered.
+    /// Prompts for the first open gate, and withdraws a prompt that was answered elsewhere.
     pub(super) fn ask_if_needed(&mut self) {
         let open = |board: &WatchedRun, gate: &str| board.view.open_gates().any(|open| open.name == gate);
         if let Some((run, gate)) = self.prompt.question().cloned() {
@@ -74,7 +73,7 @@ impl LiveView<'_> {
         self.ui.prompt("y/n/l: ");
     }
 
-    /// Prints a text that stays, broken between words.
+    /// Prints permanent, word-wrapped text.
     fn info_wrapped(&self, text: &str) {
         let width = self.screen.as_ref().map_or(usize::MAX, |screen| screen.columns().min(WIDEST));
         for line in &wrap(text, width, 0) {
@@ -87,7 +86,7 @@ impl LiveView<'_> {
         self.rejecting = None;
     }
 
-    /// Passes an answer on; `true` if the person wants to decide later.
+    /// Forwards an answer; `true` if the user defers the decision.
     pub(super) async fn answered(&mut self, reply: GateReply, sink: &RequestSink) -> Result<bool, Failure> {
         let Some((run, gate)) = self.prompt.question().cloned() else { return Ok(false) };
         let (what, reason) = match (reply, self.rejecting.take()) {
@@ -106,7 +105,7 @@ impl LiveView<'_> {
                 self.prompt.ask(run, &gate);
                 return Ok(false);
             }
-            // No to the end of the run leads back to the gate.
+            // Declining to end the run returns to the gate prompt.
             (GateReply::Reject(_), Some(_)) => {
                 self.prompt();
                 self.prompt.ask(run, &gate);
@@ -122,7 +121,7 @@ impl LiveView<'_> {
         };
         self.withdraw();
         deliver(sink, user_request(run, reason, what)).await?;
-        // The event is on its way; without this the question would be put again.
+        // The event has not arrived yet; without this the prompt would repeat.
         self.catch_up();
         Ok(false)
     }

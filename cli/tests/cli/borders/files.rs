@@ -1,4 +1,4 @@
-//! Whose journal, whose key.
+//! Ownership and permissions of journals and keys.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, chown, symlink};
@@ -69,7 +69,7 @@ fn a_key_or_journal_that_is_not_ours_alone_is_refused() {
     chmod(&key, 0o644);
     expect(&run(&cli, "export 11111111"), 1, "other users have access to it (mode 0644)");
     chmod(&key, 0o600);
-    // Only root can give files away.
+    // Only root can change a file's owner.
     if rustix::process::geteuid().is_root() {
         for (path, command) in [(key, "export 11111111"), (cli.journal(), NOTE)] {
             chown(path, Some(4242), None).unwrap();

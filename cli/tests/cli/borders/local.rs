@@ -1,4 +1,4 @@
-//! What happens on this machine, and where its credentials go.
+//! Local command execution, and where local credentials are sent.
 
 use std::sync::mpsc::Receiver;
 
@@ -15,7 +15,7 @@ use crate::support::CommandOutput;
 const UPDATE: &str = "cluster-update --to latest --probes probes.yaml";
 const ALLOW: &str = "--allow-http 127.0.0.1";
 
-/// Probes that leave a file `ran` behind and send a token; what their server got.
+/// Sets up probes that create a file `ran` and send a token. Also returns the requests their server receives.
 fn with_probes() -> (TestCluster, Receiver<String>) {
     let cluster = TestCluster::new();
     let (url, requests) = listen(|_| (200, json!({"status": "success", "data": {"alerts": []}}).to_string()));
@@ -29,7 +29,7 @@ fn expect_listed(output: &CommandOutput, code: i32) {
     expect(output, code, "  run sh -c 'touch ran'\n  send the token in token to http://127.0.0.1:");
 }
 
-/// Nothing is used before the answer, and all of it after the command that was proposed.
+/// Asserts that nothing runs before consent, and everything does after the suggested command.
 fn expect_question(cluster: &TestCluster, requests: &Receiver<String>, command: &str) {
     let asked = cluster.run(&format!("{command} --allow-local 0123"));
     expect_listed(&asked, 3);

@@ -1,4 +1,4 @@
-//! Secrets, rights and foreign text at each border of the real command.
+//! Secrets, permissions and untrusted text at each trust boundary of the real binary.
 
 mod files;
 mod local;
@@ -16,7 +16,7 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 
 use crate::support::{CliHarness, CommandOutput};
 
-/// Every secret of these tests has this in it.
+/// Part of every secret in these tests.
 const MARK: &str = "S3CR3T";
 
 /// Secrets as other programs print them.
@@ -80,7 +80,7 @@ fn stored(path: &Path) -> String {
     String::from_utf8_lossy(&std::fs::read(path).expect("it was written")).into_owned()
 }
 
-/// An HTTP server on loopback: its address, and the requests that it got. It makes a status and a body of each.
+/// Starts a loopback HTTP server; returns its address and received requests. `answer` supplies each status and body.
 fn listen(answer: impl Fn(&str) -> (u16, String) + Send + 'static) -> (String, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = format!("http://{}", listener.local_addr().expect("it has one"));

@@ -1,4 +1,4 @@
-//! Marked secrets go in at every door, and everything that was written is searched for them.
+//! Injects marked secrets at every input, then searches all output for them.
 
 use serde_json::json;
 use windlass_engine::journal::Journal as _;
@@ -113,7 +113,7 @@ fn an_export_leaves_out_what_an_earlier_version_recorded() {
     expect_no_secret("the export", &output.out);
 }
 
-/// Catches: what activities report is not scrubbed.
+/// Catches: activity reports are not scrubbed.
 #[test]
 fn the_text_of_an_acknowledgement_is_stored_without_secrets() {
     let cluster = TestCluster::new();

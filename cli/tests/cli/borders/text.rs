@@ -1,4 +1,4 @@
-//! Hostile text goes into every field that could be printed, and stays text.
+//! Injects hostile text into every printable field and checks that it is escaped.
 
 use serde_json::{Value, json};
 use windlass_engine::Event;
@@ -24,7 +24,7 @@ fn assert_escaped(command: &str, output: &CommandOutput) -> bool {
     output.transcript().contains("FORGED")
 }
 
-/// Appends a text to each string whose field is chosen. Times stay: an object with a bad one is not read at all.
+/// Appends text to each selected string field. Skips timestamps, since a bad one makes the object unreadable.
 fn poison(value: &mut Value, field: &str, is_chosen: &dyn Fn(&str) -> bool, with: &str) {
     match value {
         Value::String(text) if is_chosen(field) && chrono::DateTime::parse_from_rfc3339(text).is_err() => text.push_str(with),
@@ -34,7 +34,7 @@ fn poison(value: &mut Value, field: &str, is_chosen: &dyn Fn(&str) -> bool, with
     }
 }
 
-/// Healthy objects are not talked about.
+/// Healthy objects never appear in the output.
 fn turn_conditions(object: &mut Value) {
     for condition in object.pointer_mut("/status/conditions").and_then(Value::as_array_mut).into_iter().flatten() {
         condition["status"] = json!(if condition["status"] == "True" { "False" } else { "True" });
@@ -50,7 +50,7 @@ fn every_field_of_every_object_stays_text_and_is_stored_without_secrets() {
         ALL.iter().map(|kind| (*kind, cluster.sim.store().list(kind))).filter(|(_, all)| !all.is_empty()).collect();
     let clock = cluster.runtime.block_on(async { SimClock::new(cluster.sim.clock().now(), 1.0) });
     let mut shown = 0;
-    // One kind at a time, and then what is free text in all of them: a wrong name or version hides what stands behind it.
+    // One kind at a time, then the free text of all kinds: a bad name or version hides the fields that depend on it.
     for chosen in kinds.iter().map(|(kind, _)| Some(kind.qualified())).chain([None]) {
         let store = Store::new(clock.clone(), 1);
         for (kind, objects) in &kinds {

@@ -11,7 +11,7 @@ use windlass_engine::{
     ActivityError, Clock, CommandId, Effect, Event, Json, NewEvent, OutcomeVerdict, ParkReason, RunId, SystemClock, Timestamp,
 };
 
-/// What a call of the binary gave.
+/// The result of running the binary.
 pub(crate) struct CommandOutput {
     pub(crate) out: String,
     pub(crate) err: String,
@@ -25,7 +25,7 @@ impl CommandOutput {
     }
 }
 
-/// A place for one test: a home, and perhaps a journal.
+/// One test's home directory and optional journal.
 pub(crate) struct CliHarness {
     dir: tempfile::TempDir,
 }
@@ -43,11 +43,11 @@ impl CliHarness {
         self.path("journal")
     }
 
-    /// The binary with nothing of this machine's environment.
+    /// The binary with a clean environment.
     pub(crate) fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_windlass"));
         command.args(args).env_clear();
-        // A rehearsal takes no journal from the environment: that one has the runs of real clusters.
+        // A rehearsal ignores the environment's journal, which holds real runs.
         if args.first() == Some(&"rehearse") {
             command.arg("--journal").arg(self.journal());
         }
@@ -58,14 +58,14 @@ impl CliHarness {
         command
     }
 
-    /// Runs it to its end. What differs from machine to machine and from day to day is replaced.
+    /// Runs it to completion, masking machine- and date-dependent output.
     pub(crate) fn windlass(&self, args: &[&str]) -> CommandOutput {
         let output = self.command(args).output().expect("the binary runs");
         let text = |bytes: &[u8]| self.redacted(&String::from_utf8_lossy(bytes));
         CommandOutput { out: text(&output.stdout), err: text(&output.stderr), code: output.status.code().unwrap_or(-1) }
     }
 
-    /// Runs it on a terminal of its own, where these lines are typed. Everything that is shown comes back as `out`.
+    /// Runs it on its own terminal with `typed` as input. All output is returned in `out`.
     pub(crate) fn on_terminal(&self, args: &[&str], typed: &str) -> CommandOutput {
         let plain = self.command(args);
         let words = std::iter::once(plain.get_program()).chain(plain.get_args());
@@ -115,14 +115,14 @@ fn without_ages(line: &str) -> String {
     text
 }
 
-/// The id of a crafted run: the same beginning, its number at the end.
+/// A crafted run's id: a fixed prefix, then its number.
 pub(crate) fn id(number: u8) -> RunId {
     let mut bytes = [0x01, 0x9a, 0x48, 0xba, 0xe8, 0x00, 0x70, 0x00, 0x80, 0x00, 0, 0, 0, 0, 0, 0];
     bytes[12..].copy_from_slice(&[number * 0x11; 4]);
     RunId::from_bytes(bytes)
 }
 
-/// So many seconds after the crafted journal begins, 2026-03-02 21:00 UTC.
+/// Seconds after the crafted journal's start, 2026-03-02 21:00 UTC.
 pub(crate) fn at(seconds: i64) -> Timestamp {
     Timestamp::from_micros((1_772_485_200 + seconds) * 1_000_000)
 }
@@ -133,8 +133,7 @@ pub(crate) fn append(journal: &mut dyn Journal, run: RunId, first_seq: u64, even
     journal.append(&events.collect::<Vec<_>>()).expect("the journal takes it");
 }
 
-/// Opens the journal of a place for writing, with the lock. A process that a test beside this one begins has the lock's file, too, from
-/// its fork until it runs its own program.
+/// Opens and locks the journal. A process spawned by a parallel test also holds the lock file between fork and exec.
 pub(crate) fn open(dir: &Path) -> DiskJournal {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let timeout = Instant::now() + Duration::from_secs(10);

@@ -11,7 +11,7 @@ use crate::external::{ExternalTransport, HostTransport};
 use crate::testing::{FakeApiServer, Fault, script};
 use crate::transport::ApiTransport;
 
-/// An `ssh` that notes what it is given and runs the remote command here, as the host's shell would.
+/// A fake `ssh` that records its arguments and runs the remote command locally, as the host's shell would.
 fn ssh(folder: &Path, body: &str) -> PathBuf {
     let log = folder.join("log");
     let begin = format!("printf '%s|' \"$@\" >> {}; for last; do :; done", log.display());
@@ -36,7 +36,7 @@ impl HostTransport for NoSsh {
 
 const RUN: &str = "eval \"$last\"";
 
-/// Seen to fail with: words not quoted; `sudo` left out for users other than root.
+/// Catches: arguments are not quoted; `sudo` is omitted for non-root users.
 #[tokio::test]
 async fn words_reach_the_host_as_they_are() {
     let folder = tempfile::tempdir().unwrap();
@@ -61,7 +61,7 @@ async fn a_user_that_is_an_option_is_refused() {
     }
 }
 
-/// Seen to fail with: a connection that broke in mid-act said to have done nothing.
+/// Catches: a connection lost mid-command is reported as having no effect.
 #[tokio::test]
 async fn an_act_whose_end_was_not_heard_is_unknown() {
     let folder = tempfile::tempdir().unwrap();
@@ -79,9 +79,9 @@ async fn an_act_whose_end_was_not_heard_is_unknown() {
     assert_eq!(absent.command(&["ls"], CommandEffect::Read).await.unwrap_err().code, "no-ssh");
 }
 
-/// The addresses of a simulated cluster may be those of real hosts, which nobody may reach from there.
+/// A simulated cluster's addresses may belong to real hosts, which must never be contacted.
 ///
-/// Seen to fail with: `ssh` run whatever the cluster is.
+/// Catches: `ssh` is run regardless of the cluster type.
 #[tokio::test]
 async fn no_real_host_is_reached_from_a_simulated_cluster() {
     let server = FakeApiServer::healthy();

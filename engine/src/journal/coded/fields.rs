@@ -11,7 +11,7 @@ pub(super) enum CodedField<'a> {
     Value(&'a mut Json),
 }
 
-/// The fields to encode. No pattern here has `..`, so a new field does not compile until somebody decides on it.
+/// The fields to encode. No pattern uses `..`, so a new field does not compile until it is classified.
 pub(super) fn fields(event: &mut Event) -> Vec<CodedField<'_>> {
     match event {
         Event::RunStarted { input: value, by: text, workflow: _, revision: _, build: _, cluster: _ }

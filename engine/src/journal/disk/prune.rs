@@ -14,10 +14,10 @@ use crate::journal::store::DerivedStore;
 use crate::journal::{Journal, JournalError, Media, OperationalNote, Position, Pruned, frame};
 use crate::time::Timestamp;
 
-/// The new log before the exchange, and the old one after it.
+/// The new log before the swap, and the old one after it.
 const STAGED: &str = "log.pruned";
 
-/// What holds copies of records and is not needed to read the journal.
+/// Copies of records that are not needed to read the journal.
 const DERIVED: [&str; 4] = ["store", "store.damaged-1", "store.damaged-2", "log.repaired"];
 
 /// How many bytes of notes are carried over to the new store.
@@ -73,7 +73,7 @@ impl DiskJournal {
             return Err(JournalError::io("pruning", &self.log_dir, io::Error::new(io::ErrorKind::Unsupported, why)));
         }
         let (copy, heads) = self.log.copy_without(runs, &dir.join(STAGED))?;
-        // Settles what opening found, which only the old store knows.
+        // Collect the recovery notes now, since only the old store has them.
         self.recovery();
         let notes = self.notes_of_open_runs();
         self.store.close();
@@ -125,7 +125,7 @@ pub(super) fn remove_staged(dir: &Path, media: &dyn Media) -> Result<(), Journal
     if !staged.exists() {
         return Ok(());
     }
-    // A worker may have died between the exchange and its sync; then this is still the log as far as the disk knows.
+    // A worker may have died between the swap and its sync, so on disk this may still be the log.
     sync(dir, media)?;
     media.remove_dir(&staged).map_err(|e| JournalError::io("removing", &staged, e))?;
     sync(dir, media)
@@ -135,7 +135,7 @@ fn sync(dir: &Path, media: &dyn Media) -> Result<(), JournalError> {
     media.sync_dir(within(dir)).map_err(|source| JournalError::SyncFailed { path: dir.to_owned(), source })
 }
 
-/// `SyncFailed` tells a worker to stop, which it need not do for a sync that no record rests on.
+/// `SyncFailed` stops the worker, which is unnecessary if no record depends on the sync.
 fn not_fatal(error: JournalError) -> JournalError {
     if let JournalError::SyncFailed { path, source } = error { JournalError::refused("syncing", &path, source) } else { error }
 }

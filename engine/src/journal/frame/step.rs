@@ -1,6 +1,6 @@
-//! A short way to decode the two events of a step, which are nearly all of a long history.
+//! A fast path for decoding a step's two events, which dominate long histories.
 //!
-//! Field names are compared as this build writes them instead of being parsed. Any other spelling is left to serde.
+//! Field names are matched as this build writes them, not parsed. Anything else falls back to serde.
 
 use serde::de::DeserializeOwned;
 
@@ -30,11 +30,11 @@ pub(super) fn event(text: &str) -> Option<Event> {
     (rest.0 == "}}").then_some(event)
 }
 
-/// What is not read yet.
+/// The unread input.
 struct Rest<'a>(&'a str);
 
 impl Rest<'_> {
-    /// As [`Rest::value`]; a string without escapes is taken as it stands.
+    /// Like [`Rest::value`], but copies a string without escapes directly.
     #[inline]
     fn text(&mut self, before: &str) -> Option<String> {
         let inside = self.0.strip_prefix(before)?.strip_prefix('"')?;
@@ -44,7 +44,7 @@ impl Rest<'_> {
         Some(text.to_owned())
     }
 
-    /// Takes exactly `before`, and the value behind it; or nothing.
+    /// Consumes exactly `before` and the following value, or nothing.
     #[inline]
     fn value<T: DeserializeOwned>(&mut self, before: &str) -> Option<T> {
         let text = self.0.strip_prefix(before)?;

@@ -37,7 +37,7 @@ impl Log {
             let (header, at) = copy.push(header, scan.frame())?;
             kept.absorb(&header, at).map_err(|detail| scan.damage_here(detail))?;
         }
-        // No record vouches for the last one, but this worker knows its hash.
+        // No later record covers the last one, but this worker knows its hash.
         if scan.chain_head() != Some(self.next.prev) {
             return Err(scan.damage_after_last("the log does not end with the record that was written last".to_owned()));
         }
@@ -45,9 +45,9 @@ impl Log {
         Ok((copy, kept))
     }
 
-    /// Exchanges the two directories and goes on in the copy; after an error nothing has changed.
+    /// Swaps the two directories and continues in the copy. An error changes nothing.
     ///
-    /// [`Log::sync_name`] must follow before anything is appended.
+    /// Call [`Log::sync_name`] before appending.
     pub(crate) fn switch_to(&mut self, copy: Self) -> Result<(), JournalError> {
         let before = LogGeneration::of(&self.dir);
         if let Err(error) = self.media.exchange(&copy.dir, &self.dir)
@@ -64,9 +64,9 @@ impl Log {
         self.media.sync_dir(parent).map_err(|error| self.poisoned_by(&error))
     }
 
-    /// Adds a record of another log, with its payload untouched.
+    /// Adds a record from another log, with its payload unchanged.
     ///
-    /// Each is a commit of its own: all are synced before the copy counts, so damage to one must not pass for a torn tail.
+    /// Each is its own commit: all are synced before the copy is used, so damage must not look like a torn tail.
     fn push(&mut self, header: &FrameHeader, bytes: &[u8]) -> Result<(FrameHeader, Position), JournalError> {
         let filled = self.end.offset + self.buffer.len() as u64;
         if filled + bytes.len() as u64 > self.segment_bytes && filled > SEGMENT_HEADER_BYTES as u64 {

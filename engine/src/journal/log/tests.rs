@@ -8,7 +8,7 @@ use crate::event::Event;
 use crate::ids::{CommandId, RunId};
 use crate::time::Timestamp;
 
-/// A file system that counts syncs, runs full, and fails.
+/// A file system that counts syncs, fills up, and fails.
 #[derive(Clone, Default)]
 struct Faulty {
     counts: Arc<Counts>,
@@ -64,7 +64,7 @@ impl MediaFile for FaultyFile {
         if self.counts.sync_fails.load(Ordering::Relaxed) {
             return Err(io::Error::other("the disk is gone"));
         }
-        // What is tested is when it is asked for; the disk's own part only takes time.
+        // Only the order of sync calls is tested; a real sync would just be slow.
         Ok(())
     }
 
@@ -162,7 +162,7 @@ fn a_log_cut_at_any_length_opens_with_all_records_before_the_cut() {
         let reported =
             (bytes > 0 || header_gone).then(|| RecoveryNote::TailCut { segment: last.clone(), bytes, last_good: good });
         assert_eq!(cut, reported, "cut to {length}");
-        // It goes on where it was cut, also in the middle of a commit, and can be opened again.
+        // It continues from the cut, even mid-commit, and can be reopened.
         let next = heads.next_seq(RunId::from_bytes([9; 16]));
         log.append(&[event(9, next)]).map(Iterator::count).unwrap();
         log.append(&[event(9, next + 1)]).map(Iterator::count).unwrap();

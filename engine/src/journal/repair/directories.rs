@@ -1,4 +1,4 @@
-//! The changes to directories that a repair is made of, so that a test can end it between any two of them.
+//! A repair's directory operations, abstracted so that tests can interrupt between any two.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read};
@@ -10,31 +10,30 @@ use rustix::io::Errno;
 
 use crate::journal::JournalError;
 
-/// What can be done to the directories of a journal. Names and data are durable only after [`Directories::sync`].
+/// Operations on a journal's directories. Entries and data are durable only after [`Directories::sync`].
 pub(super) trait Directories {
-    /// Makes a directory that only its owner may look into.
+    /// Creates an owner-only directory.
     fn make(&mut self, dir: &Path) -> Result<(), JournalError>;
 
-    /// Gives a file another name.
+    /// Creates a hard link.
     fn link(&mut self, file: &Path, name: &Path) -> Result<(), JournalError>;
 
-    /// Makes a new file with what another begins with.
+    /// Copies the first `length` bytes to a new file.
     fn copy(&mut self, file: &Path, to: &Path, length: u64) -> Result<(), JournalError>;
 
-    /// Makes an empty file.
+    /// Creates an empty file.
     fn create(&mut self, file: &Path) -> Result<File, JournalError>;
 
-    /// Makes the names in a directory durable, or the data of a file.
+    /// Syncs a directory's entries or a file's data.
     fn sync(&mut self, path: &Path) -> Result<(), JournalError>;
 
-    /// Gives two directories each other's name, in one step.
+    /// Swaps two directories atomically.
     fn exchange(&mut self, one: &Path, other: &Path) -> Result<(), JournalError>;
 
-    /// Removes a directory and the names in it.
+    /// Removes a directory and its entries.
     fn remove(&mut self, dir: &Path) -> Result<(), JournalError>;
 }
 
-/// The machine's.
 pub(super) struct RealDirectories;
 
 impl Directories for RealDirectories {

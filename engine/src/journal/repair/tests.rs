@@ -7,7 +7,7 @@ use crate::ids::CommandId;
 use crate::journal::{DiskJournal, Journal, JournalReader};
 use crate::time::{Clock, SystemClock};
 
-/// Directories that go away before one of the changes, and remember what was not synced until then.
+/// Fails before a chosen operation, and tracks unsynced changes.
 struct FaultyDirectories {
     changes_left: usize,
     unsynced: Vec<Unsynced>,
@@ -15,7 +15,7 @@ struct FaultyDirectories {
 }
 
 struct Unsynced {
-    /// What makes it durable, once synced.
+    /// The path whose sync makes it durable.
     until: PathBuf,
     undo: Undo,
 }
@@ -46,7 +46,7 @@ impl FaultyDirectories {
         self.remember(path.parent().unwrap(), undo(path.to_owned()));
     }
 
-    /// The power goes: what was not synced is gone. Only an exchange may have come through all the same.
+    /// Discards unsynced changes. Only a swap may survive.
     fn cut_power(mut self, exchange_came_through: bool) {
         while let Some(Unsynced { undo, .. }) = self.unsynced.pop() {
             match undo {
@@ -168,7 +168,7 @@ fn examined(dir: &Path) -> Option<Repair> {
     }
 }
 
-/// The log is as it was, or it is repaired: the good records, the pauses, and everything else kept aside.
+/// Asserts that the log is unchanged or fully repaired: intact records, pauses, and the rest set aside.
 fn assert_old_or_new(dir: &Path, before: &BTreeMap<String, Vec<u8>>, loss: &Loss, when: &str) -> bool {
     let now = contents(&dir.join("log"));
     if now == *before {
@@ -193,8 +193,7 @@ fn assert_old_or_new(dir: &Path, before: &BTreeMap<String, Vec<u8>>, loss: &Loss
     true
 }
 
-/// Seen to fail, each alone: the syncs of the copy, of the link directory, of the staged one and of the journal left out; the
-/// damaged files linked after the exchange; the last good segment linked instead of copied; no pauses.
+/// Catches: a missing sync of the copy, link directory, staged directory or journal; damaged files linked after the swap; the last good segment linked instead of copied; no pauses.
 #[test]
 fn a_repair_that_is_cut_off_anywhere_leaves_the_old_log_or_the_new_one() {
     let origin = tempfile::tempdir().unwrap();
@@ -227,7 +226,7 @@ fn a_repair_that_is_cut_off_anywhere_leaves_the_old_log_or_the_new_one() {
                 let new = assert_old_or_new(dir.path(), &before, &loss, &when);
                 ended = if new { (ended.0, ended.1 + 1) } else { (ended.0 + 1, ended.1) };
                 assert!(new || !done, "{when}: a repair that was reported is there");
-                // Whatever is left, the next repair ends it.
+                // The next repair finishes from any state.
                 if let Some(again) = examined(dir.path()) {
                     let mut whole = FaultyDirectories::ending_after(usize::MAX, graves.path());
                     again.apply_with(&mut whole, "ada", Timestamp::from_micros(3)).unwrap();
@@ -256,7 +255,7 @@ fn what_was_moved_aside_is_never_removed() {
         fs::write(&path, bytes).unwrap();
         let repaired = examined(dir.path()).unwrap().apply("ada", Timestamp::from_micros(2)).unwrap();
         assert_eq!(repaired.moved_to, dir.path().join(format!("log.damaged-{repairs}")));
-        // A person packs the files; the directory is theirs.
+        // The user archives the files; the directory is theirs.
         fs::rename(repaired.moved_to.join("00000002.seg"), repaired.moved_to.join("packed")).unwrap();
     }
     assert_eq!(damaged_dirs(dir.path()).unwrap().len(), 3);

@@ -4,7 +4,7 @@ use super::*;
 use crate::journal::frame::MAX_PAYLOAD_BYTES;
 use crate::journal::segment::SegmentHeader;
 
-/// Seen to fail with a larger limit.
+/// Catches: a larger limit.
 #[test]
 fn a_length_that_lies_never_costs_more_than_the_largest_record() {
     let dir = tempfile::tempdir().unwrap();

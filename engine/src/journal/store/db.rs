@@ -1,4 +1,4 @@
-//! The one place that names sled. Its errors and its panics are the same to us: the store is damaged.
+//! The only use of sled. Its errors and panics both mean that the store is damaged.
 
 use std::fs;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
@@ -45,7 +45,7 @@ pub(super) struct Checkpoint {
     pub(super) ends: Position,
 }
 
-/// A chunk of records that becomes visible as one.
+/// A batch of records applied atomically.
 #[derive(Default)]
 pub(super) struct StoreBatch(sled::Batch);
 
@@ -56,7 +56,7 @@ pub(super) struct Db {
     ops: sled::Tree,
 }
 
-/// Looks at a key and its value.
+/// Visits a key and its value.
 type EntryVisitor<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Result<(), Damaged>;
 
 type HeadLayout = (u64, u64, u64, u64, u8);
@@ -65,12 +65,12 @@ const HEAD_BYTES: usize = 33;
 const CHECKPOINT_BYTES: usize = 72;
 
 impl Db {
-    /// Opens the store, or makes an empty one, on a thread that can be left behind: sled hangs on some damaged files.
+    /// Opens or creates the store on a thread that can be abandoned: sled hangs on some damaged files.
     pub(super) fn open(path: &Path, timeout: Duration) -> Result<Self, Damaged> {
         let (done, opened) = sync_channel(1);
         let path = path.to_owned();
         let open = move || {
-            // Nobody waits any more, and another store may stand at this place by now.
+            // The caller timed out, and another store may be at this path by now.
             if let Err(SendError(Ok(late))) = done.send(Self::open_here(&path)) {
                 late.abandon();
             }
@@ -83,14 +83,14 @@ impl Db {
     fn open_here(path: &Path) -> Result<Self, Damaged> {
         let opened = guard("opening it", || {
             fs::DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-            // A thread of sled's may still hold the file of a store that was closed a moment ago; sled itself would not wait.
+            // A sled thread may still hold the file of a just-closed store; sled itself would not wait.
             if let Ok(file) = fs::File::open(path.join("db")) {
                 file.lock()?;
             }
             let sled = sled::Config::new().path(path).flush_every_ms(None).cache_capacity(CACHE_BYTES).open()?;
             Ok(Self { events: sled.open_tree("events")?, ops: sled.open_tree("ops")?, sled })
         })?;
-        // sled makes its files readable for all; the directory keeps others out, this keeps copies tidy.
+        // sled's files are world-readable. The directory keeps others out; this protects copies.
         for file in fs::read_dir(path).into_iter().flatten().flatten().filter(|entry| entry.path().is_file()) {
             let _ = fs::set_permissions(file.path(), fs::Permissions::from_mode(0o600));
         }
@@ -111,7 +111,7 @@ impl Db {
         heads.map(|(key, value)| head(key, value)).collect()
     }
 
-    /// How many events there are, which takes a walk over all of them; `each` looks at every one.
+    /// Visits every event with `each` and returns the count.
     pub(super) fn walk(&self, each: EntryVisitor<'_>) -> Result<u64, Damaged> {
         let mut count = 0;
         let mut damage = None;
@@ -136,7 +136,7 @@ impl Db {
         guard("writing to it", || self.events.apply_batch(chunk.0))
     }
 
-    /// Up to `most` of a run's events from one on, each with the place its key says.
+    /// Up to `most` of a run's events starting at `from`, with the sequence numbers from their keys.
     pub(super) fn page(&self, run: RunId, from: u64, max: usize) -> Result<Vec<(u64, Vec<u8>)>, Damaged> {
         guard("reading a run", || {
             let range = key(run, from)..=key(run, u64::MAX);
@@ -166,12 +166,12 @@ impl Db {
         guard("reading notes", || self.ops.scan_prefix(run.as_bytes()).values().map(|v| v.map(|v| v.to_vec())).collect())
     }
 
-    /// Hands sled's buffers to the system. Not a sync, and not relied on.
+    /// Flushes sled's buffers to the OS. Not a sync, and not relied on.
     pub(super) fn flush(&self) -> Result<(), Damaged> {
         guard("flushing it", || self.sled.flush().map(|_| ()))
     }
 
-    /// Closes a sound store.
+    /// Closes a healthy store.
     pub(super) fn close(self) -> Result<(), Damaged> {
         guard("closing it", move || {
             drop(self);
@@ -220,7 +220,7 @@ fn seq_of(key: &[u8]) -> u64 {
     key.iter().skip(16).fold(0, |seq, byte| seq << 8 | u64::from(*byte))
 }
 
-/// The run and sequence that an event's key says.
+/// Parses an event key into run and sequence number.
 pub(super) fn parse_key(key: &[u8]) -> Option<(RunId, u64)> {
     let run: [u8; 16] = key.get(..16)?.try_into().ok()?;
     Some((RunId::from_bytes(run), seq_of(key)))
@@ -237,7 +237,7 @@ fn position((segment, offset): (u64, u64)) -> Position {
     Position { segment, offset }
 }
 
-/// A value behind its checksum, which covers its key too.
+/// Prefixes a value with a checksum that also covers its key.
 pub(super) fn sealed<const LENGTH: usize>(key: &[u8], layout: impl bincode::Encode) -> Result<Vec<u8>, Damaged> {
     let mut value = vec![0; 4 + LENGTH];
     codec::encode_into(layout, &mut value[4..]).map_err(|e| Damaged(e.to_string()))?;

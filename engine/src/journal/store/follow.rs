@@ -1,4 +1,4 @@
-//! The store's thread: follows the log, answers reads, and rebuilds the store when it is not what it should be.
+//! The store's thread: follows the log, serves reads, and rebuilds an inconsistent store.
 
 use std::collections::{HashMap, HashSet};
 use std::fs;
@@ -17,10 +17,10 @@ use crate::journal::scan::{self, Scanner};
 use crate::journal::segment::Position;
 use crate::journal::{JournalError, OperationalNote, RecoveryNote};
 
-/// The log must pause for so long before the store takes a core and the disk from the worker.
+/// How long the log must be idle before the store competes with the worker for CPU and disk.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// So long the store is behind at most while the log does not pause.
+/// The store's maximum lag while the log is busy.
 const MAX_LAG: Duration = Duration::from_secs(1);
 
 /// A third of the worker's share of a busy core.
@@ -29,19 +29,18 @@ const NICENESS: i32 = 5;
 /// How many records are applied or read at once: a few milliseconds.
 const CHUNK_RECORDS: usize = 256;
 
-/// Up to so many records, each one is checked on open: some twenty milliseconds on a thread that nobody waits for.
+/// Stores up to this size are fully checked on open: about 20 ms in the background.
 const FULL_CHECK_RECORDS: u64 = 20_000;
 
-/// So many records are still applied on close, some ten milliseconds; the rest is caught up on the next open.
+/// Records still applied on close, about 10 ms. The next open catches up on the rest.
 const CLOSE_RECORDS: u64 = 1_000;
 
-/// The store's thread.
 pub(super) struct StoreFollower {
     dir: PathBuf,
     log_dir: PathBuf,
     shared: Arc<StoreSignals>,
     limits: StoreLimits,
-    /// `None` once it could not be rebuilt either.
+    /// `None` after a failed rebuild.
     db: Option<Db>,
     heads: Heads,
     applied: u64,
@@ -66,7 +65,7 @@ impl StoreFollower {
 
     /// Lives until the worker closes its side.
     pub(super) fn run(mut self, requests: &Receiver<StoreRequest>, report: &SyncSender<StoreReport>) {
-        // What is derived gives way to the worker; on Linux this is the thread's own niceness.
+        // Yield to the worker. On Linux, niceness is per thread.
         let _ = rustix::process::nice(NICENESS);
         let Some(first) = self.until_needed(requests) else { return };
         let _ = report.send(self.open());
@@ -102,8 +101,7 @@ impl StoreFollower {
         self.finish();
     }
 
-    /// Waits until the store is asked for, or there is one and the log grows. Until then only its mark follows the log: sled
-    /// takes megabytes, and the second core from the first replays.
+    /// Waits until the store is requested, or exists and the log grows. Until then only its mark follows the log: sled uses megabytes, and a core that the first replays need.
     fn until_needed(&self, requests: &Receiver<StoreRequest>) -> Option<StoreRequest> {
         let path = self.path();
         loop {
@@ -143,7 +141,7 @@ impl StoreFollower {
             StoreRequest::Note(note) => self.add_note(&note),
             StoreRequest::Notes(run, reply) => {
                 let notes = self.attempt(|db| db.notes(run)).unwrap_or_default();
-                // Notes are lost without harm, so a damaged one is passed over.
+                // Notes are safe to lose, so skip a damaged one.
                 let _ = reply.send(notes.iter().filter_map(|note| serde_json::from_slice(note).ok()).collect());
             }
             StoreRequest::Replay { run, last_seq, pages } => self.replay(run, last_seq, &pages),
@@ -200,7 +198,7 @@ impl StoreFollower {
         }
     }
 
-    /// Does something with the store; if that fails, rebuilds it.
+    /// Runs `act` on the store, and rebuilds the store on failure.
     fn attempt<T>(&mut self, act: impl FnOnce(&Db) -> Result<T, Damaged>) -> Option<T> {
         match act(self.db.as_ref()?) {
             Ok(value) => Some(value),
@@ -307,7 +305,7 @@ impl StoreFollower {
         Ok(())
     }
 
-    /// Rebuilds the store while the worker goes on.
+    /// Rebuilds the store while the worker continues.
     fn rebuild(&mut self, damaged: &Damaged) {
         tracing::warn!(why = damaged.0, "the store is damaged; rebuilding it from the log");
         self.abandon();
@@ -325,7 +323,7 @@ impl StoreFollower {
         }
     }
 
-    /// Moves the store aside and opens an empty one; answers where the old one is.
+    /// Moves the store aside and opens an empty one. Returns the old one's path.
     fn start_over(&mut self) -> Option<PathBuf> {
         self.heads = Heads::default();
         self.applied = 0;
@@ -350,7 +348,7 @@ enum Stopped {
     Chunk(Damaged),
 }
 
-/// Keeps the last two: they may tell what happened, and more of them only fill the disk.
+/// Keeps the last two for diagnosis; more would only fill the disk.
 fn move_aside(dir: &Path, store: &Path) -> std::io::Result<PathBuf> {
     let (newest, older) = (dir.join("store.damaged-1"), dir.join("store.damaged-2"));
     if newest.exists() {

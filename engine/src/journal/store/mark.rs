@@ -1,4 +1,4 @@
-//! What stands in for a store that was never needed: where the log ended. Like a store, it shows a log that lost its end.
+//! Records the log's end in place of a store that was never needed. Like a store, it detects a truncated log.
 
 use std::fs;
 use std::io::{self, Write};
@@ -18,7 +18,7 @@ const FILE: &str = "mark";
 type Layout = (u64, RecordHash, u64, u64);
 const LAYOUT_BYTES: usize = 56;
 
-/// Whether there is nothing of a store, or only its mark.
+/// Whether there is no store, apart from its mark.
 pub(super) fn is_alone(store: &Path) -> bool {
     match fs::read_dir(store) {
         Ok(mut files) => files.all(|file| file.is_ok_and(|file| file.file_name() == FILE)),
@@ -36,7 +36,7 @@ pub(super) fn write(store: &Path, log: Durable) -> io::Result<()> {
     }
 }
 
-/// Compares the mark with the log. One that is missing or torn says nothing.
+/// Compares the mark with the log. A missing or torn mark is ignored.
 pub(super) fn check(store: &Path, log_dir: &Path, log: Durable) -> Result<(), Damaged> {
     let bytes = fs::read(store.join(FILE)).unwrap_or_default();
     let Ok((global, hash, segment, offset)) = db::unsealed::<Layout>(FILE.as_bytes(), &bytes) else { return Ok(()) };
@@ -52,7 +52,7 @@ pub(super) fn check(store: &Path, log_dir: &Path, log: Durable) -> Result<(), Da
     if found == Some(hash) { Ok(()) } else { Err(Damaged::foreign()) }
 }
 
-/// Removes the mark of a store that is made now. If it stays, it is still true.
+/// Removes the mark when the store is created. A leftover mark is still valid.
 pub(super) fn remove(store: &Path) {
     let _ = fs::remove_file(store.join(FILE));
 }

@@ -23,12 +23,11 @@ use crate::ids::RunId;
 /// How many requests wait for the store; notes beyond that are dropped.
 const QUEUE: usize = 1_024;
 
-/// What the store may take.
 #[derive(Clone, Copy)]
 pub(crate) struct StoreLimits {
     /// How many notes of a run are kept.
     pub(crate) notes_per_run: usize,
-    /// A store that does not answer for so long is given up: sled can hang on a damaged file, and the log has everything.
+    /// The store is abandoned after this timeout: sled can hang on a damaged file, and the log has everything.
     pub(crate) timeout: Duration,
 }
 
@@ -44,23 +43,23 @@ pub(crate) struct DerivedStore {
     wanted: bool,
 }
 
-/// What the log's side tells the store's thread without waking it.
+/// State passed to the store's thread without waking it.
 struct StoreSignals {
     durable: Mutex<Durable>,
     asleep: AtomicBool,
 }
 
-/// What opening the store found.
+/// The result of opening the store.
 #[derive(Clone, Default, Debug)]
 pub(crate) struct StoreReport {
     pub(crate) notes: Vec<RecoveryNote>,
-    /// Where the log goes on behind what the store held, if it held anything.
+    /// The log position after the store's last record, if it had any.
     pub(crate) applied: Option<Position>,
     /// The heads that it held.
     pub(crate) heads: Vec<Head>,
 }
 
-/// Records as they stand in the log, or why the store can't give them.
+/// Raw log records, or why the store can't return them.
 type Page = Result<Vec<Vec<u8>>, String>;
 
 enum StoreRequest {
@@ -103,12 +102,12 @@ impl DerivedStore {
         })
     }
 
-    /// What opening the store found; waits for it.
+    /// Waits for the result of opening the store.
     pub(crate) fn report(&self) -> &StoreReport {
         self.report.get_or_init(|| {
             self.try_send(StoreRequest::Open);
             let reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
-            // It may give up opening one store, and make another.
+            // It may time out on one store and then create another.
             reports.recv_timeout(self.timeout * 2).unwrap_or_else(|_| {
                 self.given_up.store(true, Ordering::Relaxed);
                 let reason = "it does not answer".to_owned();
@@ -117,7 +116,7 @@ impl DerivedStore {
         })
     }
 
-    /// Tells how far the log is durable now; never waits.
+    /// Publishes the log's durable end; never blocks.
     pub(crate) fn follow(&self, durable: Durable) {
         self.shared.set(durable);
         if self.shared.asleep.swap(false, Ordering::SeqCst) {
@@ -125,7 +124,7 @@ impl DerivedStore {
         }
     }
 
-    /// Has the store made if there is none yet; never waits.
+    /// Requests that the store be created if missing; never blocks.
     pub(crate) fn want(&mut self) {
         self.wanted = true;
         self.try_send(StoreRequest::Open);
@@ -149,8 +148,7 @@ impl DerivedStore {
         notes.recv_timeout(self.timeout).unwrap_or_default()
     }
 
-    /// Hands over a run's records as far as the store has them; the answer is the next event that it did not give. All of them
-    /// stand in today's format.
+    /// Replays the run's records that the store has, and returns the next sequence number. All are in the current format.
     pub(crate) fn replay(
         &mut self,
         run: RunId,
@@ -185,7 +183,7 @@ impl DerivedStore {
         }
     }
 
-    /// Lets the thread finish and waits for it, within reason.
+    /// Lets the thread finish and waits for it, with a timeout.
     pub(crate) fn close(&mut self) {
         self.requests = None;
         if let Some((thread, when_done)) = self.thread.take()
@@ -224,7 +222,7 @@ impl StoreSignals {
     }
 }
 
-/// The record, if the bytes are that event; anything else is left to the log to explain.
+/// The record, if the bytes are that event. Otherwise the caller falls back to the log.
 fn decode(run: RunId, seq: u64, bytes: &[u8]) -> Option<Record> {
     match frame::check(bytes) {
         FrameCheck::Whole(header) if header.run == run && header.seq == seq && header.frame_bytes() == bytes.len() => {

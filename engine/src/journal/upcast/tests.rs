@@ -1,5 +1,4 @@
-//! A journal of a format 0 that never was: in it `TimerFired` called its command a `timer`, one event `GateDecided` stood for what
-//! are two today, and the `seconds` of `TimeoutChanged` were minutes.
+//! A fictional format 0: `TimerFired` called its command `timer`, one `GateDecided` event covered two current ones, and the `seconds` of `TimeoutChanged` were minutes.
 
 use std::fs;
 use std::ops::ControlFlow;
@@ -47,7 +46,7 @@ pub(super) fn from_format_0(event: &mut Value) -> Result<(), String> {
     Ok(())
 }
 
-/// Events as format 0 had them, and as they are today.
+/// Events in format 0 and in the current format.
 fn known() -> [(&'static str, Event); 4] {
     let gate = || ("go".to_owned(), "ada".to_owned());
     let ((gate, by), (gate_2, by_2)) = (gate(), gate());
@@ -69,7 +68,7 @@ fn today() -> Vec<Event> {
     known().map(|(_, event)| event).to_vec()
 }
 
-/// Lays down a log of one run as a windlass of that format would have, with segments of these payloads.
+/// Writes one run's log, with the given format and payloads per segment.
 fn lay_down(dir: &Path, segments: &[(u32, &[&str])]) {
     let log = dir.join("log");
     fs::create_dir_all(&log).unwrap();
@@ -146,7 +145,7 @@ fn wrap<const NUMBER: u32>(event: &mut Value) -> Result<(), String> {
     Ok(())
 }
 
-/// Seen to fail with the steps applied in the wrong order, and with one too few passed over.
+/// Catches: steps run in the wrong order; one too few is skipped.
 #[test]
 fn an_event_takes_the_steps_that_are_ahead_of_it_in_order() {
     let steps: [Upcaster; 3] = [wrap::<1>, wrap::<2>, wrap::<0>];
@@ -157,7 +156,7 @@ fn an_event_takes_the_steps_that_are_ahead_of_it_in_order() {
     assert!(upcast_with(&steps, "0 0", 0).is_err());
 }
 
-/// Seen to fail with every segment taken for one of today's format.
+/// Catches: every segment is read as the current format.
 #[test]
 fn an_old_journal_is_read_as_if_it_were_of_today() {
     let dir = old_journal();
@@ -167,7 +166,7 @@ fn an_old_journal_is_read_as_if_it_were_of_today() {
     refuse_newer(dir.path()).unwrap();
 }
 
-/// Seen to fail with an old segment appended to.
+/// Catches: an old segment is appended to.
 #[test]
 fn an_old_journal_goes_on_in_a_segment_of_todays_format() {
     let dir = old_journal();
@@ -186,7 +185,7 @@ fn an_old_journal_goes_on_in_a_segment_of_todays_format() {
     assert_eq!(verify(dir.path()).unwrap().damage, None);
 }
 
-/// The store has records as they stand in the log and knows of no format. Seen to fail with old runs replayed from it.
+/// The store holds raw records without their format. Catches: old runs are replayed from it.
 #[test]
 fn an_old_run_is_replayed_and_followed_as_if_it_were_of_today() {
     let dir = old_journal();
@@ -201,12 +200,11 @@ fn an_old_run_is_replayed_and_followed_as_if_it_were_of_today() {
     }
 }
 
-/// A segment that was begun and never written to, before the new build came. Seen to fail with it appended to, and with the
-/// start that wrote the last record looked for no further back than one segment: then a number of a start comes twice.
+/// An old build left an empty segment. Catches: it is appended to; the last incarnation is searched for only one segment back, so its number is reused.
 #[test]
 fn an_old_segment_without_records_is_left_as_it_is() {
     let texts = known().map(|(text, _)| text);
-    // In the second case the new build, too, came no further than a header.
+    // In the second case the new build also wrote only a header.
     for segments_there in [[(0, &texts[..]), (0, &[])].as_slice(), &[(0, &texts), (0, &[]), (JournalFormat::CURRENT.0, &[])]] {
         let dir = tempfile::tempdir().unwrap();
         lay_down(dir.path(), segments_there);
@@ -222,7 +220,7 @@ fn an_old_segment_without_records_is_left_as_it_is() {
     }
 }
 
-/// Seen to fail with what a step says taken for an event that only a newer windlass knows.
+/// Catches: a step's error is mistaken for an event from a newer windlass.
 #[test]
 fn an_event_that_no_step_can_raise_is_damage_with_its_place() {
     let dir = tempfile::tempdir().unwrap();
@@ -237,7 +235,7 @@ fn an_event_that_no_step_can_raise_is_damage_with_its_place() {
     let mut records = JournalReader::open(dir.path()).unwrap().records();
     assert!(records.next().unwrap().is_ok() && records.next().unwrap().is_ok());
     let Err(JournalError::Corrupt { record: 3, .. }) = records.next().unwrap() else { panic!("it was read") };
-    // A repair keeps what is good as it is, and says what it has to say in a segment of its own.
+    // A repair leaves intact records unchanged and writes its own to a new segment.
     let before = segments(dir.path());
     let Examined::Damaged(repair) = examine(dir.path(), Timestamp::from_micros(5)).unwrap() else { panic!("it is damaged") };
     let repaired = repair.apply("ada", Timestamp::from_micros(5)).unwrap();
@@ -247,7 +245,7 @@ fn an_event_that_no_step_can_raise_is_damage_with_its_place() {
     assert_eq!(verify(dir.path()).unwrap().damage, None);
 }
 
-/// No windlass writes an older format behind its own. Seen to fail with the formats of segments not compared.
+/// An older format never follows a newer one. Catches: segment formats are not compared.
 #[test]
 fn formats_do_not_go_back() {
     let dir = tempfile::tempdir().unwrap();
@@ -258,7 +256,7 @@ fn formats_do_not_go_back() {
     assert_eq!(damage.detail, "the segment has format 0, after one of format 1");
 }
 
-/// The mirror of an old journal, brought up to date by a new build. Seen to fail with an old segment appended to.
+/// A new build updates an old journal's replica. Catches: an old segment is appended to.
 #[tokio::test]
 async fn an_old_mirror_goes_on_in_a_segment_of_todays_format() {
     let root = tempfile::tempdir().unwrap();

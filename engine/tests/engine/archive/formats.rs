@@ -1,4 +1,4 @@
-//! Exports that earlier builds wrote, to the byte: they are read for ever.
+//! Byte-exact exports from earlier builds, which must always stay readable.
 
 use windlass_engine::Event;
 
@@ -11,7 +11,7 @@ const FORMAT_1: &str = r#"{"windlass":"history","format":1,"build":"0.1.0","run"
 {"seq":4,"at":1700000000000004,"event":{"RunCompleted":{"output":null}}}
 "#;
 
-/// Seen to fail with the format refused, and with its times left out.
+/// Catches: the format is refused; its times are dropped.
 #[test]
 fn an_export_of_format_1_is_read_and_proves_nothing() {
     let (archive, records) = read_back(FORMAT_1.as_bytes()).unwrap();

@@ -10,7 +10,7 @@ fn run(number: u8) -> RunId {
     RunId::from_bytes([number; 16])
 }
 
-/// A finished history of so many events.
+/// A finished history of the given length.
 fn history(run: RunId, events: u64) -> Vec<Record> {
     let event = |seq| match seq {
         1 => Event::RunStarted {
@@ -38,7 +38,7 @@ fn records(journal: &mut dyn Journal, run: RunId) -> Vec<Record> {
     records
 }
 
-/// What a history says, without the numbers that each journal gives of its own.
+/// A history without its journal-specific numbers.
 fn contents(records: &[Record]) -> Vec<(RunId, u64, Timestamp, Event)> {
     records.iter().map(|record| (record.run, record.seq, record.at, record.event.clone())).collect()
 }
@@ -52,7 +52,7 @@ fn a_run_keeps_its_id_places_and_times_and_gets_new_global_numbers() {
     let journals: [&mut dyn Journal; 2] = [&mut disk, &mut memory];
     for journal in journals {
         assert_eq!(import_run(journal, history(run(9), 3)).unwrap(), 3);
-        // More than one commit takes.
+        // More than fits in one commit.
         let theirs = history(run(1), 2_500);
         assert_eq!(import_run(journal, theirs.clone()).unwrap(), 2_500);
         let ours = records(journal, run(1));
@@ -62,7 +62,7 @@ fn a_run_keeps_its_id_places_and_times_and_gets_new_global_numbers() {
     }
 }
 
-// Seen to fail with the look at what the journal has left out, with only times and with only events compared.
+// Catches: existing records are not checked; only times or only events are compared.
 #[test]
 fn a_run_that_is_there_already_is_completed_and_never_changed() {
     let theirs = history(run(1), 10);
@@ -88,7 +88,7 @@ fn a_run_that_is_there_already_is_completed_and_never_changed() {
     assert_eq!(refused.to_string(), format!("run {:#} is already in this journal, with a different event 5", run(1)));
 }
 
-// Seen to fail with each of the checks left out.
+// Catches: any one of the checks is missing.
 #[test]
 fn what_is_no_history_of_one_run_is_refused_whole() {
     let check = |change: &dyn Fn(&mut Vec<Record>), expect: &str| {

@@ -1,4 +1,4 @@
-//! Histories outside of their journal.
+//! Export and import of histories.
 
 mod formats;
 mod import;

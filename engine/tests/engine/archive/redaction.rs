@@ -1,4 +1,4 @@
-//! No secret leaves with an export, and what is left still proves its place and replays.
+//! Redacted exports leak no secrets, and still verify and replay.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use windlass_engine::{
 
 use crate::archive::support::{done, ended, failed, journal, ordinary, read_back, scheduled, started, try_export};
 
-/// What must not be in any file; the first is named, the others are guessed.
+/// Must not appear in any file. The first is given explicitly; the others are detected.
 const SECRETS: [&str; 9] = [
     "ACME \"Corp\"",
     "hunter2-and-more",
@@ -25,7 +25,7 @@ const SECRETS: [&str; 9] = [
     "git-robot-pass",
 ];
 
-/// A history with secrets in every kind of place. What tells a secret by its looks often comes after the secret itself.
+/// A history with secrets everywhere. The context that identifies a secret often comes after its first use.
 fn leaky() -> Vec<Event> {
     let [named, password, jwt, oauth, auth, pem, bearer, quoted, robot] = SECRETS;
     let input = json!({"customer": named, "deep": [{"note": format!("ask {password} for it"), "list": [robot, 17]}]});
@@ -60,8 +60,7 @@ fn redactor(named: &[&str]) -> Redactor {
     Redactor::new(&named.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>()).unwrap()
 }
 
-// Seen to fail with only `input` redacted, with one pass instead of two, with field names left alone, and with the spelling
-// of JSON inside of a text not looked for.
+// Catches: only `input` is redacted; one pass instead of two; field names are skipped; JSON-escaped forms are missed.
 #[test]
 fn no_secret_is_left_in_the_file() {
     let dir = journal(leaky());
@@ -107,7 +106,7 @@ fn nothing_is_redacted_that_is_no_secret_and_nothing_at_all_if_not_asked() {
     assert!(exported.redacted == 0 && SECRETS[1..].iter().all(|secret| text.contains(secret)));
 }
 
-// Seen to fail with the last look at what is left removed.
+// Catches: the final check for leftovers is missing.
 #[test]
 fn a_value_that_the_event_can_not_do_without_is_refused() {
     let check = |named: &[&str], seq: u64| {
@@ -151,13 +150,13 @@ impl Activity for Call {
 
 async fn calls(ctx: WorkflowContext, token: String) -> WorkflowResult<()> {
     let seen = ctx.run(Call { url: format!("https://robot:{token}@git.example.com/x"), token: token.clone() }).await?;
-    // The answer carries a secret of its own on.
+    // The result passes on another secret.
     let next = seen["next"]["password"].as_str().unwrap_or_default().to_owned();
     ctx.run(Call { url: "https://git.example.com/y".to_owned(), token: next }).await?;
     Ok(())
 }
 
-// Seen to fail with each event numbering its placeholders for itself.
+// Catches: placeholders are numbered per event.
 #[test]
 fn a_redacted_history_replays() {
     let registry = Registry::new().workflow("call", 1, calls).activity::<Call>(&Arc::new(()));

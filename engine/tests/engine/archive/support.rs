@@ -116,7 +116,7 @@ pub(crate) fn exported(dir: &Path) -> String {
     try_export(dir, "test", None).unwrap().0
 }
 
-/// What it says of itself, and its events.
+/// The export's metadata and events.
 pub(crate) fn read_back(bytes: &[u8]) -> Result<(Archive, Vec<Record>), ReadError> {
     let mut records = Vec::new();
     let archive = read(&mut &*bytes, &mut |record| records.push(record))?;

@@ -1,11 +1,11 @@
-//! Whatever is done to an export, it is noticed, and named by the event that it was done to.
+//! Any tampering with an export is detected and attributed to the affected event.
 
 use serde_json::Value;
 use windlass_engine::archive::{ReadError, Redactor};
 
 use crate::archive::support::{exported, journal, key, ordinary, public, read_back, run, sign, try_export};
 
-/// The error of an export that must not be good.
+/// The error for an export that must be invalid.
 fn expect_error(bytes: &[u8], what: &str) -> ReadError {
     match read_back(bytes) {
         Ok((archive, _)) => panic!("{what} was not noticed: {archive:?}\n{}", String::from_utf8_lossy(bytes)),
@@ -36,7 +36,7 @@ fn an_export_says_what_the_journal_says() {
     assert_eq!((archive.signer, archive.redacted, archive.beyond, archive.damage), (Some(public(&key(1))), vec![], None, None));
 }
 
-// Seen to fail with what is shown left out of the link, and with the spelling of the link left free.
+// Catches: the link does not cover the shown content; a non-canonical link is accepted.
 #[test]
 fn every_changed_byte_is_noticed_in_its_line() {
     for text in both() {
@@ -59,7 +59,7 @@ fn every_changed_byte_is_noticed_in_its_line() {
     }
 }
 
-// Seen to fail with the trailer taken as optional, and with an unfinished last line taken for a whole one.
+// Catches: the trailer is optional; an unfinished last line is accepted.
 #[test]
 fn a_file_that_is_cut_off_anywhere_is_noticed() {
     for text in both() {
@@ -109,7 +109,7 @@ fn every_line_that_is_dropped_doubled_moved_or_added_is_named() {
     }
 }
 
-// Seen to fail with each line linked to itself only.
+// Catches: each link covers only its own line.
 #[test]
 fn two_exports_do_not_splice() {
     let dir = journal(ordinary());
@@ -155,7 +155,7 @@ fn the_links_are_what_the_docs_say() {
     }
 }
 
-// Seen to fail with the signature not checked, and with the hash of a record not checked.
+// Catches: the signature or a record's hash is not checked.
 #[test]
 fn who_does_not_have_the_key_can_not_link_a_change_in() {
     let [text, redacted] = both();
@@ -166,13 +166,13 @@ fn who_does_not_have_the_key_can_not_link_a_change_in() {
         bodies
     };
     let unsigned = format!("the trailer is not signed by {}", public(&key(1)));
-    // The record's own hash gives it away, even to somebody who has the key.
+    // The record's own hash exposes the change, even if the forger has the key.
     let changed = change(&text, 2, "the \\\"worker\\\"", "the \\\"master\\\"");
     for seed in [1, 2] {
         let error = expect_error(relinked(&changed, seed).as_bytes(), "changed content").to_string();
         assert!(error.starts_with("event 2 was changed: its hash does not match"), "{error}");
     }
-    // A redacted event has no content to be held against its hash; without the key it is no use.
+    // A redacted event can't be checked against its hash, but forging it still needs the key.
     let changed = change(&redacted, 2, "REDACTED-1", "REDACTED-7");
     assert!(read_back(relinked(&changed, 1).as_bytes()).is_ok());
     let error = expect_error(relinked(&changed, 2).as_bytes(), "another key").to_string();
@@ -180,14 +180,14 @@ fn who_does_not_have_the_key_can_not_link_a_change_in() {
     let claimed = change(&text, 2, ",\"global\":", ",\"redacted\":[\"x\"],\"global\":");
     let error = expect_error(relinked(&claimed, 2).as_bytes(), "a redaction that is none").to_string();
     assert!(error.starts_with(&unsigned), "{error}");
-    // With a key of their own they are somebody else.
+    // Another key shows up as another signer.
     let mut theirs = bodies(&text);
     theirs[0] = theirs[0].replace(&public(&key(1)), &public(&key(2)));
     let (archive, _) = read_back(relinked(&theirs, 2).as_bytes()).unwrap();
     assert_eq!(archive.signer, Some(public(&key(2))));
 }
 
-// Seen to fail with neighbours in the journal not compared.
+// Catches: adjacent journal records are not compared.
 #[test]
 fn a_record_that_follows_on_another_has_its_hash() {
     let [text, redacted] = both();
@@ -242,7 +242,7 @@ fn what_no_export_can_be_is_refused_without_being_kept() {
     let text = exported(journal(ordinary()).path());
     let begin = text.lines().next().unwrap().to_owned() + "\n";
     check((begin.clone() + &"[".repeat(100_000) + "\n").as_bytes(), "event 1 is nested deeper than 160 levels");
-    // A line without an end, however long it goes on.
+    // An endless line.
     let mut endless = std::io::BufReader::new(std::io::Read::chain(begin.as_bytes(), std::io::repeat(b' ')));
     let error = windlass_engine::archive::read(&mut endless, &mut |_| {}).unwrap_err().to_string();
     assert_eq!(error, "event 1 is longer than 16777216 bytes");

@@ -1,4 +1,4 @@
-//! The codec: what it hides, what it gives back, and how much room it takes.
+//! The codec: confidentiality, round trips and size.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What every journal promises, checked on each of them.
+//! The journal contract, checked on every implementation.
 
 use std::ops::ControlFlow;
 
@@ -7,7 +7,7 @@ use windlass_engine::journal::{Journal, JournalError, MemoryJournal, Operational
 
 use crate::journal_suite::support::{assert_history, ending, event, fill, history, open, open_on_store, run};
 
-/// A way to open the same journal again and again.
+/// Reopens the same journal.
 type Open<'a> = &'a mut dyn FnMut() -> Box<dyn Journal>;
 
 fn assert_conforms(open: Open<'_>) {
@@ -84,7 +84,7 @@ fn assert_bounds_notes(open: Open<'_>) {
     let mut journal = open();
     for n in 0..1_500 {
         journal.note(note(n));
-        // The stream may drop what it can't keep up with, so it is given the time.
+        // Let the stream catch up, since it may drop notes under load.
         if n % 500 == 0 {
             journal.notes(run(1));
         }

@@ -1,4 +1,4 @@
-//! Every byte of the log is guarded, and damage is named by the record that it is in.
+//! Every byte of the log is protected, and damage is reported by record.
 
 use std::fs;
 use std::path::Path;
@@ -20,7 +20,7 @@ fn readable(dir: &Path) -> (Vec<Record>, Option<JournalError>) {
     (records, None)
 }
 
-/// Seen to fail with the checksum not compared.
+/// Catches: the checksum is not compared.
 #[test]
 fn any_flipped_byte_is_found_with_its_record_and_what_is_before_it_stays_readable() {
     let dir = tempfile::tempdir().unwrap();
@@ -49,7 +49,7 @@ fn any_flipped_byte_is_found_with_its_record_and_what_is_before_it_stays_readabl
     }
 }
 
-/// Seen to fail with the places of records not compared.
+/// Catches: record positions are not compared.
 #[test]
 fn a_segment_cut_at_any_length_is_damage_with_its_place_or_a_torn_tail() {
     let dir = tempfile::tempdir().unwrap();
@@ -62,13 +62,13 @@ fn a_segment_cut_at_any_length_is_damage_with_its_place_or_a_torn_tail() {
         let next = layout.get(index + 1).map(|(name, _)| name.clone());
         for length in 0..bytes.len() {
             fs::write(&file, &bytes[..length]).unwrap();
-            // The first record that is not whole, and where it begins; a header that is not whole hides its first record.
+            // The first incomplete record and its offset. An incomplete header hides the first record.
             let (begins, record) = *records.iter().rfind(|(begins, _)| *begins <= length && *begins != 0).unwrap_or(&records[0]);
             let clean = length == begins && begins > 0;
             let report = verify(dir.path()).unwrap();
             let found = report.damage.map(|damage| (damage.record, damage.segment, damage.offset, damage.at_tail));
             let expect = match &next {
-                // Nothing is missing that anybody could see: docs/journal.md, "What the log can't tell".
+                // The loss is undetectable: docs/journal.md, "What the log can't tell".
                 None if clean => None,
                 None => Some((record, name.clone(), begins as u64, true)),
                 Some(next) if clean => Some((record, next.clone(), 0, false)),
@@ -92,7 +92,7 @@ fn a_record_that_was_taken_out_or_put_in_another_place_is_found_by_the_chain() {
     let records = segments(dir.path()).remove(0).1;
     let file = dir.path().join("log/00000001.seg");
     let mut bytes = fs::read(&file).unwrap();
-    // A record changed on purpose, with the right checksum: only the next record's hash tells.
+    // A forged record with a valid checksum: only the next record's hash reveals it.
     let (begins, ends) = (records[4].0, records[5].0);
     let at = begins + 40;
     bytes[at] ^= 1;
@@ -137,7 +137,7 @@ fn damage_in_an_earlier_segment_is_told_by_whoever_reads_it() {
     let records = segments(dir.path()).remove(1).1;
     let (begins, record) = records[1];
     flip(&dir.path().join("log/00000002.seg"), begins + 100);
-    // The store has every event still, so that a worker may start; the log says what is wrong when it is asked.
+    // The store still has every event, so a worker can start. Reading the log reports the damage.
     let mut journal = try_open(dir.path(), small_segments()).unwrap();
     let error = journal.replay(run(1), &mut |_| std::ops::ControlFlow::Continue(())).unwrap_err();
     assert!(matches!(error, JournalError::Corrupt { record: found, .. } if found == record), "{error}");

@@ -1,4 +1,4 @@
-//! Damage that no bit rot makes: files and records that are whole, and not where they belong.
+//! Damage that bit rot can't cause: intact files and records in the wrong place.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ fn copy_file(from: &Path, to: &Path) {
     fs::copy(from, to).unwrap();
 }
 
-/// How many records a reader gives before it stops.
+/// The number of records a reader returns before it stops.
 fn readable(dir: &Path) -> usize {
     JournalReader::open(dir).unwrap().records().take_while(Result::is_ok).count()
 }
@@ -31,8 +31,7 @@ fn place(damage: Option<&Damage>) -> String {
     )
 }
 
-/// Seen to fail with only the very next segment looked for at a segment's end: what stood behind a missing one was passed over
-/// in silence; and with the number in a segment's header not compared.
+/// Catches: only the very next segment is looked for, silently skipping those after a gap; the number in a segment's header is not compared.
 #[test]
 fn segments_that_are_missing_doubled_or_swapped_are_found() {
     let (origin, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -53,7 +52,7 @@ fn segments_that_are_missing_doubled_or_swapped_are_found() {
         let expect = format!("record {first} at {missing:08}.seg:0: the segment is missing");
         check("missing", first, &expect, &|dir| fs::remove_file(path(dir, missing)).unwrap());
     }
-    // Whole commits taken from the end leave a sound log; what tells is the store, and a head that was written down.
+    // Removing whole commits from the end leaves a valid log. Only the store or a saved head hash reveals it.
     check("the last one missing", first_of(last), "sound", &|dir| fs::remove_file(path(dir, last)).unwrap());
     for doubled in 1..last {
         let next = doubled + 1;
@@ -81,7 +80,7 @@ fn segments_that_are_missing_doubled_or_swapped_are_found() {
     });
 }
 
-/// A header that is whole and names a format from before the first. Seen to fail with only newer formats refused.
+/// An intact header with a format older than the first. Catches: only newer formats are refused.
 #[test]
 fn a_format_that_never_was_is_damage() {
     let dir = tempfile::tempdir().unwrap();
@@ -110,7 +109,7 @@ fn frames(bytes: &[u8]) -> Vec<Vec<u8>> {
     frames
 }
 
-/// Gives a record the checksum that its bytes have now.
+/// Recomputes a record's checksum.
 pub(crate) fn seal(frame: &mut [u8]) {
     let crc = crc32c::crc32c_append(crc32c::crc32c(&frame[..4]), &frame[8..]);
     frame[4..8].copy_from_slice(&crc.to_le_bytes());
@@ -126,7 +125,7 @@ fn lower(frame: &mut [u8], field: usize) {
     frame[field..field + 8].copy_from_slice(&value.to_le_bytes());
 }
 
-/// Seen to fail with the chain not checked, with the checksum not compared, and with the places of records not compared.
+/// Catches: the hash chain, the checksum or record positions are not checked.
 #[test]
 fn records_that_are_swapped_dropped_or_replaced_are_found_however_well_they_are_forged() {
     let (origin, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -153,7 +152,7 @@ fn records_that_are_swapped_dropped_or_replaced_are_found_however_well_they_are_
     check("swapped", 4, "found record 5 where 4 should be", 3, &|records| records.swap(3, 4));
     check("dropped", 4, "found record 5 where 4 should be", 3, &|records| drop(records.remove(3)));
     check("doubled", 5, "found record 4 where 5 should be", 4, &|records| records.insert(4, records[3].clone()));
-    // What follows is beyond a checksum; a reader shows it, `verify` does not believe it.
+    // Checksums can't catch the following: a reader accepts them, but `verify` does not.
     check("replaced", 5, chain, 9, &|records| {
         records[3][40] ^= 1;
         seal(&mut records[3]);
@@ -191,7 +190,7 @@ fn records_that_are_swapped_dropped_or_replaced_are_found_however_well_they_are_
     });
 }
 
-/// What the chain can't show, another witness does: the store, or the head that `verify` printed before.
+/// The chain can't reveal a forged end, but the store or an earlier head from `verify` can.
 #[test]
 fn a_forged_end_is_told_by_the_store_and_by_the_head() {
     let (origin, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());

@@ -13,7 +13,7 @@ use crate::journal_suite::support::{ending, event, history, run, try_open};
 enum Operation {
     /// The runs that get an event each, all in one commit.
     Append(Vec<u8>),
-    /// An event in a place that is not free.
+    /// An event whose sequence number is taken.
     Conflict(u8),
     Reopen,
     /// The last bytes of the log were never written.
@@ -56,7 +56,7 @@ impl Model {
         journal.append(&self.records[before..]).unwrap();
     }
 
-    /// Cuts the log inside its last record, if that has so many bytes.
+    /// Truncates the log inside its last record, if that is long enough.
     fn tear(&mut self, dir: &Path, bytes: u8) {
         let last = fs::read_dir(dir.join("log")).unwrap().map(|entry| entry.unwrap().path()).max().unwrap();
         let length = fs::metadata(&last).unwrap().len();
@@ -104,7 +104,7 @@ proptest! {
                     if let Operation::Tear(bytes) = act {
                         model.tear(dir.path(), bytes);
                     }
-                    // Where nothing was appended or asked for, there is none.
+                    // There is no store if nothing was appended or queried.
                     let store = dir.path().join("store");
                     if matches!(act, Operation::LoseStore) && store.exists() {
                         fs::remove_dir_all(store).unwrap();

@@ -1,4 +1,4 @@
-//! Opening: the lock, the format number, permissions, the count of starts.
+//! Opening: the lock, the format number, permissions, the start counter.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -30,7 +30,7 @@ fn a_newer_format_is_refused_and_nothing_is_touched() {
     let mut first = try_open(&journal, small_segments()).unwrap();
     fill(&mut first, 20);
     drop(first);
-    // The second segment says format 2, with the checksum that all formats have at this place.
+    // Mark the second segment as format 2, with the checksum that all formats have here.
     let segment = journal.join("log/00000002.seg");
     let mut bytes = fs::read(&segment).unwrap();
     bytes[8] = 2;

@@ -83,7 +83,7 @@ fn a_long_log_and_many_notes_are_carried_over() {
 
 #[test]
 fn a_forged_record_is_not_given_a_new_chain() {
-    // In the run that goes, in the run that stays, and the last one.
+    // In the pruned run, in the kept run, and the last record.
     for forged in [1, 2, 5] {
         let dir = tempfile::tempdir().unwrap();
         let mut journal = open(dir.path());

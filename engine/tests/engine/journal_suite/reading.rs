@@ -1,4 +1,4 @@
-//! Readers beside a running worker.
+//! Readers concurrent with a running worker.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -63,7 +63,7 @@ fn an_event_of_a_newer_windlass_is_refused_by_name() {
     let mut journal = open(dir.path());
     journal.append(&[event(run(1), 1), event(run(1), 2)]).unwrap();
     drop(journal);
-    // Renames the variant in place and gives the record its checksum anew; it is the last one, so the chain holds.
+    // Rename the variant in place and recompute the checksum. It is the last record, so the chain holds.
     let segment = dir.path().join("log/00000001.seg");
     let mut bytes = fs::read(&segment).unwrap();
     let at = bytes.windows(10).rposition(|window| window == b"TimerFired").unwrap();

@@ -1,4 +1,4 @@
-//! A damaged journal is given its good part back, the rest is kept, and no run goes on by itself.
+//! A repair restores the intact prefix, sets the rest aside, and lets no affected run continue by itself.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -33,7 +33,7 @@ fn contents(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     files(dir).into_iter().map(|file| (file.strip_prefix(dir).unwrap().to_owned(), fs::read(&file).unwrap())).collect()
 }
 
-/// Makes a directory's journal damaged at a record, in a byte of its payload, and answers its segment's number.
+/// Corrupts one payload byte of a record, and returns its segment number.
 fn damage(dir: &Path, record: u64) -> usize {
     let (index, begins) = segments(dir)
         .iter()
@@ -46,7 +46,7 @@ fn damage(dir: &Path, record: u64) -> usize {
     index + 1
 }
 
-/// Seen to fail with the pauses left out, and with the damaged segment removed instead of kept.
+/// Catches: runs are not paused; the damaged segment is deleted.
 #[test]
 fn a_repair_keeps_what_is_good_and_the_rest_too_and_pauses_the_runs() {
     let dir = tempfile::tempdir().unwrap();
@@ -66,7 +66,7 @@ fn a_repair_keeps_what_is_good_and_the_rest_too_and_pauses_the_runs() {
             RunLoss { run: run(2), last_good: 4, last_seen: 12, ended: false }
         ]
     );
-    // What is good is there, and both runs are paused.
+    // The intact records remain, and both runs are paused.
     let now = records(dir.path());
     assert_eq!(now[..8], whole[..8]);
     assert_eq!(now.len(), 10);
@@ -80,7 +80,7 @@ fn a_repair_keeps_what_is_good_and_the_rest_too_and_pauses_the_runs() {
     }
     assert_eq!(repaired.paused, [run(1), run(2)]);
     assert_eq!(verify(dir.path()).unwrap().damage, None);
-    // The rest is kept as it was, and what can be read of it is written down.
+    // The rest is kept unchanged, with a dump of its readable records.
     assert_eq!(repaired.moved_to, dir.path().join("log.damaged-1"));
     let mut kept = contents(&repaired.moved_to);
     let (_, lines) = kept.pop().unwrap();
@@ -89,7 +89,7 @@ fn a_repair_keeps_what_is_good_and_the_rest_too_and_pauses_the_runs() {
         String::from_utf8(lines).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(lines.len(), 15);
     assert_eq!(lines[0], serde_json::json!({"record": 10, "run": run(2), "seq": 5, "at": whole[9].at, "event": whole[9].event}));
-    // The next worker goes on with it, on a store made anew.
+    // The next worker continues with a rebuilt store.
     let mut journal = open_on_store(dir.path());
     let rebuilt = |note: &RecoveryNote| matches!(note, RecoveryNote::StoreRebuilt { moved_to: Some(_), .. });
     assert_eq!(journal.recovery().iter().filter(|note| rebuilt(note)).count(), 1, "{:?}", journal.recovery());
@@ -98,7 +98,7 @@ fn a_repair_keeps_what_is_good_and_the_rest_too_and_pauses_the_runs() {
     assert_eq!(verify(dir.path()).unwrap().records, 11);
 }
 
-/// Seen to fail with another lock taken.
+/// Catches: the wrong lock is taken.
 #[test]
 fn a_sound_journal_is_not_touched_and_a_held_one_is_left_to_its_worker() {
     let dir = tempfile::tempdir().unwrap();
@@ -132,13 +132,12 @@ fn describe_loss(loss: &Loss) -> String {
     format!("{} {}", if loss.accounted { "these:" } else { "at least:" }, runs.join(", "))
 }
 
-/// Seen to fail with the accounting always, and never, believed; with a whole record in the wrong place taken for an accident;
-/// with runs that ended before the damage paused too; and with the damaged record itself counted to what its run keeps.
+/// Catches: the accounting is always or never trusted; a misplaced intact record counts as an accident; runs that ended before the damage are paused; the damaged record counts as kept.
 #[test]
 fn runs_that_can_not_have_lost_anything_go_on_and_all_others_wait() {
     let origin = tempfile::tempdir().unwrap();
     let mut journal = open(origin.path());
-    // Run 3 waits, run 4 has ended, then 1 and 2 go on, 2 to its end, and 5 begins.
+    // Run 3 waits and run 4 has ended. Then 1 and 2 continue, 2 ends, and 5 starts.
     journal.append(&[event(run(3), 1), event(run(4), 1), ending(run(4), 2)]).unwrap();
     for seq in 1..=3 {
         journal.append(&[event(run(1), seq), event(run(2), seq)]).unwrap();

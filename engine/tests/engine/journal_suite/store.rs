@@ -1,4 +1,4 @@
-//! The store is derived: whatever happens to it, the history is the log's.
+//! The store is derived: whatever happens to it, the log defines the history.
 
 use std::fs;
 use std::path::Path;
@@ -18,7 +18,7 @@ fn rebuilt(journal: &dyn Journal) -> Option<String> {
     })
 }
 
-/// Opens a journal whose store was spoiled; whatever is said, the history is whole, now and after another start.
+/// Opens a journal with a corrupted store. The history must be intact, now and after a restart.
 pub(crate) fn assert_history_survives(dir: &Path, what: &str) -> Option<String> {
     let mut journal = open_on_store(dir);
     let output = rebuilt(&journal);
@@ -43,7 +43,7 @@ pub(crate) fn origin() -> tempfile::TempDir {
     dir
 }
 
-/// A journal that shares its first records' places with [`origin`], and nothing else.
+/// A journal that shares only its first record positions with [`origin`].
 fn foreign_journal() -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     let mut journal = open(dir.path());
@@ -59,7 +59,7 @@ fn a_deleted_store_is_made_anew() {
     assert_eq!(assert_history_survives(dir.path(), "deleted").as_deref(), Some("it was missing"));
 }
 
-// Seen to fail with the store opened at once.
+// Catches: the store is opened eagerly.
 #[test]
 fn the_store_is_left_alone_until_it_is_needed() {
     let dir = foreign_journal();
@@ -130,7 +130,7 @@ fn a_store_with_any_file_missing_cut_or_flipped_harms_nothing() {
             let cut = |dir: &Path| fs::OpenOptions::new().write(true).open(dir.join(&name)).unwrap().set_len(part).unwrap();
             check("cut", &cut);
         }
-        // sled's file is padded to a segment of its own, most of it never read: the written part is walked densely.
+        // sled pads its file to a segment that is mostly never read, so cover the written part densely.
         let written = fs::read(&file).unwrap().iter().rposition(|byte| *byte != 0).unwrap_or(0);
         for at in (0..written).step_by((written / 24).max(1)) {
             check("flipped", &|dir| crate::journal_suite::support::flip(&dir.join(&name), at));

@@ -1,4 +1,4 @@
-//! A store spoiled in any way that a disk or a person can: the history is the log's, and it is told once, in words.
+//! However the store is corrupted, the log defines the history and the damage is reported once.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -27,7 +27,7 @@ impl Rng {
     }
 }
 
-/// Does something bad to a file; answers what.
+/// Corrupts a file at random and returns a description.
 fn corrupt(file: &Path, rng: &mut Rng) -> String {
     let mut bytes = fs::read(file).unwrap();
     // sled pads its file to a segment; most of it is never read.
@@ -67,7 +67,7 @@ fn corrupt(file: &Path, rng: &mut Rng) -> String {
     what
 }
 
-/// Seen to fail with the lock that sled leaves behind for a moment not waited for: a sound store was made anew.
+/// Catches: sled's lingering lock is not awaited, so a healthy store is rebuilt.
 #[test]
 fn whatever_is_done_to_its_files_the_history_is_the_same() {
     let (origin, dir) = (origin(), tempfile::tempdir().unwrap());
@@ -89,9 +89,9 @@ fn whatever_is_done_to_its_files_the_history_is_the_same() {
     assert!(reported > 0, "nothing was ever noticed");
 }
 
-/// Without a snapshot sled reads its log from the beginning, and opens empty on some of what it finds there.
+/// Without a snapshot sled reads its log from the start, and opens empty on some damage.
 ///
-/// Seen to fail with the lock that sled leaves behind for a moment not waited for: a sound store was made anew.
+/// Catches: sled's lingering lock is not awaited, so a healthy store is rebuilt.
 #[test]
 fn a_changed_log_without_a_snapshot_is_survived() {
     let (origin, dir) = (origin(), tempfile::tempdir().unwrap());
@@ -119,14 +119,14 @@ fn notes_of(dir: &Path, timeout: Duration) -> Vec<RecoveryNote> {
     notes
 }
 
-/// Seen to fail with the opening waited for without end, and with a file that was moved aside removed as if it were a directory.
+/// Catches: opening has no timeout; a file that was moved aside is removed as a directory.
 #[test]
 fn things_that_are_no_store_are_moved_out_of_the_way() {
     let origin = origin();
     let check = |what: &str, expect: &str, corrupt: &dyn Fn(&Path)| {
         let dir = tempfile::tempdir().unwrap();
         copy(origin.path(), dir.path());
-        // Twice moved aside already, each time a file: neither stands in the way.
+        // Two files were moved aside earlier; neither may interfere.
         fs::write(dir.path().join("store.damaged-1"), "").unwrap();
         fs::write(dir.path().join("store.damaged-2"), "").unwrap();
         corrupt(&dir.path().join("store"));
@@ -157,7 +157,7 @@ fn things_that_are_no_store_are_moved_out_of_the_way() {
     });
 }
 
-/// Root may read everything; for anybody else the store is one that can't be opened.
+/// Root can read everything; for other users the store fails to open.
 #[test]
 fn a_store_that_may_not_be_read_harms_nothing() {
     let origin = origin();

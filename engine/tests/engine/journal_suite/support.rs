@@ -1,4 +1,4 @@
-//! What all of these tests begin with.
+//! Shared fixtures.
 
 use std::fs;
 use std::future::Future;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use windlass_engine::journal::{DiskJournal, Journal, JournalError, JournalOptions, ReplaySource};
 use windlass_engine::{Clock, CommandId, Event, Json, NewEvent, Record, RunId, Timestamp};
 
-/// A clock that stands still.
+/// A stopped clock.
 pub(crate) struct FrozenClock;
 
 impl Clock for FrozenClock {
@@ -27,7 +27,7 @@ pub(crate) fn run(number: u8) -> RunId {
     RunId::from_bytes([number; 16])
 }
 
-/// An event whose content depends on its place.
+/// An event whose content depends on its position.
 pub(crate) fn event(run: RunId, seq: u64) -> NewEvent {
     let command = CommandId(u32::try_from(seq).unwrap());
     let event = match seq % 3 {
@@ -59,7 +59,7 @@ pub(crate) fn try_open(dir: &Path, options: JournalOptions) -> Result<DiskJourna
     DiskJournal::open(dir, &clock, options)
 }
 
-/// Two runs with so many events each, in commits of up to three events.
+/// Two runs with `each` events each, in commits of up to three.
 pub(crate) fn fill(journal: &mut dyn Journal, each: u64) {
     let events: Vec<NewEvent> = (1..=each).flat_map(|seq| [event(run(1), seq), event(run(2), seq)]).collect();
     let mut rest = events.as_slice();
@@ -82,7 +82,7 @@ pub(crate) fn history(journal: &mut dyn Journal, run: RunId) -> Vec<Record> {
     records
 }
 
-/// What a run's history should be, by place and event.
+/// Asserts a run's sequence numbers and events.
 pub(crate) fn assert_history(journal: &mut dyn Journal, run: RunId, count: u64) {
     let found: Vec<NewEvent> =
         history(journal, run).into_iter().map(|Record { run, seq, at, event, .. }| NewEvent { run, seq, at, event }).collect();
@@ -100,7 +100,7 @@ pub(crate) fn files(dir: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Makes `to` an equal of `from`.
+/// Makes `to` an exact copy of `from`.
 pub(crate) fn copy(from: &Path, to: &Path) {
     let _ = fs::remove_dir_all(to);
     fs::create_dir_all(to).unwrap();
@@ -123,8 +123,7 @@ pub(crate) fn flip(file: &Path, at: usize) {
 /// The length of a segment's header.
 pub(crate) const HEADER: usize = 76;
 
-/// For each segment: its file name, and where each of its records begins and which number it has. The header counts as a part
-/// of the first one.
+/// Each segment's file name, and its records' offsets and numbers. The header counts as part of the first record.
 pub(crate) fn segments(dir: &Path) -> Vec<(String, Vec<(usize, u64)>)> {
     let mut next = 1;
     let mut segments = Vec::new();

@@ -19,11 +19,11 @@ async fn a_crash_at_any_append_after_an_override_leads_to_the_same_end() {
     }
 }
 
-/// How a parked run ends after an override, and how often what must not happen twice took place; `None` if the crash point was never reached.
+/// A parked run's result after an override, and how often its at-most-once step ran. `None` if the crash point was not reached.
 async fn ended(what: &Action, crash_at: Option<u64>) -> Option<(String, usize)> {
     let (harness, run) = in_doubt(Mode::HangBefore).await;
     harness.override_as(run, what.clone()).unwrap();
-    // Not every override lets a parked run go on.
+    // Not every override unparks the run.
     let _ = harness.override_as(run, Action::Unpark);
     if let Some(append) = crash_at
         && !harness.resume_and_crash(append).await
@@ -31,7 +31,7 @@ async fn ended(what: &Action, crash_at: Option<u64>) -> Option<(String, usize)> 
         return None;
     }
     harness.resume().await;
-    // Every beginning of the history leads somewhere, and to the same open ends as the worker saw.
+    // Every prefix of the history replays, to the same open state that the worker saw.
     let records = harness.records(run);
     for end in 1..=records.len() {
         let step = replay(records[..end].to_vec(), harness.registry()).unwrap();

@@ -1,4 +1,4 @@
-//! What operators may do to a run besides letting it go on: through its worker and without one, and across crashes.
+//! Operator overrides: with and without a worker, and across crashes.
 
 mod crash;
 mod pause;
@@ -108,12 +108,12 @@ async fn seconds(n: u64) {
     tokio::time::sleep(Duration::from_secs(n)).await;
 }
 
-/// Tells a worker something, for a reason; why it was refused, if it was.
+/// Sends a request with a reason; returns the refusal, if any.
 async fn send(handle: &WorkerHandle, run: RunId, what: Action) -> String {
     handle.send(signed(run, what)).await.unwrap().err().map(|refusal| refusal.to_string()).unwrap_or_default()
 }
 
-/// An attempt that began before a crash and of which nothing can be seen: parked.
+/// A run parked because a crashed attempt's outcome can't be determined.
 async fn in_doubt(mode: Mode) -> (WorkerHarness, RunId) {
     let harness = harness();
     harness.world.set_once(mode);

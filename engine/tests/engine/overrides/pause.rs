@@ -1,4 +1,4 @@
-//! Runs that a person pauses, and gates whose text a person has seen.
+//! Paused runs, and approvals bound to a gate's text.
 
 use super::*;
 
@@ -74,7 +74,7 @@ async fn a_run_may_be_parked_and_paused_and_each_has_its_own_end() {
     assert_eq!(harness.state(run), "paused by tester: because");
     harness.send(run, Action::Unpause).await;
     assert_eq!(harness.state(run), "completed 3");
-    // A cancellation ends both: what is held must be given back.
+    // A cancellation lifts both, because temporary changes must be reverted.
     let harness = self::harness();
     let run = harness.start("impatient").await;
     harness.override_as(run, Action::Pause).unwrap();
@@ -87,7 +87,7 @@ async fn a_run_may_be_parked_and_paused_and_each_has_its_own_end() {
 async fn an_approval_holds_for_the_text_that_was_seen() {
     let harness = harness();
     let run = harness.start("gated").await;
-    // The deadline beside the gate does not keep a worker that waits for a person.
+    // The gate's deadline does not keep the worker alive while it waits for a user.
     assert_eq!((harness.state(run).as_str(), harness.elapsed().as_secs()), ("waits at go", 0));
     let asked = text_digest("Shall it?");
     assert_eq!(asked.len(), 16);

@@ -89,7 +89,7 @@ async fn a_wait_under_way_begins_anew_and_a_change_under_way_is_left_alone() {
 
 #[tokio::test(start_paused = true)]
 async fn a_step_is_skipped_or_attested_with_a_result_that_its_type_can_hold() {
-    // What was left behind, what a person says, the refusal or how the run goes on, and what was done to the world.
+    // Arguments: the state left behind, the override, the refusal or resulting state, and the side effects.
     let check = async |mode: Mode, what: Action, expect: &str, touched: &[&str]| {
         let (harness, run) = in_doubt(mode).await;
         let output = harness.override_as(run, what);

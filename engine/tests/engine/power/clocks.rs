@@ -1,4 +1,4 @@
-//! Wall clocks that are set forward and back, and by a disk that takes its time.
+//! Wall clocks that jump forward and back, or are advanced by a slow disk.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use windlass_engine::{Clock, Timestamp, TokioClock};
 
-/// The longest stretch that is slept without a look at the clock, as the machine's clock does it.
+/// Maximum sleep between clock checks, as in the system clock.
 const NAP: Duration = Duration::from_secs(15);
 
-/// A clock on the wall: it follows tokio's, and it can be set. Clones are the same clock.
+/// A settable wall clock that follows tokio's. Clones share it.
 #[derive(Clone)]
 pub(crate) struct WallClock {
     steady: TokioClock,
@@ -23,7 +23,7 @@ impl WallClock {
         Self { steady, ahead_micros: Arc::default() }
     }
 
-    /// Sets the clock forward by so many seconds, or back.
+    /// Moves the clock forward, or back if negative.
     pub(crate) fn jump(&self, seconds: i64) {
         self.ahead_micros.fetch_add(seconds * 1_000_000, Ordering::Relaxed);
     }

@@ -6,11 +6,14 @@ use crate::power::disk::{Disk, FaultKind};
 use crate::power::harness::{JournalHarness, scratch};
 use crate::power::seeds::{Rng, each_seed};
 
-/// One journal, opened and written to until it freezes, several times over; then it must be whole and usable.
+/// Repeatedly opens and writes a journal until the disk freezes; it must stay intact and usable.
 ///
-/// Seen to fail with: the sync of an append left out, or its answer not looked at; a record written after it was acknowledged;
-/// the sync left out of the directories, of a segment's header, of its name, of a torn segment's removal, of the log's names
-/// on opening, or after the cut; a torn segment left standing; the incarnation taken from the last segment alone.
+/// Catches:
+/// - an append's sync is skipped or its result ignored
+/// - a record is written after its acknowledgement
+/// - no sync of the directories, a segment's header or name, a torn segment's removal, the log's entries on opening, or a truncation
+/// - a torn segment is left in place
+/// - the incarnation is read from the last segment alone
 #[test]
 fn what_was_acknowledged_survives_crash_after_crash() {
     each_seed(500, |seed| {
@@ -30,9 +33,9 @@ fn what_was_acknowledged_survives_crash_after_crash() {
     });
 }
 
-/// The same at each call in turn of a journal's first hours: made, filled over several segments, opened again.
+/// The same at every call while a journal is created, filled over several segments and reopened.
 ///
-/// Seen to fail with most of the above, and with the directories synced no higher than the one above the journal.
+/// Catches: most of the above; directories are synced only up to the journal's parent.
 #[test]
 fn every_call_is_a_place_for_a_power_cut() {
     each_seed(3, |seed| {
@@ -59,9 +62,9 @@ fn every_call_is_a_place_for_a_power_cut() {
     });
 }
 
-/// A disk that says that it has synced and has not: no journal can keep its promise on it, but what is lost is told.
+/// No journal is durable on a disk that fakes syncs, but the loss must be reported.
 ///
-/// Seen to fail with the check for a later commit left out.
+/// Catches: no check for a later commit.
 #[test]
 fn a_disk_that_lied_is_found_out() {
     each_seed(60, |seed| {
@@ -75,7 +78,7 @@ fn a_disk_that_lied_is_found_out() {
         }
         drop(journal);
         disk.cut_power();
-        // If it opens, everything is there; the disk may have written it all the same.
+        // If it opens, nothing is missing; the disk may have written the data anyway.
         match harness.open().map(drop) {
             Ok(()) | Err(JournalError::Corrupt { .. }) => {}
             Err(error) => panic!("{error}"),
@@ -83,7 +86,7 @@ fn a_disk_that_lied_is_found_out() {
     });
 }
 
-/// Cuts the power, or only ends the process, so that what was not synced is still shown and still may be lost.
+/// Cuts the power, or only kills the process, which leaves unsynced data visible but at risk.
 fn crash(disk: &Disk, rng: &mut Rng) {
     if !rng.once_in(3) {
         disk.cut_power();
@@ -91,7 +94,7 @@ fn crash(disk: &Disk, rng: &mut Rng) {
     disk.heal();
 }
 
-/// A journal that came back takes the next commit and keeps it.
+/// Asserts that a recovered journal accepts and keeps the next commit.
 fn assert_accepts_commits(harness: &mut JournalHarness, rng: &mut Rng) {
     let mut journal = harness.open().unwrap();
     harness.append_commit(&mut journal, rng).unwrap();

@@ -1,5 +1,4 @@
-//! A disk that can lose its power and its health: a [`Media`] that keeps a real directory in step with what the system
-//! would show, and knows beside it what is really on disk.
+//! A [`Media`] with power cuts and faults. A real directory shows the page cache's view, while the durable state is tracked separately.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,9 +22,9 @@ struct State {
     files: Vec<Content>,
     shown: Names,
     stable: Names,
-    /// The changes of names that no sync has covered, oldest first.
+    /// Unsynced directory entry changes, oldest first.
     renames: Vec<(PathBuf, Option<Node>)>,
-    /// Two directories whose exchange no sync has covered. The names above are as after it; a power cut may take it back.
+    /// An unsynced directory swap. The names above reflect it; a power cut may undo it.
     exchanged: Option<[PathBuf; 2]>,
     calls: Vec<Call>,
     handles: usize,
@@ -43,12 +42,12 @@ enum Node {
     File(usize),
 }
 
-/// What was asked of the disk.
+/// A logged disk operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Call {
     pub(crate) op: Op,
     pub(crate) path: PathBuf,
-    /// Which opening of the file it came through.
+    /// The file handle used.
     pub(crate) handle: Option<usize>,
     pub(crate) failed: bool,
 }
@@ -66,28 +65,28 @@ pub(crate) enum Op {
     Truncate,
 }
 
-/// What goes wrong, and from which call on, counted from now and from 0.
+/// A fault and its first call, counted from now and from 0.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DiskFault {
     pub(crate) what: FaultKind,
     pub(crate) at: usize,
-    /// Whether it stays.
+    /// Whether the fault persists.
     pub(crate) lasting: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FaultKind {
-    /// Everything stops, in the middle of that call; with the power or only the process.
+    /// A power cut or process death in the middle of that call.
     Freeze,
-    /// `ENOSPC`; a write may get a part of its bytes out before.
+    /// `ENOSPC`, possibly after a partial write.
     Full,
     /// `EROFS`.
     ReadOnly,
-    /// `EIO` on writing and cutting.
+    /// `EIO` on write and truncate.
     WriteFails,
     /// `EIO` on syncing.
     SyncFails(FailedSyncEffect),
-    /// A sync that is reported and not made.
+    /// A sync that reports success but does nothing.
     SyncLies,
     /// `EMFILE`.
     NoHandles,
@@ -103,7 +102,7 @@ impl FaultKind {
         }
     }
 
-    /// Whether it shows in such a call.
+    /// Whether the fault affects this operation.
     fn strikes(self, op: Op) -> bool {
         match self {
             Self::Freeze => true,
@@ -137,40 +136,40 @@ impl Disk {
         })))
     }
 
-    /// Sets what goes wrong from now on.
+    /// Injects a fault.
     pub(crate) fn trouble(&self, what: FaultKind, at: usize, lasting: bool) {
         self.lock().trouble = Some(DiskFault { what, at, lasting });
     }
 
-    /// The cause is gone; what it did stays done.
+    /// Clears the fault; its effects remain.
     pub(crate) fn heal(&self) {
         let mut state = self.lock();
         (state.trouble, state.off) = (None, false);
     }
 
-    /// Is called at each sync; a slow disk moves the clock here.
+    /// Sets a callback for each sync; a slow disk advances the clock here.
     pub(crate) fn at_each_sync(&self, act: impl Fn() + Send + Sync + 'static) {
         self.lock().on_sync = Arc::new(act);
     }
 
-    /// Whether the freeze has come.
+    /// Whether the disk has frozen.
     pub(crate) fn is_off(&self) -> bool {
         self.lock().off
     }
 
-    /// Everything that was asked so far.
+    /// All calls so far.
     pub(crate) fn calls(&self) -> Vec<Call> {
         self.lock().calls.clone()
     }
 
-    /// Cuts the power: what reading shows from now on is what was synced, and chance's part of the rest.
+    /// Cuts the power, keeping synced data and a random part of the rest.
     pub(crate) fn cut_power(&self) {
         let mut state = self.lock();
         state.lose_power();
         state.show_all();
     }
 
-    /// What a power cut now would leave at the least: everything synced and nothing else.
+    /// The synced data only: the least that a power cut would leave.
     pub(crate) fn stable_files(&self) -> BTreeMap<PathBuf, Vec<u8>> {
         let state = self.lock();
         let files = state.stable.iter().filter_map(|(path, node)| match node {
@@ -191,7 +190,7 @@ impl Disk {
 }
 
 impl State {
-    /// Counts a call and decides whether it goes wrong.
+    /// Counts a call and decides whether it fails.
     fn begin(&mut self, op: Op, path: &Path, handle: Option<usize>) -> Result<(), FaultKind> {
         let wrong = if self.off { Some(FaultKind::Freeze) } else { self.strike(op) };
         self.calls.push(Call { op, path: path.to_owned(), handle, failed: wrong.is_some() });
@@ -233,7 +232,7 @@ impl State {
 
     fn lose_power(&mut self) {
         let mut left = self.stable.clone();
-        // Of each name's changes the disk has the first few, whatever it has of the others.
+        // Each name independently keeps a prefix of its changes.
         let mut stopped = Vec::new();
         for (path, node) in std::mem::take(&mut self.renames) {
             if stopped.contains(&path) || self.rng.once_in(2) {
@@ -257,7 +256,7 @@ impl State {
         (self.shown, self.stable) = (left.clone(), left);
     }
 
-    /// Makes the real directory show what the disk shows; the store, which is no part of the model, may survive or not.
+    /// Updates the real directory from the model. The store is not modelled and may or may not survive.
     fn show_all(&mut self) {
         let keep_store = self.rng.once_in(4);
         clear(&self.root, &self.shown, keep_store);
@@ -278,7 +277,7 @@ impl State {
         }
     }
 
-    /// Makes the real file show what the disk shows; in place, because readers may be there.
+    /// Updates the real file from the model, in place because it may have readers.
     fn show(&self, path: &Path) {
         let Some(Node::File(file)) = self.shown.get(path) else { return };
         let bytes = &self.files[*file].shown;

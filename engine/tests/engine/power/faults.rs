@@ -19,12 +19,14 @@ pub(crate) const FAULTS: [FaultKind; 7] = [
     FaultKind::NoHandles,
 ];
 
-/// Each fault at each call in turn, once and for good. The journal refuses, loses nothing, and goes on when the cause is gone;
-/// then the power is cut, to see that it had got everything on disk again.
+/// Injects each fault at each call, both transient and permanent. The journal must fail cleanly, lose nothing and recover. A final power cut checks durability.
 ///
-/// Seen to fail with: the last commit not written again on opening, or only its last record; a journal that goes on after a
-/// failed sync, or tries it again; a refused write that is not cut off again, and one whose cut is not synced; a segment that
-/// could not be made and is left; a failed sync of a new segment that does not end the journal.
+/// Catches:
+/// - the last commit is not rewritten on opening, or only its last record
+/// - the journal continues or retries after a failed sync
+/// - a failed write is not truncated, or the truncation is not synced
+/// - a half-created segment is left behind
+/// - a new segment's failed sync is not fatal
 #[test]
 fn every_fault_at_every_call_loses_nothing() {
     each_seed(1, |seed| {
@@ -35,7 +37,7 @@ fn every_fault_at_every_call_loses_nothing() {
     });
 }
 
-/// Whether there was a call for the fault to strike.
+/// Whether the faulty call was reached.
 fn check_fault_at(seed: u64, what: FaultKind, place: usize, lasting: bool) -> bool {
     let (root, mut rng) = (scratch(), Rng::of(seed));
     let disk = Disk::below(root.path(), seed + place as u64);
@@ -65,7 +67,7 @@ fn check_fault_at(seed: u64, what: FaultKind, place: usize, lasting: bool) -> bo
     failed
 }
 
-/// Writes until the fault shows; then once more, which a passing fault allows and a failed sync never does.
+/// Writes until the fault hits, then once more. That may succeed after a transient fault, but never after a failed sync.
 fn append_until_refused(harness: &mut JournalHarness, journal: &mut DiskJournal, rng: &mut Rng, lasting: bool) -> bool {
     let Some(error) = (0..6).find_map(|_| harness.append_commit(journal, rng).err()) else { return false };
     let calls = harness.disk.calls().len();
@@ -81,7 +83,7 @@ fn append_until_refused(harness: &mut JournalHarness, journal: &mut DiskJournal,
     true
 }
 
-/// The answer names what could not be done with which file, and the system's reason.
+/// The error must name the operation, the file and the OS cause.
 pub(crate) fn assert_explained(text: &str, what: FaultKind, root: &Path, case: &str) {
     let reason = match what {
         FaultKind::Full => "no disk space left for the journal at",
@@ -92,7 +94,7 @@ pub(crate) fn assert_explained(text: &str, what: FaultKind, root: &Path, case: &
     assert!(text.contains(reason) && text.contains(root.parent().unwrap().to_str().unwrap()), "{case}: {text}");
 }
 
-/// A file whose sync failed is neither written nor synced again through the same opening.
+/// After a failed sync, that file handle is never written or synced again.
 pub(crate) fn assert_no_call_on_what_failed_to_sync(calls: &[Call], case: &str) {
     for (at, call) in calls.iter().enumerate().filter(|(_, call)| call.failed && call.op == Op::Sync) {
         let again = calls[at + 1..].iter().find(|later| later.handle == call.handle);
@@ -100,9 +102,9 @@ pub(crate) fn assert_no_call_on_what_failed_to_sync(calls: &[Call], case: &str) 
     }
 }
 
-/// Faults that come and go among crashes and power cuts.
+/// Transient faults mixed with crashes and power cuts.
 ///
-/// Seen to fail with all of the above but the last, and a journal that goes on.
+/// Catches: all of the above except the last, and a journal that continues.
 #[test]
 fn faults_among_crashes_lose_nothing() {
     each_seed(300, |seed| {
@@ -135,10 +137,9 @@ fn faults_among_crashes_lose_nothing() {
     });
 }
 
-/// A segment that could not be made is taken away for good: were its name back after a power cut, the torn end of the segment
-/// before it would pass for damage.
+/// A half-created segment must be removed durably. If it reappeared after a power cut, the previous segment's torn tail would look like damage.
 ///
-/// Seen to fail with the directory not synced after the removal.
+/// Catches: the directory is not synced after the removal.
 #[test]
 fn a_segment_that_was_refused_does_not_come_back() {
     each_seed(250, |seed| {
@@ -148,7 +149,7 @@ fn a_segment_that_was_refused_does_not_come_back() {
         let mut journal = harness.open().unwrap();
         disk.trouble(FaultKind::WriteFails, rng.below(12), false);
         assert!((0..200).any(|_| harness.append_commit(&mut journal, &mut rng).is_err()));
-        // The next commit may still find room in the segment before; it is cut off before its sync.
+        // The next commit may still fit in the previous segment; interrupt it before its sync.
         disk.trouble(FaultKind::Freeze, 1, true);
         harness.append_commit(&mut journal, &mut rng).unwrap_err();
         drop(journal);

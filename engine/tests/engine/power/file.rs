@@ -1,33 +1,33 @@
-//! One file of the test medium: what the system shows, what is on disk, and what may be.
+//! One simulated file: its visible, durable and possibly written content.
 
 use std::collections::BTreeSet;
 
 use crate::power::seeds::Rng;
 
-/// What a disk writes as a whole or not at all.
+/// The unit of atomic writes.
 pub(crate) const SECTOR: usize = 512;
 
 /// A file's content. Only `stable` is sure to be there after a power cut.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Content {
-    /// What reading shows: the page cache.
+    /// The page cache, as seen by reads.
     pub(crate) shown: Vec<u8>,
-    /// What the last successful sync left on disk.
+    /// The content at the last successful sync.
     pub(crate) stable: Vec<u8>,
-    /// What reading showed after each change since then; the disk may have written any of them, sector by sector.
+    /// The content after each later change. The disk may have written any version of each sector.
     versions: Vec<Vec<u8>>,
-    /// The sectors that were changed since then. A clean one is not written by a sync, whatever it shows.
+    /// Sectors changed since then. A sync skips clean sectors, whatever they contain.
     dirty: BTreeSet<usize>,
 }
 
-/// What a failed sync does to the changes that it should have written; systems differ.
+/// The fate of dirty data after a failed sync; file systems differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FailedSyncEffect {
-    /// They are shown and called clean, so that the next sync passes them over: ext4, XFS.
+    /// Still visible but marked clean, so the next sync skips it: ext4, XFS.
     CalledClean,
-    /// They are gone, also from what is shown: Btrfs.
+    /// Discarded, even from the page cache: Btrfs.
     Dropped,
-    /// They are still to be written.
+    /// Still dirty.
     Kept,
 }
 
@@ -72,7 +72,7 @@ impl Content {
         self.fail_sync(FailedSyncEffect::Dropped, rng);
     }
 
-    /// What a power cut leaves: each changed sector in any of its versions, at any length that the file had or passed through.
+    /// The content after a power cut: any version of each changed sector, at any length the file had or passed through.
     fn survivor(&self, rng: &mut Rng) -> Vec<u8> {
         let lengths: Vec<usize> = self.versions.iter().chain([&self.stable]).map(Vec::len).collect();
         let (least, most) = (*lengths.iter().min().unwrap(), *lengths.iter().max().unwrap());
@@ -100,7 +100,7 @@ impl Content {
     }
 }
 
-/// Copies what `from` has of a sector into what `to` has of it; where `from` is shorter there are zeros.
+/// Copies one sector, zero-filling where `from` is shorter.
 fn copy_sector(from: &[u8], to: &mut [u8], at: usize) {
     let begin = (at * SECTOR).min(to.len());
     let end = (begin + SECTOR).min(to.len());

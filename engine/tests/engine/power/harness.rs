@@ -1,4 +1,4 @@
-//! What was told to a journal, against which every opening of it is checked.
+//! A model of everything appended to a journal, checked on each open.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use windlass_engine::{Clock, Event, NewEvent, Record, RunId, Timestamp};
 use crate::power::disk::Disk;
 use crate::power::seeds::Rng;
 
-/// A directory in memory where there is one: what is under test is the disk of the model, not the one below it.
+/// A directory in memory if possible, since only the simulated disk is under test.
 pub(crate) fn scratch() -> tempfile::TempDir {
     let memory = Path::new("/dev/shm");
     if memory.is_dir() { tempfile::tempdir_in(memory).unwrap() } else { tempfile::tempdir().unwrap() }
@@ -20,15 +20,15 @@ pub(crate) fn scratch() -> tempfile::TempDir {
 /// How many runs write to a journal at once.
 const RUNS: u8 = 3;
 
-/// One journal through all of its openings.
+/// One journal across reopens.
 pub(crate) struct JournalHarness {
     pub(crate) disk: Disk,
     pub(crate) dir: PathBuf,
-    /// What `append` accepted, and what an opening found beside it.
+    /// Events that `append` accepted, plus any others found on opening.
     pub(crate) acknowledged: Vec<NewEvent>,
-    /// The commit that was begun last and never acknowledged.
+    /// The last commit that was started but never acknowledged.
     pub(crate) started: Vec<NewEvent>,
-    /// The last opening that recorded anything.
+    /// The last incarnation that recorded anything.
     recorded: u64,
     segment_bytes: u64,
     generated: u64,
@@ -70,7 +70,7 @@ impl JournalHarness {
         assert_eq!(verify(&self.dir).unwrap().damage, None);
     }
 
-    /// Tells the journal a commit of chance's size; no two are alike.
+    /// Appends a unique commit of random size.
     pub(crate) fn append_commit(&mut self, journal: &mut DiskJournal, rng: &mut Rng) -> Result<(), JournalError> {
         self.started.clear();
         for _ in 0..=rng.below(4) {
@@ -78,7 +78,7 @@ impl JournalHarness {
             self.started.push(event);
         }
         if let Err(error) = journal.append(&self.started) {
-            // Only a failed sync leaves it open what is on disk; what was refused never comes back.
+            // Only a failed sync leaves the disk state unknown; other failed commits never reappear.
             if !matches!(error, JournalError::SyncFailed { .. }) {
                 self.started.clear();
             }
@@ -120,7 +120,7 @@ pub(crate) fn plain(record: Record) -> NewEvent {
     NewEvent { run: record.run, seq: record.seq, at: record.at, event: record.event }
 }
 
-/// A clock that stands still.
+/// A stopped clock.
 pub(crate) struct FrozenClock;
 
 impl Clock for FrozenClock {

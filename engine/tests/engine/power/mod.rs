@@ -1,4 +1,4 @@
-//! The journal and the worker on a disk that loses its power and its health, and under a clock that jumps.
+//! The journal and the worker under power cuts, disk faults and clock jumps.
 
 mod clocks;
 mod cuts;

@@ -15,7 +15,7 @@ const KEPT: u8 = 0;
 const ENDED: u8 = 1;
 const EVENTS: u64 = 4;
 
-/// What follows the trouble; in the end the power is always cut.
+/// The step after the fault; a power cut always comes last.
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum AfterFault {
     Nothing,
@@ -53,7 +53,7 @@ fn nothing_to_prune_writes_nothing() {
     assert_eq!(disk.calls(), calls);
 }
 
-/// Whether there was a call for the trouble to strike.
+/// Whether the faulty call was reached.
 fn check_fault_at(seed: u64, what: FaultKind, place: usize, then: AfterFault) -> bool {
     let (root, case) = (scratch(), format!("{what:?} at call {place}, then {then:?}"));
     let (dir, disk) = (root.path(), Disk::below(root.path(), seed.wrapping_mul(101).wrapping_add(place as u64)));

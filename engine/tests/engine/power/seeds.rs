@@ -1,4 +1,4 @@
-//! Chance that repeats itself: every case is a number, and a failure prints it.
+//! Reproducible randomness: each case has a seed, printed on failure.
 
 use crate::support::seeds::seeds;
 
@@ -24,13 +24,13 @@ impl Rng {
         usize::try_from(self.next() % end as u64).unwrap()
     }
 
-    /// True once in so many times.
+    /// True with probability `1 / times`.
     pub(crate) fn once_in(&mut self, times: usize) -> bool {
         self.below(times) == 0
     }
 }
 
-/// Tries seeds one after the other: `count` of them in every run of the tests.
+/// Tries `count` consecutive seeds per test run.
 pub(crate) fn each_seed(count: u64, case: impl Fn(u64)) {
     for seed in seeds(count) {
         case(seed);

@@ -17,7 +17,7 @@ use windlass_engine::{
 use crate::power::disk::Disk;
 use crate::power::harness::scratch;
 
-/// What was done to the world, in order.
+/// The side effects, in order.
 #[derive(Default)]
 pub(crate) struct FakeWorld(Mutex<Vec<String>>);
 
@@ -47,7 +47,7 @@ macro_rules! doing {
                 self.0.clone()
             }
 
-            /// Takes a quarter of a minute; the first attempt at what is called flaky fails.
+            /// Takes 15 s. The first attempt of a step named flaky fails.
             async fn run(self, cx: ActivityContext<FakeWorld>) -> Result<u32, ActivityError> {
                 cx.sleep(Duration::from_secs(15)).await;
                 if self.0 == "flaky" && cx.attempt().number == 1 {
@@ -112,7 +112,7 @@ pub(crate) fn history(journal: &mut DiskJournal) -> Vec<Record> {
     records
 }
 
-/// Looks, before each attempt, whether a power cut at this moment would leave its begin on record.
+/// Checks before each attempt that its start record would survive a power cut.
 pub(crate) struct DurabilityCheck {
     disk: Disk,
     dir: PathBuf,

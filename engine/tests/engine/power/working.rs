@@ -1,4 +1,4 @@
-//! The real worker on a failing disk, a slow one, and under a clock that is set.
+//! The real worker with a failing disk, a slow disk, and clock jumps.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,14 +17,14 @@ use crate::power::harness::scratch;
 use crate::power::seeds::{Rng, each_seed};
 use crate::power::upkeep::{DurabilityCheck, FakeWorld, history, registry, start};
 
-/// A journal on a disk of its own, a world, and a clock on the wall.
+/// A journal on its own disk, a world, and a wall clock.
 struct Harness {
     root: tempfile::TempDir,
     disk: Disk,
     world: Arc<FakeWorld>,
     wall: WallClock,
     durability: Arc<DurabilityCheck>,
-    /// What the worker said is on record.
+    /// The records that the worker reported as committed.
     reported: Vec<Record>,
 }
 
@@ -43,7 +43,7 @@ impl Harness {
         DiskJournal::open(&self.root.path().join("journal"), &clock, options)
     }
 
-    /// Opens the journal, checks that all is there that was told, and drives the run on.
+    /// Opens the journal, checks that all reported records exist, and resumes the run.
     async fn work(&mut self) -> Result<WorkerReport, String> {
         let mut journal = self.open().map_err(|e| e.to_string())?;
         let found = history(&mut journal);
@@ -67,7 +67,7 @@ impl Harness {
         report.map_err(|e| e.to_string())
     }
 
-    /// The run is complete, each step was made as often as its class allows, and none before it was on record.
+    /// The run is complete, and each step ran as often as its class allows, never before it was recorded.
     fn assert_done(&mut self, case: &str) -> Vec<Record> {
         let records = history(&mut self.open().unwrap());
         let ended = OpenRun::fold(&records).and_then(|state| state.ended);
@@ -84,10 +84,9 @@ impl Harness {
     }
 }
 
-/// At every fault at every call the worker ends with the cause, and the next one goes on where it was.
+/// For every fault at every call, the worker exits with the cause and the next one resumes.
 ///
-/// Seen to fail with: a worker that goes on after an append that failed; a journal that goes on after a failed sync; the last
-/// commit not written again on opening; a step in doubt that is made again without a probe.
+/// Catches: the worker continues after a failed append; the journal continues after a failed sync; the last commit is not rewritten on opening; a step in doubt repeats without an outcome check.
 #[tokio::test(start_paused = true)]
 async fn the_worker_stops_at_every_fault_and_goes_on_when_it_is_gone() {
     for (what, lasting) in FAULTS.into_iter().flat_map(|what| [(what, false), (what, true)]) {
@@ -99,7 +98,7 @@ async fn the_worker_stops_at_every_fault_and_goes_on_when_it_is_gone() {
     }
 }
 
-/// Whether there was a call for the fault to strike.
+/// Whether the faulty call was reached.
 async fn check_stop_and_resume(what: FaultKind, lasting: bool, place: usize) -> bool {
     let case = format!("{what:?} at call {place}, lasting {lasting}");
     let mut site = Harness::new(place as u64);
@@ -118,9 +117,9 @@ async fn check_stop_and_resume(what: FaultKind, lasting: bool, place: usize) -> 
     stopped.is_some()
 }
 
-/// The time that a disk takes is nobody's fault: an attempt's limit counts from its begin.
+/// Disk latency must not count against an attempt's timeout.
 ///
-/// Seen to fail with the limit counted from before its intent was synced.
+/// Catches: the timeout starts before the intent is synced.
 #[tokio::test(start_paused = true)]
 async fn a_slow_disk_costs_time_and_nothing_else() {
     let mut site = Harness::new(0);
@@ -132,9 +131,9 @@ async fn a_slow_disk_costs_time_and_nothing_else() {
     assert_eq!(retries, 1, "only what is flaky was tried again");
 }
 
-/// A clock that is set forth and back by hours, under workers that die.
+/// The clock jumps by hours in both directions while workers die.
 ///
-/// Seen to fail with timers that fire an hour early, and a retry that is made at once by the next worker.
+/// Catches: timers fire an hour early; the next worker retries at once.
 #[test]
 fn timers_and_retries_keep_to_a_clock_that_jumps() {
     let (tried, went_back) = (AtomicUsize::new(0), AtomicUsize::new(0));
@@ -147,7 +146,7 @@ fn timers_and_retries_keep_to_a_clock_that_jumps() {
     assert!(tried == 1 || went_back * 2 > tried, "time went back in {went_back} of {tried} histories");
 }
 
-/// Whether a record has an earlier time than the one before it: their order is that of the sequence.
+/// Whether any record's time precedes its predecessor's. Sequence numbers define the order.
 async fn jumps(seed: u64) -> bool {
     let (mut site, mut rng) = (Harness::new(seed), Rng::of(seed));
     for _ in 0..3 {
@@ -172,7 +171,7 @@ async fn jumps(seed: u64) -> bool {
     records.windows(2).any(|pair| pair[1].at < pair[0].at)
 }
 
-/// What was due at a time happened when the clock had reached it, and once.
+/// Everything scheduled happened once, when the clock had reached its time.
 fn assert_on_time(records: &[Record]) {
     let mut due: BTreeMap<CommandId, Timestamp> = BTreeMap::new();
     for record in records {

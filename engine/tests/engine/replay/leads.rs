@@ -1,4 +1,4 @@
-//! What a history and a workflow lead to.
+//! The results of replaying a history.
 
 use std::sync::Arc;
 
@@ -76,7 +76,7 @@ fn registry() -> Registry {
         .activity::<Echo>(&Arc::new(()))
 }
 
-/// What a history leads to, in one line: the commands asked for next, or the end, or the mismatch.
+/// A replay's result in one line: the next commands, the end, or the mismatch.
 fn outcome(history: History) -> String {
     match replay(history.0, &registry()) {
         Err(mismatch) => mismatch.message,
@@ -134,7 +134,7 @@ fn an_approval_recorded_offline_before_its_gate_is_kept() {
     let opened = Event::GateOpened { command: CommandId(1), gate: "go".to_owned(), text: String::new(), site: String::new() };
     let early = History::of("asks-then-gate").then(approve()).asked(0, "one").answered(0, "ONE");
     assert_eq!(outcome(early), r#"completed "ann""#);
-    // Between an answer and the commands that follow from it, as a person without a worker writes it after a crash.
+    // Between a result and its follow-up commands, as an offline approval after a crash would be.
     let between = History::of("asks-then-gate").asked(0, "one").answered(0, "ONE").then(approve()).then(opened);
     assert_eq!(outcome(between), r#"completed "ann""#);
 }
@@ -145,7 +145,7 @@ fn a_cancellation_ends_the_wait_and_lets_the_workflow_clean_up() {
     let cancelled = || History::of("cleans-up").asked(0, "work").then(cancel());
     assert_eq!(outcome(cancelled()), "#1 say clean");
     assert_eq!(outcome(cancelled().asked(1, "clean").answered(1, "ok")), "ended: cancelled");
-    // It found nothing to end: the next wait takes it.
+    // It found nothing to end, so the next wait receives it.
     assert_eq!(outcome(History::of("two-words").asked(0, "one").answered(0, "ONE").then(cancel())), "#1 say two");
 }
 

@@ -21,7 +21,7 @@ async fn steady_then_by_hash(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32
     touches_by_hash(ctx, ()).await
 }
 
-/// Seen to fail with the second machine left out, and with it not led along what the worker records.
+/// Catches: there is no shadow machine, or it misses the worker's new records.
 #[tokio::test(start_paused = true)]
 async fn a_hash_map_is_caught_on_the_first_run() {
     let harness =

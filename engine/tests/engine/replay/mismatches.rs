@@ -1,7 +1,6 @@
-//! What is said when the code no longer asks for what is recorded: both places in the source, the field, and what to type.
+//! Mismatch messages: both source locations, the field, and the next command.
 //!
-//! Seen to fail with the comparison of inputs, effect classes, due times, prior values and ends left out, one after the other,
-//! and with commands matched in any order.
+//! Catches: inputs, effect classes, due times, prior values or ends are not compared; commands match in any order.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use windlass_engine::{
 
 use crate::replay::support::{Echo, History, echo, without_lines};
 
-/// What is said of a history whose workflow is now this function.
+/// The message from replaying a history with this function.
 fn mismatch_text<F, Fut>(history: History, now: F) -> String
 where
     F: Fn(WorkflowContext, ()) -> Fut + Send + Sync + 'static,
@@ -227,22 +226,22 @@ fn a_wait_for_something_foreign() {
     insta::assert_snapshot!(mismatch_text(talk().asked(0, "one").answered(0, "1"), foreign));
 }
 
-/// Seen to fail with the second machine left out.
+/// Catches: there is no shadow machine.
 #[test]
 fn an_order_that_differs_from_replay_to_replay() {
     async fn by_hash(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
         let words: std::collections::HashMap<u32, String> = (0..64).map(|n| (n, n.to_string())).collect();
-        // Several at once: two orders begin with the same word now and then, not with the same eight.
+        // Two orders sometimes share their first word, but not their first eight.
         let first: String = words.values().take(8).map(String::as_str).collect();
         ctx.run(echo(&first)).await
     }
     let message = mismatch_text(talk(), by_hash);
-    // Which words come first is what differs.
+    // The order of the words varies.
     let steady = |text: &str| text.chars().filter(|c| !c.is_ascii_digit()).collect::<String>();
     insta::assert_snapshot!(steady(&message));
 }
 
-/// Seen to fail with the ends of the two machines not compared.
+/// Catches: the two machines' results are not compared.
 #[test]
 fn an_end_that_differs_from_replay_to_replay() {
     let calls = Arc::new(std::sync::atomic::AtomicU32::new(0));

@@ -1,4 +1,4 @@
-//! Replay: what a history and a workflow lead to, what is said when they do not go together, and that it is the same every time.
+//! Replay: results, mismatch messages and determinism.
 
 mod leads;
 mod live;

@@ -1,6 +1,6 @@
-//! Random workflows, driven by random outcomes in random order: each beginning of a history leads to what was recorded next.
+//! Random workflows with random outcomes in random order: each history prefix must replay to the next recorded commands.
 //!
-//! `WINDLASS_SOAK=N` tries N times as many seeds, `WINDLASS_SEED=N` repeats one.
+//! `WINDLASS_SOAK=N` tries N times as many seeds; `WINDLASS_SEED=N` repeats one.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -24,11 +24,11 @@ const CASES: u32 = 96;
 /// Seeds that are always tried; they take a second or two.
 const SEEDS: u64 = 4;
 
-/// A workflow as a tree. The names are few, so that parts of it meet.
+/// A workflow as a tree. Names are few, so that they collide.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Node {
     Say(u8),
-    /// Says something that rests on time and randomness.
+    /// Emits a value that depends on time and randomness.
     Draw,
     Sleep(u8),
     Gate(u8),
@@ -36,9 +36,9 @@ enum Node {
     Sequence(Vec<Node>),
     All(Vec<Node>),
     Race(Box<Node>, Box<Node>),
-    /// Tries again until it goes well, so often at the most.
+    /// Retries until success, at most this many times.
     Retry(u8, Box<Node>),
-    /// Held while the rest runs, and given back on every ending.
+    /// A temporary change around the inner node, reverted on every exit.
     Held(u8, Box<Node>),
     Patched(u8, Box<Node>, Box<Node>),
     /// Does the second when the first is cancelled.
@@ -69,7 +69,7 @@ fn node() -> impl Strategy<Value = Node> {
 
 type Walk = Pin<Box<dyn Future<Output = WorkflowResult<u64>> + Send>>;
 
-/// The workflow that every program is an input of.
+/// The workflow that interprets a program.
 fn walk(ctx: WorkflowContext, node: Node) -> Walk {
     Box::pin(async move {
         match node {
@@ -146,7 +146,7 @@ fn unpatched(node: &Node) -> Node {
     }
 }
 
-/// What drives a run: each decision takes the next number, and the plainest when there are none left.
+/// Drives a run's choices: each takes the next number, or the simplest option once they run out.
 struct Choices {
     choices: std::vec::IntoIter<u16>,
     may_cancel: bool,
@@ -157,13 +157,13 @@ impl Choices {
         usize::from(self.choices.next().unwrap_or(0)) % bound
     }
 
-    /// One time in so many; never once the choices are used up.
+    /// True with probability `1 / one_in`; never once the choices run out.
     fn rarely(&mut self, one_in: u16) -> bool {
         self.choices.next().is_some_and(|choice| choice % one_in == 1)
     }
 }
 
-/// More events than any program can need; one that makes more does not come to an end.
+/// More events than any terminating program needs.
 const MAX_EVENTS: usize = 1_000;
 
 /// A run from its start to its end, as a worker would record it.
@@ -192,7 +192,7 @@ impl Driver<'_> {
         while self.history.len() < MAX_EVENTS {
             let step = self.replayed()?;
             self.now = self.now.plus(Duration::from_millis(choices.below(40_000) as u64));
-            // As after a crash between an answer and what follows from it.
+            // As after a crash between a result and its follow-up commands.
             if choices.rarely(12) {
                 self.send(&mut choices);
                 continue;
@@ -214,7 +214,7 @@ impl Driver<'_> {
         replay_with(self.history.clone(), self.registry, DeterminismCheck::Once).map_err(|mismatch| mismatch.message)
     }
 
-    /// Something is told from outside that nobody may have asked for.
+    /// Injects an external event that the workflow may not be waiting for.
     fn send(&mut self, choices: &mut Choices) {
         let (name, by) = (choices.below(3), "tester".to_owned());
         let event = match choices.below(5) {
@@ -230,7 +230,7 @@ impl Driver<'_> {
         self.record(event);
     }
 
-    /// One of the open commands ends, or comes nearer to it.
+    /// Completes or advances one open command.
     fn answer(&mut self, open: &std::collections::BTreeMap<CommandId, OpenCommand>, choices: &mut Choices) -> Result<(), String> {
         let number = choices.below(open.len().max(1));
         let Some((command, open)) = open.iter().nth(number) else {
@@ -285,7 +285,7 @@ fn driven(registry: &Registry, program: &Node, choices: Vec<u16>, may_cancel: bo
     driver.drive(program, Choices { choices: choices.into_iter(), may_cancel }).map_err(TestCaseError::fail)
 }
 
-/// Each beginning of a history leads to what was recorded next, and the whole to the recorded end.
+/// Each prefix replays to the next recorded commands, and the full history to the recorded end.
 fn assert_every_prefix_replays(program: &Node, choices: Vec<u16>) -> Result<(), TestCaseError> {
     let registry = registry();
     let Driven { history, end } = driven(&registry, program, choices, true)?;
@@ -333,13 +333,13 @@ fn check_random_programs(property: fn(&Node, Vec<u16>) -> Result<(), TestCaseErr
     }
 }
 
-/// Seen to fail with draws that count from the clock, and with signals forgotten that came before they were asked for.
+/// Catches: random draws depend on the clock; early signals are lost.
 #[test]
 fn every_beginning_of_a_history_leads_to_what_was_recorded_next() {
     check_random_programs(assert_every_prefix_replays);
 }
 
-/// Seen to fail with `ctx.patched` always true.
+/// Catches: `ctx.patched` is always true.
 #[test]
 fn a_patch_does_not_disturb_what_was_recorded_before_it() {
     check_random_programs(assert_patch_keeps_old_histories);

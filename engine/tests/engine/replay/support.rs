@@ -1,4 +1,4 @@
-//! An activity that says a word, and histories made by hand.
+//! An activity that emits a word, and hand-built histories.
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::{
@@ -29,7 +29,7 @@ pub fn echo(word: &str) -> Echo {
     Echo { word: word.to_owned() }
 }
 
-/// Builds a history by hand, one event a second.
+/// Builds a history by hand, one event per second.
 pub struct History(pub Vec<Record>);
 
 impl History {
@@ -46,7 +46,7 @@ impl History {
         self
     }
 
-    /// The history says that the word was asked for, at `old.rs:7`.
+    /// Records that the word was scheduled at `old.rs:7`.
     pub fn asked(self, command: u32, word: &str) -> Self {
         self.then(Event::ActivityScheduled {
             command: CommandId(command),
@@ -65,7 +65,7 @@ impl History {
     }
 }
 
-/// The places in the source move with every edit of these files, and lack `engine/` outside of the workspace.
+/// Source locations change with every edit, and lack `engine/` outside the workspace.
 pub fn without_lines(message: &str) -> String {
     let message = message.replace("engine/tests/", "tests/").replace("tests/engine/", "tests/");
     let mut parts = message.split(".rs:");

@@ -1,4 +1,4 @@
-//! A worker that changes nothing outside before the mirror has the intent.
+//! A worker makes no external change before its intent is replicated.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ async fn procedure(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
     ctx.run(DeclareTouch(touch("after"))).await.map(drop)
 }
 
-/// A worker on a journal on disk, its mirror, and what became of both while `act` ran.
+/// A worker with a disk journal and a replica, and their state after `act`.
 struct BarrierHarness {
     harness: ReplicaHarness,
     fixture: WorkerHarness,
@@ -28,7 +28,7 @@ impl BarrierHarness {
         Self { harness, fixture: WorkerHarness::new(|r| r.workflow("procedure", 1, procedure)), replica }
     }
 
-    /// Starts the run, or takes it up, under a worker that stays while `act` looks at it.
+    /// Starts or resumes the run, and keeps the worker alive during `act`.
     async fn during<T>(
         &mut self,
         demand: BarrierCondition,
@@ -62,7 +62,7 @@ async fn minutes(count: u64) {
     tokio::time::sleep(Duration::from_secs(60 * count)).await;
 }
 
-/// Seen to fail with the barrier left out of the worker's loop.
+/// Catches: the worker's loop ignores the barrier.
 #[tokio::test(start_paused = true)]
 async fn with_the_mirror_stuck_nothing_is_touched_and_when_it_comes_back_the_run_goes_on() {
     let mut barrier_harness = BarrierHarness::new();
@@ -89,7 +89,7 @@ async fn with_the_mirror_stuck_nothing_is_touched_and_when_it_comes_back_the_run
         .await;
 }
 
-/// Seen to fail with a barrier that lets pass what was paused meanwhile.
+/// Catches: the barrier releases a run that was paused while waiting.
 #[tokio::test(start_paused = true)]
 async fn a_pause_holds_while_the_mirror_is_waited_for_and_after_it_came_back() {
     let mut barrier_harness = BarrierHarness::new();
@@ -131,7 +131,7 @@ async fn a_worker_that_waits_for_the_mirror_stops_at_once_and_the_next_one_looks
         .await;
 }
 
-/// Seen to fail with no wait for a mirror that was required.
+/// Catches: no wait for a formerly required replica.
 #[tokio::test(start_paused = true)]
 async fn a_mirror_that_was_required_is_told_so_before_anything_is_changed_without_it() {
     let mut barrier_harness = BarrierHarness::new();

@@ -1,4 +1,4 @@
-//! A run's history in pieces: none too large, all of it there again, and no piece that is not as it was written.
+//! Chunked histories: size limit, round trip and tamper detection.
 
 use windlass_engine::replica::{Chunk, Growth, events, grow};
 use windlass_engine::{Event, NewEvent, Record};
@@ -6,7 +6,7 @@ use windlass_engine::{Event, NewEvent, Record};
 use crate::replica::harness::{Rng, event, run};
 use crate::support::seeds::seeds;
 
-/// Small, so that pieces are many.
+/// Small, to produce many chunks.
 const LIMIT: usize = 400;
 
 fn record(new: NewEvent) -> Record {
@@ -14,7 +14,7 @@ fn record(new: NewEvent) -> Record {
     Record { global: 0, run, seq, at, event }
 }
 
-/// An event of so many bytes, with a newline in what was recorded.
+/// An event of the given size, with a newline in its recorded value.
 fn note(seq: u64, bytes: usize) -> Record {
     let mut note = record(event(1, seq));
     note.event = Event::SignalReceived {
@@ -25,7 +25,7 @@ fn note(seq: u64, bytes: usize) -> Record {
     note
 }
 
-/// Lets the chunks grow as a place does that keeps them: the last one is replaced, new ones are put behind.
+/// Appends as a target would: replaces the last chunk and adds the new ones.
 fn put(chunks: &mut Vec<Chunk>, records: &[Record]) {
     let Growth { grown, new } = grow(run(1), chunks.last(), records, LIMIT).unwrap();
     if let Some(grown) = grown {
@@ -37,7 +37,7 @@ fn put(chunks: &mut Vec<Chunk>, records: &[Record]) {
     chunks.extend(new);
 }
 
-/// Seen to fail with the limit left out of account, and with the beginning of an event put into the last chunk.
+/// Catches: the limit is ignored; a partial event is put into the last chunk.
 #[test]
 fn whatever_is_put_comes_back_in_order_from_pieces_that_are_small_enough() {
     for seed in seeds(50) {
@@ -56,7 +56,7 @@ fn whatever_is_put_comes_back_in_order_from_pieces_that_are_small_enough() {
             let before = chunks.len();
             put(&mut chunks, &records);
             assert!(chunks.iter().all(|chunk| chunk.text.len() <= LIMIT), "seed {seed}");
-            // Cut off before the new ones count: what is left is whole events.
+            // If interrupted before the new chunks take effect, only whole events remain.
             let left = events(run(1), &chunks[..before]).unwrap();
             assert!(left.len() >= all.len(), "seed {seed}");
             all.extend(records);
@@ -66,7 +66,7 @@ fn whatever_is_put_comes_back_in_order_from_pieces_that_are_small_enough() {
     }
 }
 
-/// Seen to fail with the digest of the one before not compared.
+/// Catches: the previous chunk's digest is not compared.
 #[test]
 fn a_piece_that_was_changed_removed_or_moved_is_named() {
     let mut chunks = Vec::new();
@@ -84,14 +84,14 @@ fn a_piece_that_was_changed_removed_or_moved_is_named() {
     check(&|chunks| chunks.swap(1, 2), 2);
     check(&|chunks| chunks[1].run = run(2), 2);
     check(&|chunks| chunks[0].before[0] = 1, 1);
-    // Nothing follows on the last one: whoever keeps it has to know its digest.
+    // No chunk covers the last one, so the target must keep its digest.
     let last = chunks.last().unwrap().digest();
     let mut changed = chunks.clone();
     changed.last_mut().unwrap().text.pop();
     assert_ne!(changed.last().unwrap().digest(), last);
 }
 
-/// Seen to fail with unknown events taken for damage, and with the format not looked at.
+/// Catches: unknown events count as damage; the format is not checked.
 #[test]
 fn an_event_of_a_newer_windlass_is_named() {
     let check = |line: &str, expect: &str| {

@@ -1,4 +1,4 @@
-//! A mirror in a directory: what it claims survives a power cut, and what is wrong with it is said.
+//! A directory replica: acknowledged records survive a power cut, and problems are reported.
 
 use std::collections::HashMap;
 use std::fs;
@@ -14,7 +14,7 @@ use windlass_engine::replica::{Directory, ReplicaCopy, ReplicaError, ReplicaTarg
 use crate::replica::harness::{ReplicaHarness, Rng, by_run, event, run, until, until_held};
 use crate::support::seeds::seeds;
 
-/// A file system that knows what a power cut would leave, and whose syncs fail at will.
+/// A file system that models power cuts and injects sync failures.
 #[derive(Clone, Default)]
 struct Disk(Arc<Mutex<Synced>>);
 
@@ -31,7 +31,7 @@ struct DiskFile {
 }
 
 impl Disk {
-    /// Cuts every file to what was synced.
+    /// Truncates every file to its synced length.
     fn cut_power(&self) {
         for (path, length) in &self.0.lock().unwrap().lengths {
             fs::OpenOptions::new().write(true).open(path).and_then(|file| file.set_len(*length)).unwrap();
@@ -97,14 +97,14 @@ fn directory(harness: &ReplicaHarness, disk: &Disk) -> Directory {
     Directory::new(&harness.path("share"), "j1", harness.clock.clone()).on(Arc::new(disk.clone()))
 }
 
-/// Ends a follower, and waits for the call that it leaves behind: virtual time stands still while a thread is at work.
+/// Stops a follower and waits for its pending call. Virtual time stops while a thread is busy.
 async fn stop(following: tokio::task::JoinHandle<()>) {
     following.abort();
     let _ = following.await;
     tokio::time::sleep(std::time::Duration::from_millis(1)).await;
 }
 
-/// Seen to fail with the sync of the mirror's log left out.
+/// Catches: the replica's log is not synced.
 #[tokio::test(start_paused = true)]
 async fn what_is_claimed_is_there_after_a_power_cut() {
     for seed in seeds(6) {
@@ -119,7 +119,7 @@ async fn what_is_claimed_is_there_after_a_power_cut() {
                 if rng.below(4) == 0 {
                     disk.fail_syncs(u32::try_from(rng.below(3)).unwrap());
                 }
-                // Virtual time passes only when the threads that write to the mirror are done; else they are cut off anywhere.
+                // Virtual time only passes once the replica's writer threads finish; otherwise they are interrupted anywhere.
                 if rng.below(2) == 0 {
                     tokio::time::sleep(std::time::Duration::from_millis(1)).await;
                 }
@@ -170,7 +170,7 @@ async fn a_mirror_is_a_journal_that_can_be_read_and_says_what_it_is() {
     }
 }
 
-/// Seen to fail with a required directory vouching when it is opened.
+/// Catches: a required replica gives its guarantee on opening.
 #[tokio::test(start_paused = true)]
 async fn a_directory_vouches_from_when_it_is_told_until_it_is_opened_without_being_required() {
     let (harness, disk) = (ReplicaHarness::new(), Disk::default());
@@ -226,7 +226,7 @@ fn copy(journal: &str, events: &[NewEvent]) -> ReplicaCopy {
     ReplicaCopy::of(journal.to_owned(), true, harness.records().into_iter().map(Ok)).unwrap()
 }
 
-/// Seen to fail with the longest history taken whatever stands in it.
+/// Catches: the longest history wins regardless of its content.
 #[tokio::test(start_paused = true)]
 async fn of_several_mirrors_a_run_is_taken_as_it_went_on_last() {
     let adopted =

@@ -1,4 +1,4 @@
-//! The follower against a mirror that fails in every way, on virtual time.
+//! The follower against a replica that fails in every way, on virtual time.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ async fn what_was_there_and_what_comes_reaches_the_mirror_in_order() {
     assert_eq!(replica.runs()[&run(2)].len(), 3, "what was recorded last is brought before the follower ends");
 }
 
-/// Seen to fail with the records of a put counted as held before it ended.
+/// Catches: records count as replicated before the put completes.
 #[tokio::test(start_paused = true)]
 async fn whatever_fails_nothing_is_doubled_lost_or_claimed_too_early() {
     for seed in seeds(6) {
@@ -40,7 +40,7 @@ async fn storm(seed: u64) {
     let mut watch = None;
     for _ in 0..60 {
         match rng.below(8) {
-            // The worker's process dies, and the next one comes.
+            // The worker dies and restarts.
             0 => {
                 if let Some(task) = following.take() {
                     task.abort();
@@ -87,7 +87,7 @@ async fn storm(seed: u64) {
     assert_eq!(replica.runs(), by_run(&harness.records()), "seed {seed}");
 }
 
-/// Seen to fail with the comparison of digests left out.
+/// Catches: digests are not compared.
 #[tokio::test(start_paused = true)]
 async fn a_mirror_with_another_history_is_refused_and_left_as_it_is() {
     let mut harness = ReplicaHarness::new();
@@ -103,7 +103,7 @@ async fn a_mirror_with_another_history_is_refused_and_left_as_it_is() {
     assert_eq!(replica.records(), other);
 }
 
-/// Seen to fail with the look for runs that are ahead turned round.
+/// Catches: the check for runs that are ahead is inverted.
 #[tokio::test(start_paused = true)]
 async fn a_mirror_that_is_ahead_is_refused_until_its_events_are_adopted() {
     let mut harness = ReplicaHarness::new();
@@ -122,7 +122,7 @@ async fn a_mirror_that_is_ahead_is_refused_until_its_events_are_adopted() {
     until_held(&watch, 3).await;
 }
 
-/// Seen to fail with an empty mirror taken for a new one.
+/// Catches: an emptied replica is treated as new.
 #[tokio::test(start_paused = true)]
 async fn a_mirror_that_had_something_and_is_empty_now_is_refused() {
     let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
@@ -206,8 +206,7 @@ fn unbound() -> Event {
     }
 }
 
-/// What was recorded before the mirror was required may have been acted on: a laptop that dies now must not be believed to have said all.
-/// Seen to fail with the mirror vouching as soon as it is open.
+/// Records from before the replica was required may have been acted on, so it must not look complete if the laptop dies now. Catches: the guarantee is given on opening.
 #[tokio::test(start_paused = true)]
 async fn a_mirror_vouches_only_once_it_has_what_was_recorded_before() {
     let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
@@ -237,7 +236,7 @@ fn ended(number: u8, seq: u64) -> NewEvent {
     NewEvent { event: Event::RunCompleted { output: windlass_engine::Json::null() }, ..event(number, seq) }
 }
 
-/// Seen to fail with the ended runs not told to the mirror (they were brought whole), and with those of other clusters told too.
+/// Catches: ended runs are not reported to the replica, so they are copied in full; other clusters' runs are reported too.
 #[tokio::test(start_paused = true)]
 async fn a_mirror_with_little_room_lets_ended_runs_go_and_does_not_get_them_again() {
     let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default().releasing_ended(&[]));
@@ -255,7 +254,7 @@ async fn a_mirror_with_little_room_lets_ended_runs_go_and_does_not_get_them_agai
     }
 }
 
-/// A journal that was put back from an old copy must not go on with what has ended. Seen to fail without that comparison.
+/// A journal restored from an old copy must not resume ended runs. Catches: that comparison is missing.
 #[tokio::test(start_paused = true)]
 async fn a_mirror_that_knows_of_an_end_that_the_journal_does_not_is_refused() {
     let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default().releasing_ended(&[run(1)]));

@@ -1,4 +1,4 @@
-//! A journal on disk, a mirror in memory that fails as it is told, and a generator of histories.
+//! A disk journal, an in-memory replica with scripted faults, and a history generator.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
@@ -12,22 +12,21 @@ use windlass_engine::journal::{DiskJournal, Journal, JournalOptions};
 use windlass_engine::replica::{Follower, ReplicaContents, ReplicaError, ReplicaState, ReplicaTarget, ReplicaWatch, Selection};
 use windlass_engine::{Clock, CommandId, Event, Json, NewEvent, Record, RunId, Timestamp, TokioClock};
 
-/// What goes wrong with a call.
+/// A fault injected into a call.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Fault {
-    /// Nothing.
     None,
-    /// It fails and nothing was done.
+    /// Fails without effect.
     Before,
-    /// It is done, and fails all the same.
+    /// Takes effect, then fails.
     After,
-    /// A part of it is done, then it fails.
+    /// Takes partial effect, then fails.
     Half,
-    /// It waits until it is let go, and is done then.
+    /// Hangs until released, then takes effect.
     Hang,
 }
 
-/// A mirror in memory; clones share it.
+/// An in-memory replica; clones share it.
 #[derive(Clone, Default)]
 pub(crate) struct MemoryReplica(Arc<Inner>);
 
@@ -35,7 +34,7 @@ pub(crate) struct MemoryReplica(Arc<Inner>);
 struct Inner {
     records: Mutex<Vec<Record>>,
     required: Mutex<Option<bool>>,
-    /// Runs that it let go; only if it has little room.
+    /// The dropped runs; `None` unless size-limited.
     gone: Mutex<Option<BTreeSet<RunId>>>,
     faults: Mutex<VecDeque<Fault>>,
     calls: Mutex<u64>,
@@ -43,7 +42,7 @@ struct Inner {
 }
 
 impl MemoryReplica {
-    /// The next calls go wrong so.
+    /// Queues faults for the next calls.
     pub(crate) fn plan(&self, faults: &[Fault]) {
         self.0.faults.lock().unwrap().extend(faults);
     }
@@ -56,7 +55,7 @@ impl MemoryReplica {
         self.0.records.lock().unwrap().clone()
     }
 
-    /// With little room: it lets ended runs go, and let these go before.
+    /// Makes it size-limited: it drops ended runs, and has already dropped `gone`.
     pub(crate) fn releasing_ended(self, gone: &[RunId]) -> Self {
         *self.0.gone.lock().unwrap() = Some(gone.iter().copied().collect());
         self
@@ -83,7 +82,7 @@ impl MemoryReplica {
         *self.0.required.lock().unwrap()
     }
 
-    /// Each run's events, by place; a gap or a double fails.
+    /// Each run's events in sequence; fails on a gap or duplicate.
     pub(crate) fn runs(&self) -> BTreeMap<RunId, Vec<Record>> {
         by_run(&self.records())
     }
@@ -160,7 +159,7 @@ pub(crate) fn by_run(records: &[Record]) -> BTreeMap<RunId, Vec<Record>> {
     for record in records {
         let run = runs.entry(record.run).or_default();
         assert_eq!(record.seq, run.len() as u64 + 1, "run {}", record.run);
-        // The number in the journal is the journal's own.
+        // Global numbers are local to each journal.
         run.push(Record { global: 0, ..record.clone() });
     }
     runs
@@ -208,13 +207,13 @@ impl ReplicaHarness {
         records
     }
 
-    /// A follower that knows how the mirror stood.
+    /// A follower with the replica's last known state.
     pub(crate) fn follower(&mut self, target: impl ReplicaTarget, known: &ReplicaState) -> Follower {
         let tail = self.journal().tail();
         Follower::new(tail, Box::new(target), Selection::All, known, self.clock.clone())
     }
 
-    /// A follower at work.
+    /// Spawns a follower.
     pub(crate) fn follow(&mut self, target: impl ReplicaTarget) -> (ReplicaWatch, tokio::task::JoinHandle<()>) {
         let follower = self.follower(target, &ReplicaState::default());
         (follower.watch(), tokio::spawn(follower.run()))
@@ -257,7 +256,7 @@ pub(crate) fn event(number: u8, seq: u64) -> NewEvent {
     NewEvent { run: run(number), seq, at: Timestamp::from_micros(1_000 + i64::from(command.0)), event }
 }
 
-/// Waits until the mirror has everything up to a record; on virtual time an hour costs nothing.
+/// Waits until the replica has all records up to `global`. An hour of virtual time costs nothing.
 pub(crate) async fn until_held(watch: &ReplicaWatch, global: u64) {
     let mut watch = watch.clone();
     let waited = tokio::time::timeout(Duration::from_secs(3600), async {
@@ -268,7 +267,7 @@ pub(crate) async fn until_held(watch: &ReplicaWatch, global: u64) {
     waited.await.unwrap_or_else(|_| panic!("{:?}", watch.state()));
 }
 
-/// Waits until something is so.
+/// Waits until a condition holds.
 pub(crate) async fn until(what: &str, is_so: impl Fn() -> bool) {
     let waited = tokio::time::timeout(Duration::from_secs(3600), async {
         while !is_so() {
@@ -283,7 +282,7 @@ pub(crate) async fn ends(following: tokio::task::JoinHandle<()>) {
     tokio::time::timeout(Duration::from_secs(3600), following).await.expect("the follower ends").unwrap();
 }
 
-/// A generator that gives the same numbers for the same seed.
+/// A seeded random number generator.
 pub(crate) struct Rng(u64);
 
 impl Rng {

@@ -1,4 +1,4 @@
-//! The second place for every record: what reaches it, what it claims, and what a worker waits for.
+//! Replication: delivery, guarantees and the worker's barrier.
 
 mod barrier;
 mod chunks;

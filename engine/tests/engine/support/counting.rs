@@ -1,4 +1,4 @@
-//! The machine's file system, with its writes and syncs counted.
+//! The real file system, with write and sync counters.
 
 use std::io;
 use std::path::Path;
@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use windlass_engine::journal::{FileSystem, Media, MediaFile};
 
-/// The machine's file system, counted.
 #[derive(Clone, Default)]
 pub struct Counting(Arc<Counts>);
 

@@ -1,4 +1,4 @@
-//! A bench for worker tests: a journal in memory, a world that records what is done to it, and a paused clock.
+//! A worker test harness: an in-memory journal, a world that records side effects, and a paused clock.
 
 pub mod counting;
 pub mod seeds;
@@ -24,11 +24,11 @@ pub enum Mode {
     Refused,
     /// Takes effect after two seconds.
     Slow,
-    /// Takes effect and then never answers.
+    /// Takes effect and never responds.
     HangAfter,
-    /// Never answers and takes no effect.
+    /// Never responds and has no effect.
     HangBefore,
-    /// As `HangAfter`, and the probe sees nothing.
+    /// Like `HangAfter`, but the outcome check is inconclusive.
     HangBlind,
     /// Takes effect, and the reply is lost.
     LoseReply,
@@ -36,7 +36,6 @@ pub enum Mode {
     LoseRequest,
 }
 
-/// What the activities of these tests work on.
 #[derive(Default)]
 pub struct FakeWorld {
     touched: Mutex<Vec<String>>,
@@ -147,7 +146,7 @@ fn check_touch(touch: &Touch, cx: &ActivityContext<FakeWorld>) -> OutcomeCheck<u
     }
 }
 
-/// Waits on the clock and says so once a minute.
+/// Sleeps, reporting progress once a minute.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Wait {
     pub seconds: u64,
@@ -178,12 +177,11 @@ impl Activity for Wait {
     }
 }
 
-/// A request of somebody who says why.
+/// A request with an author and a reason.
 pub fn signed(run: RunId, what: Action) -> Request {
     Request { run, by: "tester".to_owned(), reason: Some("because".to_owned()), what }
 }
 
-/// Everything that a test of the worker needs.
 pub struct WorkerHarness {
     pub journal: MemoryJournal,
     pub world: Arc<FakeWorld>,
@@ -223,7 +221,7 @@ impl WorkerHarness {
         }
     }
 
-    /// Lets the worker crash instead of making its append of that number, from 1.
+    /// Crashes the worker at the given append, counted from 1.
     pub fn crash_at_append(mut self, append: u64) -> Self {
         self.crash_at = Some(append);
         self
@@ -238,7 +236,7 @@ impl WorkerHarness {
         Worker::new(Box::new(journal), self.registry.clone(), self.clock.clone(), options)
     }
 
-    /// A worker on another journal, set up otherwise.
+    /// A worker with another journal and options.
     pub fn worker_on(&self, journal: Box<dyn Journal>, options: WorkerOptions) -> Worker {
         Worker::new(journal, self.registry.clone(), self.clock.clone(), options)
     }
@@ -265,7 +263,7 @@ impl WorkerHarness {
         run
     }
 
-    /// Starts a run and tells it more in the same turn of the worker.
+    /// Starts a run and sends more requests in the same worker turn.
     pub async fn start_and_send(&self, workflow: &str, more: Vec<Action>) -> RunId {
         let request = self.start_request(workflow, 6);
         let (run, worker) = (request.run, self.worker(Until::Settled));
@@ -283,7 +281,7 @@ impl WorkerHarness {
         futures::future::join(starts, worker.run()).await.1.unwrap();
     }
 
-    /// Starts a run and tells the worker to stop a second later, as Ctrl-C does.
+    /// Starts a run and stops the worker a second later, like Ctrl-C.
     pub async fn start_and_stop(&self, workflow: &str) -> RunId {
         let request = self.start_request(workflow, 8);
         let (run, worker) = (request.run, self.worker(Until::Stopped));
@@ -314,7 +312,7 @@ impl WorkerHarness {
         self.worker(Until::Settled).run().await.unwrap();
     }
 
-    /// Tells something to a run that no worker drives, then drives it on.
+    /// Records a request offline, then resumes the run.
     pub async fn send(&self, run: RunId, what: Action) {
         self.try_send(run, what).unwrap();
         self.resume().await;
@@ -333,7 +331,7 @@ impl WorkerHarness {
         record_offline_with(&mut self.journal.reopen(), &self.registry, request, self.clock.now()).unwrap()
     }
 
-    /// Starts a run under a worker that stays, and does something with both.
+    /// Starts a run and keeps its worker alive during the callback.
     pub async fn with_worker<T, Fut: Future<Output = T>>(
         &self,
         workflow: &str,
@@ -353,7 +351,7 @@ impl WorkerHarness {
         result
     }
 
-    /// Drives on with a worker whose append of that number fails, from 1; `false` if it came to its end before.
+    /// Resumes with a worker that fails at the given append, from 1; `false` if it finished first.
     pub async fn resume_and_crash(&self, append: u64) -> bool {
         let options = WorkerOptions { until: Until::Settled, ..WorkerOptions::default() };
         let journal = self.journal.reopen();
@@ -388,7 +386,7 @@ impl WorkerHarness {
         lines.collect::<Vec<_>>().join("\n")
     }
 
-    /// Where a run stands, in one line.
+    /// A run's state in one line.
     pub fn state(&self, run: RunId) -> String {
         let records = self.records(run);
         let Some(state) = OpenRun::fold(&records) else { return "unknown".to_owned() };

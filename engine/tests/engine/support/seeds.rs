@@ -1,4 +1,4 @@
-//! How many seeded cases a storm makes, and from which on: few in every run of the tests, as many as there is time for in `tests/soak`.
+//! Seed ranges for randomized tests: a few per normal run, and as many as time allows in `tests/soak`.
 #![allow(dead_code, clippy::panic, reason = "a test fails by panicking, its helpers too, and each uses its own part of them")]
 
 use std::ops::Range;
@@ -7,8 +7,7 @@ fn setting(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is a number, not {text:?}")))
 }
 
-/// The seeds of a test that makes so many cases by itself: `WINDLASS_SOAK=N` makes N times as many, `WINDLASS_FIRST=N` begins with
-/// seed N, `WINDLASS_SEED=N` repeats that one alone.
+/// Seeds for a test with `cases` cases by default. `WINDLASS_SOAK=N` multiplies the count, `WINDLASS_FIRST=N` starts at seed N, and `WINDLASS_SEED=N` runs only that seed.
 pub fn seeds(cases: u64) -> Seeds {
     let left = if let Some(seed) = setting("WINDLASS_SEED") {
         seed..seed + 1
@@ -24,7 +23,7 @@ pub fn soaking() -> bool {
     setting("WINDLASS_SOAK").is_some()
 }
 
-/// Seeds one after the other. Whatever a case fails with, its seed is named.
+/// Iterates over seeds, and prints the current one on any failure.
 pub struct Seeds {
     left: Range<u64>,
     last: Option<u64>,

@@ -7,7 +7,7 @@ use super::fields::{self, Fields};
 use super::schema::{ListKind, list_kind};
 use crate::store::{ApiError, ResourceType, StatusCause};
 
-/// Who writes, through which part of the object, and when.
+/// A write's field manager, subresource and time.
 #[derive(Clone, Debug)]
 pub(in super::super) struct Manager {
     name: String,
@@ -16,7 +16,7 @@ pub(in super::super) struct Manager {
 }
 
 impl Manager {
-    /// The manager that a request speaks for.
+    /// The request's field manager.
     pub(in super::super) fn of(request: &ApiRequest, time: String) -> Self {
         Self { name: request.manager(), subresource: request.target.subresource.clone(), time }
     }
@@ -47,7 +47,7 @@ impl ManagedFieldsEntry {
     }
 }
 
-/// The object as applying `config` leaves it; a conflict with other managers is an error unless forced.
+/// Applies `config`. A conflict with other managers is an error unless forced.
 pub(in super::super) fn apply(
     r: &ResourceType,
     current: Option<&Value>,
@@ -91,13 +91,13 @@ pub(in super::super) fn apply(
     Ok(object)
 }
 
-/// Gives the manager what it made.
+/// Makes the manager the owner of the fields it created.
 pub(in super::super) fn note_creation(r: &ResourceType, new: &mut Value, manager: &Manager) {
     let own = ManagedFieldsEntry { fields: fields::stated(r, new), ..ManagedFieldsEntry::new(manager, "Update") };
     write_entries(r, new, vec![own]);
 }
 
-/// Moves the ownership of what an update changed to its manager. Objects that nobody ever applied have no owners to keep.
+/// Transfers the fields that an update changed to its manager. Never-applied objects track no owners.
 pub(in super::super) fn note_update(r: &ResourceType, old: &Value, new: &mut Value, manager: &Manager) {
     if old["metadata"]["managedFields"].as_array().is_none_or(Vec::is_empty) {
         return;
@@ -125,7 +125,7 @@ pub(in super::super) fn note_update(r: &ResourceType, old: &Value, new: &mut Val
     write_entries(r, new, entries);
 }
 
-/// An apply to the main resource leaves the status alone, and one to the status all else.
+/// An apply to the main resource ignores the status; an apply to the status ignores the rest.
 fn keep_part(r: &ResourceType, config: &mut Value, subresource: Option<&str>) {
     let Some(map) = config.as_object_mut() else { return };
     match subresource {
@@ -203,7 +203,7 @@ fn merge<'a>(r: &ResourceType, live: &mut Value, config: &'a Value, names: &mut 
     }
 }
 
-/// The managers of an object. One that was never applied belongs to whoever wrote it before.
+/// An object's managers. A never-applied object belongs to its previous writer.
 fn read_entries(r: &ResourceType, object: &Value, manager: &Manager) -> Vec<ManagedFieldsEntry> {
     let entries = object["metadata"]["managedFields"].as_array();
     let Some(entries) = entries.filter(|e| !e.is_empty()) else {
@@ -252,7 +252,7 @@ mod tests {
         json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "c" }, "data": data })
     }
 
-    /// Applies each step in turn and shows what the last one left, or its error.
+    /// Applies each step in turn and checks the last result.
     fn check(steps: &[(&str, Value, bool)], expect: &Result<Value, &str>) {
         let mut object = None;
         let mut last = Ok(Value::Null);

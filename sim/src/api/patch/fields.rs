@@ -10,10 +10,9 @@ use crate::store::ResourceType;
 /// A path to a field: steps `f:name`, `k:{"name":"x"}` (a list's item by key), `v:"x"` (an item of a set).
 pub(super) type Path = Vec<String>;
 
-/// A set of fields.
 pub(super) type Fields = BTreeSet<Path>;
 
-/// Metadata that nobody manages, because only the server writes it or it names the object.
+/// Metadata without a manager, because it is server-set or identifies the object.
 const UNMANAGED: &[&str] = &[
     "f:name",
     "f:namespace",
@@ -28,7 +27,7 @@ const UNMANAGED: &[&str] = &[
     "f:selfLink",
 ];
 
-/// The fields that an object states.
+/// The fields that an object sets.
 pub(super) fn stated(r: &ResourceType, object: &Value) -> Fields {
     let mut fields = Fields::new();
     collect(r, object, &mut Vec::new(), &mut Vec::new(), &mut fields);
@@ -108,7 +107,7 @@ pub(super) fn get<'a>(object: &'a Value, path: &[String]) -> Option<&'a Value> {
     })
 }
 
-/// Removes what is at a path, and what it leaves empty above it.
+/// Removes the value at a path, and any parents left empty.
 pub(super) fn remove(object: &mut Value, path: &[String]) {
     let Some((step, rest)) = path.split_first() else { return };
     let is_empty = |v: &Value| v.as_object().is_some_and(Map::is_empty) || v.as_array().is_some_and(Vec::is_empty);
@@ -138,7 +137,7 @@ pub(super) fn encode(fields: &Fields) -> Value {
                 *node = json!({});
             }
         }
-        // An item with fields of its own says with "." that it is owned itself.
+        // For an item with its own fields, "." marks ownership of the item itself.
         let item = path.last().is_some_and(|s| s.starts_with("k:"));
         if let Some(map) = node.as_object_mut().filter(|_| item) {
             map.insert(".".to_owned(), json!({}));
@@ -170,7 +169,7 @@ fn walk(node: &Value, path: &mut Path, fields: &mut Fields) {
     }
 }
 
-/// A path for people: `.spec.containers[name="x"].image`.
+/// Formats a path: `.spec.containers[name="x"].image`.
 pub(super) fn show(path: &[String]) -> String {
     path.iter().map(|step| show_step(step)).collect()
 }

@@ -53,7 +53,7 @@ impl PatchKind {
     }
 }
 
-/// The object as the patch leaves it; for all kinds but apply.
+/// The patched object, for all kinds but apply.
 pub(super) fn patched(r: &ResourceType, kind: PatchKind, current: &Value, patch: &Value) -> Result<Value, ApiError> {
     let mut object = current.clone();
     match kind {

@@ -103,7 +103,7 @@ impl<'a> Merger<'a> {
     }
 }
 
-/// Puts the ordered items into the places that they hold together; items that the order does not name stay where they are.
+/// Sorts the items named in `order` among their own positions; other items stay in place.
 fn reorder(list: &mut [Value], order: &[Value], kind: ListKind) {
     let rank = |item: &Value| match kind {
         ListKind::Map(&[key, ..]) => order.iter().position(|o| o.get(key) == item.get(key)),

@@ -1,9 +1,6 @@
-//! The fields of custom resources: unknown ones are pruned, and known ones have a type.
+//! Custom resource schemas: unknown fields are pruned, and known ones are type-checked.
 //!
-//! `fields.txt` has the names and types that the CustomResourceDefinitions of `openshift/api` define, of all supported releases
-//! together. Each entry starts at the beginning of a line: the resource and its fields in braces. After a name stands what it holds:
-//! nothing for text, `?` for a boolean, `#` for an integer, `@` for a time, `%` for a number or text, `{…}` for fields, `[]` for a
-//! list of what follows, `<>` for a map to it, and `*` for anything. Resources without an entry keep all fields.
+//! `fields.txt` has the names and types from the CRDs of `openshift/api`, merged across all supported releases. Each entry starts at the beginning of a line: the resource and its fields in braces. A suffix gives each field's type: none for a string, `?` boolean, `#` integer, `@` time, `%` number or string, `{…}` object, `[]` a list of what follows, `<>` a map to it, and `*` anything. Resources without an entry keep all fields.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::LazyLock;
@@ -13,7 +10,7 @@ use serde_json::Value;
 use super::field_type::FieldType;
 use crate::store::{ResourceType, StatusCause};
 
-/// What a field holds.
+/// A field's type.
 #[derive(Clone, Debug, PartialEq)]
 enum FieldSchema {
     Any,
@@ -44,9 +41,9 @@ const METADATA: [&str; 15] = [
     "uid",
 ];
 
-/// Removes the fields that the resource does not define, and names them.
+/// Removes undefined fields and returns their names.
 ///
-/// Those that the stored object has already stay: it may come from a newer release.
+/// Fields already in the stored object are kept: it may come from a newer release.
 pub(super) fn prune(r: &ResourceType, object: &mut Value, stored: Option<&Value>) -> Vec<String> {
     let Some(FieldSchema::Fields(fields)) = SCHEMAS.get(r.qualified().as_str()) else { return vec![] };
     let mut unknown = Vec::new();
@@ -80,7 +77,7 @@ fn below(at: &str, key: &str) -> String {
     if at.is_empty() { key.to_owned() } else { format!("{at}.{key}") }
 }
 
-/// The fields whose values have another type than the resource defines.
+/// The fields whose values have the wrong type.
 pub(super) fn mistyped(r: &ResourceType, object: &Value) -> Vec<StatusCause> {
     let mut causes = Vec::new();
     if let Some(schema) = SCHEMAS.get(r.qualified().as_str()) {
@@ -151,7 +148,7 @@ fn read(text: &'static str) -> HashMap<&'static str, FieldSchema> {
     schemas
 }
 
-/// Reads what a field holds, and moves past it.
+/// Parses and consumes a field's type.
 fn node(rest: &mut &'static str) -> FieldSchema {
     const MARKS: [(&str, FieldSchema); 5] = [
         ("*", FieldSchema::Any),
@@ -192,7 +189,7 @@ fn fields(rest: &mut &'static str) -> BTreeMap<&'static str, FieldSchema> {
         let (name, after) = rest.split_at(end);
         *rest = after;
         let held = node(rest);
-        // Only a damaged table has a field without a name, and it would never end.
+        // Only a corrupt table has an unnamed field, which would loop indefinitely.
         if name.is_empty() {
             return fields;
         }

@@ -15,7 +15,7 @@ const RECOVERS_IN: std::ops::Range<u64> = 120..360;
 /// Operators whose pods on several nodes have to reach one another.
 const AFFECTED: [&str; 6] = ["authentication", "console", "image-registry", "ingress", "monitoring", "openshift-apiserver"];
 
-/// Whether the pods of all nodes reach one another.
+/// Pod connectivity between nodes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Connectivity {
     Full,
@@ -25,7 +25,7 @@ pub(super) enum Connectivity {
 }
 
 impl Connectivity {
-    /// Lets operators fail and recover; returns when a pending recovery is due.
+    /// Fails and recovers operators; returns when a pending recovery is due.
     pub(super) fn follow(&mut self, cx: &ReconcileContext<'_>, rng: &mut Rng) -> Option<DateTime<Utc>> {
         let running = Network::read(cx.store).running;
         let split = !cx.shared.both_plugins

@@ -18,7 +18,7 @@ use crate::world::network::{CLUSTER, IN_PROGRESS, LIVE_ANNOTATION, overhead};
 use crate::world::pools::{has_routable_mtu, prepared_for};
 use crate::world::shape::CniPlugin::{self, Ovn, Sdn};
 
-/// The first minor release that knows the annotation.
+/// The first minor release that supports the annotation.
 pub(super) const SINCE: u64 = 15;
 /// Earlier releases migrate only the vendor's managed clusters.
 const SELF_MANAGED_SINCE: Version = Version::new(4, 15, 31);
@@ -45,7 +45,7 @@ fn is_starting(config: &Value) -> bool {
     !is_in_progress(config) && config["spec"]["networkType"] != config["status"]["networkType"]
 }
 
-/// Refuses to start; nothing is checked once the migration is in progress.
+/// Checks the preconditions for starting. Skipped once the migration is in progress.
 pub(super) fn validate(cx: &ReconcileContext<'_>, config: &Value, spec: &Spec) -> Result<(), String> {
     if !is_starting(config) {
         return Ok(());
@@ -132,7 +132,7 @@ pub(super) fn conditions(cx: &ReconcileContext<'_>, config: &Value, spec: &Spec)
     } else if let Some(progress) = is_in_progress(config).then(|| progress(cx, config, spec)).flatten() {
         return Ok(progress);
     } else {
-        // Also when the annotation is set and nothing was ever migrated.
+        // Also applies if the annotation is set but no migration ever ran.
         (
             ConditionValue::new("False", "NetworkTypeMigrationCompleted", "Network type migration is completed"),
             ConditionValue::new("Unknown", "NetworkTypeMigrationNotInProgress", "Network type migration is not in progress"),
@@ -142,7 +142,7 @@ pub(super) fn conditions(cx: &ReconcileContext<'_>, config: &Value, spec: &Spec)
     Ok(steps.into_iter().chain([(IN_PROGRESS, overall)]).collect())
 }
 
-/// How far the steps are; none when the migration is complete.
+/// Progress of the steps; `None` when the migration is complete.
 fn progress(cx: &ReconcileContext<'_>, config: &Value, spec: &Spec) -> Option<Conditions> {
     let pools = cx.store.list(&MACHINECONFIGPOOLS);
     let first = |kind| pools.iter().find(|pool| condition_is(pool, kind, "True")).map(|pool| name(pool));

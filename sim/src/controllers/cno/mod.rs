@@ -36,17 +36,16 @@ const NETWORK: &str = "network";
 const EDIT_CONFIG: &str = "Use 'oc edit network.config.openshift.io cluster'";
 const EDIT_OPERATOR: &str = "Use 'oc edit network.operator.openshift.io cluster'";
 
-/// The network operator.
 pub(super) struct Cno {
     rng: Rng,
-    /// The spec of `network.operator` as it was seen last.
+    /// The last observed spec of `network.operator`.
     seen: Value,
     applied: Option<Spec>,
     /// When `network.operator` is applied next.
     due: Option<DateTime<Utc>>,
     /// Why it was not applied.
     refusal: Option<ConditionValue>,
-    /// The conditions as they were reported last.
+    /// The last reported conditions.
     degraded: ConditionValue,
     progressing: ConditionValue,
     connectivity: Connectivity,
@@ -89,7 +88,7 @@ impl Cno {
             }
         });
         let degraded = invalid.or_else(|| self.refusal.clone());
-        // A cluster at rest needs no timer.
+        // An idle cluster needs no timer.
         if !is_due || degraded.is_some() || !spec.target().is_empty() || live::is_in_progress(&config) {
             self.due = earlier(self.due, Some(cx.in_seconds(RESYNC)));
         }
@@ -218,7 +217,7 @@ fn convert_egress(cx: &ReconcileContext<'_>, previous: &Spec, spec: &Spec) -> Re
     converted.map_err(|error| error.to_string())
 }
 
-/// Writes a condition that changed to `network.operator` and to the ClusterOperator; none is `False`.
+/// Writes a changed condition to `network.operator` and the ClusterOperator. `None` means `False`.
 fn report(cx: &ReconcileContext<'_>, kind: &str, reported: &mut ConditionValue, condition: Option<ConditionValue>) {
     let condition = condition.unwrap_or_else(ConditionValue::no);
     if *reported != condition {

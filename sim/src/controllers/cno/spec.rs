@@ -6,7 +6,7 @@ use crate::world::json::{put, text};
 use crate::world::network::overhead;
 use crate::world::shape::CniPlugin;
 
-/// Bytes of each packet that encryption between pods takes.
+/// Per-packet overhead of pod-to-pod encryption, in bytes.
 const IPSEC_OVERHEAD: u64 = 46;
 const RANGES: [&str; 2] = ["clusterNetwork", "serviceNetwork"];
 
@@ -15,7 +15,7 @@ const RANGES: [&str; 2] = ["clusterNetwork", "serviceNetwork"];
 pub(super) struct Spec(pub(super) Value);
 
 impl Spec {
-    /// What is in effect. The status of `network.config` decides where it can, so a cluster may start in any state.
+    /// The effective spec. The status of `network.config` wins where possible, so a cluster may start in any state.
     pub(super) fn applied(remembered: Option<Self>, desired: &Self, status: &Value) -> Self {
         let mut applied = remembered.unwrap_or_else(|| {
             let mut initial = desired.clone();

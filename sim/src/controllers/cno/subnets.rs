@@ -96,7 +96,7 @@ fn configured<'a>(settings: &'a Value, family: &str, purpose: &str) -> Option<&'
     range.or_else(|| legacy_join(settings, family).filter(|_| purpose == JOIN))
 }
 
-/// Whether a subnet has an address for every node that could ever join, beside three reserved ones.
+/// Whether a subnet has an address for every possible node, plus three reserved ones.
 fn fits_all_nodes(spec: &Value, subnet: IpNet) -> bool {
     let size = |bits: u64| 1_u128 << bits.min(127);
     let nodes = pod_entries(spec).filter_map(|(range, host_prefix)| {

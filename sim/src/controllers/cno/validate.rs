@@ -1,4 +1,4 @@
-//! What the operator refuses in `network.operator`.
+//! The operator's validation of `network.operator`.
 
 use serde_json::Value;
 

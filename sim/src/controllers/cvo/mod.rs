@@ -1,4 +1,4 @@
-//! The cluster version operator: takes a release, or refuses it, and brings every operator to it.
+//! The cluster version operator: accepts or rejects a release, and updates every operator to it.
 
 mod preconditions;
 mod rollout;
@@ -22,23 +22,22 @@ use crate::world::version::{STATIC_REVISION, payload_loaded, version_hash};
 use preconditions::{check, summary};
 use rollout::PayloadRollout;
 
-/// How long a verdict on `Upgradeable` holds before the operator looks again.
+/// Interval between evaluations of `Upgradeable`.
 const UPGRADEABLE_EVERY: TimeDelta = TimeDelta::minutes(2);
-/// The same for two minutes after preconditions made a release be refused.
+/// The interval for two minutes after a release fails its preconditions.
 const UPGRADEABLE_AFTER_REFUSAL: TimeDelta = TimeDelta::seconds(15);
-/// How long a degraded operator is borne with while nothing is being updated.
+/// How long a degraded operator is tolerated outside an update.
 const DEGRADED_AFTER: TimeDelta = TimeDelta::minutes(40);
 
-/// The cluster version operator.
 pub(super) struct Cvo {
     rng: Rng,
-    /// When the newest spec is looked at.
+    /// When the latest spec is synced.
     sync_at: Option<DateTime<Utc>>,
-    /// The channel and upstream for which updates were retrieved, and how often the service had changed then.
+    /// The channel and upstream of the last retrieval, and the service's change count at that time.
     retrieved: Option<([String; 2], usize)>,
     retrieve_at: Option<DateTime<Utc>>,
     upgradeable_at: Option<DateTime<Utc>>,
-    /// When `Upgradeable` was judged last; never by a version operator that has just started.
+    /// When `Upgradeable` was last evaluated; `None` right after the operator starts.
     judged_at: Option<DateTime<Utc>>,
     request: Option<UpdateRequest>,
     load: Option<PayloadLoad>,
@@ -112,7 +111,7 @@ fn request_of(version: &Value) -> Option<UpdateRequest> {
 }
 
 impl Cvo {
-    /// Looks at a new spec, a moment after it was written.
+    /// Picks up a new spec shortly after it is written.
     fn observe(&mut self, cx: &mut ReconcileContext<'_>, version: &Value) {
         if version["metadata"]["generation"] == version["status"]["observedGeneration"] {
             self.sync_at = None;
@@ -132,7 +131,7 @@ impl Cvo {
         }
     }
 
-    /// Begins to load what is asked for; nothing when it is what is being reconciled already.
+    /// Starts loading the requested release, unless it is already being reconciled.
     fn take(&mut self, cx: &mut ReconcileContext<'_>, version: &Value, request: Option<UpdateRequest>) {
         write(cx, |v| drop_condition(v, "Invalid"));
         let current = text(version, "/status/desired/image");
@@ -165,7 +164,7 @@ impl Cvo {
         self.load = Some(PayloadLoad { release, request, since: cx.now, due });
     }
 
-    /// Checks what was loaded, and accepts it or says why not and tries again later.
+    /// Accepts the loaded release, or reports why not and retries later.
     fn try_load(&mut self, cx: &mut ReconcileContext<'_>) {
         let Some(load) = self.load.take_if(|l| l.due <= cx.now) else { return };
         let Some(version) = cx.store.get(&CLUSTERVERSIONS, None, "version") else { return };
@@ -181,7 +180,7 @@ impl Cvo {
     }
 
     fn accept(&mut self, cx: &mut ReconcileContext<'_>, release: SimRelease, request: &UpdateRequest, risks: Option<String>) {
-        // A mirror's pull spec stays what was asked for.
+        // Keep a mirror's pull spec as requested.
         let image = if request.image.is_empty() { release.image() } else { request.image.clone() };
         let mut entry = json!({ "state": "Partial", "startedTime": rfc3339(cx.now), "completionTime": null, "version": release.version,
             "image": image, "verified": !request.force });
@@ -218,7 +217,7 @@ impl Cvo {
         self.retrieve_at = Some(cx.in_seconds(5));
     }
 
-    /// Moves the rollout on, and says in the status how far it is.
+    /// Advances the rollout and reports progress in the status.
     fn advance(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let rollout = self.rollout.as_mut()?;
         let due = rollout.step(cx, &mut self.rng);
@@ -241,13 +240,13 @@ impl Cvo {
         due
     }
 
-    /// Asks the update service again when the channel, the release or the service's answer changed.
+    /// Queries the update service again when the channel, release or response changes.
     fn retrieve(&mut self, cx: &mut ReconcileContext<'_>, version: &Value) {
         let service = ["/spec/channel", "/spec/upstream"].map(|at| text(version, at).to_owned());
         let wanted = (service, cx.shared.graph_changes);
         let seen = version["metadata"]["generation"] == version["status"]["observedGeneration"];
         if self.retrieved.as_ref() != Some(&wanted) && self.retrieve_at.is_none() && (seen || self.sync_at.is_none()) {
-            // A changed channel is asked for at once; what the service changes by itself is seen minutes later.
+            // A new channel is queried immediately; changes in the service show up minutes later.
             let same_service = self.retrieved.as_ref().is_some_and(|(service, _)| *service == wanted.0);
             let pause = if same_service { self.rng.range(60..240) } else { self.rng.range(1..4) };
             self.retrieve_at = Some(cx.in_seconds(pause));
@@ -260,7 +259,7 @@ impl Cvo {
         }
     }
 
-    /// Keeps `Upgradeable`: at once for ConfigMaps, and within two minutes of the last verdict for all else.
+    /// Updates `Upgradeable`: immediately for ConfigMaps, otherwise within two minutes of the last evaluation.
     fn sync_upgradeable(&mut self, cx: &mut ReconcileContext<'_>, version: &Value) {
         if cx.change_set.of(&CLUSTERVERSIONS) || cx.change_set.of(&CLUSTEROPERATORS) || self.judged_at.is_none() {
             let next = self.judged_at.map_or(cx.now, |at| at + pause_of_verdict(version, cx.now));
@@ -274,7 +273,7 @@ impl Cvo {
         }
     }
 
-    /// Reports operators that stay degraded though nothing is being updated.
+    /// Reports operators that stay degraded outside an update.
     fn watch_operators(&self, cx: &ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         if self.rollout.is_some() {
             return None;
@@ -312,7 +311,7 @@ impl Cvo {
     }
 }
 
-/// The release that is asked for: the image wins; a version alone must be on offer. No release is an unknown image.
+/// The requested release. The image wins; a bare version must be on offer. `None` means an unknown image.
 fn resolve(cx: &ReconcileContext<'_>, version: &Value, request: &UpdateRequest) -> Result<Option<SimRelease>, String> {
     if !request.image.is_empty() {
         return Ok(cx.shared.graph.by_image(&request.image).cloned());
@@ -332,7 +331,7 @@ fn resolve(cx: &ReconcileContext<'_>, version: &Value, request: &UpdateRequest) 
     ))
 }
 
-/// How long a verdict on `Upgradeable` holds: shorter for a while after it made a release be refused.
+/// The evaluation interval of `Upgradeable`; temporarily shorter after it blocks a release.
 fn pause_of_verdict(version: &Value, now: DateTime<Utc>) -> TimeDelta {
     if ordinal(&parse(text(version, "/status/desired/version"))) >= upgradeable::RISKS_SINCE {
         return TimeDelta::zero();
@@ -342,7 +341,7 @@ fn pause_of_verdict(version: &Value, now: DateTime<Utc>) -> TimeDelta {
     if since.is_some_and(|since| now < since + UPGRADEABLE_EVERY) { UPGRADEABLE_AFTER_REFUSAL } else { UPGRADEABLE_EVERY }
 }
 
-/// The release that a load brought, with the risks that are accepted along with it; or why it is not applied: reason and message.
+/// The loaded release and its accepted risks, or the reason and message for rejecting it.
 fn verify_release(
     cx: &mut ReconcileContext<'_>,
     version: &Value,

@@ -1,4 +1,4 @@
-//! What must hold before a loaded release is applied, as the release that runs asks for it.
+//! Preconditions for applying a loaded release, as enforced by the running release.
 
 use semver::Version;
 use serde_json::Value;
@@ -6,17 +6,17 @@ use serde_json::Value;
 use crate::world::graph::{ordinal, parse};
 use crate::world::json::{condition, condition_is, text};
 
-/// The minor release since which a downgrade is refused.
+/// The first minor release that rejects downgrades.
 const ROLLBACK_SINCE: u64 = 14;
-/// The minor release since which an update may not leave out a minor one.
+/// The first minor release that forbids skipping a minor release.
 const GIANT_HOP_SINCE: u64 = 19;
-/// The last minor release that asks for a backup of etcd before a minor update.
+/// The last minor release that requires an etcd backup before a minor update.
 const BACKUP_UNTIL: u64 = 14;
-/// The last minor release that takes the newest completed version for the present one, also in the middle of an update.
+/// The last minor release that treats the newest completed version as current, even mid-update.
 const FROM_COMPLETED_UNTIL: u64 = 16;
-/// The minor release since which an override is only a risk of a patch update.
+/// The first minor release in which an override is only a risk for a patch update.
 const PATCH_DESPITE_OVERRIDES_SINCE: u64 = 22;
-/// The minor release since which a patch update in the middle of a minor one is called a risk.
+/// The first minor release that flags a patch update during a minor update as a risk.
 const RETARGET_IS_RISK_SINCE: u64 = 19;
 
 /// The newest version that was completed, or the oldest one that was tried.
@@ -32,7 +32,7 @@ pub(super) struct PreconditionFailure {
     precondition: &'static str,
     reason: String,
     message: String,
-    /// Whether it keeps the release away; otherwise it is a risk that is accepted along with it.
+    /// Whether it blocks the release; otherwise it is an accepted risk.
     pub(super) blocks: bool,
 }
 
@@ -50,7 +50,7 @@ impl PreconditionFailure {
     }
 }
 
-/// All of them in one text.
+/// Joins them into one message.
 pub(super) fn summary(unmet: &[PreconditionFailure]) -> String {
     if let [one] = unmet {
         return one.sentence();
@@ -59,7 +59,7 @@ pub(super) fn summary(unmet: &[PreconditionFailure]) -> String {
     format!("Multiple precondition checks failed:\n* {}", all.join("\n* "))
 }
 
-/// What `target` does not meet, given the ClusterVersion and the ClusterOperator of etcd.
+/// The preconditions that `target` fails, given the ClusterVersion and the etcd ClusterOperator.
 pub(super) fn check(version: &Value, target: &str, etcd: Option<&Value>) -> Vec<PreconditionFailure> {
     let (now, to) = (parse(text(version, "/status/desired/version")), parse(target));
     let running = ordinal(&now);
@@ -73,7 +73,7 @@ pub(super) fn check(version: &Value, target: &str, etcd: Option<&Value>) -> Vec<
     checks.into_iter().flatten().collect()
 }
 
-/// Back is only the way to the version before this one, and only within the minor release.
+/// Rollback is allowed only to the previous version, within the same minor release.
 fn rollback(version: &Value, now: &Version, to: &Version) -> Option<PreconditionFailure> {
     if to >= now {
         return None;
@@ -98,7 +98,7 @@ fn rollback(version: &Value, now: &Version, to: &Version) -> Option<Precondition
 fn giant_hop(now: &Version, to: &Version) -> Option<PreconditionFailure> {
     let unmet = |reason, message| Some(PreconditionFailure::blocking("ClusterVersionGiantHop", reason, message));
     if to.major > now.major {
-        // From every release of 4 there is a way to 5.0.
+        // Every 4.x release may update to 5.0.
         let (but_5_0, allowed) = if now.major == 4 && to.major == 5 { (" or to 5.0", to.minor == 0) } else { ("", false) };
         let message = format!(
             "{to} has a larger major version than the current target {now} ({} > {}), and only updates within the current major \
@@ -149,7 +149,7 @@ fn upgradeable(version: &Value, now: &Version, to: &Version) -> Option<Precondit
     })
 }
 
-/// The operator of etcd takes a backup when it reads of this, and says so in its condition.
+/// This failure prompts the etcd operator to take a backup and report it in its condition.
 fn recent_backup(etcd: Option<&Value>) -> Option<PreconditionFailure> {
     let unmet = |reason: &str, detail: &str| {
         Some(PreconditionFailure::blocking("EtcdRecentBackup", reason, format!("RecentBackup: {detail}")))
@@ -164,7 +164,7 @@ fn recent_backup(etcd: Option<&Value>) -> Option<PreconditionFailure> {
     }
 }
 
-/// A release that is not recommended is applied all the same; why it was not goes into the history.
+/// A release that is not recommended is still applied; the history records the reason.
 fn recommended(version: &Value, target: &str) -> Option<PreconditionFailure> {
     let warn =
         |reason: &str, message: String| Some(PreconditionFailure::warning("ClusterVersionRecommendedUpdate", reason, message));
@@ -197,7 +197,7 @@ fn recommended(version: &Value, target: &str) -> Option<PreconditionFailure> {
     warn("UnknownUpdate", message)
 }
 
-/// Whether somebody took an object out of the version operator's hands.
+/// Whether an override makes any object unmanaged.
 pub(super) fn is_overridden(version: &Value) -> bool {
     version["spec"]["overrides"].as_array().is_some_and(|all| all.iter().any(|o| o["unmanaged"] == true))
 }
@@ -222,7 +222,7 @@ mod tests {
         for (from, to, expected) in [
             ("4.16.21", "4.17.11", &[][..]),
             ("4.16.21", "4.16.25", &[]),
-            // Nothing but `Upgradeable` stood in the way of a hop over a minor release before 4.19.
+            // Before 4.19, only `Upgradeable` could block skipping a minor release.
             ("4.16.21", "4.18.5", &[]),
             ("4.19.21", "4.21.5", &["ClusterVersionGiantHop"]),
             ("4.16.21", "4.16.15", &["ClusterVersionRollback"]),

@@ -1,4 +1,4 @@
-//! One release on its way through the run levels.
+//! Rollout of one release through the run levels.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::json;
@@ -11,13 +11,13 @@ use crate::world::graph::SimRelease;
 use crate::world::json::{ConditionValue, condition_is, set_condition, text};
 use crate::world::operators::{LEVELS, MACHINE_CONFIG, OPERATORS, PayloadOperator};
 
-/// Manifests of a payload.
+/// Number of manifests in a payload.
 const MANIFESTS: usize = 901;
-/// How long an operator may take before its release says that it is slow.
+/// How long an operator may take before it is reported as slow.
 const SLOW_AFTER: TimeDelta = TimeDelta::minutes(30);
 /// The same for machine-config, which waits for nodes.
 const SLOW_NODES_AFTER: TimeDelta = TimeDelta::minutes(90);
-/// How long a degraded operator is waited for before the update counts as failing.
+/// How long an operator may be degraded before the update counts as failing.
 const FAILING_AFTER: TimeDelta = TimeDelta::minutes(40);
 /// The level at which a payload's gates are applied.
 const GATES_LEVEL: u8 = 50;
@@ -40,7 +40,7 @@ struct Task {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum TaskProgress {
     Waiting,
-    /// Running since then, and done at the earliest then; machine-config has no such time.
+    /// Start time and earliest finish time; machine-config has no finish time.
     Running {
         since: DateTime<Utc>,
         due: Option<DateTime<Utc>>,
@@ -48,7 +48,7 @@ enum TaskProgress {
     Done,
 }
 
-/// What the rollout waits for.
+/// The rollout's current blockers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct RolloutWait {
     pub(super) done: usize,
@@ -68,7 +68,7 @@ impl PayloadRollout {
         Self { release, tasks, minutes: total, next_level_at: cx.in_seconds(rng.range(10..40)), revision }
     }
 
-    /// Ends what is done, starts what may start; returns when to look again.
+    /// Finishes and starts operator updates; returns the next reconcile time.
     pub(super) fn step(&mut self, cx: &mut ReconcileContext<'_>, rng: &mut Rng) -> Option<DateTime<Utc>> {
         for index in 0..self.tasks.len() {
             self.try_finish(cx, index);
@@ -134,7 +134,7 @@ impl PayloadRollout {
         self.next_level_at = cx.in_seconds(5);
     }
 
-    /// What it waits for, and how far it is.
+    /// Current blockers and progress.
     pub(super) fn waiting(&self, cx: &ReconcileContext<'_>) -> RolloutWait {
         let mut waiting = RolloutWait::default();
         let share = MANIFESTS / self.tasks.len();
@@ -161,7 +161,6 @@ impl PayloadRollout {
 }
 
 impl RolloutWait {
-    /// The message of Progressing.
     pub(super) fn message(&self, version: &str) -> String {
         if !self.failing.is_empty() {
             return format!(
@@ -187,7 +186,6 @@ impl RolloutWait {
         if nodes { SLOW_NODES_AFTER.num_minutes() } else { SLOW_AFTER.num_minutes() }
     }
 
-    /// The reason of Progressing.
     pub(super) fn reason(&self) -> &'static str {
         match (self.failing.len(), self.on.len()) {
             (0, 0) => "",
@@ -198,7 +196,7 @@ impl RolloutWait {
         }
     }
 
-    /// What Failing says.
+    /// The `Failing` condition.
     pub(super) fn failing(&self) -> ConditionValue {
         match (self.failing.as_slice(), self.slow.as_slice()) {
             ([], []) => ConditionValue::no(),

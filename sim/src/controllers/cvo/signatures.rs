@@ -10,10 +10,10 @@ use crate::world::json::{label, text};
 
 /// The namespace of the ConfigMaps that hold signatures.
 const NAMESPACE: &str = "openshift-config-managed";
-/// The label by which they are found.
+/// The label that selects them.
 const LABEL: &str = "release.openshift.io/verification-signatures";
 
-/// Why a release cannot be retrieved: its signature is out of reach, or its image is. Signatures of known releases are public.
+/// Why a release cannot be retrieved: its signature or image is unreachable. Signatures of known releases are public.
 pub(super) fn objection(cx: &ReconcileContext<'_>, request: &UpdateRequest, release: Option<&SimRelease>) -> Option<String> {
     let image = if request.image.is_empty() { release?.image() } else { request.image.clone() };
     let disconnected = cx.shared.shape.disconnected;
@@ -36,7 +36,7 @@ fn is_signed(cx: &ReconcileContext<'_>, digest: &str) -> bool {
     map.is_some_and(|m| label(&m, LABEL).is_some() && (filled(&m, "binaryData") || filled(&m, "data")))
 }
 
-/// Whether a repository of this cluster's own network has the image: the one it names, or one that its source is mirrored to.
+/// Whether the image is available on the cluster's own network, directly or through a mirror.
 fn is_mirrored(cx: &ReconcileContext<'_>, image: &str) -> bool {
     let repository = image.rsplit_once('@').map_or(image, |(repository, _)| repository);
     let within = |name: &str| repository == name || repository.strip_prefix(name).is_some_and(|rest| rest.starts_with('/'));

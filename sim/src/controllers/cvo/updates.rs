@@ -62,7 +62,7 @@ pub(crate) fn retrieve(version: &mut Value, graph: &SimGraph, disconnected: bool
 /// A release that the update service offers, and the edge that leads to it.
 type Offer<'a> = (&'a SimRelease, &'a Edge);
 
-/// Plain updates and conditional ones. What is both is conditional; what is conditional twice is dropped.
+/// Splits plain from conditional updates. An update in both lists is conditional; duplicate conditional ones are dropped.
 fn split<'a>(updates: &[Offer<'a>]) -> (Vec<Offer<'a>>, Vec<Offer<'a>>) {
     let (plain, conditional): (Vec<Offer<'a>>, Vec<Offer<'a>>) = updates.iter().partition(|(_, edge)| edge.risks.is_empty());
     let times = |version: &str| conditional.iter().filter(|(release, _)| release.version == version).count();
@@ -72,7 +72,7 @@ fn split<'a>(updates: &[Offer<'a>]) -> (Vec<Offer<'a>>, Vec<Offer<'a>>) {
     (only(&plain, 0), only(&conditional, 1))
 }
 
-/// Whether the update service at `upstream` can be asked; the vendor's own when it is empty. Otherwise reason and message.
+/// Checks that the update service at `upstream` (the vendor's if empty) is reachable. Fails with reason and message.
 fn reach(upstream: &str, disconnected: bool) -> Result<(), (&'static str, String)> {
     let host = match upstream.split_once("://") {
         _ if upstream.is_empty() && disconnected => "api.openshift.com",
@@ -80,7 +80,7 @@ fn reach(upstream: &str, disconnected: bool) -> Result<(), (&'static str, String
         Some(("http" | "https", rest)) if !rest.is_empty() => rest.split(['/', ':', '?']).next().unwrap_or_default(),
         _ => return Err(("InvalidURI", format!("failed to parse upstream URL: parse {upstream:?}: invalid URI for request"))),
     };
-    // No name below `.invalid` resolves anywhere.
+    // Names under `.invalid` never resolve.
     if host.ends_with(".invalid") || upstream.is_empty() {
         return Err((
             "RemoteFailed",
@@ -96,7 +96,7 @@ fn forget(version: &mut Value, reason: &str, message: &str, now: DateTime<Utc>) 
     set_condition(version, "RetrievedUpdates", &ConditionValue::new("False", reason, message), now);
 }
 
-/// One conditional update with its verdict; a verdict that stays keeps its time.
+/// One conditional update with its verdict. An unchanged verdict keeps its timestamp.
 fn conditional_update(release: &SimRelease, edge: &Edge, before: &Value, running: u64, now: DateTime<Utc>) -> Value {
     let (status, reason, message) = verdict(edge, running);
     let old = before.as_array().into_iter().flatten().find(|u| u["release"]["version"] == release.version);
@@ -108,7 +108,7 @@ fn conditional_update(release: &SimRelease, edge: &Edge, before: &Value, running
     json!({ "release": release.reported_by(running), "risks": risks, "conditions": [recommended] })
 }
 
-/// The minor release since which a harmless update says that the cluster is not exposed to its risks.
+/// The first minor release that reports a harmless update as not exposing the cluster to its risks.
 const NOT_EXPOSED_SINCE: u64 = 16;
 
 /// Whether a conditional update is recommended: status, reason, message.
@@ -126,7 +126,7 @@ fn verdict(edge: &Edge, running: u64) -> (&'static str, String, String) {
     (status, if same { reason(first) } else { "MultipleReasons".to_owned() }, messages.join("\n\n"))
 }
 
-/// What is said of a risk that applies, or of which that is not known.
+/// The message for a risk that applies or cannot be evaluated.
 fn exposure(risk: &Risk) -> String {
     let Risk { name, message, url, applies } = risk;
     if *applies == Applies::Yes {

@@ -1,4 +1,4 @@
-//! `Upgradeable`: what forbids the next minor release, in the words of the release that says it.
+//! `Upgradeable`: blockers of the next minor update, worded as each release reports them.
 
 use chrono::{DateTime, Utc};
 use serde_json::Value;
@@ -10,27 +10,27 @@ use crate::world::config::{ADMIN_ACKS, ADMIN_GATES};
 use crate::world::graph::{ordinal, parse};
 use crate::world::json::{ConditionValue, condition, condition_is, drop_condition, name, set_condition, text};
 
-/// The minor release since which an update that is under way objects to the next one.
+/// The first minor release in which an update in progress blocks the next one.
 const OBJECTS_WHILE_UPDATING: u64 = 19;
-/// The minor release since which objections are risks, judged with each look at the status; reasons are made of the risks' names.
+/// The first minor release that treats blockers as risks, evaluated on each status sync. Reasons are built from the risk names.
 pub(super) const RISKS_SINCE: u64 = 23;
 
-/// One thing that forbids the next minor release.
+/// A blocker of the next minor update.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct UpgradeBlocker {
-    /// The condition of its own that it has beside others; empty in releases that write none.
+    /// Its own condition type when there are several blockers; empty in releases that write none.
     condition: &'static str,
     reason: String,
     message: String,
 }
 
-/// Everything that the cluster objects with, as conditions of the ClusterVersion.
+/// All blockers, as ClusterVersion conditions.
 pub(super) fn conditions(cx: &ReconcileContext<'_>, version: &Value) -> Vec<(&'static str, ConditionValue)> {
     let running = ordinal(&parse(text(version, "/status/desired/version")));
     if running >= RISKS_SINCE { summed_risks(risks(cx, version)) } else { summed(checks(cx, version, running)) }
 }
 
-/// Writes `Upgradeable`, which is absent when nothing objects, and the conditions beside it.
+/// Writes `Upgradeable` (absent without blockers) and its related conditions.
 pub(super) fn write(version: &mut Value, conditions: &[(&'static str, ConditionValue)], now: DateTime<Utc>) {
     let known = version["status"]["conditions"].as_array().into_iter().flatten().filter_map(|c| c["type"].as_str());
     let old: Vec<String> = known.filter(|kind| kind.starts_with("Upgradeable")).map(str::to_owned).collect();
@@ -42,7 +42,7 @@ pub(super) fn write(version: &mut Value, conditions: &[(&'static str, ConditionV
     }
 }
 
-/// One objection gives `Upgradeable` its reason; several have a condition each, and their sum says that there are several.
+/// A single blocker sets the reason of `Upgradeable`. Several get a condition each, plus a summary.
 fn summed(mut found: Vec<UpgradeBlocker>) -> Vec<(&'static str, ConditionValue)> {
     if found.len() < 2 {
         return found.pop().map(|o| ("Upgradeable", ConditionValue::new("False", o.reason, o.message))).into_iter().collect();
@@ -55,7 +55,7 @@ fn summed(mut found: Vec<UpgradeBlocker>) -> Vec<(&'static str, ConditionValue)>
         messages.join("\n* ")
     );
     let sum = ("Upgradeable", ConditionValue::new("False", "MultipleReasons", message));
-    // An update that is under way says `True` of itself.
+    // The condition for an update in progress is `True`.
     let status = |o: &UpgradeBlocker| if o.reason == "UpdateInProgress" { "True" } else { "False" };
     let parts = found.iter().map(|o| (o.condition, ConditionValue::new(status(o), o.reason.clone(), o.message.clone())));
     std::iter::once(sum).chain(parts).collect()
@@ -73,7 +73,7 @@ fn summed_risks(mut found: Vec<UpgradeBlocker>) -> Vec<(&'static str, ConditionV
             ("MultipleReasons".to_owned(), message)
         }
     };
-    // A condition's reason has no dash in it, and these names have.
+    // These names contain dashes, which a condition reason cannot.
     let reason = if reason.contains('-') { "RiskNameNotCompatibleWithReasonProperty".to_owned() } else { reason };
     vec![("Upgradeable", ConditionValue::new("False", reason, message))]
 }
@@ -119,7 +119,7 @@ fn risks(cx: &ReconcileContext<'_>, version: &Value) -> Vec<UpgradeBlocker> {
     found
 }
 
-/// The gates of a minor release that nobody acknowledged: key and text, by key.
+/// A minor release's unacknowledged gates: key and text, sorted by key.
 fn missing_acks(cx: &ReconcileContext<'_>, current: u64) -> Vec<(String, String)> {
     let Some(gates) = cx.store.get(&CONFIGMAPS, Some(ADMIN_GATES.0), ADMIN_GATES.1) else { return vec![] };
     let acks = cx.store.get(&CONFIGMAPS, Some(ADMIN_ACKS.0), ADMIN_ACKS.1);
@@ -132,7 +132,7 @@ fn missing_acks(cx: &ReconcileContext<'_>, current: u64) -> Vec<(String, String)
     all.filter_map(|(key, text)| Some((key.clone(), text.as_str()?.to_owned()))).collect()
 }
 
-/// An operator that says `Upgradeable=False`.
+/// An operator that reports `Upgradeable=False`.
 struct BlockingOperator {
     operator: String,
     reason: String,

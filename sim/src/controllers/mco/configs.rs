@@ -1,4 +1,4 @@
-//! Rendered configs that nodes name: whether they are there, and what a change from one to another costs.
+//! Rendered configs that nodes reference: whether they exist, and what switching between them requires.
 
 use serde_json::Value;
 
@@ -9,21 +9,21 @@ use crate::world::json::{annotate, annotation, name};
 use crate::world::placement::is_windows;
 use crate::world::pools::mco;
 
-/// The end of what a node reports when a config is gone.
+/// Suffix of a node's error for a missing config.
 const NOT_FOUND: &str = "not found";
 
-/// What a node has to do to get from one config to another.
+/// The action a node needs to switch configs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ConfigChange {
-    /// Nothing but to take the new name: the contents are the same.
+    /// Only the name changes; the contents are identical.
     Rename,
-    /// Write the operating system anew and reboot.
+    /// Rewrite the OS and reboot.
     Reboot,
-    /// It can't: this config is gone.
+    /// Impossible: this config is missing.
     Missing(String),
 }
 
-/// What a change of a node from `current` to `target` costs.
+/// The action needed to go from `current` to `target`.
 pub(super) fn change(cx: &ReconcileContext<'_>, current: &str, target: &str) -> ConfigChange {
     let config = |name: &str| cx.store.get(&MACHINECONFIGS, None, name).ok_or_else(|| name.to_owned());
     match (config(current), config(target)) {
@@ -33,12 +33,12 @@ pub(super) fn change(cx: &ReconcileContext<'_>, current: &str, target: &str) -> 
     }
 }
 
-/// What a node reports whose config is gone.
+/// A node's error for a missing config.
 pub(super) fn not_found(config: &str) -> String {
     format!("machineconfig.machineconfiguration.openshift.io \"{config}\" {NOT_FOUND}")
 }
 
-/// Removes what a pool that is gone rendered, as the garbage collector does.
+/// Garbage-collects a deleted pool's rendered configs.
 pub(super) fn collect(cx: &ReconcileContext<'_>, pool_uid: &Value) {
     let owned = |mc: &Value| mc.pointer("/metadata/ownerReferences/0/uid") == Some(pool_uid);
     for config in cx.store.list(&MACHINECONFIGS).iter().filter(|mc| owned(mc)) {
@@ -48,7 +48,7 @@ pub(super) fn collect(cx: &ReconcileContext<'_>, pool_uid: &Value) {
     }
 }
 
-/// Lets the nodes report whose configs are gone, and recover those whose configs are there again.
+/// Flags nodes whose configs are missing, and recovers those whose configs are back.
 pub(super) fn check_node_configs(cx: &ReconcileContext<'_>) {
     for (node, object) in cx.informer.nodes.iter().filter(|(_, object)| !is_windows(object)) {
         let named = ["currentConfig", "desiredConfig"].map(|key| annotation(object, &mco(key)));

@@ -1,4 +1,4 @@
-//! Draining a node: evictions within budgets, again and again until nothing is left.
+//! Node drain: retries evictions within budgets until the node is empty.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
@@ -10,17 +10,17 @@ use crate::store::resources::{PDBS, PODS};
 use crate::world::json::{name, selects};
 use crate::world::virtual_machines::refuse_eviction;
 
-/// How long one attempt keeps asking.
+/// Duration of one attempt.
 const ATTEMPT: TimeDelta = TimeDelta::seconds(90);
-/// The pause between questions within an attempt.
+/// Retry interval within an attempt.
 const WITHIN: TimeDelta = TimeDelta::seconds(5);
-/// The pause between attempts of the first ten minutes.
+/// Delay between attempts in the first ten minutes.
 const SOON: TimeDelta = TimeDelta::minutes(1);
-/// The pause between later attempts.
+/// Delay between later attempts.
 const LATER: TimeDelta = TimeDelta::minutes(5);
-/// When attempts become rarer.
+/// When attempts back off.
 const BACK_OFF_AFTER: TimeDelta = TimeDelta::minutes(10);
-/// When the node is reported as degraded; the attempts go on.
+/// When the node is reported as degraded; attempts continue.
 const GIVE_WARNING: TimeDelta = TimeDelta::hours(1);
 
 /// A drain in progress.
@@ -28,7 +28,7 @@ const GIVE_WARNING: TimeDelta = TimeDelta::hours(1);
 pub(super) struct Drain {
     since: DateTime<Utc>,
     attempt: DateTime<Utc>,
-    /// When to ask next.
+    /// The next retry time.
     pub(super) next: DateTime<Utc>,
     /// Whether the node was reported as degraded.
     pub(super) reported: bool,
@@ -39,7 +39,7 @@ impl Drain {
         Self { since: now, attempt: now, next: now, reported: false }
     }
 
-    /// Asks for what is still there to be evicted; says whether the node is empty.
+    /// Tries to evict the remaining pods; returns whether the node is empty.
     pub(super) fn request_evictions(&mut self, cx: &ReconcileContext<'_>, node: &str) -> bool {
         let left: Vec<(&PodKey, &CachedPod)> = cx.informer.pods_on(node).filter(|(_, pod)| pod.evictable()).collect();
         if left.is_empty() {
@@ -69,7 +69,7 @@ impl Drain {
         self.next = now + pause;
         self.attempt = self.next;
         if !self.reported {
-            // The report must not wait for the end of a long pause.
+            // A long back-off must not delay the report.
             self.next = self.next.min(self.since + GIVE_WARNING).max(now + WITHIN);
         }
     }
@@ -77,7 +77,7 @@ impl Drain {
 
 /// Evicts a pod if its budget allows, as `pods/eviction` does.
 fn evict(cx: &ReconcileContext<'_>, (ns, pod_name): &PodKey, pod: &CachedPod) {
-    // The refusal moves a virtual machine away.
+    // The refusal triggers a VM migration.
     if refuse_eviction(cx.store, &pod.object, false).is_some() {
         return;
     }
@@ -96,7 +96,7 @@ fn evict(cx: &ReconcileContext<'_>, (ns, pod_name): &PodKey, pod: &CachedPod) {
             }
             cx.modify(&PDBS, Some(ns), name(budget), |b| b["status"]["disruptionsAllowed"] = json!(allowed - 1));
         }
-        // The server answers 500 for a pod with two budgets, for ever.
+        // The server always returns 500 for a pod with two budgets.
         [..] => return,
     }
     if cx.store.delete(&PODS, Some(ns), pod_name, &Preconditions::default()).is_err() {

@@ -1,4 +1,4 @@
-//! Which operating system image the nodes of a pool have to run.
+//! The desired OS image of a pool's nodes.
 
 use serde_json::Value;
 
@@ -9,14 +9,13 @@ use crate::world::image_mode::build_name;
 use crate::world::json::{annotate, annotation, condition_is, name, text};
 use crate::world::pools::mco;
 
-/// What a pool's nodes run beside their config. An image belongs to a pool by the pool's name.
+/// The OS image of a pool's nodes. Images are matched to pools by pool name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Image {
-    /// The release's own.
+    /// The release's stock image.
     Plain,
-    /// One that is not built yet for the pool's config: its nodes wait.
+    /// Not yet built for the pool's config, so its nodes wait.
     Building,
-    /// This one.
     Built(String),
 }
 
@@ -35,7 +34,7 @@ impl Image {
         }
     }
 
-    /// Whether a node was told to run it. A node that leaves image mode still names the image that it had.
+    /// Whether this is a node's desired image. A node leaving image mode still references its old image.
     pub(super) fn is_desired_by(&self, node: &NodeFacts) -> bool {
         let desired = node.desired_image.as_str();
         match self {
@@ -45,7 +44,7 @@ impl Image {
         }
     }
 
-    /// Tells a node to run it.
+    /// Sets this as a node's desired image.
     pub(super) fn request_on(&self, node: &mut Value) {
         match self {
             Self::Built(image) => annotate(node, &mco("desiredImage"), image),
@@ -54,12 +53,12 @@ impl Image {
     }
 }
 
-/// Whether a node runs the image that it was told to run.
+/// Whether a node runs its desired image.
 pub(super) fn is_done(node: &Value) -> bool {
     annotation(node, &mco("currentImage")) == annotation(node, &mco("desiredImage"))
 }
 
-/// Lets a node say that it runs the image that it was told to run.
+/// Marks a node as running its desired image.
 pub(super) fn arrive(node: &mut Value) {
     match annotation(node, &mco("desiredImage")).to_owned() {
         image if image.is_empty() => forget(node, "currentImage"),

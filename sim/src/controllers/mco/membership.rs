@@ -1,4 +1,4 @@
-//! Which pool each node is in, and which pools a change of nodes concerns.
+//! Pool membership of nodes, and the pools affected by node changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,17 +11,17 @@ use crate::controllers::ReconcileContext;
 use crate::store::resources::EVENTS;
 use crate::world::json::name;
 
-/// What is known of which nodes belong where.
+/// Cached pool membership.
 #[derive(Debug, Default)]
 pub(super) struct PoolAssignments {
-    /// The pool that each node was in when it was looked at last; nothing before the first look.
+    /// Each node's pool at the last sync; `None` before the first.
     homes: Option<BTreeMap<String, String>>,
     /// Nodes that two pools claim.
     disputed: BTreeSet<String>,
 }
 
 impl PoolAssignments {
-    /// Takes in which nodes moved, and returns the pools that they are in or were in; `reshaped` is whether pools themselves changed.
+    /// Records node moves and returns their old and new pools. `reshaped` means the pools themselves changed.
     pub(super) fn follow(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>], reshaped: bool) -> BTreeSet<String> {
         let primed = self.homes.is_some();
         let homes = self.homes.get_or_insert_default();
@@ -59,7 +59,7 @@ impl PoolAssignments {
     }
 }
 
-/// Whether a pool's status counts the nodes that it has.
+/// Whether a pool's status matches its actual node count.
 fn counts(pool: &Value, homes: &BTreeMap<String, String>) -> bool {
     let members = homes.values().filter(|home| *home == name(pool)).count();
     pool["status"]["machineCount"].as_u64() == u64::try_from(members).ok()
@@ -69,7 +69,7 @@ fn custom_pools(pools: &[Arc<Value>], node: &Value) -> usize {
     pools_selecting(pools, node).into_iter().filter(|p| *p != "worker").count()
 }
 
-/// Leaves an event about a node that belongs to no pool because several claim it.
+/// Emits an event for a node that has no pool because several claim it.
 fn warn(cx: &ReconcileContext<'_>, node: &str, object: &Value, claims: usize) {
     let at = rfc3339(cx.now);
     let involved = json!({ "apiVersion": "v1", "kind": "Node", "name": node, "uid": object["metadata"]["uid"] });

@@ -33,10 +33,9 @@ use image::Image;
 use membership::PoolAssignments;
 use update::NodeUpdate;
 
-/// Seconds during which a pool's status still shows the old green after a new config was rendered.
+/// Seconds that a pool's status stays stale (green) after a new config is rendered.
 const STALE_SECONDS: std::ops::Range<u64> = 10..60;
 
-/// The machine-config operator.
 pub(super) struct Mco {
     rng: Rng,
     pools: BTreeMap<String, PoolSync>,
@@ -46,13 +45,13 @@ pub(super) struct Mco {
     updates: BTreeMap<String, NodeUpdate>,
 }
 
-/// What the operator remembers of a pool.
+/// The operator's per-pool state.
 #[derive(Debug, Default)]
 struct PoolSync {
     uid: Value,
-    /// `spec.machineConfigSelector` and `spec.nodeSelector`, as they were seen last.
+    /// The last observed `spec.machineConfigSelector` and `spec.nodeSelector`.
     selectors: [Value; 2],
-    /// The config that the pool rendered last, as far as the node controller has seen.
+    /// The pool's latest rendered config, as seen by the node controller.
     target: String,
     /// When the next config is rendered.
     render_at: Option<DateTime<Utc>>,
@@ -118,7 +117,7 @@ fn selectors(pool: &Value) -> [Value; 2] {
 }
 
 impl Mco {
-    /// Forgets pools that are gone, and lets what they rendered go with them; says whether there was one.
+    /// Drops deleted pools and their rendered configs; returns whether there were any.
     fn forget_deleted(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>]) -> bool {
         let lives = |state: &PoolSync| pools.iter().any(|p| p["metadata"]["uid"] == state.uid);
         let gone: Vec<Value> = self.pools.values().filter(|s| !lives(s)).map(|s| s.uid.clone()).collect();
@@ -129,7 +128,7 @@ impl Mco {
         !gone.is_empty()
     }
 
-    /// Takes note of pools that are new or select otherwise than before; says whether there was one.
+    /// Records new pools and changed selectors; returns whether there were any.
     fn track_new_pools(&mut self, pools: &[Arc<Value>]) -> bool {
         let mut met = false;
         for pool in pools {
@@ -147,7 +146,7 @@ impl Mco {
         met
     }
 
-    /// Notices pools whose sources or templates changed.
+    /// Detects pools whose sources or templates changed.
     fn plan_renders(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>], release: &SimRelease) {
         let configs = cx.store.list(&MACHINECONFIGS);
         let network = Network::read(cx.store).rendered();
@@ -168,7 +167,7 @@ impl Mco {
         }
     }
 
-    /// Renders: also for paused pools, whose nodes then wait.
+    /// Renders configs, even for paused pools, whose nodes then wait.
     fn render_due(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>], release: &SimRelease) {
         let network = Network::read(cx.store).rendered();
         for pool in pools {
@@ -188,18 +187,18 @@ impl Mco {
         }
     }
 
-    /// Decides when a pool is looked at, and looks at it.
+    /// Schedules a pool's sync and runs it when due.
     fn follow(&mut self, cx: &mut ReconcileContext<'_>, pool: &Value, touched: &BTreeSet<String>) {
         let pool_name = name(pool);
         let Some(state) = self.pools.get_mut(pool_name) else { return };
         let target = text(pool, "/spec/configuration/name");
         if state.target != target {
-            // A pool that never had a config has no green to be stale.
+            // A pool that never had a config has no stale status.
             let delay = if state.target.is_empty() { 1..5 } else { STALE_SECONDS };
             target.clone_into(&mut state.target);
             state.sync_at = Some(cx.in_seconds(self.rng.range(delay)));
         } else if state.sync_at.is_none() {
-            // What image a pool runs depends on other objects, too.
+            // A pool's image also depends on other objects.
             let reimaged = cx.change_set.of(&MACHINEOSCONFIGS);
             let respecified = pool["metadata"]["generation"] != pool["status"]["observedGeneration"];
             if respecified || reimaged || touched.contains(pool_name) {
@@ -261,7 +260,7 @@ impl Mco {
             if gone || update.step(cx, &node, &mut self.rng) {
                 let pool = update.pool.clone();
                 self.updates.remove(&node);
-                // The freed place is given to the next node.
+                // The freed slot goes to the next node.
                 if let Some(state) = self.pools.get_mut(&pool) {
                     state.sync_at.get_or_insert(cx.in_seconds(self.rng.range(1..5)));
                 }
@@ -270,7 +269,7 @@ impl Mco {
     }
 }
 
-/// Says whether a pool's sources could be rendered: a selector that selects nothing is an error.
+/// Reports whether a pool's sources rendered. A selector that matches nothing is an error.
 fn show_render(cx: &ReconcileContext<'_>, pool: &Value, sources: usize) {
     let reported = if sources > 0 {
         ConditionValue::no()

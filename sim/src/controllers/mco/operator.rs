@@ -1,4 +1,4 @@
-//! The ClusterOperator `machine-config`: done with a release when the pools are that an update of the control plane includes.
+//! The `machine-config` ClusterOperator. It finishes a release once the pools required for a control-plane update have.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
@@ -10,21 +10,21 @@ use crate::world::json::{ConditionValue, condition, condition_is, name, set_cond
 use crate::world::operators::{MACHINE_CONFIG, PayloadOperator};
 use crate::world::pools::{RELEASE, REQUIRED, controller_version, mco};
 
-/// The last minor release whose operator objects to a minor update while pools are updating.
+/// The last minor release that blocks a minor update while pools are updating.
 const OBJECTS_WHILE_UPDATING: u64 = 15;
-/// The last minor release whose operator mentions kubelets that are behind; only the API server's forbids anything because of them.
+/// The last minor release whose operator reports kubelet skew. Only the API server operator blocks on it.
 const MENTIONS_KUBELETS: u64 = 17;
-/// How many minor releases kubelets may be behind before the operator calls them unsupported.
+/// Maximum supported kubelet skew, in minor releases.
 const SUPPORTED_SKEW: u64 = 1;
-/// How long the operator waits for each node of the required pools before it calls itself degraded.
+/// Timeout per node of the required pools before the operator goes degraded.
 const NODE_TIMEOUT: TimeDelta = TimeDelta::minutes(10);
 
-/// The release that the operator brings to the pools, and since when.
+/// The release being rolled out, and its start time.
 #[derive(Debug, Default)]
 pub(super) struct Rolling(Option<(String, DateTime<Utc>)>);
 
 impl Rolling {
-    /// When the operator began with this release.
+    /// When this release's rollout started.
     fn since(&mut self, version: &str, now: DateTime<Utc>) -> DateTime<Utc> {
         if self.0.as_ref().is_none_or(|(known, _)| known != version) {
             self.0 = Some((version.to_owned(), now));
@@ -33,7 +33,7 @@ impl Rolling {
     }
 }
 
-/// Writes the operator's status for the release that it renders from; returns when its patience ends.
+/// Writes the operator's status for the release it renders from; returns when it times out.
 pub(super) fn report(cx: &ReconcileContext<'_>, release: &SimRelease, rolling: &mut Rolling) -> Option<DateTime<Utc>> {
     let operator = PayloadOperator::named(MACHINE_CONFIG)?;
     let object = cx.store.get(&CLUSTEROPERATORS, None, MACHINE_CONFIG)?;
@@ -83,7 +83,7 @@ fn failed_resync(cx: &ReconcileContext<'_>, pools: &[&Value], release: &SimRelea
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Obstacle {
     message: String,
-    /// Whether the operator gives up at once, instead of waiting as long as its patience lasts.
+    /// Whether the operator fails immediately instead of waiting for the timeout.
     is_final: bool,
 }
 
@@ -99,7 +99,7 @@ impl Obstacle {
     }
 }
 
-/// What keeps the operator from being done because of a pool: a degraded one always, a required one until it runs the release.
+/// Why a pool blocks the operator: it is degraded, or it is required and not yet on the release.
 fn obstacle(cx: &ReconcileContext<'_>, pool: &Value, release: &SimRelease) -> Option<Obstacle> {
     let wait = |message| Some(Obstacle { message, is_final: false });
     let (pool_name, counts) = (name(pool), counts(pool));
@@ -186,7 +186,7 @@ fn upgradeable(cx: &ReconcileContext<'_>, pools: &[&Value], running: u64) -> Con
     }
 }
 
-/// What `status.extension` says of a pool.
+/// A pool's entry in `status.extension`.
 fn summary(pool: &Value) -> String {
     let count = |key: &str| pool["status"][key].as_u64().unwrap_or(0);
     let (total, updated, ready) = (count("machineCount"), count("updatedMachineCount"), count("readyMachineCount"));
@@ -204,6 +204,6 @@ fn summary(pool: &Value) -> String {
     if condition_is(pool, "Updating", "True") {
         return format!("{updated} (ready {ready}) out of {total} nodes are updating to latest configuration {target}");
     }
-    // A paused pool that has something to do is neither.
+    // A paused pool with pending work is neither.
     "<unknown>".to_owned()
 }

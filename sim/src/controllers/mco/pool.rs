@@ -1,4 +1,4 @@
-//! Which nodes a pool has, which of them may be updated next, and what its status says.
+//! A pool's nodes, update candidates and status.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::world::json::{ConditionValue, condition_is, name, selects, set_condit
 use crate::world::placement::is_windows;
 use crate::world::pools::spell_out_conditions;
 
-/// The pools that select a node: none of a Windows node.
+/// The pools that select a node; none for a Windows node.
 pub(super) fn pools_selecting<'a>(pools: &'a [Arc<Value>], node: &Value) -> Vec<&'a str> {
     if is_windows(node) {
         return vec![];
@@ -54,7 +54,7 @@ fn updated(node: &NodeFacts, target: &str, image: &Image) -> bool {
     node.done && node.current_config == target && image.is_desired_by(node)
 }
 
-/// The nodes to update next: by zone, then oldest first, within the budget that cordoned and NotReady nodes eat, too.
+/// The nodes to update next: by zone, then oldest first. Cordoned and NotReady nodes count against the budget.
 pub(super) fn candidates(
     nodes: &[&NodeFacts],
     (target, image): (&str, &Image),
@@ -72,7 +72,7 @@ pub(super) fn candidates(
     waiting.into_iter().take(room).map(|n| n.name.clone()).collect()
 }
 
-/// Writes what a pool says of its nodes.
+/// Writes a pool's status from its nodes.
 pub(super) fn write_status(pool: &mut Value, nodes: &[&NodeFacts], image: &Image, now: DateTime<Utc>) {
     let target = text(pool, "/spec/configuration/name").to_owned();
     let paused = pool["spec"]["paused"] == true;

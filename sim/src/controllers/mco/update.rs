@@ -1,4 +1,4 @@
-//! One node on its way to another config.
+//! The config update of a single node.
 
 use chrono::{DateTime, Utc};
 use serde_json::json;
@@ -17,7 +17,7 @@ use crate::world::pools::mco;
 
 /// The taint that goes with a cordon.
 const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
-/// The spread of the time that writing an image takes.
+/// The spread of image write times.
 const SIGMA: f64 = 0.3;
 
 /// A node that is being updated.
@@ -28,20 +28,20 @@ pub(super) struct NodeUpdate {
     phase: NodeUpdatePhase,
 }
 
-/// What happens to the node next.
+/// The node's next step.
 #[derive(Clone, Copy, Debug)]
 enum NodeUpdatePhase {
-    /// The daemon sees its new config then.
+    /// When the daemon sees its new config.
     Told(DateTime<Utc>),
-    /// The controller cordons it then.
+    /// When the controller cordons it.
     Asked(DateTime<Utc>),
     Draining(Drain),
-    /// The new image is written then.
+    /// When the new image is written.
     Writing(DateTime<Utc>),
     Booting,
-    /// The daemon is satisfied with the boot then.
+    /// When the daemon validates the boot.
     Settling(DateTime<Utc>),
-    /// The controller uncordons it then.
+    /// When the controller uncordons it.
     Uncordoning(DateTime<Utc>),
 }
 
@@ -50,7 +50,7 @@ impl NodeUpdate {
         Self { pool: pool.to_owned(), target: target.to_owned(), release, phase: NodeUpdatePhase::Told(due) }
     }
 
-    /// When it goes on by itself.
+    /// When the next timed step is due.
     pub(super) fn due(&self) -> Option<DateTime<Utc>> {
         match self.phase {
             NodeUpdatePhase::Told(at)
@@ -63,7 +63,7 @@ impl NodeUpdate {
         }
     }
 
-    /// Goes on if it is time; says whether the node is done.
+    /// Advances if due; returns whether the node is done.
     pub(super) fn step(&mut self, cx: &mut ReconcileContext<'_>, node: &str, rng: &mut Rng) -> bool {
         if self.due().is_some_and(|at| at > cx.now) {
             return false;
@@ -98,7 +98,7 @@ impl NodeUpdate {
         false
     }
 
-    /// Looks at what the new config changes; says whether the node is done with it.
+    /// Evaluates the config change; returns whether the node is done.
     fn classify_change(&mut self, cx: &mut ReconcileContext<'_>, node: &str, rng: &mut Rng) -> bool {
         let current = cx.informer.nodes.get(node).map_or_else(String::new, |n| annotation(n, &mco("currentConfig")).to_owned());
         // Another image is written and booted, even if the config is the same.
@@ -135,7 +135,7 @@ impl NodeUpdate {
     }
 
     fn drain(&mut self, cx: &mut ReconcileContext<'_>, node: &str, mut drain: Drain, rng: &mut Rng) {
-        // Somebody else's uncordon is undone.
+        // Revert another actor's uncordon.
         if cx.informer.nodes.get(node).is_some_and(|n| !cordoned(n)) {
             cordon(cx, node);
         }

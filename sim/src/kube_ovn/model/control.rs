@@ -1,4 +1,4 @@
-//! The control sockets of modelled servers: `ovn-appctl` and what it may ask.
+//! The control sockets of modelled servers, and their `ovn-appctl` commands.
 
 use chrono::TimeDelta;
 
@@ -10,11 +10,11 @@ use super::status::{short, status};
 use crate::containers::Output;
 use crate::kube_ovn::OvnDb;
 
-/// What a server answers: a text, or an error's.
+/// A server's response or error text.
 type AppctlResult = Result<String, String>;
 
 impl RaftModel {
-    /// Runs a command in a pod, or goes on with one; `None` if there is no such command, or no such pod.
+    /// Runs or resumes a command in a pod; `None` if the command or pod does not exist.
     pub(super) fn command(&mut self, pod: &str, words: &[String], since: Option<Pending>) -> Option<CommandReply> {
         self.pods.get(pod)?;
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
@@ -26,7 +26,7 @@ impl RaftModel {
         }
     }
 
-    /// Whether a server's sockets are not read.
+    /// Whether a server has stopped reading its sockets.
     pub(super) fn hangs(&self, pod: &str, database: OvnDb) -> bool {
         self.suspended.contains(pod) || self.hung.contains(&(pod.to_owned(), database))
     }
@@ -77,7 +77,7 @@ impl RaftModel {
         }
     }
 
-    /// Takes out the server that fits a name best, whatever it is called: with one server left, that is always itself.
+    /// Kicks the best match for a name, however poor. The last remaining server always matches itself.
     fn kick(&mut self, pod: &str, database: OvnDb, name: &str) -> AppctlResult {
         let Some(server) = self.servers_of(database).get(pod) else { return Err("unknown cluster".to_owned()) };
         let scores = server.disk.config().into_iter().map(|(id, address)| (score(id, &address, name), id));
@@ -109,7 +109,7 @@ impl RaftModel {
         )
     }
 
-    /// As the leader that was asked directly.
+    /// Handles a request sent directly to the leader.
     fn remove(&mut self, pod: &str, database: OvnDb, id: uuid::Uuid) -> AppctlResult {
         let Some(server) = self.servers_of(database).get_mut(pod) else { return Err("unknown cluster".to_owned()) };
         let cluster = server.disk.cluster.map(short).unwrap_or_default();
@@ -123,7 +123,7 @@ impl RaftModel {
             return failed("committing");
         }
         mark(server, id);
-        // It is begun at once, unless another change is not agreed on yet.
+        // Starts immediately, unless another change is uncommitted.
         begin_removal(server);
         Ok("started removal\n".to_owned())
     }
@@ -145,7 +145,7 @@ impl RaftModel {
     }
 }
 
-/// How well a name fits a server: the exact address before all, else the length of an id's beginning.
+/// Scores a name against a server: an exact address wins, otherwise the length of the id prefix.
 fn score(id: uuid::Uuid, address: &str, name: &str) -> usize {
     if name == address {
         return usize::MAX;

@@ -12,7 +12,7 @@ use crate::containers::Output;
 use crate::kube_ovn::OvnDb;
 use crate::kube_ovn::log_file::record;
 
-/// A write that is not agreed on yet.
+/// An uncommitted write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Pending {
     index: usize,
@@ -20,24 +20,24 @@ pub(super) struct Pending {
     since: DateTime<Utc>,
 }
 
-/// Who runs a client, and which.
+/// A client program and where it runs.
 pub(super) struct OvsdbClient<'a> {
     pub(super) pod: &'a str,
     pub(super) tool: &'a str,
 }
 
-/// What a client asks for.
+/// A client's request.
 enum ClientOperation {
     Add(String, bool),
     Remove(String, bool),
     List,
 }
 
-/// As long a client waits for a leader that may have lost its followers.
+/// How long a client waits for a leader that may have lost its followers.
 const WAITS: TimeDelta = TimeDelta::seconds(30);
 
 impl RaftModel {
-    /// Runs `ovn-nbctl` or `ovn-sbctl`: reads at once, writes when most of the servers have it.
+    /// Runs `ovn-nbctl` or `ovn-sbctl`. Reads return immediately; writes wait for a majority.
     pub(super) fn transact(&mut self, client: &OvsdbClient<'_>, words: &[&str], since: Option<Pending>) -> CommandReply {
         let database = if client.tool == "ovn-nbctl" { OvnDb::Northbound } else { OvnDb::Southbound };
         if self.hangs(client.pod, database) {
@@ -96,7 +96,7 @@ impl RaftModel {
     }
 }
 
-/// A whole file of a database that stands alone: its schema, and its rows.
+/// A complete standalone database file: schema and rows.
 fn backup(database: OvnDb, rows: &BTreeSet<String>) -> String {
     let table = table(database);
     let columns = json!({ "name": { "type": "string" } });
@@ -138,7 +138,7 @@ fn operation(database: OvnDb, words: &[&str]) -> Option<ClientOperation> {
     })
 }
 
-/// What is to be written; else how the client ends.
+/// The data to write, or else the client's final output.
 fn evaluate(operation: ClientOperation, rows: &BTreeSet<String>) -> Result<Data, Output> {
     let refused = |lenient: bool, text: String| if lenient { Output::default() } else { Output::failed(1, text) };
     match operation {
@@ -157,7 +157,7 @@ fn evaluate(operation: ClientOperation, rows: &BTreeSet<String>) -> Result<Data,
     }
 }
 
-/// How a write stands on the server that its client is connected to.
+/// The state of a write on the client's server.
 fn follow(server: &ModelServer, pending: Pending, now: DateTime<Utc>) -> CommandReply {
     let entry = server.disk.log.get(pending.index - 1);
     if server.commit >= pending.index {
@@ -169,12 +169,12 @@ fn follow(server: &ModelServer, pending: Pending, now: DateTime<Utc>) -> Command
     if now - pending.since > WAITS { CommandReply::Hangs } else { CommandReply::Later(pending) }
 }
 
-/// How a command goes on.
+/// The state of a command.
 pub(super) enum CommandReply {
-    /// It has ended.
+    /// Finished.
     Now(Output),
-    /// Nobody answers it.
+    /// Gets no response.
     Hangs,
-    /// It waits for the servers to agree.
+    /// Waiting for consensus.
     Later(Pending),
 }

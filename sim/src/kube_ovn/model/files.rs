@@ -1,4 +1,4 @@
-//! The files of modelled servers: a header as real ones have, and the rest behind it.
+//! The files of modelled servers: a realistic header, followed by the remaining state.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,7 @@ use super::server::Disk;
 use crate::kube_ovn::OvnDb;
 use crate::kube_ovn::log_file::{first, record};
 
-/// Reads a server's file; none if there is none.
+/// Reads a server's file; `None` if it is missing.
 pub(super) fn load(path: &Path, database: OvnDb) -> Result<Option<Disk>, String> {
     let bytes = match fs::read(path) {
         Ok(bytes) => bytes,
@@ -22,7 +22,7 @@ pub(super) fn load(path: &Path, database: OvnDb) -> Result<Option<Disk>, String>
     disk.map(Some).ok_or_else(|| format!("ovsdb-server: ovsdb error: {}: unexpected file format", path.display()))
 }
 
-/// Writes a server's file; its directory may have been moved away under it.
+/// Writes a server's file. Its directory may have been moved.
 pub(super) fn save(path: &Path, database: OvnDb, disk: &Disk) {
     if let Err(error) = fs::write(path, text(database, disk)) {
         tracing::debug!(%error, path = %path.display(), "a modelled server's file was not written");
@@ -41,7 +41,6 @@ fn text(database: OvnDb, disk: &Disk) -> String {
     record("CLUSTER", &header)
 }
 
-/// Deletes a server's file.
 pub(super) fn remove(path: &Path) {
     if let Err(error) = fs::remove_file(path) {
         tracing::debug!(%error, path = %path.display(), "a modelled server's file was not deleted");
@@ -49,7 +48,7 @@ pub(super) fn remove(path: &Path) {
 }
 
 impl RaftModel {
-    /// Writes what changed to the disks.
+    /// Flushes changes to disk.
     pub(super) fn save(&mut self) {
         for (database, servers) in &self.servers {
             for (pod, server) in servers {

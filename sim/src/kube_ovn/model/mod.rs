@@ -1,4 +1,4 @@
-//! A modelled raft: servers of OVN's databases in memory and virtual time, with the text and the manners of the real ones.
+//! A Raft model: in-memory OVN database servers on virtual time, with the output and behavior of real ones.
 
 mod control;
 mod data;
@@ -28,9 +28,9 @@ use raft::{Net, Servers};
 use script::Script;
 use server::Disk;
 
-/// The finest step of time.
+/// The smallest time step.
 const STEP: TimeDelta = TimeDelta::milliseconds(100);
-/// Steps at most between two looks; over longer times the steps are longer.
+/// Maximum steps between two observations; longer gaps use longer steps.
 const MAX_STEPS: i32 = 20_000;
 
 /// A [`Backend`] without processes.
@@ -48,7 +48,7 @@ impl fmt::Debug for Modelled {
 
 /// All pods and servers.
 struct RaftModel {
-    /// Until when everything has happened.
+    /// The time simulated so far.
     now: DateTime<Utc>,
     rng: Rng,
     pods: BTreeMap<String, Script>,
@@ -57,12 +57,12 @@ struct RaftModel {
     cut: BTreeSet<String>,
     hung: BTreeSet<(String, OvnDb)>,
     removed: Vec<(OvnDb, uuid::Uuid)>,
-    /// What stands on the disks.
+    /// The state on disk.
     saved: BTreeMap<(String, OvnDb), Disk>,
 }
 
 impl Modelled {
-    /// Servers that live by this clock; `seed` decides ids and who is elected.
+    /// Creates servers driven by this clock. `seed` determines ids and elections.
     pub fn new(clock: SimClock, seed: u64) -> Self {
         let world = RaftModel {
             now: clock.now(),
@@ -78,18 +78,17 @@ impl Modelled {
         Self { clock, world: Arc::new(Mutex::new(world)) }
     }
 
-    /// Lets these members have been one cluster for a while; the first of them leads both databases. A server at `ghost` is a member, too,
-    /// and nowhere to be found.
+    /// Sets up an established cluster whose first member leads both databases. `ghost` adds a member that no longer exists.
     pub fn found(&self, members: &[Member], ghost: Option<Ipv4Addr>) {
         self.lock().found(members, ghost);
     }
 
-    /// Puts into a directory what a membership that ended left there.
+    /// Writes a former member's stale files to a directory.
     pub fn leave_files(&self, directory: &Path, address: Ipv4Addr) {
         self.lock().leave_files(directory, address);
     }
 
-    /// Takes a pod off the network, or gives it back; what runs in it goes on.
+    /// Partitions or reconnects a pod. Its processes keep running.
     pub fn cut(&self, pod: &str, cut: bool) {
         let mut world = self.lock();
         if cut {
@@ -99,7 +98,7 @@ impl Modelled {
         };
     }
 
-    /// Lets a server's control socket no longer answer, or answer again; what it does otherwise goes on.
+    /// Hangs or restores a server's control socket. The server keeps running.
     pub fn hang(&self, pod: &str, database: OvnDb, hangs: bool) {
         let mut world = self.lock();
         let key = (pod.to_owned(), database);
@@ -110,7 +109,7 @@ impl Modelled {
         };
     }
 
-    /// Takes a pod's servers out of their clusters and in again, as another actor would; nothing where there is no leader.
+    /// Removes and rejoins a pod's servers, as another actor would. Does nothing without a leader.
     pub fn rejoin(&self, pod: &str) {
         let mut world = self.lock();
         for database in OvnDb::BOTH {
@@ -119,25 +118,25 @@ impl Modelled {
         }
     }
 
-    /// The servers that were taken out of a database, each time that one was.
+    /// One entry per removal of a server from a database.
     pub fn removed(&self) -> Vec<(OvnDb, uuid::Uuid)> {
         self.lock().removed.clone()
     }
 
-    /// The world as it is now.
+    /// The state, advanced to now.
     fn lock(&self) -> MutexGuard<'_, RaftModel> {
         let mut world = self.world.lock().unwrap_or_else(PoisonError::into_inner);
         world.advance(self.clock.now());
         world
     }
 
-    /// Runs a command until it has an answer.
+    /// Runs a command until it responds.
     async fn answer(self, pod: String, words: Vec<String>) -> Option<Output> {
-        /// A socket that nobody reads holds whoever writes to it; longer than anybody waits.
+        /// How long an unread socket blocks a writer: longer than any caller's timeout.
         const INDEFINITELY: Duration = Duration::from_secs(3600);
-        /// How often a client looks whether its transaction is done.
+        /// How often a client polls its transaction.
         const POLL_INTERVAL: Duration = Duration::from_millis(100);
-        /// How a command ends whose own time limit has passed.
+        /// Exit code of a command that hits its own timeout.
         const ALARMED: i32 = 128 + 14;
         let election_deadline =
             words.iter().find_map(|word| word.strip_prefix("--timeout=")?.parse().ok()).map(Duration::from_secs);
@@ -197,18 +196,18 @@ impl RaftModel {
         self.servers.entry(database).or_default()
     }
 
-    /// Works on the servers of a database.
+    /// Runs `work` on a database's servers.
     fn on<T>(&mut self, database: OvnDb, work: impl FnOnce(&mut Servers, &mut Net<'_>) -> T) -> T {
         let Self { now, rng, servers, suspended, cut, .. } = self;
         let mut net = Net { now: *now, rng, suspended, cut };
         work(servers.entry(database).or_default(), &mut net)
     }
 
-    /// Lets everything happen until `to`.
+    /// Advances the simulation to `to`.
     fn advance(&mut self, to: DateTime<Utc>) {
         let step = ((to - self.now) / MAX_STEPS).max(STEP);
         while self.now < to {
-            // Where nothing would happen, the last step is enough: it lets everybody be heard.
+            // When settled, one final step is enough to deliver all heartbeats.
             self.now = if self.is_settled() { to } else { (self.now + step).min(to) };
             for database in OvnDb::BOTH {
                 let gone = self.on(database, raft::step);

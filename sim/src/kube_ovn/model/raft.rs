@@ -1,4 +1,4 @@
-//! How the servers of one database get on: a step of virtual time.
+//! Advances the servers of one database by a step of virtual time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,21 +8,21 @@ use uuid::Uuid;
 use super::server::{Candidacy, Data, JoiningServer, LeaderState, ModelServer, ServerRole};
 use crate::rng::Rng;
 
-/// How often a server asks again to be taken in or out.
+/// Retry interval of join and leave requests.
 const REQUEST_INTERVAL: TimeDelta = TimeDelta::seconds(1);
-/// How long a new server is sent the log.
+/// How long a new server takes to receive the log.
 const CATCHES_UP_IN: TimeDelta = TimeDelta::seconds(1);
 
 /// Running servers of one database, by pod.
 pub(super) type Servers = BTreeMap<String, ModelServer>;
 
-/// What happens to servers from outside.
+/// External conditions affecting the servers.
 pub(super) struct Net<'a> {
     pub(super) now: DateTime<Utc>,
     pub(super) rng: &'a mut Rng,
-    /// Pods that stand still.
+    /// Frozen pods.
     pub(super) suspended: &'a BTreeSet<String>,
-    /// Pods that no other reaches.
+    /// Partitioned pods.
     pub(super) cut: &'a BTreeSet<String>,
 }
 
@@ -31,12 +31,12 @@ impl Net<'_> {
         !self.suspended.contains(pod)
     }
 
-    /// Whether two pods hear each other.
+    /// Whether two pods can reach each other.
     pub(super) fn reach(&self, one: &str, other: &str) -> bool {
         one != other && [one, other].iter().all(|pod| self.moves(pod) && !self.cut.contains(*pod))
     }
 
-    /// When a server without a leader stands for election.
+    /// When a leaderless server starts an election.
     pub(super) fn election_deadline(&mut self, server: &ModelServer) -> DateTime<Utc> {
         let timer = server.disk.timer();
         let more = self.rng.range(0..timer.num_milliseconds().unsigned_abs());
@@ -44,10 +44,10 @@ impl Net<'_> {
     }
 }
 
-/// Lets everybody act once; returns the servers that were taken out.
+/// Steps every server once; returns the removed servers.
 pub(super) fn step(servers: &mut Servers, net: &mut Net<'_>) -> Vec<Uuid> {
     let mut gone = vec![];
-    // Who leads is heard first: after a long step, the others would take it for gone.
+    // Leaders go first; otherwise followers would time out after a long step.
     let (first, then): (Vec<_>, Vec<_>) = servers.iter().partition(|(_, server)| server.leading().is_some());
     for pod in first.into_iter().chain(then).map(|(pod, _)| pod.clone()).collect::<Vec<_>>() {
         let Some(mut server) = servers.remove(&pod) else { continue };
@@ -70,7 +70,7 @@ pub(super) fn step(servers: &mut Servers, net: &mut Net<'_>) -> Vec<Uuid> {
     gone
 }
 
-/// Whether nothing would happen for as long as nothing comes from outside.
+/// Whether the state is stable without external input.
 pub(super) fn is_settled(servers: &Servers, net: &Net<'_>) -> bool {
     let busy = |leading: &LeaderState| {
         !(leading.adding.is_empty() && leading.committing.is_empty() && leading.marked.is_empty() && leading.removing.is_none())
@@ -92,7 +92,7 @@ pub(super) fn is_settled(servers: &Servers, net: &Net<'_>) -> bool {
     })
 }
 
-/// Whether a leader is heard by most of the members.
+/// Whether a leader reaches a majority.
 fn has_majority(pod: &str, leader: &ModelServer, servers: &Servers, net: &Net<'_>) -> bool {
     let config = leader.disk.config();
     let others =
@@ -100,7 +100,7 @@ fn has_majority(pod: &str, leader: &ModelServer, servers: &Servers, net: &Net<'_
     others + usize::from(config.contains_key(&leader.id())) > config.len() / 2
 }
 
-/// Notes who is connected with whom.
+/// Updates a server's connections.
 fn connect(pod: &str, server: &mut ModelServer, servers: &Servers, net: &Net<'_>) {
     let known = server.disk.config();
     let adding: BTreeSet<Uuid> = server.leading().map(|l| l.adding.keys().copied().collect()).unwrap_or_default();
@@ -138,7 +138,7 @@ fn lead(pod: &str, leader: &mut ModelServer, servers: &mut Servers, net: &mut Ne
     let fresh = leader.election.as_ref().and_then(|e| e.won).is_some_and(|won| now - won < timer);
     let last_contact = |id: &Uuid| *id == leader.id() || leader.last_contact.get(id).is_some_and(|at| now - *at < timer);
     if !fresh && config.keys().filter(|id| last_contact(id)).count() <= config.len() / 2 {
-        // A leader that has not heard from most of the members stands again, and drops what it was about to change.
+        // A leader without a majority starts a new election and drops its pending changes.
         stand(pod, leader, servers, net, "timeout");
         leader.retrying = leader.leading().is_none();
         return vec![];
@@ -147,7 +147,7 @@ fn lead(pod: &str, leader: &mut ModelServer, servers: &mut Servers, net: &mut Ne
     reconfigure(leader, servers, net, pod)
 }
 
-/// Takes as agreed on what most of the members have.
+/// Commits the entries that a majority has.
 fn agree(leader: &mut ModelServer) {
     let (config, own) = (leader.disk.config(), leader.disk.log.len());
     let Some(leading) = leader.leading() else { return };
@@ -161,7 +161,7 @@ fn agree(leader: &mut ModelServer) {
     }
 }
 
-/// Takes the next step of a change of the members: one at a time, each agreed on before the next.
+/// Advances membership changes one at a time, each committed before the next.
 fn reconfigure(leader: &mut ModelServer, servers: &mut Servers, net: &Net<'_>, pod: &str) -> Vec<Uuid> {
     let now = net.now;
     let changing = leader.is_changing();
@@ -183,7 +183,7 @@ fn reconfigure(leader: &mut ModelServer, servers: &mut Servers, net: &Net<'_>, p
     if let Some((id, _)) = leading.removing.take() {
         gone.push(id);
         leaves = id == own;
-        // One that stands still finds the news when it goes on.
+        // A frozen server gets the message when it resumes.
         let reported = |at: &String| ![pod, at].iter().any(|end| net.cut.contains(*end));
         for (_, server) in servers.iter_mut().filter(|(at, server)| server.id() == id && reported(at)) {
             server.disk.left = true;
@@ -251,7 +251,7 @@ fn request_leave(pod: &str, server: &mut ModelServer, servers: &mut Servers, net
     }
 }
 
-/// Begins to take out the next marked member, unless another change is not agreed on yet.
+/// Starts removing the next marked member, unless another change is uncommitted.
 pub(super) fn begin_removal(leader: &mut ModelServer) {
     let (changing, mut config) = (leader.is_changing(), leader.disk.config());
     let Some(leading) = leader.leading_mut() else { return };
@@ -264,14 +264,14 @@ pub(super) fn begin_removal(leader: &mut ModelServer) {
     }
 }
 
-/// Marks a member to be taken out.
+/// Marks a member for removal.
 pub(super) fn mark(leader: &mut ModelServer, id: Uuid) {
     if let Some(leading) = leader.leading_mut() {
         leading.marked.insert(id);
     }
 }
 
-/// Gives a follower another id, as if it had been taken out and in again; the leader tells it the log anew.
+/// Gives a follower a new id, as if it had left and rejoined. The leader resends the log.
 pub(super) fn exchange(servers: &mut Servers, pod: &str, id: Uuid) {
     let Some(mut server) = servers.remove(pod) else { return };
     let old = server.id();
@@ -287,7 +287,7 @@ pub(super) fn exchange(servers: &mut Servers, pod: &str, id: Uuid) {
     servers.insert(pod.to_owned(), server);
 }
 
-/// Stands for election.
+/// Starts an election.
 pub(super) fn stand(pod: &str, server: &mut ModelServer, servers: &mut Servers, net: &mut Net<'_>, reason: &'static str) {
     server.retrying = server.part == ServerRole::Candidate;
     server.enter_term(server.disk.term + 1);
@@ -301,7 +301,7 @@ pub(super) fn stand(pod: &str, server: &mut ModelServer, servers: &mut Servers, 
     let mut votes = usize::from(config.contains_key(&id));
     for (at, voter) in servers.iter_mut() {
         let known = config.contains_key(&voter.id()) && voter.disk.cluster == server.disk.cluster && !voter.disk.left;
-        // Who has a leader does not listen to those who would disturb it.
+        // A server with a leader ignores disruptive candidates.
         if !known || !net.reach(pod, at) || (voter.has_leader(net.now) && !handed_over) {
             continue;
         }
@@ -331,7 +331,7 @@ fn win(server: &mut ModelServer, now: DateTime<Utc>) {
     server.append(Data::Nothing);
 }
 
-/// Lets a server leave: it hands its lead over first, and asks the leader to be taken out.
+/// Makes a server leave: it transfers leadership first, then requests its removal.
 pub(super) fn leave(pod: &str, server: &mut ModelServer, servers: &mut Servers, net: &mut Net<'_>) {
     server.leaving = true;
     server.due = net.now;
@@ -342,7 +342,7 @@ pub(super) fn leave(pod: &str, server: &mut ModelServer, servers: &mut Servers, 
     let heir = servers.iter().filter(|(at, s)| net.reach(pod, at) && config.contains_key(&s.id()) && !s.disk.left);
     let heir = heir.max_by_key(|(_, s)| s.disk.log.len()).map(|(at, _)| at.clone());
     let Some((at, mut heir)) = heir.filter(|_| led).and_then(|at| servers.remove_entry(&at)) else { return };
-    // It still votes for the one it hands over to.
+    // It still votes for its successor.
     servers.insert(pod.to_owned(), server.clone());
     stand(&at, &mut heir, servers, net, "leadership_transfer");
     if let Some(voted) = servers.remove(pod) {

@@ -1,4 +1,4 @@
-//! What the start script of ovn-central decides, and what its health check says.
+//! The start script and health check of ovn-central.
 
 use std::net::Ipv4Addr;
 
@@ -13,16 +13,16 @@ use crate::kube_ovn::{Health, Member, OvnDb};
 
 /// How long a script looks for a leader before it starts the servers.
 const LEADER_SEARCH: TimeDelta = TimeDelta::seconds(2);
-/// A file that was not taken in for so long is deleted by the next start.
+/// The next start deletes a file that has not joined within this time.
 const JOINS_WITHIN: TimeDelta = TimeDelta::seconds(120);
-/// How long a container runs on after one of its servers ended.
+/// How long a container keeps running after a server exits.
 const OUTLIVES_SERVER: TimeDelta = TimeDelta::seconds(3);
-/// How long it may be unready before the liveness probe ends it: five failures in a row.
+/// How long it may be unready before the liveness probe kills it: five failures in a row.
 const UNREADY_FOR: TimeDelta = TimeDelta::seconds(75);
-/// Versions that delete the databases of whoever lists fewer servers than `NODE_IPS` has addresses, as after a kick.
+/// Versions that delete a member's databases if it lists fewer servers than `NODE_IPS`, as after a kick.
 const DELETE_FILES: [&str; 4] = ["1.15.9", "1.15.10", "1.16.0", "1.16.1"];
 
-/// The term of a cluster that was there before.
+/// The term of a pre-existing cluster.
 const FOUNDED_TERM: u64 = 3;
 
 /// The start script of a pod.
@@ -31,29 +31,29 @@ pub(super) struct Script {
     pub(super) state: ScriptPhase,
 }
 
-/// How far a start script is.
+/// A start script's progress.
 pub(super) enum ScriptPhase {
-    /// It looks for a leader.
+    /// Searching for a leader.
     Looking { until: DateTime<Utc> },
-    /// The servers run.
+    /// The servers are running.
     Runs(ScriptMonitor),
-    /// It has ended, with what it said.
+    /// Exited with this message.
     Ended(String),
 }
 
-/// What is seen of servers that run.
+/// Observed state of running servers.
 #[derive(Default)]
 pub(super) struct ScriptMonitor {
-    /// Since when one of them does not run.
+    /// When one of them died.
     dead: Option<DateTime<Utc>>,
-    /// Since when they are not as they should be.
+    /// When they became unready.
     unready: Option<DateTime<Utc>>,
-    /// The most servers that both lists had.
+    /// Peak server count that both lists reached.
     max: usize,
 }
 
 impl RaftModel {
-    /// Starts a pod's script, unless it runs.
+    /// Starts a pod's script unless it is running.
     pub(super) fn start(&mut self, member: Member) {
         let pod = member.pod.clone();
         if self.pods.get(&pod).is_some_and(|script| !matches!(script.state, ScriptPhase::Ended(_))) {
@@ -68,7 +68,7 @@ impl RaftModel {
         self.pods.insert(pod, Script { member, state });
     }
 
-    /// Ends a pod's servers and forgets it.
+    /// Stops a pod's servers and removes it.
     pub(super) fn stop(&mut self, pod: &str) {
         self.pods.remove(pod);
         for database in OvnDb::BOTH {
@@ -80,7 +80,7 @@ impl RaftModel {
         self.saved.retain(|(saved, _), _| saved != pod);
     }
 
-    /// Lets these members have been one cluster for a while.
+    /// Sets up these members as an established cluster.
     pub(super) fn found(&mut self, members: &[Member], ghost: Option<Ipv4Addr>) {
         for database in OvnDb::BOTH {
             let addresses = members.iter().map(|member| member.address).chain(ghost);
@@ -99,7 +99,7 @@ impl RaftModel {
                     let Some(mut server) = servers.remove(&first.pod) else { return };
                     stand(&first.pod, &mut server, servers, net, "timeout");
                     servers.insert(first.pod.clone(), server);
-                    // One to send the first entry, one to agree on it, one to tell.
+                    // Three steps: send the first entry, commit it, announce the commit.
                     for _ in 0..3 {
                         step(servers, net);
                     }
@@ -118,7 +118,7 @@ impl RaftModel {
         self.save();
     }
 
-    /// Puts into a directory what a membership that ended left there.
+    /// Writes a former member's stale files to a directory.
     pub(super) fn leave_files(&mut self, directory: &std::path::Path, address: Ipv4Addr) {
         if let Err(error) = std::fs::create_dir_all(directory) {
             tracing::warn!(%error, "failed to write stale files");
@@ -131,12 +131,12 @@ impl RaftModel {
         }
     }
 
-    /// Whether no script is about to do something.
+    /// Whether all scripts are idle.
     pub(super) fn scripts_rest(&self) -> bool {
         self.pods.values().all(|script| !matches!(script.state, ScriptPhase::Looking { .. }))
     }
 
-    /// Lets the scripts do what is due.
+    /// Runs the script steps that are due.
     pub(super) fn follow_scripts(&mut self) {
         let due: Vec<Member> = self
             .pods
@@ -159,7 +159,7 @@ impl RaftModel {
         }
     }
 
-    /// Ends a pod whose servers ended, or were not as they should be for too long, or whose version deletes what it should not.
+    /// Stops a pod whose servers exited or stayed unready too long, or whose version wrongly deletes the databases.
     fn watch(&mut self, pod: &str) {
         let now = self.now;
         let trouble = match self.health(pod) {
@@ -200,7 +200,7 @@ impl RaftModel {
         }
     }
 
-    /// How many members a server lists that is one itself.
+    /// How many members a server lists, if it is a member itself.
     fn members_listed(&self, pod: &str, database: OvnDb) -> Option<usize> {
         let server = self.servers.get(&database)?.get(pod)?;
         (!server.disk.left && !server.is_joining()).then(|| server.disk.config().len())
@@ -213,7 +213,7 @@ impl RaftModel {
         ScriptPhase::Ended(reported)
     }
 
-    /// Starts both servers, each with its file if it has one; the northbound leader alone tells whether there is a cluster to join.
+    /// Starts both servers, using existing files. Only the northbound leader determines whether there is a cluster to join.
     fn open_both(&mut self, member: &Member) -> Result<(), String> {
         if let Err(error) = std::fs::create_dir_all(&member.directory) {
             return Err(format!("mkdir: cannot create directory '/etc/ovn': {error}"));
@@ -228,7 +228,7 @@ impl RaftModel {
         Ok(())
     }
 
-    /// The address of `NODE_IPS` at which a leader answers.
+    /// The address in `NODE_IPS` where a leader responds.
     fn leader_for(&mut self, member: &Member, database: OvnDb) -> Option<Ipv4Addr> {
         self.on(database, |servers, net| {
             let leads = |ip: &Ipv4Addr| {
@@ -239,7 +239,7 @@ impl RaftModel {
         })
     }
 
-    /// Starts one server: with its file, else joined to the server at an address, else as a cluster of its own.
+    /// Starts one server from its file, or by joining an address, or else as a new cluster.
     fn open(&mut self, member: &Member, database: OvnDb, join: Option<Ipv4Addr>) -> Result<(), String> {
         let path = member.directory.join(database.file());
         let now = self.now;
@@ -267,7 +267,7 @@ impl RaftModel {
         Ok(())
     }
 
-    /// What the health check says.
+    /// The health check result.
     pub(super) fn health(&self, pod: &str) -> Health {
         let Some(script) = self.pods.get(pod) else { return Health::Ended("never started".to_owned()) };
         match &script.state {

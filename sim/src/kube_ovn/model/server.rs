@@ -1,4 +1,4 @@
-//! One database server of a modelled raft: what it has on disk, and what it knows.
+//! One database server of the Raft model: its persistent and volatile state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,51 +6,50 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// The members of a raft: id and raft address.
+/// Raft membership: id to Raft address.
 pub(super) type Config = BTreeMap<Uuid, String>;
 
-/// An entry of the log.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct RaftEntry {
     pub(super) term: u64,
     pub(super) data: Data,
 }
 
-/// What an entry says.
+/// A log entry's payload.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Data {
     /// A leader's first entry.
     Nothing,
-    /// Who the members are.
+    /// The membership.
     Members(Config),
-    /// A row more: a logical switch or a chassis.
+    /// Adds a row: a logical switch or a chassis.
     Add(String),
-    /// A row less.
+    /// Removes a row.
     Remove(String),
     /// The election timer, in milliseconds.
     Timer(i64),
 }
 
-/// What outlives the process.
+/// Persistent state.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Disk {
     pub(super) id: Uuid,
     pub(super) cluster: Option<Uuid>,
     pub(super) address: String,
-    /// Whom it asks to be taken in; empty once it is a member.
+    /// Servers to send join requests to; empty once it is a member.
     pub(super) remotes: Vec<String>,
     pub(super) term: u64,
     pub(super) vote: Option<Uuid>,
-    /// The first entry stands for all that came before the log.
+    /// The first entry is a snapshot of all earlier state.
     pub(super) log: Vec<RaftEntry>,
-    /// Whether it was taken out, and knows.
+    /// Whether it knows it was removed.
     pub(super) left: bool,
-    /// Since when it has a file.
+    /// When its file was created.
     pub(super) since: DateTime<Utc>,
 }
 
-/// A server's part.
+/// A server's Raft role.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum ServerRole {
     Follower,
@@ -58,22 +57,22 @@ pub(super) enum ServerRole {
     Leader(LeaderState),
 }
 
-/// What only a leader knows.
+/// Leader-only state.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct LeaderState {
     /// The last entry that each other server has.
     pub(super) matched: BTreeMap<Uuid, usize>,
-    /// Servers that ask to be taken in.
+    /// Servers requesting to join.
     pub(super) adding: BTreeMap<Uuid, JoiningServer>,
-    /// Members whose being taken in is not agreed on yet.
+    /// Members whose addition is uncommitted.
     pub(super) committing: BTreeSet<Uuid>,
-    /// Members that shall go once another change is agreed on.
+    /// Members to remove once another change commits.
     pub(super) marked: BTreeSet<Uuid>,
-    /// The one that is being taken out.
+    /// The member being removed.
     pub(super) removing: Option<(Uuid, String)>,
 }
 
-/// A server that asks to be taken in.
+/// A server requesting to join.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct JoiningServer {
     pub(super) address: String,
@@ -81,7 +80,7 @@ pub(super) struct JoiningServer {
     pub(super) caught_up: bool,
 }
 
-/// An election that a server stood in.
+/// An election that a server started.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Candidacy {
     pub(super) started: DateTime<Utc>,
@@ -93,29 +92,29 @@ pub(super) struct Candidacy {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct ModelServer {
     pub(super) disk: Disk,
-    /// How many entries are known to be agreed on.
+    /// Number of entries known to be committed.
     pub(super) commit: usize,
     pub(super) part: ServerRole,
     pub(super) leader: Option<Uuid>,
-    /// Whether it asks to be taken out.
+    /// Whether it is requesting removal.
     pub(super) leaving: bool,
-    /// Whether an election that it stood in came to nothing.
+    /// Whether an election it started failed.
     pub(super) retrying: bool,
-    /// When it asks again, or stands for election.
+    /// When it next retries or starts an election.
     pub(super) due: DateTime<Utc>,
     pub(super) started: DateTime<Utc>,
     pub(super) last_contact: BTreeMap<Uuid, DateTime<Utc>>,
     pub(super) election: Option<Candidacy>,
     pub(super) lost_connections: u64,
-    /// Servers that it is connected with.
+    /// Connected peers.
     pub(super) connected: BTreeSet<Uuid>,
 }
 
-/// After how long without a leader an election begins, as Kube-OVN sets it.
+/// The election timeout that Kube-OVN sets.
 pub(super) const ELECTION_TIMER_MS: i64 = 5_000;
 
 impl Disk {
-    /// The files of a cluster of one.
+    /// The files of a single-server cluster.
     pub(super) fn founded(id: Uuid, cluster: Uuid, address: &str, now: DateTime<Utc>) -> Self {
         let members = Config::from([(id, address.to_owned())]);
         Self {
@@ -131,7 +130,7 @@ impl Disk {
         }
     }
 
-    /// The files of a server that asks these to be taken in.
+    /// The files of a server joining through `remotes`.
     pub(super) fn joining(id: Uuid, address: &str, remotes: Vec<String>, now: DateTime<Utc>) -> Self {
         Self {
             id,
@@ -146,7 +145,7 @@ impl Disk {
         }
     }
 
-    /// The members, as far as its log tells.
+    /// The members according to its log.
     pub(super) fn config(&self) -> Config {
         let members = self.log.iter().rev().find_map(|entry| match &entry.data {
             Data::Members(config) => Some(config.clone()),
@@ -155,7 +154,7 @@ impl Disk {
         members.unwrap_or_default()
     }
 
-    /// The election timer that was agreed on.
+    /// The latest election timer in its log.
     pub(super) fn timer(&self) -> TimeDelta {
         let set = self.log.iter().rev().find_map(|entry| match entry.data {
             Data::Timer(millis) => Some(millis),
@@ -164,7 +163,7 @@ impl Disk {
         TimeDelta::milliseconds(set.unwrap_or(ELECTION_TIMER_MS))
     }
 
-    /// The rows, as far as `entries` of the log.
+    /// The rows after the first `entries` log entries.
     pub(super) fn rows(&self, entries: usize) -> BTreeSet<String> {
         let mut rows = BTreeSet::new();
         for entry in self.log.iter().take(entries) {
@@ -210,7 +209,6 @@ impl ModelServer {
         self.disk.id
     }
 
-    /// Whether it asks to be taken in.
     pub(super) fn is_joining(&self) -> bool {
         !self.disk.remotes.is_empty()
     }
@@ -229,13 +227,13 @@ impl ModelServer {
         }
     }
 
-    /// Whether it has heard from its leader, or leads, within an election timer.
+    /// Whether it is the leader, or had contact with one within the election timer.
     pub(super) fn has_leader(&self, now: DateTime<Utc>) -> bool {
         let recent = |leader: &Uuid| self.last_contact.get(leader).is_some_and(|at| now - *at < self.disk.timer());
         self.leading().is_some() || self.leader.as_ref().is_some_and(recent)
     }
 
-    /// Takes part in a newer term, without a leader so far.
+    /// Enters a newer term with no leader yet.
     pub(super) fn enter_term(&mut self, term: u64) {
         self.disk.term = term;
         self.disk.vote = None;
@@ -243,7 +241,7 @@ impl ModelServer {
         self.part = ServerRole::Follower;
     }
 
-    /// Follows a leader, and takes over its log.
+    /// Follows a leader and copies its log.
     pub(super) fn follow(&mut self, leader: &Self, now: DateTime<Utc>) {
         if self.disk.term != leader.disk.term {
             self.enter_term(leader.disk.term);
@@ -260,7 +258,7 @@ impl ModelServer {
         self.commit = leader.commit.min(self.disk.log.len());
     }
 
-    /// Adds an entry as its leader.
+    /// Appends an entry as the leader.
     pub(super) fn append(&mut self, data: Data) {
         self.disk.log.push(RaftEntry { term: self.disk.term, data });
     }
@@ -271,7 +269,7 @@ impl ModelServer {
         self.disk.term == candidate.term && free && candidate.newest() >= self.disk.newest()
     }
 
-    /// Whether the last change of the members is not agreed on yet.
+    /// Whether the last membership change is uncommitted.
     pub(super) fn is_changing(&self) -> bool {
         self.disk.log.iter().skip(self.commit).any(|entry| matches!(entry.data, Data::Members(_)))
     }

@@ -1,4 +1,4 @@
-//! The text of `cluster/status`, as a server of Open vSwitch writes it.
+//! `cluster/status` output in Open vSwitch's format.
 
 use std::fmt::Write as _;
 
@@ -13,7 +13,7 @@ pub(super) fn short(id: Uuid) -> String {
     id.simple().to_string()[..4].to_owned()
 }
 
-/// What a server says of itself and of the others.
+/// A server's view of itself and its peers.
 pub(super) fn status(server: &ModelServer, database: OvnDb, now: DateTime<Utc>) -> String {
     let mut text = String::new();
     // Writing to a string can't fail.
@@ -60,7 +60,7 @@ fn write(out: &mut String, server: &ModelServer, database: OvnDb, now: DateTime<
     members(out, server, now)
 }
 
-/// As `Status:` calls it.
+/// The value of `Status:`.
 pub(super) fn membership(server: &ModelServer) -> &'static str {
     if server.is_joining() {
         "joining cluster"

@@ -4,19 +4,19 @@ use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// So many nodes of a cluster can run databases.
+/// Maximum database nodes per cluster.
 const NODES: u8 = 20;
 
-/// A listener on this port of the range's last address is the claim; it goes with its process.
+/// A listener on this port of the range's last address holds the claim until its process exits.
 const CLAIM: (u8, u16) = (254, 6640);
 
-/// What OVN's two databases listen on.
+/// The ports of OVN's two databases.
 const PORTS: std::ops::RangeInclusive<u16> = 6641..=6644;
 
-/// So many ranges are tried; a machine with as many clusters has other troubles.
+/// Maximum ranges to try. A machine with that many clusters has bigger problems.
 const MAX_TRIES: u32 = 200;
 
-/// A range of 254 loopback addresses, `127.a.b.1` and on, that no other process of this machine uses.
+/// 254 loopback addresses, from `127.a.b.1`, that no other local process uses.
 #[derive(Debug)]
 pub struct Addresses {
     network: (u8, u8),
@@ -24,15 +24,15 @@ pub struct Addresses {
 }
 
 impl Addresses {
-    /// Finds a free range and keeps it until it is dropped.
+    /// Finds a free range and holds it until dropped.
     ///
     /// # Errors
-    /// If there is none, with the reason why the last that was tried is not free.
+    /// If none is free; returns the error for the last range tried.
     pub fn claim() -> io::Result<Self> {
         static CLAIMED: AtomicU32 = AtomicU32::new(0);
         let mut last = None;
         for _ in 0..MAX_TRIES {
-            // Processes begin far apart from each other; odd steps come by every range.
+            // Processes start far apart; an odd stride visits every range.
             let number = std::process::id().wrapping_mul(29).wrapping_add(CLAIMED.fetch_add(1, Ordering::Relaxed) * 7);
             let network = (16 + octet(number >> 8) % 200, octet(number));
             match Self::of(network) {
@@ -69,7 +69,7 @@ fn of((a, b): (u8, u8), host: u8) -> Ipv4Addr {
 mod tests {
     use super::*;
 
-    /// Seen to fail with the claim dropped at once.
+    /// Catches: the claim is dropped immediately.
     #[test]
     fn a_range_is_claimed_once() {
         let one = Addresses::claim().unwrap();
@@ -80,7 +80,7 @@ mod tests {
         Addresses::of(network).unwrap();
     }
 
-    /// Seen to fail with the ports not looked at.
+    /// Catches: the ports are not checked.
     #[test]
     fn a_range_in_use_is_not_claimed() {
         let one = Addresses::claim().unwrap();

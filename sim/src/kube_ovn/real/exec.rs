@@ -1,17 +1,17 @@
-//! Commands in the container of a pod: the real programs, with the pod's paths led to the real ones.
+//! Container commands: runs the real programs, with pod paths mapped to local ones.
 
 use std::time::Duration;
 
 use super::{ContainerEnv, tools};
 use crate::containers::Output;
 
-/// What can be run.
+/// The supported programs.
 const PROGRAMS: [&str; 6] = ["ovn-appctl", "ovs-appctl", "ovsdb-client", "ovsdb-tool", "ovn-nbctl", "ovn-sbctl"];
 
-/// As a kubelet says it of a command that was killed.
+/// The exit code a kubelet reports for a killed command.
 const KILLED: i32 = 137;
 
-/// Runs a command to its end, or kills it when the limit is reached; `None` if it is none of [`PROGRAMS`].
+/// Runs a command to completion, killing it on timeout; `None` if it is not in [`PROGRAMS`].
 pub(super) fn run(place: &ContainerEnv, words: &[String], limit: Duration) -> Option<Output> {
     let (program, arguments) = words.split_first()?;
     if !PROGRAMS.contains(&program.as_str()) {
@@ -33,13 +33,13 @@ pub(super) fn run(place: &ContainerEnv, words: &[String], limit: Duration) -> Op
 }
 
 impl ContainerEnv {
-    /// The pod's paths with what they stand for on this machine.
+    /// Pod paths and their local equivalents.
     fn names(&self) -> [(&'static str, String); 2] {
         [("/var/run/ovn/", &self.run), ("/etc/ovn/", &self.data)].map(|(seen, real)| (seen, format!("{}/", real.display())))
     }
 
     fn real(&self, word: &str) -> String {
-        // A path that is led elsewhere is not looked at again: the real one may have the other's name in it.
+        // Map each path only once: the local path may contain the other pod path.
         self.names()
             .into_iter()
             .find(|(seen, _)| word.contains(seen))

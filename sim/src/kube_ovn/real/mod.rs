@@ -1,7 +1,6 @@
-//! OVN's databases as real processes: Open vSwitch's `ovsdb-server`, with its raft, on loopback addresses.
+//! OVN's databases as real processes: Open vSwitch's `ovsdb-server` with Raft, on loopback addresses.
 //!
-//! Every pod has a thread that does what the start script of Kube-OVN does, starts both servers, watches them as the kubelet's probes
-//! do, and ends them. The time that passes here is that of the machine, whatever the cluster's clock shows.
+//! Each pod has a thread that mimics Kube-OVN's start script, starts both servers, probes them like the kubelet, and stops them. It runs on wall-clock time, not the cluster's clock.
 
 mod addresses;
 mod exec;
@@ -30,23 +29,23 @@ use self::pod::{PodCommand, RealPod};
 use super::backend::{Backend, Health, Member, OvnDb};
 use crate::containers::Output;
 
-/// The path of a socket is at most 107 bytes long, and `/99999/ovnnb_db.sock` comes after the directory.
+/// A socket path is limited to 107 bytes, and `/99999/ovnnb_db.sock` is appended to the directory.
 const LONGEST_ROOT: usize = 80;
 
 /// How the servers are run.
 #[derive(Clone, Debug)]
 pub struct RealSettings {
-    /// After how long without a leader a cluster that is founded here begins an election; Kube-OVN has 5 s.
+    /// Election timeout of clusters created here; Kube-OVN uses 5 s.
     pub election_timer: Duration,
-    /// How long the start script waits for an answer when it asks others for a leader; Kube-OVN's waits 10 s.
+    /// Timeout of the start script's leader query; Kube-OVN uses 10 s.
     pub query_limit: Duration,
     /// A file that has not joined its cluster after this time is removed by the next start.
     pub joining_limit: Duration,
-    /// How long after the end of one of its servers a container is ended and started again.
+    /// Delay between a server exiting and its container restarting.
     pub restart_dead: Duration,
-    /// How long a container may be unready before it is ended and started again: the liveness probe fails five times in a row.
+    /// How long a container may be unready before it restarts: five liveness failures in a row.
     pub restart_unready: Duration,
-    /// How long a command may take: a server that hangs would hold `ovn-appctl` for ever.
+    /// Command timeout: a hung server would block `ovn-appctl` indefinitely.
     pub command_limit: Duration,
 }
 
@@ -63,22 +62,22 @@ impl Default for RealSettings {
     }
 }
 
-/// Runs the pods of ovn-central as real processes; dropping it ends all of them.
+/// Runs ovn-central pods as real processes; stops them all on drop.
 #[derive(Debug)]
 pub struct RealRaft {
     settings: RealSettings,
     addresses: Addresses,
-    /// Declared before the directory: the threads end before their files go.
+    /// Declared before the directory, so threads stop before their files are removed.
     pods: Mutex<BTreeMap<String, RealPod>>,
     root: TempDir,
     started: AtomicUsize,
 }
 
 impl RealRaft {
-    /// Claims addresses and a directory; no process is started yet.
+    /// Claims addresses and a directory; starts no process yet.
     ///
     /// # Errors
-    /// If a program is missing, with the words of [`missing`], or if there is no free range of addresses or no place for files.
+    /// If a program is missing (with the message from [`missing`]), or no address range or directory is available.
     pub fn new(settings: RealSettings) -> io::Result<Self> {
         if let Some(words) = missing() {
             return Err(io::Error::new(io::ErrorKind::NotFound, words));
@@ -92,7 +91,7 @@ impl RealRaft {
         self.addresses.address(number)
     }
 
-    /// Where sockets and logs of the servers are, one folder a start.
+    /// Holds the servers' sockets and logs, one directory per start.
     pub fn root(&self) -> &Path {
         self.root.path()
     }
@@ -108,7 +107,7 @@ impl RealRaft {
     }
 }
 
-/// A directory in the usual place, or in `/tmp` if the usual place has too long a name for sockets.
+/// A directory in the default location, or in `/tmp` if that path is too long for sockets.
 fn short_directory() -> io::Result<TempDir> {
     let named = |parent: PathBuf| tempfile::Builder::new().prefix("ovn-").tempdir_in(parent);
     let usual = named(std::env::temp_dir())?;
@@ -146,14 +145,14 @@ impl Backend for RealRaft {
         let (place, limit) = (self.pods().get(pod).and_then(RealPod::place), self.settings.command_limit);
         async move {
             let place = place?;
-            // A blocking task holds a paused clock still, so that the limits of callers don't pass while a real command runs.
+            // A blocking task keeps a paused clock from advancing, so callers don't time out while a real command runs.
             tokio::task::spawn_blocking(move || exec::run(&place, &words, limit)).await.ok()?
         }
         .boxed()
     }
 }
 
-/// What a container has of the machine.
+/// A container's local directories.
 #[derive(Clone, Debug)]
 struct ContainerEnv {
     /// Its `/var/run/ovn`.

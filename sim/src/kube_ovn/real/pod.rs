@@ -1,4 +1,4 @@
-//! One pod of ovn-central: a thread that starts its servers, watches them and ends them.
+//! One ovn-central pod: a thread that starts, monitors and stops its servers.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,30 +14,29 @@ use super::super::backend::{Health, Member, OvnDb};
 use super::server::{OvsdbProcess, ProcessHealth};
 use super::{ContainerEnv, RealSettings, Shared, script};
 
-/// How often servers are asked how they are.
+/// Status poll interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How often a server that did not answer is asked again: what it was asked stands in a queue that must not fill up.
+/// Poll interval for an unresponsive server, whose request queue must not fill up.
 const UNRESPONSIVE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long the pod before this one may take to let go of the address.
+/// How long the previous pod may take to release the address.
 const ADDRESS_FREE_WITHIN: Duration = Duration::from_secs(10);
 
-/// These delete the databases of whoever lists fewer servers than `NODE_IPS` has addresses, as after a kick.
+/// Versions that delete a member's databases if it lists fewer servers than `NODE_IPS`, as after a kick.
 const DELETING: [&str; 4] = ["1.15.9", "1.15.10", "1.16.0", "1.16.1"];
 
-/// What a pod can be asked for.
+/// A request to a pod.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum PodCommand {
-    /// To end.
     Stop,
-    /// To stand still, or to go on.
+    /// Freeze or resume.
     Suspend(bool),
-    /// To kill one server.
+    /// Kill one server.
     Crash(OvnDb),
 }
 
-/// A pod; dropping it kills what runs in it.
+/// A pod; dropping it kills its processes.
 #[derive(Debug)]
 pub(super) struct RealPod {
     state: Arc<RealPodState>,
@@ -60,7 +59,7 @@ impl RealPod {
         let health = Arc::new(Mutex::new(Health::Starting));
         let state = Arc::new(RealPodState { member, place, settings, health, leaving: AtomicBool::new(false) });
         let (asks, asked) = channel();
-        // The thread is the parent of the servers: they are tethered to it.
+        // The servers are children of this thread and die with it.
         let working = Arc::clone(&state);
         let thread = thread::Builder::new().name("ovn-central".to_owned()).spawn(move || working.run(&asked));
         if let Err(error) = &thread {
@@ -73,7 +72,7 @@ impl RealPod {
         if matches!(ask, PodCommand::Stop) {
             self.state.leaving.store(true, Ordering::Relaxed);
         }
-        // A pod that has ended is past all wishes.
+        // A stopped pod ignores requests.
         let _ = self.asks.as_ref().map(|asks| asks.send(ask));
     }
 
@@ -85,7 +84,7 @@ impl RealPod {
         !matches!(self.health(), Health::Ended(_))
     }
 
-    /// Where commands in its container work; none if it does not run.
+    /// The container's directories; `None` if it is not running.
     pub(super) fn place(&self) -> Option<ContainerEnv> {
         self.runs().then(|| self.state.place.clone())
     }
@@ -122,7 +121,7 @@ impl RealPodState {
         script::start(&self.member, &self.place, &self.settings, &|| self.leaves())
     }
 
-    /// Waits for the end of the pod that had the node before: it is not gone at the moment when the next one comes.
+    /// Waits for the node's previous pod to exit, since it may overlap with this one.
     fn await_address(&self) -> io::Result<()> {
         let until = Instant::now() + ADDRESS_FREE_WITHIN;
         let free = || (6641..=6644).try_for_each(|port| net::TcpListener::bind((self.member.address, port)).map(drop));
@@ -134,7 +133,7 @@ impl RealPodState {
         }
     }
 
-    /// Watches the servers until there is a reason to end them, and says which.
+    /// Monitors the servers until they must stop; returns the reason.
     fn supervise(&self, mut servers: Vec<OvsdbProcess>, asked: &Receiver<PodCommand>) -> String {
         let mut watch = ServerMonitor::default();
         let mut pause = Duration::from_millis(20);
@@ -166,7 +165,7 @@ impl RealPodState {
         words
     }
 
-    /// Why the databases are deleted, by the versions that do so.
+    /// The reason to delete the databases, in versions that do so.
     fn wipe(&self, watch: &ServerMonitor) -> Option<String> {
         let wanted = self.member.node_ips.len();
         let fewest = watch.members?;
@@ -181,21 +180,21 @@ fn signal(servers: &mut [OvsdbProcess], databases: &[OvnDb], signal: Signal) {
     }
 }
 
-/// What was seen of the servers of a pod.
+/// Observed state of a pod's servers.
 #[derive(Default)]
 struct ServerMonitor {
     suspended: bool,
-    /// What is not well, and since when.
+    /// The current problem and when it started.
     trouble: Option<(String, Instant)>,
     dead: Option<Instant>,
-    /// How many servers the shorter of the two lists has, if both are told.
+    /// Length of the shorter server list, if both were reported.
     members: Option<usize>,
-    /// The most that this was.
+    /// The peak of `members`.
     were: usize,
 }
 
 impl ServerMonitor {
-    /// Asks the servers, and says when to ask again.
+    /// Polls the servers; returns the delay until the next poll.
     fn poll(&mut self, servers: &mut [OvsdbProcess]) -> Duration {
         if self.suspended {
             self.note(Some("its servers do not answer".to_owned()));
@@ -209,7 +208,7 @@ impl ServerMonitor {
             let reported = match condition {
                 ProcessHealth::Member(_) => continue,
                 ProcessHealth::Unwell(reported) => reported,
-                // The socket is there a moment after the process.
+                // The socket appears shortly after the process starts.
                 ProcessHealth::Silent(reported) => {
                     pause = if reported.contains("No such file") { POLL_INTERVAL / 4 } else { UNRESPONSIVE_POLL_INTERVAL };
                     reported
@@ -237,7 +236,7 @@ impl ServerMonitor {
         self.trouble.as_ref().map_or(Health::Ready, |(words, _)| Health::Unready(words.clone()))
     }
 
-    /// Why the kubelet ends the container, if it does.
+    /// Why the kubelet kills the container, if it does.
     fn end(&self, settings: &RealSettings) -> Option<String> {
         let (words, since) = self.trouble.as_ref()?;
         let gone = self.dead.is_some_and(|dead| dead.elapsed() >= settings.restart_dead);

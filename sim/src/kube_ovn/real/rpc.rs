@@ -1,4 +1,4 @@
-//! What a server answers: JSON-RPC on its control socket, and on the port for clients.
+//! JSON-RPC queries to a server's control socket and client port.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -10,22 +10,22 @@ use serde_json::{Value, json};
 
 use super::super::backend::OvnDb;
 
-/// So many messages are read past before it is said that no answer comes.
+/// Maximum messages to skip while waiting for a response.
 const MAX_MESSAGES: usize = 8;
 
-/// Whether a server answers a command on its control socket, and what.
+/// A server's response to a control command.
 #[derive(Debug)]
 pub(super) enum ControlReply {
-    /// It was done, with this text.
+    /// Succeeded with this output.
     Yes(String),
-    /// It was refused, with this text.
+    /// Rejected with this message.
     No(String),
 }
 
-/// Gives a command to a server by its control socket.
+/// Sends a command to a server's control socket.
 ///
 /// # Errors
-/// If it does not answer within the limit.
+/// If it does not respond within the limit.
 pub(super) fn command(control: &Path, words: (&str, &str), limit: Duration) -> io::Result<ControlReply> {
     let mut stream = UnixStream::connect(control)?;
     stream.set_read_timeout(Some(limit))?;
@@ -37,7 +37,7 @@ pub(super) fn command(control: &Path, words: (&str, &str), limit: Duration) -> i
     })
 }
 
-/// Whether the server of a database at an address says that it leads; false if it does not answer within the limit.
+/// Whether the database server at an address reports being the leader; false on timeout.
 pub(super) fn leads(address: Ipv4Addr, database: OvnDb, limit: Duration) -> bool {
     let asked = || -> io::Result<Value> {
         let mut stream = TcpStream::connect_timeout(&SocketAddr::from((address, database.client_port())), limit)?;

@@ -1,9 +1,6 @@
-//! What Kube-OVN's start script decides before it starts the servers of a pod.
+//! The decisions Kube-OVN's start script makes before starting a pod's servers.
 //!
-//! The northbound leader alone tells it whether there is a cluster. An address that is first in `NODE_IPS` founds one if there is none;
-//! every other joins, by the leader or, knowing none, by the first address. Files that are there are used as they are, whatever they
-//! belong to; only one that never got into its cluster is removed after a while. The repair of broken files, which needs programs of
-//! Kube-OVN's own, is left out.
+//! Only the northbound leader determines whether a cluster exists. If none does, the first address in `NODE_IPS` creates one. The others join through the leader, or the first address if no leader is known. Existing files are used as is, whichever cluster they belong to; only one that never joined is eventually removed. Repair of corrupt files needs Kube-OVN's own programs and is omitted.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -13,18 +10,18 @@ use super::super::backend::{Member, OvnDb};
 use super::server::OvsdbProcess;
 use super::{ContainerEnv, RealSettings, rpc, tools};
 
-/// How a database comes to a file if it has none.
+/// How a missing database file is created.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum DatabaseOrigin {
-    /// A cluster of its own.
+    /// Create a new cluster.
     Found,
-    /// Joined to whatever cluster the server at this address belongs to.
+    /// Join the cluster of the server at this address.
     Join(Ipv4Addr),
 }
 
-/// Starts both servers of a pod, or says why the script ended.
+/// Starts both servers of a pod, or returns why the script exited.
 ///
-/// `leave` is asked between steps whether there is reason to stop.
+/// `leave` is polled between steps for a reason to stop.
 pub(super) fn start(
     member: &Member,
     place: &ContainerEnv,
@@ -92,7 +89,7 @@ fn make(path: &Path, database: OvnDb, own: Ipv4Addr, origin: DatabaseOrigin, set
     Ok(())
 }
 
-/// Removes a file that has waited for its cluster too long.
+/// Removes a file that has been joining for too long.
 fn drop_hopeless(path: &Path, settings: &RealSettings) {
     let age = fs::metadata(path).and_then(|data| data.created()).ok().and_then(|born| born.elapsed().ok());
     if age.is_some_and(|age| age >= settings.joining_limit) {
@@ -107,7 +104,7 @@ fn drop_hopeless(path: &Path, settings: &RealSettings) {
 mod tests {
     use super::*;
 
-    /// Seen to fail with the southbound leader asked whether there is a cluster; with the own address taken for the first.
+    /// Catches: the southbound leader decides whether a cluster exists; the pod's own address is treated as the first.
     #[test]
     fn the_first_founds_and_others_join() {
         let ip = |host| Ipv4Addr::new(127, 0, 0, host);

@@ -13,10 +13,10 @@ use super::super::backend::OvnDb;
 use super::rpc::{self, ControlReply};
 use super::{ContainerEnv, tools};
 
-/// A server that is asked to end does so at once, unless it is suspended.
+/// A server exits promptly on request, unless suspended.
 const ENDS_WITHIN: Duration = Duration::from_secs(2);
 
-/// A server that runs answers in a millisecond, on a busy machine in some tens.
+/// A running server responds in a millisecond, or tens on a busy machine.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(1);
 
 /// A running server; dropping it kills it.
@@ -28,21 +28,21 @@ pub(super) struct OvsdbProcess {
     reported: PathBuf,
 }
 
-/// How a server is.
+/// A server's health.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum ProcessHealth {
-    /// A member that knows a leader; with how many servers it lists.
+    /// A member with a known leader, and the number of servers it lists.
     Member(usize),
-    /// It runs and is not that.
+    /// Running, but not a healthy member.
     Unwell(String),
-    /// It does not answer.
+    /// Unresponsive.
     Silent(String),
-    /// Its process has ended.
+    /// The process exited.
     Dead(String),
 }
 
 impl OvsdbProcess {
-    /// Starts a server on its file, which must be there.
+    /// Starts a server on its file, which must exist.
     pub(super) fn start(database: OvnDb, address: Ipv4Addr, place: &ContainerEnv) -> io::Result<Self> {
         let named = |ending: &str| place.run.join(format!("{}.{ending}", database.stem()));
         let (control, reported) = (named("ctl"), named("out"));
@@ -58,7 +58,7 @@ impl OvsdbProcess {
         Ok(Self { database, child, control, reported })
     }
 
-    /// How it is, by its own words.
+    /// Its self-reported health.
     pub(super) fn condition(&mut self) -> ProcessHealth {
         match self.child.try_wait() {
             Ok(None) => {}
@@ -77,7 +77,7 @@ impl OvsdbProcess {
         reported.lines().rfind(|line| !line.is_empty()).unwrap_or(status).to_owned()
     }
 
-    /// Sends it a signal; it has not been waited for, so its number is its own.
+    /// Sends a signal. The process has not been reaped, so its PID is still valid.
     pub(super) fn signal(&mut self, signal: Signal) {
         let alive = matches!(self.child.try_wait(), Ok(None));
         let pid = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw).filter(|_| alive);
@@ -86,7 +86,7 @@ impl OvsdbProcess {
         }
     }
 
-    /// Asks it to end, and kills it if it does not.
+    /// Stops it gracefully, or kills it if that fails.
     pub(super) fn end(mut self) {
         self.signal(Signal::TERM);
         let _ = tools::wait(&mut self.child, ENDS_WITHIN);
@@ -100,7 +100,7 @@ impl Drop for OvsdbProcess {
     }
 }
 
-/// A status is read for people here, not for decisions: whoever decides has a parser of its own.
+/// Parses the status for display only. Code that makes decisions has its own parser.
 fn parse_health(status: &str) -> ProcessHealth {
     let line = |key: &str| status.lines().find_map(|line| line.strip_prefix(key)).unwrap_or("not reported").trim();
     let servers = status.lines().skip_while(|line| *line != "Servers:").skip(1).filter(|line| !line.trim().is_empty()).count();

@@ -1,4 +1,4 @@
-//! The programs of Open vSwitch and OVN on this machine.
+//! The locally installed Open vSwitch and OVN programs.
 
 use std::ffi::OsStr;
 use std::io::{self, Read};
@@ -11,17 +11,17 @@ use std::time::{Duration, Instant};
 use super::super::backend::OvnDb;
 use crate::containers::Output;
 
-/// Everything that is run here, with `setpriv`, which sees to it that no process outlives the thread that started it.
+/// All required programs. `setpriv` ensures that no process outlives the thread that started it.
 const NEEDED: [&str; 8] =
     ["ovsdb-server", "ovsdb-tool", "ovsdb-client", "ovn-appctl", "ovs-appctl", "ovn-nbctl", "ovn-sbctl", "setpriv"];
 
-/// Where programs are looked for after the `PATH`: servers are no commands of ordinary users.
+/// Searched after `PATH`, which lacks server binaries for ordinary users.
 const MORE_PLACES: [&str; 2] = ["/usr/sbin", "/usr/local/sbin"];
 
-/// How often it is looked whether a program has ended.
+/// Poll interval for process exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// What a real raft lacks on this machine, in words for people; none if it can be run.
+/// Describes what this machine lacks to run real Raft servers; `None` if nothing.
 pub fn missing() -> Option<String> {
     let program = NEEDED.iter().find(|name| find(name).is_none()).map(|name| format!("the program {name}"));
     let schema = || {
@@ -40,7 +40,7 @@ pub(super) fn find(name: &str) -> Option<PathBuf> {
     places.map(|place| place.join(name)).find(|file| file.is_file())
 }
 
-/// The schema of a database, as OVN's package has it.
+/// A database's schema from the OVN package.
 pub(super) fn schema(database: OvnDb) -> PathBuf {
     Path::new("/usr/share/ovn").join(match database {
         OvnDb::Northbound => "ovn-nb.ovsschema",
@@ -48,7 +48,7 @@ pub(super) fn schema(database: OvnDb) -> PathBuf {
     })
 }
 
-/// A program that is killed when the thread that starts it ends, whatever becomes of this process.
+/// A command that is killed when its parent thread exits, however this process ends.
 pub(super) fn tethered(program: &str) -> io::Result<Command> {
     let find = |name: &str| find(name).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("{name} is not installed")));
     let mut command = Command::new(find("setpriv")?);
@@ -56,10 +56,10 @@ pub(super) fn tethered(program: &str) -> io::Result<Command> {
     Ok(command)
 }
 
-/// Runs a program to its end, or kills it when the limit is reached.
+/// Runs a program to completion, killing it on timeout.
 ///
 /// # Errors
-/// If it can't be started, or if it was killed.
+/// If it can't be started or was killed.
 pub(super) fn run(mut command: Command, limit: Duration) -> io::Result<Output> {
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let (stdout, stderr) = (reader(child.stdout.take()), reader(child.stderr.take()));
@@ -71,13 +71,13 @@ pub(super) fn run(mut command: Command, limit: Duration) -> io::Result<Output> {
     let whole = |reader: thread::JoinHandle<Vec<u8>>| reader.join().unwrap_or_default();
     let (stdout, stderr) = (whole(stdout), whole(stderr));
     match status? {
-        // Ended by a signal: as a shell would say it.
+        // Killed by a signal: use the shell's convention.
         Some(status) => Ok(Output { stdout, stderr, code: status.code().unwrap_or(128 + status.signal().unwrap_or(0)) }),
         None => Err(io::Error::new(io::ErrorKind::TimedOut, format!("it did not finish within {} s", limit.as_secs()))),
     }
 }
 
-/// Waits for a child's end; none when the limit is reached.
+/// Waits for a child to exit; `None` on timeout.
 pub(super) fn wait(child: &mut Child, limit: Duration) -> io::Result<Option<std::process::ExitStatus>> {
     let until = Instant::now() + limit;
     loop {
@@ -102,7 +102,7 @@ fn reader(stream: Option<impl Read + Send + 'static>) -> thread::JoinHandle<Vec<
 /// Runs `ovsdb-tool`, which works on files and needs no server.
 ///
 /// # Errors
-/// With what it said.
+/// Returns the tool's error output.
 pub(super) fn ovsdb_tool(words: &[&OsStr]) -> io::Result<String> {
     const LIMIT: Duration = Duration::from_secs(20);
     let mut command = tethered("ovsdb-tool")?;

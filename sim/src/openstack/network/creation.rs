@@ -1,4 +1,4 @@
-//! New objects and changes of their names, as far as anybody makes some here.
+//! Creating and renaming objects, to the extent needed here.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,7 @@ use crate::openstack::protocol::{ServiceError, ServiceRequest, ServiceResponse};
 use crate::openstack::state::{CloudKind, CloudState};
 use crate::world::json::text;
 
-/// Attributes that a change may set.
+/// Attributes that an update may set.
 const MUTABLE: [&str; 6] = ["name", "description", "admin_state_up", "device_id", "device_owner", "security_groups"];
 
 pub(super) fn update(

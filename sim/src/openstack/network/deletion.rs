@@ -1,4 +1,4 @@
-//! Deletions, and what stands in their way.
+//! Deletions and their blockers.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,7 @@ use crate::openstack::protocol::ServiceError;
 use crate::openstack::state::{CloudKind, CloudState};
 use crate::world::json::text;
 
-/// Deletes an object of Neutron, or says why it can't be.
+/// Deletes a Neutron object, or returns why it can't.
 pub(super) fn delete(state: &mut CloudState, kind: CloudKind, id: &str) -> Result<(), ServiceError> {
     known(state, kind, id)?;
     match kind {
@@ -26,7 +26,7 @@ pub(super) fn delete(state: &mut CloudState, kind: CloudKind, id: &str) -> Resul
     Ok(())
 }
 
-/// A network takes its subnets and its automatic ports along, and no others.
+/// Deleting a network also deletes its subnets and automatic ports, but no other ports.
 fn network(state: &mut CloudState, id: &str) -> Result<(), ServiceError> {
     let (automatic, others) = ports(state, |port| port["network_id"] == id);
     if !others.is_empty() {
@@ -67,7 +67,7 @@ fn subnet(state: &mut CloudState, id: &str) -> Result<(), ServiceError> {
     Ok(())
 }
 
-/// Takes entries out of a list.
+/// Removes matching entries from a list.
 fn remove_entries(list: &mut Value, goes: impl Fn(&Value) -> bool) {
     if let Some(list) = list.as_array_mut() {
         list.retain(|entry| !goes(entry));
@@ -99,7 +99,7 @@ fn port(state: &mut CloudState, id: &str) -> Result<(), ServiceError> {
     Ok(())
 }
 
-/// Takes a port away, whatever it is.
+/// Removes a port unconditionally.
 pub(super) fn forget_port(state: &mut CloudState, id: &str) {
     state.remove(CloudKind::Port, id);
 }
@@ -126,7 +126,7 @@ fn router(state: &mut CloudState, id: &str) -> Result<(), ServiceError> {
     Ok(())
 }
 
-/// A trunk goes while the port that it is on belongs to no device; its sub-ports become ordinary ones.
+/// A trunk can be deleted if its parent port has no device. Its sub-ports become ordinary ports.
 fn trunk(state: &mut CloudState, id: &str) -> Result<(), ServiceError> {
     let trunk = known(state, CloudKind::Trunk, id)?;
     let parent = state.get(CloudKind::Port, text(trunk, "/port_id"));
@@ -170,7 +170,7 @@ fn subnet_pool(state: &CloudState, id: &str) -> Result<(), ServiceError> {
     Ok(())
 }
 
-/// The ids of the automatic ports and of the others among those for which `on` holds.
+/// The ids of ports matching `on`: automatic ones, and the rest.
 fn ports(state: &CloudState, on: impl Fn(&Value) -> bool) -> (Vec<String>, Vec<String>) {
     let all = state.all(CloudKind::Port).filter(|port| on(port));
     let (automatic, others): (Vec<&Value>, Vec<&Value>) = all.partition(|port| AUTOMATIC.contains(&owner_of(port)));

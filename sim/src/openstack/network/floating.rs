@@ -1,4 +1,4 @@
-//! Floating IPs, which outlive the ports that they lead to.
+//! Floating IPs, which outlive their associated ports.
 
 use std::net::Ipv4Addr;
 
@@ -40,7 +40,7 @@ impl CloudState {
         }
     }
 
-    /// Whether a floating IP leads through a router to a port on a subnet.
+    /// Whether a router forwards a floating IP to a port on a subnet.
     pub(super) fn routes_floating_ip(&self, router: &str, subnet: &str) -> bool {
         let attached = self.all(CloudKind::FloatingIp).filter(|floating| floating["router_id"] == router);
         attached.filter_map(|floating| self.get(CloudKind::Port, text(floating, "/port_id"))).any(|port| is_on(port, subnet))

@@ -9,7 +9,7 @@ use crate::openstack::protocol::{ServiceError, ServiceRequest, ServiceResponse};
 use crate::openstack::state::{CloudKind, CloudState};
 use crate::world::json::text;
 
-/// Keys of a query that are no attributes.
+/// Query parameters that are not attributes.
 const WORDS: [&str; 11] = [
     "fields",
     "limit",
@@ -24,7 +24,7 @@ const WORDS: [&str; 11] = [
     "fixed_ips",
 ];
 
-/// Answers a list, sorted by id as pages ask for it.
+/// Returns a list, sorted by id for pagination.
 pub(super) fn list(state: &CloudState, kind: CloudKind, request: &ServiceRequest<'_>) -> Result<ServiceResponse, ServiceError> {
     let filters = filters(kind, request)?;
     let matching = |object: &&Value| filters.iter().all(|(key, values)| holds(object, key, values)) && is_tagged(object, request);
@@ -47,7 +47,7 @@ pub(super) fn list(state: &CloudState, kind: CloudKind, request: &ServiceRequest
     Ok(ServiceResponse::new(200, body))
 }
 
-/// An object's fields that were asked for; all, if none was named.
+/// An object's requested fields; all by default.
 pub(super) fn only(object: &Value, request: &ServiceRequest<'_>) -> Value {
     let fields: Vec<&str> = request.values("fields").collect();
     if fields.is_empty() {
@@ -69,7 +69,7 @@ fn filters<'q>(kind: CloudKind, request: &'q ServiceRequest<'_>) -> Result<BTree
     Err(ServiceError::new(400, "HTTPBadRequest", format!("[{named}] is invalid attribute for filtering")))
 }
 
-/// Whether objects of a kind can be found by this attribute.
+/// Whether a kind can be filtered by this attribute.
 fn is_attribute(kind: CloudKind, key: &str) -> bool {
     let common =
         ["id", "name", "project_id", "tenant_id", "description", "revision_number", "admin_state_up", "status", "shared"];
@@ -85,7 +85,7 @@ fn is_attribute(kind: CloudKind, key: &str) -> bool {
     common.contains(&key) || own.contains(&key)
 }
 
-/// Whether an attribute has one of the values; lists, if one of theirs is.
+/// Whether an attribute, or any element if it is a list, is in `values`.
 fn holds(object: &Value, key: &str, values: &[&str]) -> bool {
     let is = |value: &Value| match value {
         Value::String(text) => values.contains(&text.as_str()),
@@ -106,7 +106,7 @@ fn is_tagged(object: &Value, request: &ServiceRequest<'_>) -> bool {
         && request.values("fixed_ips").all(|wanted| has_address(object, wanted))
 }
 
-/// Whether a port has an address that `subnet_id=…` or `ip_address=…` names.
+/// Whether a port has an address matching `subnet_id=…` or `ip_address=…`.
 fn has_address(port: &Value, wanted: &str) -> bool {
     let Some((key, value)) = wanted.split_once('=') else { return false };
     port["fixed_ips"].as_array().into_iter().flatten().any(|ip| ip[key] == value)

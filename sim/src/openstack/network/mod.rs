@@ -1,4 +1,4 @@
-//! Neutron v2.0: networks and what belongs to them.
+//! Neutron v2.0: networks and related resources.
 
 mod creation;
 mod deletion;
@@ -73,7 +73,7 @@ fn act(
     }
 }
 
-/// The object of this id, or why it can't be found.
+/// The object with this id, or a not-found error.
 fn known<'s>(state: &'s CloudState, kind: CloudKind, id: &str) -> Result<&'s Value, ServiceError> {
     state.get(kind, id).ok_or_else(|| not_found(kind, id))
 }
@@ -93,12 +93,12 @@ fn not_found(kind: CloudKind, id: &str) -> ServiceError {
     ServiceError::new(404, name, message)
 }
 
-/// What a router's ports on its subnets say of their device, whichever kind of router it is.
+/// Device owners of router interface ports, for all router types.
 const ROUTER_PORTS: [&str; 3] =
     ["network:router_interface", "network:router_interface_distributed", "network:ha_router_replicated_interface"];
-/// What a router's port on the external network says.
+/// Device owner of a router's external port.
 const GATEWAY: &str = "network:router_gateway";
-/// Ports that come and go with their network.
+/// Ports created and deleted with their network.
 const AUTOMATIC: [&str; 2] = ["network:dhcp", "network:distributed"];
 
 fn owner_of(port: &Value) -> &str {

@@ -1,4 +1,4 @@
-//! Neutron's objects as it shows them.
+//! API representations of Neutron objects.
 
 use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ pub(crate) const SNAT: &str = "network:router_centralized_snat";
 /// The external network, which is another project's.
 const EXTERNAL_NETWORK: &str = "6e0c41d7-52b8-4f3a-9c15-d80a7b3e2f64";
 
-/// What all objects have: id, name, project, tags, since when.
+/// Common fields: id, name, project, tags, creation time.
 pub(crate) struct Common<'a> {
     pub(crate) id: &'a str,
     pub(crate) name: &'a str,
@@ -56,7 +56,7 @@ pub(crate) fn subnet(common: &Common<'_>, network: &str, cidr: &str, gateway: &s
     )
 }
 
-/// What a port belongs to: the device and what the device says of it.
+/// A port's device id and device owner.
 pub(crate) struct Device<'a> {
     pub(crate) id: &'a str,
     pub(crate) owner: &'a str,
@@ -104,7 +104,7 @@ pub(crate) fn subnet_pool(common: &Common<'_>, prefixes: &[&str], length: u8) ->
     )
 }
 
-/// A floating IP that leads to no port. Unlike other objects it has no name.
+/// An unassociated floating IP. Unlike other objects it has no name.
 pub(crate) fn floating_ip(common: &Common<'_>, address: &str) -> Value {
     let own = json!({ "floating_ip_address": address, "floating_network_id": EXTERNAL_NETWORK, "status": "DOWN",
         "port_id": null, "router_id": null, "fixed_ip_address": null });

@@ -8,7 +8,7 @@ use crate::openstack::protocol::{ServiceError, ServiceRequest, ServiceResponse};
 use crate::openstack::state::{CloudKind, CloudState};
 use crate::world::json::text;
 
-/// What a sub-port says of its device.
+/// Device owner of a sub-port.
 pub(super) const SUB_PORT: &str = "trunk:subport";
 
 pub(super) fn sub_ports(state: &CloudState, id: &str) -> Result<ServiceResponse, ServiceError> {
@@ -37,7 +37,7 @@ pub(super) fn add(state: &mut CloudState, id: &str, request: &ServiceRequest<'_>
     Ok(ServiceResponse::new(200, known(state, CloudKind::Trunk, id)?.clone()))
 }
 
-/// Takes all of the named sub-ports off, or none.
+/// Removes the given sub-ports, all or nothing.
 pub(super) fn remove(state: &mut CloudState, id: &str, request: &ServiceRequest<'_>) -> Result<ServiceResponse, ServiceError> {
     let asked: Vec<&str> = request.body["sub_ports"].as_array().into_iter().flatten().map(|sub| text(sub, "/port_id")).collect();
     let trunk = known(state, CloudKind::Trunk, id)?;

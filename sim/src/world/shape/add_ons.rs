@@ -1,10 +1,10 @@
-//! What clusters have beside the platform.
+//! Cluster add-ons.
 
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterShape, Extra, OperatorShape, ShapeError};
 
-/// Things that many clusters have beside the platform.
+/// Common additions to the platform.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct AddOns {
@@ -12,15 +12,15 @@ pub struct AddOns {
     pub windows_nodes: usize,
     /// Pools whose operating system image is built on the cluster.
     pub image_mode: Vec<String>,
-    /// Virtual machines that can be live-migrated, one on each of so many workers.
+    /// Number of live-migratable VMs, one per worker.
     pub virtual_machines: usize,
     /// `PostgreSQL` clusters of three instances under `CloudNativePG`.
     pub databases: usize,
-    /// Budgets that the disruption controller can't work out, one on each of so many workers.
+    /// Number of budgets that the disruption controller can't sync, one per worker.
     pub unsynced_budgets: usize,
 }
 
-/// The version of the operator behind NodeHealthChecks that is installed with them.
+/// The operator version installed with NodeHealthChecks.
 const NODE_HEALTH_CHECK: &str = "0.9.0";
 
 impl AddOns {
@@ -30,11 +30,11 @@ impl AddOns {
 }
 
 impl ClusterShape {
-    /// The names that [`ClusterShape::with_add_ons`] knows.
+    /// The names that [`ClusterShape::with_add_ons`] accepts.
     pub const ADD_ONS: [&'static str; 7] =
         ["windows", "image-mode", "virtual-machines", "databases", "node-health-checks", "aro", "multi-arch"];
 
-    /// Adds things by name, joined by commas.
+    /// Enables a comma-separated list of add-ons.
     pub fn with_add_ons(mut self, text: &str) -> Result<Self, ShapeError> {
         for name in text.split(',').map(str::trim) {
             match name {
@@ -51,7 +51,7 @@ impl ClusterShape {
         Ok(self)
     }
 
-    /// Lets NodeHealthChecks watch the workers instead of MachineHealthChecks; each disables itself beside the other.
+    /// Uses NodeHealthChecks for the workers instead of MachineHealthChecks; each disables itself if the other exists.
     #[must_use]
     pub fn with_node_health_checks(mut self, operator: &str) -> Self {
         self.node_health_checks = true;

@@ -1,16 +1,15 @@
-//! The parts of a shape that describe one thing each.
+//! The component types of a shape.
 
 use serde::{Deserialize, Serialize};
 
-/// What every node offers to its pods.
+/// The capacity of each node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct NodeSize {
-    /// Whole processors.
+    /// Whole CPUs.
     pub cpus: u64,
-    /// GiB of memory.
     pub memory_gib: u64,
-    /// The most pods.
+    /// Maximum pod count.
     pub pods: u64,
 }
 
@@ -20,13 +19,12 @@ impl Default for NodeSize {
     }
 }
 
-/// What each application pod asks for.
+/// Resource requests of each application pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct PodRequests {
-    /// Thousandths of a processor.
+    /// Millicores.
     pub cpu_millis: u64,
-    /// MiB of memory.
     pub memory_mib: u64,
 }
 
@@ -36,30 +34,24 @@ impl Default for PodRequests {
     }
 }
 
-/// What the cluster runs on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Platform {
-    /// Amazon Web Services.
     #[default]
     #[serde(rename = "AWS")]
     Aws,
-    /// Microsoft Azure.
     Azure,
-    /// Google Cloud.
     #[serde(rename = "GCP")]
     Gcp,
-    /// VMware vSphere.
     VSphere,
-    /// Installed on machines that the platform manages over their controllers.
+    /// Machines that the platform manages through their BMCs.
     BareMetal,
-    /// OpenStack.
     OpenStack,
-    /// None that the platform knows.
+    /// No platform integration.
     None,
 }
 
 impl Platform {
-    /// As `status.platform` of the Infrastructure names it.
+    /// The value of the Infrastructure's `status.platform`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Aws => "AWS",
@@ -97,17 +89,17 @@ impl Platform {
     }
 }
 
-/// What the platform itself may have beside the usual.
+/// Optional platform features.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Extra {
-    /// The operator of Azure Red Hat OpenShift, which no release brings: its version is a commit.
+    /// The Azure Red Hat OpenShift operator. It is not part of any release; its version is a commit.
     Aro,
-    /// The payload for all architectures.
+    /// The multi-arch payload.
     MultiArch,
 }
 
-/// How the cluster's components come by their cloud credentials.
+/// How the cluster's components get cloud credentials.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct CredentialsShape {
@@ -117,7 +109,7 @@ pub struct CredentialsShape {
     pub root_secret: bool,
     /// `spec.serviceAccountIssuer` of the Authentication: set where ccoctl made short-lived credentials.
     pub issuer: String,
-    /// The minor version that the administrator promised to have prepared, e.g. `4.17.11`; empty for none.
+    /// The minor version that the administrator declared as prepared, e.g. `4.17.11`; empty for none.
     pub upgradeable_to: String,
 }
 
@@ -130,19 +122,19 @@ impl Default for CredentialsShape {
 /// `spec.credentialsMode` of the CloudCredential.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CcoMode {
-    /// Empty: the operator finds out what the root credentials may do.
+    /// Empty: the operator detects the root credentials' permissions.
     #[default]
     Default,
-    /// Makes credentials of its own for each component.
+    /// Creates separate credentials for each component.
     Mint,
-    /// Hands the root credentials on.
+    /// Passes the root credentials through.
     Passthrough,
     /// Leaves them to the administrator.
     Manual,
 }
 
 impl CcoMode {
-    /// As the object spells it.
+    /// The serialized value.
     pub fn text(self) -> &'static str {
         match self {
             Self::Default => "",
@@ -161,52 +153,49 @@ pub struct MirrorShape {
     pub source: String,
     /// Where they are pulled from.
     pub mirrors: Vec<String>,
-    /// Whether an ImageContentSourcePolicy says so, the older way, instead of an ImageDigestMirrorSet.
+    /// Whether to use the legacy ImageContentSourcePolicy instead of an ImageDigestMirrorSet.
     #[serde(default)]
     pub policy: bool,
 }
 
-/// An alert that fires though nothing in the simulated cluster is its cause.
+/// An alert that fires regardless of the simulated cluster's state.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AlertShape {
-    /// Its name.
     pub name: String,
     /// `critical`, `warning` or `info`.
     pub severity: String,
     /// The namespace it is about; empty for none.
     #[serde(default)]
     pub namespace: String,
-    /// What it says.
     #[serde(default)]
     pub summary: String,
-    /// Minutes after the start from which it fires.
+    /// When it starts firing, in minutes from the start.
     #[serde(default)]
     pub from_minutes: f64,
-    /// Minutes for which it fires; for ever when absent.
+    /// How long it fires; indefinitely if absent.
     #[serde(default)]
     pub minutes: Option<f64>,
 }
 
-/// What connects the pods of all nodes.
+/// The pod network plugin.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CniPlugin {
     /// OVN-Kubernetes.
     #[default]
     #[serde(rename = "OVNKubernetes")]
     Ovn,
-    /// OpenShift SDN, which releases since 4.17 do not have.
+    /// OpenShift SDN, removed in 4.17.
     #[serde(rename = "OpenShiftSDN")]
     Sdn,
-    /// Kuryr on OpenStack, which releases since 4.15 do not have.
+    /// Kuryr on OpenStack, removed in 4.15.
     Kuryr,
 }
 
 impl CniPlugin {
-    /// Every plugin.
     pub const ALL: [Self; 3] = [Self::Ovn, Self::Sdn, Self::Kuryr];
 
-    /// As the network objects name it.
+    /// Its name in the network objects.
     pub fn name(self) -> &'static str {
         match self {
             Self::Ovn => "OVNKubernetes",
@@ -215,12 +204,11 @@ impl CniPlugin {
         }
     }
 
-    /// The plugin of this name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|plugin| plugin.name() == name)
     }
 
-    /// The namespace of its DaemonSet, and the DaemonSet.
+    /// Namespace and name of its DaemonSet.
     pub fn daemon_set(self) -> (&'static str, &'static str) {
         match self {
             Self::Ovn => ("openshift-ovn-kubernetes", "ovnkube-node"),

@@ -1,4 +1,4 @@
-//! The objects of a simulated cluster that looks like a snapshot.
+//! Builds a simulated cluster's objects from a snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +34,7 @@ impl SnapshotFile {
         all
     }
 
-    /// Lays what else the snapshot has over the generated objects of the platform.
+    /// Overlays the rest of the snapshot on the generated platform objects.
     pub(in crate::world) fn lay_over(&self, store: &Store) -> Result<(), ApiError> {
         let plain = [
             "Infrastructure",
@@ -56,7 +56,7 @@ impl SnapshotFile {
             overlay_fields(store, operator, &["/status/conditions"])?;
         }
         for pool in self.of("MachineConfigPool") {
-            // Its configuration is the simulated operator's own affair.
+            // The simulated operator owns its configuration.
             let fields = ["/metadata/labels", "/metadata/annotations", "/spec/nodeSelector", "/spec/maxUnavailable"];
             overlay_fields(store, pool, &fields)?;
         }
@@ -116,7 +116,7 @@ impl SnapshotFile {
         let owners: BTreeSet<(&str, &str)> = self.of("Deployment").map(|owner| (json::namespace(owner), name(owner))).collect();
         let sets = self.of("ReplicaSet").map(|object| {
             let draft = ObjectDraft::new(REPLICASETS, runnable(object));
-            // A replica set is called after its deployment and a digest.
+            // A replica set is named after its deployment, plus a hash.
             match name(object).rsplit_once('-').filter(|(owner, _)| owners.contains(&(json::namespace(object), owner))) {
                 Some((deployment, _)) => draft.owned_by(&DEPLOYMENTS, json::namespace(object), deployment),
                 None => draft,
@@ -137,7 +137,7 @@ impl SnapshotFile {
     }
 }
 
-/// Lets the operators have seen what was laid over their objects: they were there before the simulation.
+/// Marks overlaid objects as observed by their operators, since they predate the simulation.
 fn observe(store: &Store, resource: &ResourceType) -> Result<(), ApiError> {
     store.list(resource).iter().try_for_each(|object| {
         let generation = object["metadata"]["generation"].clone();
@@ -145,7 +145,7 @@ fn observe(store: &Store, resource: &ResourceType) -> Result<(), ApiError> {
     })
 }
 
-/// Lays some fields of an object over the generated one of its name, those that it has.
+/// Overlays these fields, where present, on the generated object of the same name.
 fn overlay_fields(store: &Store, object: &Value, fields: &[&str]) -> Result<(), ApiError> {
     let mut known = json!({ "apiVersion": object["apiVersion"], "kind": object["kind"], "metadata": { "name": name(object) } });
     for field in fields {
@@ -157,7 +157,7 @@ fn overlay_fields(store: &Store, object: &Value, fields: &[&str]) -> Result<(), 
     overlays::apply(store, &known)
 }
 
-/// Gives a generated node what is known of the real one.
+/// Copies the real node's known properties to a generated one.
 fn resemble(object: &mut Value, real: &Value) {
     object["metadata"]["labels"] = real["metadata"]["labels"].clone();
     for key in ["taints", "unschedulable"] {
@@ -179,7 +179,7 @@ fn resemble(object: &mut Value, real: &Value) {
     if real["status"]["conditions"].is_array() {
         object["status"]["conditions"] = real["status"]["conditions"].clone();
     }
-    // A reason of its own is worth keeping; the rendered configurations are the simulated operator's.
+    // Keep the node's own reason; the simulated operator owns the rendered configs.
     if annotation(real, &mco("state")) == "Degraded" {
         for key in ["state", "reason"] {
             json::annotate(object, &mco(key), annotation(real, &mco(key)));
@@ -197,7 +197,7 @@ fn with_containers(object: &Value) -> Value {
     made
 }
 
-/// A workload whose pods can be made again.
+/// A workload whose pods can be recreated.
 fn runnable(object: &Value) -> Value {
     let mut made = with_containers(object);
     let replicas = object["spec"]["replicas"].as_u64().unwrap_or(1);

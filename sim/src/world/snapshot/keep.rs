@@ -1,30 +1,27 @@
-//! What a snapshot keeps of each kind of object: a list of fields, so that nothing else can slip in.
+//! The fields a snapshot keeps for each kind: an allowlist, so that nothing else can slip in.
 
 use serde_json::{Map, Value, json};
 
 use crate::world::json::{name, text};
 
-/// A kind that a snapshot has, where it is served, and what is kept of it.
+/// A kind in a snapshot: its API location and retained fields.
 #[derive(Clone, Copy, Debug)]
 pub struct CapturedKind {
     /// Group and version, as in `apiVersion`.
     pub api_version: &'static str,
-    /// The kind.
     pub kind: &'static str,
     /// Its name in paths.
     pub plural: &'static str,
-    /// Which of its objects.
     pub scope: CaptureScope,
-    /// The fields beside name, namespace, labels and known annotations; `[]` is every entry of a list.
+    /// Fields besides name, namespace, labels and known annotations; `[]` is every entry of a list.
     fields: &'static [&'static str],
 }
 
 /// Which objects of a kind a snapshot reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CaptureScope {
-    /// All of them.
     All,
-    /// All of them, but without the rest of them in case they are copies by this label.
+    /// All except those with this label, which marks copies.
     Without(&'static str),
     /// Only these, by namespace and name.
     Named(&'static [(&'static str, &'static str)]),
@@ -32,7 +29,7 @@ pub enum CaptureScope {
     MetadataOf(&'static [(&'static str, &'static str)]),
 }
 
-/// Annotations that mean something to an update; each is a key, or the beginning of one.
+/// Keys or key prefixes of annotations relevant to an update.
 const ANNOTATIONS: [&str; 13] = [
     "machineconfiguration.openshift.io/",
     "machine.openshift.io/machine",
@@ -57,7 +54,7 @@ const CONDITIONS: [&str; 5] = [
     "status.conditions[].lastTransitionTime",
 ];
 
-/// A pod's specification, as far as scheduling and draining look at it.
+/// The pod spec fields used by scheduling and draining.
 const POD: [&str; 9] = [
     "nodeSelector",
     "tolerations",
@@ -246,7 +243,7 @@ impl CapturedKind {
         KINDS.iter().find(|kept| kept.api_version == version && kept.kind == kind)
     }
 
-    /// The object without what is not kept; none if all of it may be left out.
+    /// Trims an object to the kept fields; `None` if it can be omitted entirely.
     pub fn trim(&self, object: &Value) -> Option<Value> {
         if !self.matters(object) {
             return None;
@@ -280,7 +277,7 @@ impl CapturedKind {
         Some(trimmed)
     }
 
-    /// Whether an object says anything about an update: finished pods, idle replica sets and unused APIs do not.
+    /// Whether an object is relevant to an update. Finished pods, idle replica sets and unused APIs are not.
     fn matters(&self, object: &Value) -> bool {
         match self.kind {
             "Pod" => !matches!(text(object, "/status/phase"), "Succeeded" | "Failed"),
@@ -294,7 +291,7 @@ impl CapturedKind {
     }
 }
 
-/// Labels select, so all of them are kept.
+/// All labels are kept, because selectors use them.
 fn labels(metadata: &Value) -> Map<String, Value> {
     metadata["labels"].as_object().cloned().unwrap_or_default()
 }
@@ -305,7 +302,7 @@ fn annotations(metadata: &Value) -> Map<String, Value> {
     all.filter(|(key, _)| known(key)).map(|(key, value)| (key.clone(), value.clone())).collect()
 }
 
-/// Keeps what schedules a pod, and of each volume only what kind it is.
+/// Keeps a pod's scheduling fields and only the type of each volume.
 fn keep_pod(spec: &Value, kept: &mut Value) {
     for path in POD {
         copy(spec, kept, path);
@@ -320,7 +317,7 @@ fn keep_pod(spec: &Value, kept: &mut Value) {
     }
 }
 
-/// Leaves out what every object of its kind says: projected tokens, healthy conditions' words, empty lists.
+/// Drops boilerplate: projected tokens, the text of healthy conditions, empty lists.
 fn slim(object: &mut Value) {
     for at in ["/spec/volumes", "/spec/template/spec/volumes"] {
         if let Some(volumes) = object.pointer_mut(at).and_then(Value::as_array_mut) {
@@ -342,7 +339,7 @@ fn slim(object: &mut Value) {
     }
 }
 
-/// Copies the field at a dotted path, through every entry of a list where the path says `[]`.
+/// Copies the field at a dotted path; `[]` iterates over a list.
 fn copy(from: &Value, to: &mut Value, path: &str) {
     let (head, rest) = path.split_once('.').map_or((path, None), |(head, rest)| (head, Some(rest)));
     let (key, each) = head.strip_suffix("[]").map_or((head, false), |key| (key, true));

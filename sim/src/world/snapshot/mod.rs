@@ -1,4 +1,4 @@
-//! A real cluster's shape in a file: what a rehearsal needs of its objects, and nothing secret.
+//! A real cluster's shape in a file: the data a rehearsal needs, and no secrets.
 
 mod build;
 mod keep;
@@ -26,70 +26,63 @@ use super::placement::is_windows;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SnapshotFile {
-    /// Says that this is one: `cluster-snapshot`.
+    /// File type marker: `cluster-snapshot`.
     pub windlass: String,
-    /// The format.
     pub format: u32,
-    /// The windlass that took it.
+    /// The windlass build that took it.
     pub build: String,
-    /// When, by the cluster's clock.
+    /// By the cluster's clock.
     pub taken: DateTime<Utc>,
-    /// What could not be read, and why.
+    /// Failed reads and their reasons.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unread: Vec<String>,
-    /// What the update service offers, if it is to be rehearsed with; else it is made up from the version.
+    /// The update graph to rehearse with; generated from the version if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub graph: Option<SimGraph>,
-    /// The objects.
     pub objects: Vec<Value>,
 }
 
-/// What [`SnapshotFile::windlass`] says.
+/// The value of [`SnapshotFile::windlass`].
 pub const MARK: &str = "cluster-snapshot";
 /// The format of this build.
 pub const FORMAT: u32 = 1;
-/// Bytes of the largest file that is read: four thousand nodes' worth.
+/// Maximum file size: enough for four thousand nodes.
 pub const MAX_BYTES: u64 = 256 * 1024 * 1024;
 
-/// From this many bytes on, reading YAML takes long enough to share it between two threads.
+/// Size in bytes from which parsing YAML is worth two threads.
 const LARGE: usize = 1 << 20;
-/// The most objects, and the most that they may ask to be made.
+/// Limit on objects, both in the file and generated from it.
 const MAX_OBJECTS: usize = 500_000;
-/// When a snapshot may have been taken: ages are reckoned from it, and there is no time 300,000 years away.
+/// Valid snapshot years. Ages are computed from the date, and times 300,000 years away would overflow.
 const YEARS: std::ops::RangeInclusive<i32> = 0..=9999;
 /// A file of that size has this many YAML nodes at most.
 const MAX_YAML_NODES: usize = 40_000_000;
 
-/// A file that is no snapshot to rehearse with.
+/// An unusable snapshot file.
 #[derive(Debug, Error)]
 pub enum SnapshotError {
     /// The file could not be read.
     #[error("read the snapshot {}: check the path", path.display())]
     Read {
-        /// The file.
         path: PathBuf,
-        /// What the system said.
         #[source]
         source: std::io::Error,
     },
     /// The file is too large.
     #[error("read the snapshot {}: it has more than {MAX_BYTES} bytes; remove the pods of idle namespaces", path.display())]
     TooLarge {
-        /// The file.
         path: PathBuf,
     },
     /// The file is not YAML, or not a snapshot.
     #[error("read the snapshot {}: not a snapshot, or edited by hand: {message}; `windlass snapshot > FILE` writes one", path.display())]
     Parse {
-        /// The file.
         path: PathBuf,
-        /// Where and what.
+        /// The error and its location.
         message: String,
     },
-    /// An object that is not well-formed, or that is missing.
+    /// A malformed or missing object.
     #[error("use the snapshot {}: {message}; fix it, or write a new one with `windlass snapshot`", path.display())]
     Content {
-        /// The file.
         path: PathBuf,
         /// Which object, and what is wrong with it.
         message: String,
@@ -107,12 +100,12 @@ impl SnapshotFile {
     pub fn load(path: &std::path::Path) -> Result<Self, SnapshotError> {
         let failed = |source| SnapshotError::Read { path: path.into(), source };
         let mut text = Vec::new();
-        // What is no regular file says nothing of its length, and may have no end.
+        // A special file has no known length and may never end.
         File::open(path).map_err(failed)?.take(MAX_BYTES + 1).read_to_end(&mut text).map_err(failed)?;
         if text.len() as u64 > MAX_BYTES {
             return Err(SnapshotError::TooLarge { path: path.into() });
         }
-        // UTF-16, too, as PowerShell writes what a command prints.
+        // Also handles UTF-16, which PowerShell uses for redirected output.
         let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&text);
         let parsed = if is_malformed { Err("it is not UTF-8".to_owned()) } else { Self::parse(&text) };
         let snapshot = parsed.map_err(|message| SnapshotError::Parse { path: path.into(), message })?;
@@ -127,12 +120,12 @@ impl SnapshotFile {
         if let Some(snapshot) = (text.len() > LARGE).then(|| Self::parse_in_halves(text)).flatten() {
             return Ok(snapshot);
         }
-        // The first line says where; what follows is the text around it.
+        // The first line has the location; the rest is context.
         serde_saphyr::from_str_with_options(text, yaml_options())
             .map_err(|e| e.to_string().lines().next().unwrap_or_default().to_owned())
     }
 
-    /// Reads both halves of the list of objects at once. None if the file is laid out otherwise than we write it, or has a mistake.
+    /// Parses both halves of the object list in parallel. `None` if the file is invalid or not in our layout.
     fn parse_in_halves(text: &str) -> Option<Self> {
         let (middle, _) = text.match_indices("\n- apiVersion:").find(|(at, _)| *at >= text.len() / 2)?;
         let (first, second) = text.split_at(middle + 1);
@@ -145,7 +138,7 @@ impl SnapshotFile {
         })
     }
 
-    /// Refuses what no cluster could look like, naming the object.
+    /// Rejects impossible clusters, naming the offending object.
     pub fn check(&self) -> Result<(), String> {
         check_header(&self.windlass, u64::from(self.format))?;
         if self.objects.len() > MAX_OBJECTS {
@@ -205,19 +198,19 @@ impl SnapshotFile {
     }
 }
 
-/// Room for the largest snapshot in YAML.
+/// YAML limits that fit the largest snapshot.
 pub(crate) fn yaml_options() -> serde_saphyr::Options {
     let mut options = serde_saphyr::Options::default();
     if let Some(budget) = &mut options.budget {
         (budget.max_nodes, budget.max_events) = (MAX_YAML_NODES, 2 * MAX_YAML_NODES);
-        // No snapshot has any, and a few lines of them stand for gigabytes.
+        // Snapshots have no aliases, and a few lines of them can expand to gigabytes.
         (budget.max_aliases, budget.max_anchors) = (0, 0);
         budget.max_total_scalar_bytes = usize::try_from(MAX_BYTES).unwrap_or(usize::MAX);
     }
     options
 }
 
-/// Refuses a document that says that it is a snapshot, and is none that this build reads.
+/// Rejects a snapshot in a format that this build can't read.
 pub(crate) fn check_format(document: &Value) -> Result<(), String> {
     check_header(text(document, "/windlass"), document["format"].as_u64().unwrap_or_default())
 }
@@ -246,11 +239,11 @@ fn pool_of<'a>(pools: &[&'a Value], node: &Value) -> Option<&'a str> {
     if is_windows(node) {
         return None;
     }
-    // `pools` are sorted by rank, and the first that selects wins.
+    // `pools` are sorted by rank, and the first match wins.
     pools.iter().find(|p| selects(&p["spec"]["nodeSelector"], &node["metadata"]["labels"])).map(|p| name(p))
 }
 
-/// An object's kind and name, for people.
+/// An object's kind and name, for messages.
 fn describe(object: &Value) -> String {
     let (kind, ns) = (text(object, "/kind"), namespace(object));
     if ns.is_empty() { format!("{kind} {}", name(object)) } else { format!("{kind} {ns}/{}", name(object)) }

@@ -1,4 +1,4 @@
-//! What of a snapshot a simulated cluster does not have, or has otherwise.
+//! Differences between a snapshot and its simulated cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use crate::world::placement::is_windows;
 use crate::world::pools::ROLE;
 
 impl SnapshotFile {
-    /// Everything that a rehearsal will do otherwise than the real cluster, for people; one line each.
+    /// Describes how a rehearsal will differ from the real cluster, one line each.
     pub fn notes(&self) -> Vec<String> {
         let mut notes: Vec<String> = self.unread.iter().map(|what| unread(what)).collect();
         if self.graph.is_none() {
@@ -130,7 +130,7 @@ impl SnapshotFile {
     }
 }
 
-/// What a rehearsal does otherwise because a kind could not be read.
+/// How a rehearsal differs when a kind could not be read.
 const MISSING: [(&str, &str); 4] = [
     (
         "replicasets",

@@ -1,6 +1,6 @@
-//! A snapshot that was taken during an update, as the cluster looks when that update is over.
+//! Fast-forwards a snapshot taken during an update to the end of that update.
 //!
-//! The simulated operators start at rest. Paused pools are not part of the update and stay on the release that their nodes run.
+//! The simulated operators start idle. Paused pools are not part of the update and stay on their nodes' release.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,7 +69,7 @@ impl SnapshotFile {
         paused.filter_map(running).collect()
     }
 
-    /// Lets the nodes of paused pools run what they ran.
+    /// Keeps the nodes of paused pools on their old release.
     pub(super) fn hold_back(&self, store: &Store) -> Result<(), ApiError> {
         let nodes = self.nodes_by_pool().into_iter().collect::<BTreeMap<_, _>>();
         for (pool, release) in self.held_back() {
@@ -115,7 +115,7 @@ fn complete(version: &mut Value, now: &str) {
     }
 }
 
-/// Ends an operator's progress; what else it reports may outlast the update.
+/// Marks an operator as done progressing. Its other conditions may outlast the update.
 fn rest(operator: &mut Value) {
     let conditions = operator["status"]["conditions"].as_array_mut().into_iter().flatten();
     for condition in conditions.filter(|condition| condition["type"] == "Progressing" && condition["status"] == "True") {
@@ -123,7 +123,7 @@ fn rest(operator: &mut Value) {
     }
 }
 
-/// Drops what the update did to a node: the cordon, the reboot, and what it ran before.
+/// Clears a node's update state: the cordon, the reboot and the previous version.
 fn arrive(node: &mut Value) {
     let spec = node["spec"].as_object_mut();
     spec.map(|spec| spec.remove("unschedulable"));

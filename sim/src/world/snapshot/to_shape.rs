@@ -54,7 +54,7 @@ impl SnapshotFile {
         }
     }
 
-    /// The plugin, as far as its DaemonSet shows it. Kuryr would need its cloud, which no snapshot has.
+    /// The plugin, inferred from its DaemonSet. Kuryr would need its cloud, which snapshots lack.
     fn network(&self) -> CniPlugin {
         let is_sdn = |set: &Value| (text(set, "/metadata/namespace"), name(set)) == CniPlugin::Sdn.daemon_set();
         if self.of("DaemonSet").any(is_sdn) { CniPlugin::Sdn } else { CniPlugin::Ovn }
@@ -65,7 +65,7 @@ impl SnapshotFile {
         self.of("MachineOSConfig").map(|config| text(config, "/spec/machineConfigPool/name").to_owned()).collect()
     }
 
-    /// Days until the signer of the kubelets' trust ends.
+    /// Days until the signer that kubelets trust expires.
     fn signer_days(&self) -> i64 {
         let held = SIGNERS[TO_KUBELET].secret.map(|(_, name)| name);
         let signer = self.of("Secret").find(|secret| Some(name(secret)) == held);
@@ -73,7 +73,7 @@ impl SnapshotFile {
         end.map_or_else(|| ClusterShape::default().signer_days, |end| (end - self.taken).num_days())
     }
 
-    /// The gates that are there, and one of the kind that the next minor release usually brings.
+    /// The existing gates, plus a typical one for the next minor release.
     fn gates(&self, version: &str) -> Vec<AdminGate> {
         let minor = graph::parse(version).minor;
         let gates = self.of("ConfigMap").find(|map| name(map) == config::ADMIN_GATES.1);
@@ -86,7 +86,7 @@ impl SnapshotFile {
         present.map(gate).chain([AdminGate::api_removals(minor + 1)]).collect()
     }
 
-    /// What operators object to of their own accord; the simulated ones find out some reasons for themselves.
+    /// Upgrade blockers reported by operators, except those that the simulated operators derive themselves.
     fn objections(&self) -> Vec<NotUpgradeableShape> {
         let judged = ["operator-lifecycle-manager", "cloud-credential", "kube-apiserver", "machine-config"];
         let others = self.of("ClusterOperator").filter(|o| !judged.contains(&name(o)));

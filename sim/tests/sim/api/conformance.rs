@@ -1,4 +1,4 @@
-//! Answers that were compared with those of a real API server.
+//! Responses verified against a real API server.
 
 use std::time::Duration;
 

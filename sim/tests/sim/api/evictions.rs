@@ -32,7 +32,7 @@ fn pods(harness: &ApiHarness, ready: usize, unready: usize) -> Result<()> {
 
 #[tokio::test(start_paused = true)]
 async fn budgets_decide_who_may_go() -> Result<()> {
-    // Pods ready and not, the budget's spec, the pod to evict, the code that comes back.
+    // Ready pods, unready pods, budget spec, pod to evict, expected status code.
     let table: &[(usize, usize, Value, &str, u16)] = &[
         (3, 0, json!({ "minAvailable": 2 }), "p0", 201),
         (2, 0, json!({ "minAvailable": 2 }), "p0", 429),

@@ -13,7 +13,7 @@ fn script(api: &Value) -> Result<FaultScript> {
     Ok(serde_json::from_value(json!({ "api": api }))?)
 }
 
-/// One patch under one fault: whether a reply came, which, whether it was carried out, and what the audit log says.
+/// One patch per fault. Checks the response, whether the patch was applied, and the audit log.
 #[tokio::test(start_paused = true)]
 async fn replies_get_lost_before_and_after_the_effect() -> Result<()> {
     let table: &[(Value, Option<u16>, bool, &[u16])] = &[

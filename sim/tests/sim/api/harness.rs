@@ -1,4 +1,4 @@
-//! A server with a clock and a client that says little.
+//! A test server with a clock and a minimal client.
 
 use std::time::Duration;
 
@@ -127,7 +127,7 @@ impl OpenWatch {
         Ok(format!("{kind} {}", what.unwrap_or_default()).trim().to_owned())
     }
 
-    /// Whether nothing comes for a while.
+    /// Whether no event arrives for a while.
     pub(crate) async fn is_quiet(&mut self) -> bool {
         tokio::time::timeout(Duration::from_secs(1), self.next()).await.is_err()
     }

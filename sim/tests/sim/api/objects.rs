@@ -9,7 +9,7 @@ use crate::api::harness::{APPLY, ApiHarness, JSON, MERGE, STRATEGIC, config_map,
 const MAPS: &str = "/api/v1/namespaces/x/configmaps";
 const POOLS: &str = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools";
 
-/// A request, its media type and body; the code and reason that refuse it.
+/// Request, media type, body, and the expected error code and reason.
 type Refusal = (&'static str, &'static str, Value, u16, &'static str);
 
 fn refused_patches() -> Vec<Refusal> {

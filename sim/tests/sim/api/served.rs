@@ -86,7 +86,7 @@ async fn connections_break_without_a_reply() -> Result<()> {
     Ok(())
 }
 
-/// What the update service at this address answers to a client that trusts these authorities alone.
+/// Queries the update service at this URL, trusting only these CAs.
 async fn updates(url: &str, trusted: &str) -> Result<String> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(trusted.as_bytes()) {

@@ -1,4 +1,4 @@
-//! A Kube-OVN cluster with a modelled raft, and those who look at it.
+//! A Kube-OVN cluster with modelled Raft, and helpers to inspect it.
 
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 /// The nodes of the control plane, all members.
 pub const NODES: [&str; 3] = ["control-plane-0", "control-plane-1", "control-plane-2"];
 
-/// Three members and a worker, and nothing goes wrong.
+/// Three members and a worker, without faults.
 pub fn plain() -> Sim {
     start("3+1", KubeOvnShape::default())
 }
 
-/// A cluster of so many nodes.
+/// A cluster with these node counts.
 pub fn start(nodes: &str, kube_ovn: KubeOvnShape) -> Sim {
     let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() }.with_nodes(nodes).expect("node counts");
     let epoch = DateTime::parse_from_rfc3339("2026-03-02T06:00:00Z").expect("a time").to_utc();
@@ -28,17 +28,17 @@ pub fn central(sim: &Sim) -> &KubeOvn {
     sim.kube_ovn().expect("a cluster with Kube-OVN")
 }
 
-/// Lets virtual seconds pass.
+/// Sleeps in virtual time.
 pub async fn settle(sim: &Sim, seconds: u64) {
     sim.clock().sleep(Duration::from_secs(seconds)).await;
 }
 
-/// What a server says.
+/// A server's status output.
 pub async fn status(sim: &Sim, node: &str, database: OvnDb) -> String {
     central(sim).status(node, database).await.expect("an answer")
 }
 
-/// The lines of a status about servers.
+/// The server lines of a status.
 pub fn servers(status: &str) -> Vec<&str> {
     status.lines().skip_while(|line| *line != "Servers:").skip(1).collect()
 }
@@ -50,7 +50,7 @@ pub async fn id_of(sim: &Sim, node: &str, database: OvnDb) -> String {
     line.split(['(', ')']).nth(1).expect("a full id").to_owned()
 }
 
-/// Kicks a server; the answer, or the first line of the error.
+/// Kicks a server; returns the output or the error's first line.
 pub async fn kick(sim: &Sim, node: &str, database: OvnDb, id: &str) -> Result<String, String> {
     let words = ["ovn-appctl", "-t", database.control(), "cluster/kick", database.schema(), id];
     let output = exec(sim, node, &words).await;
@@ -62,7 +62,7 @@ pub async fn kick(sim: &Sim, node: &str, database: OvnDb, id: &str) -> Result<St
     }
 }
 
-/// Runs a command in the pod of ovn-central on a node, as the API server has it run.
+/// Runs a command in a node's ovn-central pod, as the API server would.
 pub async fn exec(sim: &Sim, node: &str, words: &[&str]) -> windlass_sim::containers::Output {
     let pod = central(sim).pod(node).expect("a pod");
     exec_in(sim, central(sim).namespace(), &pod, words).await
@@ -76,7 +76,7 @@ pub async fn exec_in(sim: &Sim, namespace: &str, pod: &str, words: &[&str]) -> w
     central(sim).run(object, container, words).await.expect("the container runs such commands")
 }
 
-/// An object that is there.
+/// An object that must exist.
 pub fn get(sim: &Sim, r: &ResourceType, ns: Option<&str>, name: &str) -> Value {
     (*sim.store().get(r, ns, name).expect("the object is there")).clone()
 }

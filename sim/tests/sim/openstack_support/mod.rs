@@ -15,7 +15,7 @@ pub fn kuryr() -> Sim {
     start(ClusterShape { network: CniPlugin::Kuryr, health_check_minutes: None, ..ClusterShape::default() }, vec![])
 }
 
-/// The body that asks for a token with a password.
+/// The body of a password token request.
 pub fn by_password(account: &SimAccount, password: &str) -> Value {
     let domain = json!({ "name": account.domain });
     let user = json!({ "name": account.username, "domain": domain, "password": password });
@@ -23,7 +23,6 @@ pub fn by_password(account: &SimAccount, password: &str) -> Value {
         "scope": { "project": { "name": account.project, "domain": domain } } } })
 }
 
-/// An answer.
 #[derive(Clone, Debug)]
 pub struct CloudResponse {
     pub code: u16,
@@ -33,19 +32,18 @@ pub struct CloudResponse {
 }
 
 impl CloudResponse {
-    /// The type of an error of Neutron's.
+    /// A Neutron error's type.
     pub fn kind(&self) -> &str {
         self.body["NeutronError"]["type"].as_str().unwrap_or_default()
     }
 
-    /// What an error says.
     pub fn message(&self) -> &str {
         let at = |at: &str| self.body.pointer(at).and_then(Value::as_str);
         at("/NeutronError/message").or(at("/faultstring")).or(at("/error/message")).unwrap_or_default()
     }
 }
 
-/// Somebody with a token.
+/// A client with a token.
 pub struct CloudClient {
     service: ApiService,
     pub token: String,
@@ -53,14 +51,14 @@ pub struct CloudClient {
 }
 
 impl CloudClient {
-    /// Somebody without one.
+    /// A client without a token.
     pub fn anonymous(sim: &Sim) -> Self {
         let infra =
             get(sim, &INFRASTRUCTURES, None, "cluster")["status"]["infrastructureName"].as_str().unwrap_or_default().to_owned();
         Self { service: sim.service(), token: String::new(), tag: format!("openshiftClusterID={infra}") }
     }
 
-    /// Somebody who knows the password.
+    /// A client logged in by password.
     pub async fn of(sim: &Sim) -> Self {
         let mut cloud = Self::anonymous(sim);
         let account = sim.openstack().expect("a cloud").account();
@@ -89,7 +87,7 @@ impl CloudClient {
         self.try_request(method, path, body).await.expect("an answer")
     }
 
-    /// An answer, or none if the connection broke.
+    /// The response, or `None` if the connection broke.
     pub async fn try_request(&self, method: Method, path: &str, body: Value) -> Option<CloudResponse> {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         let request = Request::builder()

@@ -1,7 +1,6 @@
-//! The network operator, and nodes that are prepared for another plugin, told to reboot, and reboot all at once.
+//! The network operator, preparing nodes for another plugin, and rebooting them all at once.
 //!
-//! Seen to fail with: a unit that reboots whatever boot it finds; a config rendered for the running plugin alone; an API that answers
-//! without most of etcd.
+//! Catches: a reboot unit ignores the boot id; configs are rendered only for the running plugin; the API responds without etcd quorum.
 
 mod egress;
 mod live;
@@ -88,7 +87,7 @@ fn unit_of(sim: &Sim, pool_name: &str) -> String {
     rendered["spec"]["config"]["systemd"]["units"][0]["contents"].as_str().expect("a unit").to_owned()
 }
 
-/// Has all nodes prepared for OVN-Kubernetes.
+/// Prepares all nodes for OVN-Kubernetes.
 async fn prepare(sim: &Sim) {
     patch(sim, OPERATOR, json!({ "spec": { "migration": { "networkType": OVN } } })).await;
     until(sim, 5, "the migration", |sim| network(sim)["status"]["migration"]["networkType"] == OVN).await;
@@ -103,7 +102,7 @@ async fn switch(sim: &Sim) {
     until(sim, 5, "the switch", |sim| network(sim)["status"]["networkType"] == OVN).await;
 }
 
-/// Runs a command in the machine-config daemon's pod of a node.
+/// Runs a command in a node's machine-config daemon pod.
 async fn on_host(sim: &Sim, node: &str, words: &[&str]) -> windlass_sim::containers::Output {
     let pods = sim.store().list(&PODS);
     let is_daemon = |pod: &&std::sync::Arc<Value>| {
@@ -120,7 +119,7 @@ async fn arm(sim: &Sim, node_name: &str, seconds: u32) -> windlass_sim::containe
     arm_boot(sim, node_name, seconds, &boot_id).await
 }
 
-/// Tells a host to reboot if it is in this boot.
+/// Schedules a host's reboot, conditional on this boot id.
 async fn arm_boot(sim: &Sim, node_name: &str, seconds: u32, boot_id: &str) -> windlass_sim::containers::Output {
     let script = format!("[ \"$(cat /proc/sys/kernel/random/boot_id)\" = \"{boot_id}\" ] && systemctl reboot");
     let words = ["systemd-run", "--unit=test-reboot", &format!("--on-active={seconds}"), "/bin/sh", "-c", &script];
@@ -156,7 +155,7 @@ async fn all_nodes_take_the_new_plugin_with_one_reboot_each() {
     assert!(sim.reboot_counts().values().all(|times| *times == 2), "nothing reboots once more");
 }
 
-/// Why nothing may be drained between the switch and the reboots. Seen to fail with pods that start whatever their node runs.
+/// Shows why nothing may be drained between the switch and the reboots. Catches: pods start regardless of their node's plugin.
 #[tokio::test(start_paused = true)]
 async fn a_pod_that_starts_on_the_old_plugin_comes_up_after_the_reboot() {
     let sim = sdn();
@@ -175,7 +174,7 @@ async fn a_pod_that_starts_on_the_old_plugin_comes_up_after_the_reboot() {
     until(&sim, 60, "its successor", |_| waiting() == 0).await;
 }
 
-/// Seen to fail with the feature that is switched off carried over all the same, and with the old objects kept for ever.
+/// Catches: a disabled feature is converted anyway; the old objects are never deleted.
 #[tokio::test(start_paused = true)]
 async fn the_operator_carries_egress_features_over_at_the_switch_and_deletes_the_old_ones_at_the_end() {
     let sim = start(ClusterShape { network: CniPlugin::Sdn, egress: true, ..ClusterShape::default() }, vec![]);

@@ -1,4 +1,4 @@
-//! The offline way back to OpenShift SDN.
+//! The offline rollback to OpenShift SDN.
 
 use windlass_sim::check::ClusterBaseline;
 use windlass_sim::shape::CniPlugin::{Ovn, Sdn};

@@ -1,4 +1,4 @@
-//! Which settings the operator refuses, when, and what it fills in.
+//! The operator's validation and defaulting of settings.
 
 use serde_json::json;
 use windlass_sim::shape::CniPlugin::{Ovn, Sdn};

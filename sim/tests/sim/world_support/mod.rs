@@ -1,4 +1,4 @@
-//! An administrator of a simulated cluster, at the API server like everybody else.
+//! Administrator helpers that use a simulated cluster's API like any other client.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use windlass_sim::store::ResourceType;
 use windlass_sim::store::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS, NODES};
 use windlass_sim::{ClusterShape, Sim, SimClock};
 
-/// The version path of the ClusterVersion.
+/// The API path of the ClusterVersion.
 pub const VERSION: &str = "/apis/config.openshift.io/v1/clusterversions/version";
 
-/// A cluster of the default shape on which nothing goes wrong.
+/// A default cluster without faults.
 pub fn calm() -> Sim {
     start(ClusterShape::default(), vec![])
 }
@@ -31,7 +31,7 @@ pub async fn patch(sim: &Sim, path: &str, body: Value) -> Value {
     send(sim, Method::PATCH, path, Some(body)).await
 }
 
-/// Sends a request that must succeed, and returns what comes back.
+/// Sends a request that must succeed; returns the response.
 pub async fn send(sim: &Sim, method: Method, path: &str, body: Option<Value>) -> Value {
     let media = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
     let request = Request::builder()
@@ -48,14 +48,13 @@ pub async fn send(sim: &Sim, method: Method, path: &str, body: Option<Value>) ->
     serde_json::from_slice(&bytes).expect("JSON")
 }
 
-/// Asks for an update by version and digest.
+/// Requests an update by version and digest.
 pub async fn request_update(sim: &Sim, version: &str) {
     let graph = ClusterShape::default().update_graph();
     let image = graph.release(version).expect("a release of the graph").image();
     patch(sim, VERSION, json!({ "spec": { "desiredUpdate": { "version": version, "image": image } } })).await;
 }
 
-/// Sets the channel.
 pub async fn set_channel(sim: &Sim, channel: &str) {
     patch(sim, VERSION, json!({ "spec": { "channel": channel } })).await;
 }
@@ -66,7 +65,7 @@ pub async fn pause(sim: &Sim, pool: &str, paused: bool) {
     patch(sim, &path, json!({ "spec": { "paused": paused } })).await;
 }
 
-/// Pauses the workers' health check, or takes the pause back.
+/// Pauses or unpauses the workers' health check.
 pub async fn pause_health_check(sim: &Sim, paused: bool) {
     let path = "/apis/machine.openshift.io/v1beta1/namespaces/openshift-machine-api/machinehealthchecks/worker-health";
     let value = if paused { json!("") } else { Value::Null };
@@ -79,22 +78,19 @@ pub async fn acknowledge(sim: &Sim) {
     patch(sim, path, json!({ "data": { "ack-4.17-kube-1.31-api-removals-in-4.18": "true" } })).await;
 }
 
-/// The ClusterVersion.
 pub fn version(sim: &Sim) -> Value {
     (*sim.store().get(&CLUSTERVERSIONS, None, "version").expect("there is one")).clone()
 }
 
-/// A pool.
 pub fn pool(sim: &Sim, name: &str) -> Value {
     get(sim, &MACHINECONFIGPOOLS, None, name)
 }
 
-/// A node.
 pub fn node(sim: &Sim, name: &str) -> Value {
     get(sim, &NODES, None, name)
 }
 
-/// An object that is there.
+/// An object that must exist.
 pub fn get(sim: &Sim, r: &ResourceType, ns: Option<&str>, name: &str) -> Value {
     (*sim.store().get(r, ns, name).expect("the object is there")).clone()
 }
@@ -109,13 +105,13 @@ pub async fn prepare(sim: &Sim) {
     advance_minutes(sim, 1).await;
 }
 
-/// Asks for an update and waits until the control plane has it.
+/// Requests an update and waits for the control plane to complete it.
 pub async fn hop(sim: &Sim, to: &str) {
     request_update(sim, to).await;
     until(sim, 48 * 60, to, |sim| completed(sim, to)).await;
 }
 
-/// Unpauses one pool after the other, waits for each, and takes the health check's pause back.
+/// Unpauses and waits for each pool in turn, then unpauses the health check.
 pub async fn release(sim: &Sim) {
     for name in ["infra", "worker"] {
         pause(sim, name, false).await;
@@ -166,18 +162,18 @@ pub async fn until(sim: &Sim, limit_minutes: i64, what: &str, done: impl Fn(&Sim
     }
 }
 
-/// Lets virtual minutes pass.
+/// Sleeps in virtual time.
 pub async fn advance_minutes(sim: &Sim, minutes: u64) {
     sim.clock().sleep(Duration::from_secs(minutes * 60)).await;
 }
 
-/// Whether the newest update is this one, completed.
+/// Whether the latest update is this version and has completed.
 pub fn completed(sim: &Sim, version_text: &str) -> bool {
     let newest = &version(sim)["status"]["history"][0];
     newest["version"] == version_text && newest["state"] == "Completed"
 }
 
-/// Whether a pool has rolled out what it rendered.
+/// Whether a pool has rolled out its rendered config.
 pub fn rolled_out(sim: &Sim, name: &str) -> bool {
     let pool = pool(sim, name);
     pool["spec"]["configuration"]["name"] == pool["status"]["configuration"]["name"]

@@ -1,4 +1,4 @@
-//! A cluster that is held by somebody who keeps a mirror in it, and records of any size.
+//! Fixtures: a leased cluster with a replica, and records of any size.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use windlass_sim::{ClusterShape, FaultScript, Scenario, Sim, SimClock};
 pub(crate) const JOURNAL: &str = "019aa000-0000-7000-8000-00000000000a";
 pub(crate) const ABOUT: &str = "windlass-00000000000a";
 
-/// A cluster, held by somebody who may write to it.
+/// A cluster whose lease the test holds.
 pub(crate) struct Harness {
     pub(crate) sim: Sim,
     pub(crate) cluster: Arc<Cluster>,
@@ -42,7 +42,7 @@ impl Harness {
         ClusterReplica::new(&self.cluster, JOURNAL)
     }
 
-    /// A mirror that was opened.
+    /// An opened replica.
     pub(crate) async fn opened(&self) -> ClusterReplica {
         let mut mirror = self.mirror();
         mirror.open(true).await.expect("it opens");
@@ -55,7 +55,7 @@ impl Harness {
         copies.remove(0)
     }
 
-    /// The Secrets of mirrors, by name.
+    /// The replica Secrets, by name.
     pub(crate) fn secrets(&self) -> BTreeMap<String, Value> {
         let ours = self.sim.store().list(&SECRETS).into_iter().filter(|secret| secret["metadata"]["namespace"] == "windlass");
         ours.map(|secret| (secret["metadata"]["name"].as_str().unwrap_or_default().to_owned(), (*secret).clone())).collect()
@@ -70,7 +70,7 @@ impl Harness {
         self.sim.store().delete(&SECRETS, Some("windlass"), name, &any).expect("it is there");
     }
 
-    /// What goes wrong with the next so many writes of a kind to Secrets.
+    /// Injects a fault into the next matching Secret request.
     pub(crate) fn fault(&self, verb: Verb, name: Option<&str>, effect: FaultEffect) {
         let on =
             Match { verbs: vec![verb], resource: Some("secrets".to_owned()), name: name.map(str::to_owned), ..Match::default() };
@@ -83,12 +83,11 @@ pub(crate) fn run(number: u8) -> RunId {
     RunId::from_bytes([number; 16])
 }
 
-/// The name of a chunk.
 pub(crate) fn chunk(run: u8, number: u32) -> String {
     format!("{ABOUT}-{}-{number}", format!("{run:02x}").repeat(6))
 }
 
-/// An event of about so many bytes.
+/// An event of about `bytes` bytes.
 pub(crate) fn new(run_number: u8, seq: u64, bytes: usize) -> NewEvent {
     let event = match seq {
         1 => Event::RunStarted {

@@ -1,4 +1,4 @@
-//! Records in the cluster itself: what gets there, what is read back, and whatever somebody does to the Secrets.
+//! The in-cluster replica: writing, reading back, and tampering with its Secrets.
 
 mod harness;
 mod secrets;

@@ -1,4 +1,4 @@
-//! One writer, and what it finds.
+//! The replica from a single writer's view.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,14 +13,14 @@ use windlass_sim::store::resources::{LEASES, SECRETS};
 
 use crate::cluster_mirror::harness::{ABOUT, Harness, JOURNAL, chunk, ended, numbered, record, refused, run};
 
-/// Seen to fail with a full chunk written again.
+/// Catches: a full chunk is rewritten.
 #[tokio::test(start_paused = true)]
 async fn records_go_into_small_secrets_and_come_back() {
     let harness = Harness::new().await;
     let mut mirror = harness.opened().await;
     let mut all = Vec::new();
     let mut closed: BTreeMap<String, Value> = BTreeMap::new();
-    // Among them some that are larger than a Secret may be at all.
+    // Includes records larger than the Secret size limit.
     for bytes in [10, 20_000, 20_000, 30_000, 64_000, 100, 3_000_000, 100, 65_000, 40_000] {
         let next = record(1, all.len() as u64 + 1, bytes);
         mirror.put(vec![next.clone()]).await.expect("it takes it");
@@ -49,7 +49,7 @@ async fn records_go_into_small_secrets_and_come_back() {
     assert_eq!(held, expect);
 }
 
-/// Seen to fail with the digest of a Secret not looked at, and with one that is missing taken for the end.
+/// Catches: a Secret's digest is not checked; a missing Secret is treated as the end.
 #[tokio::test(start_paused = true)]
 async fn whoever_changes_a_secret_by_hand_is_told_which() {
     type Change = fn(&Harness);
@@ -93,7 +93,7 @@ async fn whoever_changes_a_secret_by_hand_is_told_which() {
     }
 }
 
-/// Seen to fail with the chunks of ended runs left where they are, and with an ended run's events taken again.
+/// Catches: chunks of ended runs are kept; an ended run's events are accepted again.
 #[tokio::test(start_paused = true)]
 async fn of_an_ended_run_only_that_is_kept() {
     let harness = Harness::new().await;
@@ -108,18 +108,18 @@ async fn of_an_ended_run_only_that_is_kept() {
     assert_eq!((held.let_go, held.runs.len()), (BTreeSet::from([run(1)]), 1));
     mirror.put(vec![record(1, 6, 10)]).await.expect("it is of no concern");
     assert_eq!(names(&harness), [ABOUT.to_owned(), chunk(2, 1)]);
-    // Ended before the mirror was attached: known to the journal only.
+    // Ended before the replica was attached, so only the journal has it.
     let gone = mirror.release_ended(BTreeSet::from([run(2), run(3)])).await.expect("it lets them go");
     assert_eq!((gone.len(), names(&harness)), (2, vec![ABOUT.to_owned()]));
     assert_eq!(harness.copy().await.ended.len(), 3);
 }
 
-/// Seen to fail with the limit one higher, and with the chunks of what has ended counted.
+/// Catches: the limit is one too high; chunks of ended runs are counted.
 #[tokio::test(start_paused = true)]
 async fn a_mirror_that_is_full_says_so_until_a_run_ends() {
     let harness = Harness::new().await;
     let mut mirror = harness.opened().await;
-    // One event a chunk.
+    // One event per chunk.
     let most = u64::from(MOST_CHUNKS);
     mirror.put([numbered(1, 1..=most - 1, 60_000), numbered(2, 1..=1, 60_000)].concat()).await.expect("it takes them");
     let error = mirror.put(vec![record(1, most, 60_000)]).await.expect_err("it is full");
@@ -131,7 +131,7 @@ async fn a_mirror_that_is_full_says_so_until_a_run_ends() {
     assert_eq!(harness.copy().await.open[&run(1)].len() as u64, most);
 }
 
-/// Seen to fail with the version left out of changes: the other's records were overwritten.
+/// Catches: updates omit the version and overwrite the other writer's records.
 #[tokio::test(start_paused = true)]
 async fn whoever_writes_beside_another_is_refused_and_reads_again() {
     let harness = Harness::new().await;
@@ -150,7 +150,7 @@ async fn whoever_writes_beside_another_is_refused_and_reads_again() {
     assert_eq!(harness.copy().await.open[&run(1)], numbered(1, 1..=3, 10));
 }
 
-/// A chunk that was made and never counted: the laptop died between. Seen to fail with it read, and with it left in the way.
+/// The laptop died between creating a chunk and committing it. Catches: the chunk is read, or left in the way.
 #[tokio::test(start_paused = true)]
 async fn a_chunk_that_does_not_count_is_not_read_and_goes() {
     for effect in [FaultEffect::ResetBefore, FaultEffect::Status { code: 503, retry_after_seconds: None, applied: false }] {
@@ -162,7 +162,7 @@ async fn a_chunk_that_does_not_count_is_not_read_and_goes() {
         assert!(harness.secrets().contains_key(&chunk(1, 2)));
         let count = harness.copy().await.open[&run(1)].len();
         assert!(count < 3, "{count}");
-        // What bears the label and is none of ours stays.
+        // A foreign Secret with our label is kept.
         let copy = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "a-copy", "namespace": "windlass",
             "labels": {"windlass.dev/journal": JOURNAL, "app.kubernetes.io/managed-by": "windlass"}}});
         harness.sim.store().create(&SECRETS, copy).expect("it can be made");
@@ -174,7 +174,7 @@ async fn a_chunk_that_does_not_count_is_not_read_and_goes() {
     }
 }
 
-/// Seen to fail with the mirror's writes past the fence.
+/// Catches: replica writes bypass the fence.
 #[tokio::test(start_paused = true)]
 async fn whoever_lost_the_cluster_writes_nothing_to_its_mirror() {
     let harness = Harness::new().await;
@@ -197,7 +197,7 @@ async fn whoever_lost_the_cluster_writes_nothing_to_its_mirror() {
     assert_eq!(harness.secrets(), before);
 }
 
-/// Seen to fail with the pause left out, and with it kept for whoever waits.
+/// Catches: the throttle is missing, or also applies to a required replica.
 #[tokio::test(start_paused = true)]
 async fn it_is_written_once_a_second_unless_somebody_waits() {
     for (required, seconds) in [(false, 4), (true, 0)] {
@@ -212,7 +212,7 @@ async fn it_is_written_once_a_second_unless_somebody_waits() {
     }
 }
 
-/// Seen to fail with the server's own words.
+/// Catches: the server's raw error is shown.
 #[tokio::test(start_paused = true)]
 async fn a_permission_that_is_missing_is_named_with_what_to_type() {
     let harness = Harness::new().await;
@@ -227,7 +227,7 @@ async fn a_permission_that_is_missing_is_named_with_what_to_type() {
     }
 }
 
-/// Seen to fail with one of the permissions left out.
+/// Catches: a permission is omitted.
 #[tokio::test(start_paused = true)]
 async fn the_printed_permissions_are_what_a_mirror_asks_for() {
     let harness = Harness::new().await;

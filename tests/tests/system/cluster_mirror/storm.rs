@@ -1,4 +1,4 @@
-//! A journal that grows, its follower, and calls that go wrong.
+//! A growing journal and its follower, under API faults.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +13,7 @@ use windlass_tests::seeds;
 
 use crate::cluster_mirror::harness::{Harness, new, run};
 
-/// Whatever happens to calls, nothing is doubled, lost or claimed too early. Seen to fail with errors of a put swallowed, and with
-/// chunks that do not count left in the way.
+/// No fault may duplicate, lose or prematurely acknowledge a record. Catches: put errors are swallowed; uncommitted chunks are left in the way.
 #[tokio::test(start_paused = true)]
 async fn conflicts_and_lost_answers_neither_double_nor_lose_a_record() {
     for seed in seeds(4) {
@@ -57,7 +56,7 @@ async fn storm(seed: u64) {
         tokio::time::sleep(Duration::from_millis(rng.range(0..3_000))).await;
         assert!(!watch.state().refused, "seed {seed}: {:?}", watch.state());
         let runs = (1..).zip(seqs).map(|(number, last)| (run(number), last));
-        // What is claimed now is there when one looks later.
+        // Anything acknowledged now must be readable later.
         let claims: Vec<(RunId, u64, u64)> =
             runs.map(|(run, last)| (run, last, (0..=last).rev().find(|seq| watch.holds(run, *seq)).unwrap_or(0))).collect();
         harness.sim.faults().clear();

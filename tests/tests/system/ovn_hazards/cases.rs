@@ -1,9 +1,9 @@
-//! The hazards, the changes that they threaten, and what comes of each.
+//! The hazards, the changes they threaten, and the expected outcomes.
 
 use serde_json::{Value, json};
 use windlass_sim::kube_ovn::KubeOvn;
 
-/// A hazard, the change that it threatens, and what comes of it.
+/// A hazard, the change it threatens, and the expected outcome.
 pub(crate) struct Case {
     pub(crate) hazard: u8,
     pub(crate) change: Change,
@@ -11,31 +11,31 @@ pub(crate) struct Case {
     pub(crate) comes: Expected,
 }
 
-/// What is asked for.
+/// The requested change.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Change {
-    /// `control-plane-2` for `worker-0`.
+    /// Replace `control-plane-2` with `worker-0`.
     Replace,
-    /// The same, with files that lie there moved aside.
+    /// The same, moving stale files aside.
     ReplaceMovingStale,
-    /// `control-plane-2` goes.
+    /// Remove `control-plane-2`.
     Remove,
-    /// Whoever is at this address goes.
+    /// Remove the member at this address.
     RemoveAt(&'static str),
-    /// `worker-0` comes.
+    /// Add `worker-0`.
     Add,
 }
 
-/// When the hazard shows.
+/// When the hazard appears.
 #[derive(Clone, Copy)]
 pub(crate) enum Onset {
-    /// As its own scenario has it; the run begins so many minutes after the cluster.
+    /// Per its own scenario; the run starts this many minutes after the cluster.
     AfterMinutes(u64),
-    /// Right before the nth attempt of an activity, on a cluster that was well.
+    /// Right before an activity's nth attempt, on a healthy cluster.
     Before(&'static str, usize, MemberFault),
 }
 
-/// What happens to the members, and for how many minutes; for good if none.
+/// A member fault and its duration in minutes; permanent if `None`.
 #[derive(Clone, Copy)]
 pub(crate) struct MemberFault {
     pub(crate) nodes: &'static [&'static str],
@@ -43,22 +43,22 @@ pub(crate) struct MemberFault {
     pub(crate) minutes: Option<u64>,
 }
 
-/// What comes of it. Every part stands in one text.
+/// The expected outcome. All phrases must appear in one message.
 #[derive(Clone, Copy)]
 pub(crate) enum Expected {
-    /// The plan names it as a blocker; the run that begins all the same says it, and ends before its first change.
+    /// The plan lists it as a blocker. A run started anyway reports it and ends before its first change.
     Refused(&'static [&'static str]),
-    /// The run stops before its first change, at what only it looks at.
+    /// The run stops before its first change, on a check that the plan does not make.
     Stopped(&'static [&'static str]),
-    /// A wait says it; then the run ends well.
+    /// A wait reports it, then the run succeeds.
     Waits(&'static [&'static str]),
-    /// A person is asked at this gate, in these words, after so many servers were taken out; once that is mended the run ends well.
+    /// This gate opens with this text after this many kicks. The run succeeds once the cause is fixed.
     Asks(&'static str, &'static [&'static str], usize),
-    /// A person is asked at this gate, in these words, and the run can't go on; no server was taken out.
+    /// This gate opens with this text, and the run can't continue. No server was kicked.
     Ends(&'static str, &'static [&'static str]),
-    /// The run parks, and says this; so many servers were taken out.
+    /// The run parks with this message after this many kicks.
     Parks(&'static [&'static str], usize),
-    /// It does not touch the run.
+    /// The run is unaffected.
     Passes,
 }
 
@@ -82,7 +82,7 @@ fn hangs(nodes: &'static [&'static str], minutes: Option<u64>) -> MemberFault {
     MemberFault { nodes, what: |ovn, node, on| ovn.hang(node, on), minutes }
 }
 
-/// Another actor took it out and in.
+/// Another actor removed and rejoined the member.
 fn rejoins(nodes: &'static [&'static str]) -> MemberFault {
     let what = |ovn: &KubeOvn, node: &str, on: bool| {
         if on {
@@ -97,7 +97,6 @@ const DELETES: &[&str] = &[
      later first",
 ];
 
-/// All of them.
 pub(crate) fn cases() -> Vec<Case> {
     from_the_start().into_iter().chain(in_the_middle()).collect()
 }
@@ -106,7 +105,7 @@ fn case(hazard: u8, change: Change, shows: Onset, comes: Expected) -> Case {
     Case { hazard, change, shows, comes }
 }
 
-/// Those that are there before the run, or come with the hazard's own scenario.
+/// Hazards that predate the run or come from their own scenario.
 fn from_the_start() -> Vec<Case> {
     let settled = || AfterMinutes(5);
     vec![
@@ -146,7 +145,7 @@ fn from_the_start() -> Vec<Case> {
     ]
 }
 
-/// Those that come while members are changed.
+/// Hazards that appear during the membership change.
 fn in_the_middle() -> Vec<Case> {
     vec![
         case(
@@ -159,7 +158,7 @@ fn in_the_middle() -> Vec<Case> {
             51,
             Replace,
             Right("kick-ovn-server", 2, stands_still(SECOND, None)),
-            // The two that are left of the northbound database are one too few, which ends the containers of both.
+            // The two remaining northbound members are one too few, which kills both containers.
             Parks(&["it is not safe to remove 172.18.0.5 (southbound database)", "its members are unknown"], 1),
         ),
         case(51, Replace, Right("check-ovn-central", 1, stands_still(LAST, None)), Passes),
@@ -218,7 +217,7 @@ impl Change {
         }
     }
 
-    /// The gate of the kick is approved before.
+    /// Preapproves the kick gate.
     pub(crate) fn approvals(self) -> Vec<String> {
         vec![format!("kick-{}", self.input()["node"].as_str().unwrap_or_default())]
     }

@@ -47,7 +47,7 @@ async fn start(test_cluster: &TestCluster, input: &Value, gates: &[&str]) {
     test_cluster.start(input, &gates, None, None).await.expect("the stage works");
 }
 
-/// The output of a run that left everything healthy, the monitor on a member included.
+/// The output of a run that left everything healthy, with the monitor on a member.
 async fn completed(test_cluster: &TestCluster) -> String {
     assert_eq!(test_cluster.ending(), RunOutcome::Completed, "{}", test_cluster.last_failure());
     settle().await;
@@ -98,7 +98,7 @@ async fn members_are_exchanged_without_touching_other_labels() {
             .await;
             completed(&test_cluster).await;
             assert_eq!(other_labels(), before, "{label}");
-            // Only the vendor's order restarts a raft of two.
+            // Only the vendor's order restarts a two-member cluster.
             assert_eq!(lapses.is_empty(), add_first, "{label}: {lapses:?}");
             assert!(lapses.iter().all(|lapse| lapse.contains("1 of 2")), "{label}: {lapses:?}");
         }

@@ -1,5 +1,4 @@
-//! Every hazard of ovn-central that a simulated cluster can show, and the change of members that it threatens: refused before anything
-//! is changed, stopped by a guard, or waited out in words; and whatever comes, no harm is done by our hand.
+//! Every simulated ovn-central hazard against the membership change it threatens. Each is refused up front, stopped by a guard, or reported and waited out. The run itself must never cause harm.
 
 mod cases;
 mod installations;
@@ -21,7 +20,7 @@ use windlass_sim::store::resources::PODS;
 use windlass_sim::{ClusterShape, Scenario, SimClock};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
-/// Lets the trouble come right before an attempt, and go by itself.
+/// Injects a self-clearing fault right before an attempt.
 struct InjectFault {
     activity: &'static str,
     left: AtomicUsize,
@@ -52,10 +51,10 @@ impl AttemptHook for InjectFault {
     }
 }
 
-/// The nodes of a stage.
+/// Nodes in the test cluster.
 const NODES: usize = 5;
 
-/// A case on its stage.
+/// A case and its test cluster.
 struct Harness<'a> {
     case: &'a Case,
     cluster: TestCluster,
@@ -91,7 +90,7 @@ impl<'a> Harness<'a> {
             }
         };
         if self.case.hazard == 52 && hook.is_none() {
-            // Its gate is not approved before the other actor was there.
+            // Approve the gate only after the other actor has acted.
             self.cluster.start(&self.case.change.input(), &[], None, None).await.expect("the stage works");
             self.advance_minutes(1).await;
             self.cluster.approve(&self.case.change.approvals()[0]).await.expect("an open gate");
@@ -108,7 +107,7 @@ impl<'a> Harness<'a> {
             .then(|| format!("{wanted} kicks were to be made: {kicks:?}"))
     }
 
-    /// What is otherwise than it should be.
+    /// Deviations from the expected outcome.
     async fn deviations(&self) -> Vec<String> {
         let mut wrong = Vec::new();
         self.advance_minutes(if let AfterMinutes(minutes) = self.case.shows { minutes } else { 5 }).await;
@@ -158,7 +157,7 @@ impl<'a> Harness<'a> {
         wrong
     }
 
-    /// On how many nodes at a time ovs-ovn was not ready, at most; looked at every second.
+    /// Peak number of nodes with ovs-ovn unready, sampled every second.
     fn watch_ovs(&self) -> Arc<AtomicUsize> {
         let (most, sim) = (Arc::new(AtomicUsize::new(0)), &self.cluster.sim);
         let (store, clock, seen) = (sim.store().clone(), sim.clock().clone(), Arc::clone(&most));
@@ -185,12 +184,12 @@ impl<'a> Harness<'a> {
         waits.into_iter().chain(missing_text("the question", &[self.cluster.gate_text(gate)], parts)).collect()
     }
 
-    /// Done, nothing owed, both databases whole, and every server that should go gone by one order.
+    /// Checks that the run completed with nothing pending, both databases are healthy, and each leaving server was kicked once.
     async fn completion_errors(&self, ending: &RunOutcome) -> Vec<String> {
         if *ending != RunOutcome::Completed {
             return vec![format!("it does not end well: {ending:?}; {}", self.cluster.last_failure())];
         }
-        // Pods that were started last become ready.
+        // Let the newest pods become ready.
         self.advance_minutes(5).await;
         let mut wrong = self.ovn().violations().await;
         let held = self.cluster.state().map(|state| state.held).unwrap_or_default();
@@ -200,7 +199,7 @@ impl<'a> Harness<'a> {
     }
 }
 
-/// What a run that ended says.
+/// A finished run's message.
 fn final_message(ending: &RunOutcome) -> String {
     let RunOutcome::Failed(output) = ending else { return format!("(no failure, but {ending:?})") };
     output.clone()
@@ -211,8 +210,7 @@ fn missing_text(who: &str, texts: &[String], parts: &[&str]) -> Option<String> {
     (!expected).then(|| format!("{who} does not say {parts:?}, but:\n  {}", texts.join("\n  ")))
 }
 
-/// Seen to fail with: a kick without the guard, or of a server that is not the one that was planned; pods of ovs-ovn not waited for; a pod
-/// left behind.
+/// Catches: a kick skips the guard or hits an unplanned server; ovs-ovn pods are not awaited; a pod is left behind.
 #[test]
 fn every_hazard_is_stopped_or_seen() {
     let mut wrong = Vec::new();

@@ -1,4 +1,4 @@
-//! A disk that refuses: what the operator reads, and that `resume` goes on when the cause is gone.
+//! Disk errors: the message shown, and `resume` once the cause is fixed.
 
 use std::fmt::Write as _;
 
@@ -22,7 +22,7 @@ const CASES: [(&str, Fault); 7] = [
     ("too many files are open", Fault { on: "open create", files: "/log/", nth: 1, what: FaultKind::Fail(Errno::MFILE) }),
 ];
 
-/// Seen to fail with a failed sync that is tried again, and with one that is passed over.
+/// Catches: a failed sync is retried or ignored.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_disk_that_refuses_is_named_and_the_update_goes_on_later() {
     let reported: Vec<String> = stream::iter(CASES).map(|(name, fault)| refused(name, fault)).buffered(AT_ONCE).collect().await;

@@ -1,6 +1,6 @@
-//! Real processes on a disk that is watched and that fails: killed at system calls, refused by the disk, cut off from power.
+//! Real processes on a traced, faulty disk: kills at syscalls, I/O errors and power cuts.
 //!
-//! `WINDLASS_SOAK=N` makes N times as many seeded cases, and whole sweeps; `WINDLASS_SEED=N` repeats one case.
+//! `WINDLASS_SOAK=N` multiplies the seeded cases by N and enables full sweeps; `WINDLASS_SEED=N` repeats one case.
 
 mod faults;
 mod power;
@@ -18,7 +18,7 @@ use windlass_engine::journal::{JournalReader, verify};
 use windlass_engine::{Event, Record};
 use windlass_tests::shim::{Call, Fault, Shim, trace};
 
-/// The program `storm` with its disk and its world: runs at once, each of which adds its lines to a file, each line once.
+/// The `storm` program with its disk and external state. Its concurrent runs append each line to a file once.
 struct StormHarness {
     scratch: tempfile::TempDir,
     shim: Shim,
@@ -44,12 +44,12 @@ impl StormHarness {
         self.disk().join("journal")
     }
 
-    /// What is not on the disk: the lines that were added, and what the program said.
+    /// A file outside the disk: the appended lines or the program's output.
     fn world(&self, file: &str) -> PathBuf {
         self.scratch.path().join("world").join(file)
     }
 
-    /// The program; what it says is appended to what was said before.
+    /// The program; its output is appended to earlier output.
     fn command(&self) -> Command {
         let output = |file| OpenOptions::new().append(true).create(true).open(self.world(file)).unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_storm"));
@@ -59,7 +59,7 @@ impl StormHarness {
         command
     }
 
-    /// Lets it run, watched; answers its end and all that it changed.
+    /// Runs it with tracing; returns its exit status and changes.
     fn watch(&self, fault: Option<&Fault>) -> (ExitStatus, Vec<Call>) {
         let traced = self.scratch.path().join("trace");
         let _ = fs::remove_file(&traced);
@@ -72,14 +72,14 @@ impl StormHarness {
         (status, trace(&traced))
     }
 
-    /// Lets it run undisturbed, and judges the end.
+    /// Runs it without faults and checks the result.
     fn finish(&self, what: &str) {
         let status = self.command().status().unwrap();
         assert!(status.success(), "{what}: {status}: {}", text(&self.world("complaints")));
         self.verify(what);
     }
 
-    /// What must hold at the end, however often it was disturbed.
+    /// Checks the final invariants, regardless of faults.
     fn verify(&self, what: &str) {
         for run in 0..self.runs {
             let wanted: Vec<String> = (0..self.steps).map(|step| format!("{run} {step}")).collect();
@@ -97,7 +97,7 @@ impl StormHarness {
     }
 }
 
-/// Each event that the program said was acknowledged is on record; what it was killed in the middle of saying does not count.
+/// Asserts that every event printed as acknowledged is recorded. Ignores lines cut off by a kill.
 fn assert_nothing_lost(what: &str, records: &[Record], acknowledged: &str) {
     let known: BTreeSet<String> = records.iter().map(|record| format!("{} {}", record.run, record.seq)).collect();
     for event in acknowledged.split_inclusive('\n').filter(|line| line.ends_with('\n')) {
@@ -110,7 +110,7 @@ fn records(journal: &Path) -> Vec<Record> {
     reader.records().map(|record| record.expect("the journal is readable to its end")).collect()
 }
 
-/// The text of a file that need not be there.
+/// Reads a file that may be missing.
 fn text(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_default()
 }

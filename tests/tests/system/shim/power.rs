@@ -1,4 +1,4 @@
-//! Cut off from power: what was synced is there, and anything may have become of the rest.
+//! Power cuts: synced data survives; the rest is undefined.
 
 use std::fs;
 use std::path::Path;
@@ -11,15 +11,15 @@ use windlass_tests::shim::{Call, Change, Disk, Fault, FaultKind, Unsynced};
 
 use crate::shim::{StormHarness, assert_nothing_lost, records, text};
 
-/// Crashes in one case at the most.
+/// Maximum crashes per case.
 const MAX_CRASHES: u64 = 5;
 
-/// The calls that a worker makes are about so many, those of its store included.
+/// Approximate calls per worker, including its store's.
 const CALLS: u64 = 60;
 
-/// After every call in turn, with everything lost that was not synced, and with seeded parts of it kept.
+/// Cuts power after each call, losing all unsynced data or keeping seeded parts of it.
 ///
-/// Seen to fail without the sync of a commit or that of the log's directory, and with an acknowledgement or an effect before the commit.
+/// Catches: a commit or the log's directory is not synced; an acknowledgement or effect precedes the commit.
 #[test]
 fn a_power_cut_after_any_call_loses_nothing_acknowledged() {
     for seed in seeds(2) {
@@ -36,7 +36,7 @@ fn a_power_cut_after_any_call_loses_nothing_acknowledged() {
             check(&disk.cut(Unsynced::Lost), &world, &format!("{what}, nothing unsynced is kept"));
             let cut = disk.cut(Unsynced::Some(rng.fork(&at.to_string())));
             check(&cut, &world, &format!("{what}, some unsynced is kept"));
-            // A process for each of them would take too long; any of them will do.
+            // A process for each would take too long, so sample them.
             if rng.chance(0.1) {
                 assert_resumes(&cut, &world, &what);
             }
@@ -44,7 +44,7 @@ fn a_power_cut_after_any_call_loses_nothing_acknowledged() {
     }
 }
 
-/// What had happened outside of the disk.
+/// The state outside the disk.
 #[derive(Clone, Default)]
 struct ExternalEffects {
     effects: String,
@@ -78,7 +78,7 @@ fn check(disk: &Disk, world: &ExternalEffects, what: &str) {
     }
 }
 
-/// All records; at the most the end of the log is torn.
+/// All records; only the log's tail may be torn.
 fn sound_records(journal: &Path, what: &str) -> Vec<Record> {
     if let Ok(report) = verify(journal)
         && let Some(damage) = report.damage
@@ -97,9 +97,9 @@ fn assert_resumes(disk: &Disk, world: &ExternalEffects, what: &str) {
     assert_eq!(text(&storm.world("effects")).lines().count(), 12, "{what}");
 }
 
-/// Killed at any call, and again, with a power cut at some of the crashes; what was not synced in one life stays so in the next.
+/// Repeated kills at random calls, some with a power cut. Unsynced data stays unsynced across restarts.
 ///
-/// Seen to fail, with seed 8, when a log that was there was opened without a sync of its directory.
+/// Catches, with seed 8: an existing log is opened without syncing its directory.
 #[test]
 fn crashes_in_a_row_lose_nothing_acknowledged() {
     for seed in seeds(12) {
@@ -124,9 +124,9 @@ fn crashes_in_a_row_lose_nothing_acknowledged() {
     }
 }
 
-/// Killed at each call of a first start; the second may rest only on what it has synced itself.
+/// Kills the first start at each call. The second may rely only on data it synced itself.
 ///
-/// Seen to fail when a log that was there was opened without a sync of its directory.
+/// Catches: an existing log is opened without syncing its directory.
 #[test]
 fn what_a_killed_start_left_is_made_durable_by_the_next() {
     for nth in 1.. {

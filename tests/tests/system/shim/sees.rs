@@ -1,4 +1,4 @@
-//! The shim itself: what it sees is what happens.
+//! Tests that the shim's trace is accurate.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +10,7 @@ use windlass_tests::shim::{Call, Change, Disk, Shim, trace};
 use crate::shim::StormHarness;
 use crate::shim::update::SPEED;
 
-/// The directory that the trace tells of is the real one, byte for byte, the store's files included: no call is unseen.
+/// The trace reproduces the real directory byte for byte, including the store's files, so no call is missed.
 #[test]
 fn every_change_of_many_runs_is_seen() {
     let storm = StormHarness::new(5, 6);
@@ -24,7 +24,7 @@ fn every_change_of_many_runs_is_seen() {
     assert_eq!(written as u64, fs::metadata(storm.journal().join("log/00000001.seg")).unwrap().len());
 }
 
-/// The same of the real command.
+/// The same for the real CLI.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_change_of_an_update_is_seen() {
     let harness = CliHarness::new(1, SPEED).await;
@@ -37,9 +37,9 @@ async fn every_change_of_an_update_is_seen() {
     assert_same(&disk.contents(), &harness.disk());
 }
 
-/// A run of steps costs one sync a step, each with the result of one and the intent of the next.
+/// Each step costs one sync, which covers its result and the next step's intent.
 ///
-/// Seen to fail with a commit of its own for each event.
+/// Catches: each event is committed separately.
 #[test]
 fn a_step_costs_one_sync() {
     let syncs = |steps| {

@@ -1,4 +1,4 @@
-//! Killed at every system call that changes a file, in turn, before it is made and after.
+//! Kills the process before and after each syscall that changes a file.
 
 use std::os::unix::process::ExitStatusExt as _;
 
@@ -7,12 +7,12 @@ use windlass_tests::soaking;
 
 use crate::shim::StormHarness;
 
-/// Every call: of the log, the count of starts, the lock, the store, and of the world.
+/// Covers calls on the log, start counter, lock, store and external state.
 ///
-/// Seen to fail without the probe of an effect in doubt, and with an effect before its commit.
+/// Catches: an effect in doubt gets no outcome check; an effect precedes its commit.
 #[test]
 fn killed_at_every_call_a_worker_goes_on_to_the_same_effects() {
-    // The store's thread adds its calls when it comes to it; without time for all, its turns are left to chance.
+    // The store thread's calls interleave unpredictably. Outside soak runs, they are left to chance.
     let files = if soaking() { "" } else { "/log/" };
     for what in [FaultKind::KillBefore, FaultKind::KillAfter] {
         let mut nth = 1;
@@ -23,7 +23,7 @@ fn killed_at_every_call_a_worker_goes_on_to_the_same_effects() {
     }
 }
 
-/// Answers whether the call was there to be struck at.
+/// Returns whether the targeted call was reached.
 fn strike(fault: &Fault) -> bool {
     let storm = StormHarness::new(2, 3);
     let (status, _) = storm.watch(Some(fault));

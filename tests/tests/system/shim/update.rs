@@ -9,24 +9,24 @@ use windlass_sim::Rng;
 use windlass_tests::shim::{Disk, Fault, FaultKind, Shim, Unsynced, trace};
 use windlass_tests::{CliHarness, TIMEOUT, seeds, soaking};
 
-/// Simulated seconds in a second: an update takes some twelve seconds, most of which it waits.
+/// Simulated seconds per second: an update takes about twelve seconds, mostly waiting.
 pub(crate) const SPEED: f64 = 1_000.0;
 
-/// So many of them share a core.
+/// This many updates share a core.
 pub(crate) const AT_ONCE: usize = 8;
 
-/// Crashes in one case at the most.
+/// Maximum crashes per case.
 const MAX_CRASHES: u64 = 3;
 
-/// The calls on its journal that an update makes are about so many.
+/// Approximate journal calls per update.
 const CALLS: u64 = 150;
 
-/// And those on the log alone; a call that is never made kills nobody.
+/// The same for the log only. A fault at a call that is never made has no effect.
 const LOG_CALLS: u64 = 90;
 
-/// The power is cut after two crashes of three.
+/// Two in three crashes include a power cut.
 ///
-/// Seen to fail with the syncs of the journal's own folder left out of the trace: its name was then lost with all that is in it.
+/// Catches: the trace omits syncs of the journal's directory, which is then lost with its contents.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_update_survives_power_cuts_and_kills_at_any_call() {
     stream::iter(seeds(6)).for_each_concurrent(AT_ONCE, crash_in_a_row).await;
@@ -53,7 +53,7 @@ async fn crash_in_a_row(seed: u64) {
     harness.verify(&what, &[]);
 }
 
-/// Every write, sync and cut of the log in turn; without time for all, a few of them.
+/// Every write, sync and truncation of the log; only a sample outside soak runs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_update_survives_a_kill_at_every_call_on_its_log() {
     let some = seeds(4).map(|seed| 1 + Rng::new(seed).range(0..LOG_CALLS));
@@ -75,7 +75,7 @@ async fn kill_at(nth: u64, what: FaultKind) {
     harness.verify(&format!("{fault:?}"), &known);
 }
 
-/// Lets the command run until it is struck down, or does what it does then; answers its end and what it said.
+/// Runs the command with a fault until it dies or exits; returns its status and output.
 pub(crate) async fn run_with_fault(harness: &CliHarness, shim: &Shim, fault: &Fault) -> (ExitStatus, String) {
     let mut command = harness.command();
     let _ = std::fs::remove_file(harness.beside("trace"));
@@ -85,7 +85,7 @@ pub(crate) async fn run_with_fault(harness: &CliHarness, shim: &Shim, fault: &Fa
     (output.status, String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
-/// Each step that the logbook said had begun or was done is on record so.
+/// Asserts that each step logged as started or done is recorded as such.
 pub(crate) fn assert_on_record(what: &str, reported: &str, records: &[Record]) {
     let steps = |word: &str| {
         let numbers = reported.lines().filter_map(|line| line.split_once(word)?.1.split_whitespace().next()?.parse::<u32>().ok());

@@ -7,7 +7,7 @@ use super::*;
 
 const WHOLE: [MemberFixture; 3] = [MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following];
 
-/// Three members and a fourth node, `node-4`, that is none; both databases in the same state.
+/// Three members and the non-member `node-4`, with both databases in the same state.
 fn scene(states: &[MemberFixture]) -> CentralObservation {
     let raft = |database: Database| {
         let mut answers = answers(states);
@@ -135,7 +135,7 @@ fn a_dead_member_may_go_if_the_others_are_whole() {
     assert_eq!(report.leaving.unwrap().servers[0].id, None);
 }
 
-/// Seen to fail with each of the checks left out, one at a time.
+/// Catches: any one check is omitted.
 #[test]
 fn everything_that_forbids_a_change_is_named() {
     let check = |check: &CheckCentral, look: &CentralObservation, parts: &[&str]| lines(&judge(check, look).blockers, parts);
@@ -191,7 +191,7 @@ fn everything_that_forbids_a_change_is_named() {
     let restart = ["not safe to restart the members one after the other (northbound", "one after the other (southbound"];
     check(&add_4, &short(MemberFixture::Silent), &restart);
     check(&CheckCentral { add_first: true, ..replace("node-2", "node-4") }, &short(MemberFixture::Silent), &restart);
-    // Of five, the guard lets one go; but with another one dead, those that stay could not be restarted.
+    // The guard allows removing one of five, but with another dead, the rest could not be restarted.
     let five = [
         MemberFixture::Leading,
         MemberFixture::Following,
@@ -234,7 +234,7 @@ fn a_joiner_must_be_fit_and_unknown() {
     );
 }
 
-/// What can't be written meanwhile is said before it happens.
+/// Write outages are reported in advance.
 #[test]
 fn outages_are_told_before() {
     let two = [MemberFixture::Leading, MemberFixture::Following];
@@ -253,7 +253,7 @@ fn outages_are_told_before() {
     );
 }
 
-/// A member whose node is gone is named by its address; what the other sets say of it is no difference.
+/// A member without a node is identified by address, and mismatches about it are ignored.
 #[test]
 fn a_member_without_a_node_goes_by_its_address() {
     let mut look = scene(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent]);

@@ -22,7 +22,7 @@ fn pod(node: &str, uid: &str, told: &str, ready: bool) -> Pod {
     serde_json::from_value(json!({"metadata": metadata, "spec": spec, "status": status})).unwrap()
 }
 
-/// Three nodes with a pod each that knows of 1 and 2, and a template that tells 1, 2 and 3.
+/// Three nodes whose pods have addresses 1 and 2, and a template with 1, 2 and 3.
 fn server(strategy: &str) -> FakeApiServer {
     let server = FakeApiServer::healthy();
     for name in ["master-2", "worker-1"] {
@@ -60,7 +60,7 @@ async fn stale(server: &FakeApiServer) -> Vec<String> {
     list.run(attempt(&cluster).0).await.unwrap().into_iter().map(|pod| pod.uid).collect()
 }
 
-/// Seen to fail with: pods listed although their set replaces them itself; pods on a dead node listed.
+/// Catches: pods are listed although the DaemonSet replaces them; pods on a dead node are listed.
 #[tokio::test(start_paused = true)]
 async fn pods_with_other_addresses_are_listed_by_node() {
     let server = server("OnDelete");
@@ -77,7 +77,7 @@ async fn pods_with_other_addresses_are_listed_by_node() {
     }
 }
 
-/// Starts the pod anew on its node as the controller does, when the old one is gone.
+/// Recreates the pod once the old one is gone, as the controller would.
 async fn start_again(server: &FakeApiServer, node: &str) {
     let old = format!("{PODS}/ovs-{node}-old");
     for _ in 0..10_000 {
@@ -91,7 +91,7 @@ async fn start_again(server: &FakeApiServer, node: &str) {
     server.put(&pod(node, &format!("{node}-new"), "1,2,3", true));
 }
 
-/// Seen to fail with: a repeat that deletes the pod that came after; the end not waited for.
+/// Catches: a retry deletes the replacement pod; completion is not awaited.
 #[tokio::test(start_paused = true)]
 async fn a_pod_is_restarted_once_whatever_reply_is_lost() {
     for fault in [None, Some(Fault::ResetAfter), Some(Fault::ResetBefore), Some(Fault::Code(504))] {
@@ -115,7 +115,7 @@ async fn a_pod_is_restarted_once_whatever_reply_is_lost() {
     }
 }
 
-/// Seen to fail with: others that are not ready not looked at; others on a dead node waited for.
+/// Catches: other unready pods are ignored; pods on a dead node are awaited.
 #[tokio::test(start_paused = true)]
 async fn a_pod_is_left_alone_while_another_is_missing_or_not_ready() {
     let waits = async |meddle: &dyn Fn(&FakeApiServer), expect: &str| {
@@ -143,7 +143,7 @@ async fn a_pod_is_left_alone_while_another_is_missing_or_not_ready() {
     waits(&missing, &format!("{alone} 3 of 4 nodes have a pod")).await;
     waits(&|server| down(server, "worker-0"), "node worker-0 is not ready: pod ovs-worker-0-old would not come back").await;
 
-    // What is on a dead node can't be waited for.
+    // Pods on a dead node cannot be awaited.
     let server = server("OnDelete");
     down(&server, "master-1");
     server.put(&pod("master-1", "master-1-old", "1,2", false));
@@ -180,7 +180,7 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
         ["ovs-ovn: 0 of 3 pods are updated", "ovs-ovn: 1 of 3 pods are updated", "ovs-ovn: 2 of 3 pods are updated"]
     );
 
-    // A node that is down keeps kubectl waiting for ever, and nobody else.
+    // A down node blocks kubectl indefinitely, but must not block us.
     down(&server, "worker-0");
     server.put(&pod("worker-0", "worker-0-old", "1,2", false));
     server.edit(SETS, "ovs-ovn", |set| set["status"]["numberAvailable"] = json!(2));
@@ -196,8 +196,7 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
     assert_eq!(error.code, "changed-by-other");
 }
 
-/// A node that is down is the one of which the set lets one be down: it goes no further, and its pods are left to us, one at a time.
-/// Seen to fail with: a rollout that is under way taken for one that is held up.
+/// A down node uses up the DaemonSet's `maxUnavailable` and stalls it, so we restart its pods one at a time. Catches: a progressing rollout is treated as stalled.
 #[tokio::test(start_paused = true)]
 async fn a_set_that_a_dead_node_holds_up_is_restarted_by_hand() {
     let server = server("RollingUpdate");

@@ -21,7 +21,7 @@ async fn opened(body: &str, address: &str, user: &str) -> Result<(), ActivityErr
     .await
 }
 
-/// Seen to fail with: the host's own addresses not compared.
+/// Catches: the host's own addresses are not compared.
 #[tokio::test]
 async fn a_host_that_is_not_the_one_that_is_meant_is_refused() {
     opened(RUN, "172.18.0.5", "root").await.unwrap();

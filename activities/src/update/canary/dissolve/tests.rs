@@ -16,7 +16,7 @@ fn relabel(snapshot: &mut Snapshot, node: &str, inside: bool) {
     });
 }
 
-/// Judges the wave of the fixtures on a picture changed by `edit`.
+/// Evaluates the fixture wave on a snapshot modified by `edit`.
 fn check_state(edit: impl Fn(&mut Snapshot), expect: &str) {
     let mut snapshot = picture(true);
     edit(&mut snapshot);

@@ -7,7 +7,7 @@ use super::*;
 
 const LABEL: &str = "node-role.kubernetes.io/workerpool-canary";
 
-/// A wave of `worker-0`, whose pool rendered what `worker` has, and the node in it if `moved`.
+/// A wave of `worker-0` whose pool rendered the same config as `worker`; the node is in it if `moved`.
 pub(in crate::update::canary) fn picture(moved: bool) -> Snapshot {
     let mut snapshot = healthy();
     let pool = pool_of(&wave(), "windlass/1", "r0", i32::from(moved));

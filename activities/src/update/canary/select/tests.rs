@@ -3,7 +3,7 @@ use windlass_cluster::testing::fixtures::{healthy, node as change};
 
 use super::*;
 
-/// Three control-plane nodes and so many workers, in zones a, b and c by turns; the last worker is of another type.
+/// Three control-plane nodes and `workers` workers, round-robin in zones a, b and c; the last has another machine type.
 fn cluster(workers: usize) -> Snapshot {
     let mut snapshot = healthy();
     let template = snapshot.nodes["worker-0"].as_ref().clone();

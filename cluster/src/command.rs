@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_failure_is_told_by_name_and_exit_status_only() {
+    async fn failure_reports_only_name_and_exit_status() {
         let folder = tempfile::tempdir().unwrap();
         let check = async |body: &str, expect: Result<(), &str>| {
             let outcome = run(&script(folder.path(), "tool", body), &["a b".to_owned()]).await;

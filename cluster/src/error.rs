@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_reply_to_a_write_is_unknown_and_a_refusal_is_not() {
+    fn lost_write_response_is_unknown_but_a_rejection_is_not() {
         let check = |verb, failure, kind, code: &str| {
             let verdict = classify(&CallError { call: call(verb).into(), failure });
             assert_eq!((verdict.kind, verdict.code.as_str()), (kind, code), "{}", verdict.message);

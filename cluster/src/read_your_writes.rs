@@ -61,7 +61,7 @@ mod tests {
     use crate::testing::fixtures::{healthy, pool};
 
     #[test]
-    fn a_picture_older_than_our_own_write_is_not_judged() {
+    fn snapshot_older_than_our_write_is_not_evaluated() {
         let check = |uid: &str, generation: i64, expect: bool| {
             let read_your_writes = ReadYourWrites::default();
             let mut snapshot = healthy();

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_clusters_time_follows_its_answers_and_never_falls_behind_its_events() {
+    fn cluster_time_follows_date_headers_and_never_lags_events() {
         let local = Timestamp::from_micros(1_700_000_000_000_000);
         let check = |date: Option<&str>, event: Option<i64>, expect_ahead_seconds: i64| {
             let time = ServerTime::default();

@@ -19,7 +19,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shell_reads_every_word_as_itself() {
+    fn quoted_words_round_trip_through_a_shell() {
         let words = ["plain.json", "a b", "it's", "$(id)", "`id`", "a;id", "*", "~", "", "a\nb", "\\", "#"];
         let script = format!("printf '%s|' {}", join(words));
         let printed = std::process::Command::new("sh").args(["-c", &script]).output().unwrap().stdout;

@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_foreseen_step_by_step_with_its_times() {
+    fn dry_run_predicts_each_step_and_its_times() {
         let prediction = predict(2).unwrap();
         let begins = prediction.deeds[0].begins;
         let received: Vec<String> = prediction
@@ -343,13 +343,13 @@ mod tests {
     }
 
     #[test]
-    fn an_end_that_is_a_failure_is_foreseen_too() {
+    fn dry_run_predicts_a_failure() {
         assert_eq!(predict(3).unwrap().end, Err(WorkflowError::Failed("too tight".to_owned())));
         assert_eq!(predict(8), Err(DryRunError::Oracle("screw 7 can't be seen".to_owned())));
     }
 
     #[test]
-    fn requests_and_looks_need_no_run() {
+    fn requests_and_observations_need_no_run() {
         let registry = Registry::new().activity::<Turn>(&Arc::new(()));
         let input = Json::of(&Turn { screw: 4 }).unwrap();
         assert_eq!(registry.requests("turn", &input), ["TURN /screws/4"]);

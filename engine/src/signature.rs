@@ -17,7 +17,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_key_the_bytes_and_the_signature_belong_together() {
+    fn verifies_only_matching_key_bytes_and_signature() {
         let pair = |seed| Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap();
         let public = |seed| BASE64.encode(pair(seed).public_key().as_ref());
         let signature = BASE64.encode(pair(1).sign(b"a plan").as_ref());

@@ -69,7 +69,7 @@ fn writes_forty_events() {
 ///
 /// Catches: the replay ends where the store ends.
 #[test]
-fn a_store_that_cannot_be_written_is_done_without() {
+fn journal_works_without_a_writable_store() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("journal");
     for opening in 1..=3 {
@@ -90,7 +90,7 @@ fn a_store_that_cannot_be_written_is_done_without() {
 ///
 /// Catches: a failure to create a segment is ignored.
 #[test]
-fn a_process_without_file_handles_refuses_or_goes_on_and_loses_nothing() {
+fn running_out_of_file_descriptors_loses_nothing() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("journal");
     let (mut acknowledged, mut refused) = (0, 0);

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_jump_wakes_sleepers_whose_time_has_come() {
+    async fn a_jump_wakes_sleepers_that_are_due() {
         let clock = SimClock::new(epoch(), 1.0);
         let real = Instant::now();
         let sleeper = tokio::spawn({

@@ -291,7 +291,7 @@ api:
     }
 
     #[test]
-    fn scripts_survive_a_round_trip_and_refuse_what_they_do_not_know() {
+    fn scripts_round_trip_and_reject_unknown_input() {
         let fault = script("{api: [{on: {resource: pods/eviction}, when: {probability: 0.5}, effect: forbidden}]}");
         let json = serde_json::to_string(&fault).expect("serialises");
         assert_eq!(serde_json::from_str::<FaultScript>(&json).expect("reads back"), fault);

@@ -102,14 +102,14 @@ mod tests {
     }
 
     #[test]
-    fn forks_are_apart_and_leave_their_parent_alone() {
+    fn forks_are_independent_and_do_not_affect_their_parent() {
         let parent = Rng::new(1);
         assert_ne!(parent.fork("a").next_u64(), parent.fork("b").next_u64());
         assert_eq!(parent.fork("a").next_u64(), parent.fork("a").next_u64());
     }
 
     #[test]
-    fn distributions_have_the_shape_they_promise() {
+    fn distributions_have_the_expected_shape() {
         let mut rng = Rng::new(3);
         assert!((0..1000).all(|_| (5..9).contains(&rng.range(5..9))));
         assert_eq!(rng.range(4..4), 4);

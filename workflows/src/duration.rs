@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_units_are_enough() {
+    fn formats_with_at_most_two_units() {
         let check = |seconds: u64, expect: &str| assert_eq!(format_duration(Duration::from_secs(seconds)), expect);
         check(0, "0 s");
         check(61, "2 min");

@@ -379,7 +379,7 @@ mod tests {
 
     /// upstream: arbiter-required-for-upgrade
     #[test]
-    fn pools_that_the_control_plane_needs_are_not_held() {
+    fn pools_required_by_the_control_plane_are_not_paused() {
         let pools = vec![
             pool("arbiter", 1, true),
             // Recorded before pools had the required flag.

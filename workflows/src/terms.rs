@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_look_before_knows_the_alerts_the_windows_and_the_blackout() {
+    fn preflight_includes_alerts_windows_and_blackout() {
         let windows = json!({"zone": "UTC", "slots": [{"days": ["sat"], "from": "22:00", "until": "06:00"}],
             "blackouts": [{"day": "2026-12-24", "reason": "shops"}]});
         let terms: Terms = serde_json::from_value(json!({"windows": windows, "longest_window_seconds": 28800,

@@ -251,7 +251,7 @@ mod tests {
 
     /// upstream: operators-of-the-payload
     #[test]
-    fn an_operator_that_the_release_does_not_bring_is_not_waited_for() {
+    fn operator_outside_the_release_is_not_awaited() {
         let with_aro = |owned: bool| {
             move |snapshot: &mut Snapshot| {
                 let owner = serde_json::json!([{"apiVersion": "config.openshift.io/v1", "kind": "ClusterVersion", "name": "version", "uid": "u"}]);
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_counts_after_a_minute_unless_it_may_pass() {
+    fn rejection_counts_after_a_minute_unless_transient() {
         let refused = |seconds_ago: i64, reason: &'static str, message: &'static str| {
             move |snapshot: &mut Snapshot| {
                 not_picked_up(snapshot);
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn another_target_is_somebody_elses() {
+    fn different_target_is_an_external_change() {
         let digest = release("4.17.9").image;
         check(
             |snapshot| {

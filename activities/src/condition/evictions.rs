@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_that_does_not_end_is_named_with_its_finalizers() {
+    fn stuck_terminating_pod_is_reported_with_its_finalizers() {
         let check = |pod: Pod, expect: Option<&str>, again: Option<Timestamp>| {
             let found = look(&[pod], &[], 8);
             assert_eq!(found.reasons.first().map(|reason| reason.what.as_str()), expect);
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn each_cause_has_a_line_a_command_to_look_and_a_remedy() {
+    fn each_cause_has_a_line_a_diagnostic_command_and_a_remedy() {
         let pods = [pod("cart-1", "cart", "ReplicaSet"), ending("till-1", 9, &[])];
         let pods = pods.map(|mut pod| {
             if pod.metadata.name.as_deref() == Some("till-1") {

@@ -137,7 +137,7 @@ mod tests {
 
     /// upstream: windows-nodes-unmanaged
     #[test]
-    fn of_a_windows_node_only_its_readiness_counts() {
+    fn only_readiness_counts_for_windows_nodes() {
         let check = |edit: &dyn Fn(&mut Node), expect: &str| {
             let mut snapshot = healthy();
             node(&mut snapshot, "worker-1", |node| {

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn no_operators_is_not_health() {
+    fn empty_operator_list_is_not_healthy() {
         assert!(!operators_healthy(&Snapshot::default()).is_met());
     }
 }

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn the_old_green_right_after_the_trigger_is_not_believed() {
+    fn stale_green_status_after_trigger_is_not_trusted() {
         check(
             |_| {},
             "pool worker is moving to rendered-worker-r1: 2 of 2 nodes updated, 2 ready (since 2026-03-01 10:00:00Z); \
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn each_thing_in_the_way_is_named() {
+    fn reports_each_rollout_blocker() {
         check(
             |snapshot| {
                 at_target(snapshot);

@@ -85,7 +85,7 @@ mod tests {
 
     /// upstream: precondition-etcd-backup
     #[test]
-    fn the_reason_tells_whether_a_refusal_passes() {
+    fn reason_determines_whether_a_rejection_is_transient() {
         let check = |reason: &str, message: &str, outlook: RejectionOutlook, cause: &str| {
             let accepted = Condition { reason: reason.to_owned(), message: message.to_owned(), ..Condition::default() };
             assert_eq!(refusal(&accepted), ReleaseRejection { outlook, cause: cause.to_owned() });

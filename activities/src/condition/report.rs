@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nodes_of_a_rollout_stand_in_the_order_in_which_they_matter() {
+    fn rollout_nodes_are_sorted_by_importance() {
         let annotate = |snapshot: &mut Snapshot, name: &str, values: &[(&str, &str)]| {
             node(snapshot, name, |node| {
                 let annotations = node.metadata.annotations.get_or_insert_default();

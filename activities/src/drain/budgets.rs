@@ -113,7 +113,7 @@ mod tests {
 
     /// upstream: pdb-sync-failed
     #[test]
-    fn a_budget_that_cannot_be_reckoned_allows_none() {
+    fn pdb_that_failed_to_sync_allows_no_eviction() {
         let failed = json!({"status": {"expectedPods": 0, "conditions": [{"type": "DisruptionAllowed", "status": "False",
             "reason": "SyncFailed", "message": "found no controllers for pod \"till\""}]}});
         check(&failed, &[], Allowance::Failed("found no controllers for pod \"till\""));
@@ -126,7 +126,7 @@ mod tests {
 
     /// upstream: migratable-vm-budget
     #[test]
-    fn a_virtual_machine_is_moved_whatever_its_budget_says() {
+    fn vm_is_migrated_regardless_of_its_pdb() {
         let owned = json!([{"apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance", "name": "till", "uid": "u"}]);
         check(&json!({"metadata": {"ownerReferences": owned}}), &[], Allowance::Allowed);
     }

@@ -253,7 +253,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_kuryrs_finalizer_goes_and_only_from_what_was_seen() {
+    fn removes_only_kuryrs_finalizer_and_only_if_unchanged() {
         let pod = |finalizers: &[&str]| -> Pod {
             let metadata = json!({"name": "p", "namespace": "n", "uid": "u1", "resourceVersion": "7", "finalizers": finalizers});
             serde_json::from_value(json!({"metadata": metadata})).unwrap()

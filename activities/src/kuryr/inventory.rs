@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_seen_once_is_not_forgotten() {
+    fn merge_keeps_resources_from_both_captures() {
         let first = KuryrInventory {
             cluster: "ocp-1".to_owned(),
             networks: vec![net("a", &["1", "2"]), net("b", &[])],

@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_of_somebody_else_stops_everything() {
+    fn foreign_port_aborts_the_deletion() {
         let port = |id: &str, owner: &str, tags: &[&str]| Port {
             id: id.to_owned(),
             device_owner: owner.to_owned(),

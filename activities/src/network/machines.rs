@@ -131,7 +131,7 @@ mod tests {
 
     /// Catches: addresses inside the range are listed separately; the legacy field is not read.
     #[test]
-    fn the_machine_network_is_the_installers_and_what_was_added_since() {
+    fn machine_network_is_install_config_plus_later_nodes() {
         let nodes = [node("10.0.24.4"), node("192.168.7.9")];
         let check = |text: &str, expect: &[&str]| {
             let map = ConfigMap { data: [(KEY.to_owned(), text.to_owned())].into(), ..ConfigMap::default() };
@@ -161,7 +161,7 @@ mod tests {
 
     /// Catches: any interface is treated as the default one; tunnel overhead is omitted.
     #[test]
-    fn the_smallest_way_out_decides_and_is_named() {
+    fn smallest_host_mtu_decides_and_is_reported() {
         let packets = HostMtus::of(&[host("a", 1500), host("b", 9001), host("c", 9001)], 100);
         assert_eq!(packets.troubles(1400), Vec::<String>::new());
         let [small] = packets.troubles(1401).try_into().unwrap();

@@ -197,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_carries_the_default_route_is_found_and_what_does_not_is_left() {
+    fn only_policies_on_the_default_interface_conflict() {
         let policy = |name: &str, interfaces: serde_json::Value| -> NodeNetworkPolicy {
             let spec = json!({"desiredState": {"interfaces": interfaces}});
             serde_json::from_value(json!({"metadata": {"name": name, "uid": name}, "spec": spec})).unwrap()
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_can_be_created_anew() {
+    fn policy_can_be_recreated_from_its_backup() {
         let whole: RawNodeNetworkPolicy = serde_json::from_value(json!({
             "metadata": {"name": "p", "uid": "u", "resourceVersion": "7", "labels": {"a": "b"}},
             "spec": {"nodeSelector": {"x": "y"}, "desiredState": {"interfaces": [{"name": "eno1", "mtu": 9000}]}},

@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_settled_is_sent() {
+    fn only_explicit_settings_are_sent() {
         let settings: OvnSettings = serde_json::from_value(json!({"mtu": 1200, "v4_internal_subnet": "100.68.0.0/16"})).unwrap();
         assert_eq!(settings.to_config(), json!({"mtu": 1200, "v4InternalSubnet": "100.68.0.0/16"}));
         assert_eq!(OvnSettings::default().to_config(), json!({}));

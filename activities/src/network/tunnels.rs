@@ -160,7 +160,7 @@ mod tests {
 
     /// Catches: TCP rules are counted; a rule for another group matches the sender.
     #[test]
-    fn every_node_must_hear_every_other() {
+    fn every_node_must_reach_every_other() {
         let place = |name: &str, last: u8, groups: Option<&[&str]>| TunnelEndpoint {
             name: name.to_owned(),
             address: Some([10, 0, 0, last].into()),

@@ -248,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_is_that_of_the_tag() {
+    fn version_is_parsed_from_the_image_tag() {
         let check = |image: &str, expect: Option<&str>| {
             assert_eq!(version_of(image).map(|version| version.to_string()).as_deref(), expect, "{image}");
         };
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn the_mode_is_told_apart() {
+    fn detects_the_deployment_mode() {
         let check = |containers: serde_json::Value, expect: Result<&[&str], &str>| {
             let selector = json!({"kube-ovn/role": "master"});
             let spec = json!({"replicas": 3, "template": {"spec": {"containers": containers, "nodeSelector": selector}}});

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_says_what_holds_it_up() {
+    fn reports_why_a_pod_is_not_ready() {
         let check = |status: Value, expect: &[&str]| {
             let pod = json!({"metadata": {"name": "c-1"}, "spec": {"nodeName": "b"}, "status": status});
             assert_eq!(troubles(&[serde_json::from_value(pod).unwrap()]), expect);

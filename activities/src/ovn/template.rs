@@ -81,7 +81,7 @@ mod tests {
 
     /// Catches: the `test` uses normalized text, without the original's space.
     #[test]
-    fn a_change_tests_what_was_read_letter_by_letter() {
+    fn patch_tests_the_exact_original_value() {
         let told =
             AddressVariable::read(&spec(&json!([{"name": "A"}, {"name": "IPS", "value": "10.0.0.1, 10.0.0.2"}])), "main", "IPS")
                 .unwrap();

@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_date_is_read_as_people_write_it() {
+    fn parses_common_date_formats() {
         for text in [
             "2026-12-24",
             " 2026-12-24 ",
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_date_with_two_meanings_or_none_is_refused() {
+    fn ambiguous_or_invalid_date_is_rejected() {
         let check = |text: &str, expect: &str| assert_eq!(date(text).unwrap_err(), format!("{text} {expect}"));
         check("24.12.2026", "is not written year first; write 2026-12-24");
         check("12/24/2026", "is not written year first; write 2026-12-24");

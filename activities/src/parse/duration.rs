@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_is_read_as_people_write_it() {
+    fn parses_common_duration_formats() {
         let check = |text: &str, seconds: u64| assert_eq!(duration(text), Ok(Duration::from_secs(seconds)), "{text}");
         check("45s", 45);
         check("90m", 5400);
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_duration_is_refused() {
+    fn invalid_duration_is_rejected() {
         let check = |text: &str, expect: &str| assert_eq!(duration(text).unwrap_err(), format!("{text:?} {expect}"));
         for text in ["", "0m", "-2h", "soon", "2x", "h", "1,5h", "1.2.3h", "99999999999999999999d", "0.5s"] {
             check(text, "is not a duration, as in 90m, 2h or 1d12h");

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_found_by_what_people_call_it() {
+    fn node_lookup_ignores_case_and_domain() {
         let plain = ["worker-1", "worker-2", "worker-10"];
         let domains = ["worker-1.a.example.com", "worker-1.b.example.com", "worker-2.a.example.com"];
         let check = |typed: &str, nodes: &[&'static str], expect: Result<&str, &str>| {
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_are_sorted_as_people_count() {
+    fn nodes_are_sorted_naturally() {
         let mut names = ["worker-10", "worker-9", "infra", "worker-9.b", "worker-99", "worker"];
         in_natural_order(&mut names);
         assert_eq!(names, ["infra", "worker", "worker-9", "worker-9.b", "worker-10", "worker-99"]);

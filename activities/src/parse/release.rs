@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn a_release_is_a_whole_version() {
+    fn release_requires_a_full_version() {
         for text in ["4.16.30", "v4.16.30"] {
             assert_eq!(version(text), Ok(Version::new(4, 16, 30)), "{text}");
         }

@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_is_named_in_the_words_of_the_file() {
+    fn errors_use_the_files_own_terms() {
         let check = |text: &str, expect: &str| assert_eq!(read_yaml::<Shop>(text).unwrap_err(), expect, "{text}");
         check("days: sat\nname:\n", "line 2: `name` is empty; fill it in, or remove the line");
         check("days: sat\n", "line 1: `name` is missing; add it");

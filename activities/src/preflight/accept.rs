@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn every_firm_check_exists() {
+    fn every_mandatory_check_exists() {
         for (id, _) in FIRM {
             assert!(matches!(acceptable(id), Err(NotAcceptable::Firm { .. })), "{id}");
         }

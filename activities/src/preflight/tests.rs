@@ -59,7 +59,7 @@ fn a_healthy_cluster_passes() {
 }
 
 #[test]
-fn what_nothing_tells_is_not_checked_and_never_passes() {
+fn unverifiable_items_are_not_checked_and_never_pass() {
     let report = judge(&facts(), &Preflight::new("4.18".parse().unwrap(), 14));
     let open: Vec<String> = report.warnings().map(|check| format!("{} {}", check.verdict, check.id)).collect();
     assert_eq!(open, ["not checked etcd", "warn backup", "not checked alerts", "not checked out-of-band"]);
@@ -118,7 +118,7 @@ fn each_fact_has_its_check() {
 }
 
 #[test]
-fn what_the_run_asks_for_only_warns() {
+fn items_the_run_prompts_for_only_warn() {
     let objection = |reason: &'static str| {
         move |facts: &mut Facts| {
             facts.version.status.conditions.push(windlass_cluster::views::Condition {
@@ -151,7 +151,7 @@ fn certificates_must_outlast_the_pause() {
 
 /// upstream: client-ca-rotates
 #[test]
-fn what_kubelets_trust_rotates_by_itself_and_is_no_deadline() {
+fn rotating_kubelet_client_cas_set_no_deadline() {
     let bundle = json!([
         {"bundle": "KubeAPIServerServingCAData", "subject": "CN=kube-csr-signer_@1764000000", "expiry": "2026-03-07T16:00:00Z"},
         {"bundle": "KubeAPIServerServingCAData", "subject": "CN=kube-control-plane-signer", "expiry": "2026-04-10T16:00:00Z"},

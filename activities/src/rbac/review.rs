@@ -89,7 +89,7 @@ mod tests {
     use crate::rbac::{on, within};
 
     #[test]
-    fn a_rule_grants_what_rbac_takes_it_for() {
+    fn rule_matching_follows_rbac() {
         let check = |rule: serde_json::Value, permission: Permission, expect: bool| {
             let rule: Rule = serde_json::from_value(rule.clone()).unwrap();
             assert_eq!(grants(&[rule], &permission), expect, "{permission}");

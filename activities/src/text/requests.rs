@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_told_without_its_preconditions() {
+    fn request_is_formatted_without_preconditions() {
         let pause = Patch::Merge(json!({"spec": {"paused": true}}));
         assert_eq!(
             patch_line::<MachineConfigPool>(None, "worker", &pause),

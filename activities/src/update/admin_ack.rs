@@ -214,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_gates_of_the_completed_minor_count_and_only_the_word_true_answers() {
+    fn only_gates_of_completed_minor_count_and_only_true_acknowledges() {
         let snapshot = healthy();
         let gates: BTreeMap<String, String> =
             ["ack-4.16-kube-1.30-api-removals-in-4.17", "ack-4.17-x", "ack-4.16--y", "ack-4.1-z"]

@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_channel_that_the_release_is_not_in_is_refused_with_those_it_is_in() {
+    fn channel_without_the_release_is_rejected_with_valid_channels() {
         let snapshot = healthy();
         let check = |channel: &str, expect: Result<bool, &str>| {
             let verdict = is_change(snapshot.version().unwrap(), &channel.into());

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hop_takes_what_it_took_here_if_there_are_enough_of_them() {
+    fn hop_estimate_uses_cluster_history_when_sufficient() {
         let check = |minutes: &[u64], expect: (u64, u64)| {
             // The installation, which is not an update, took a minute.
             let entries = minutes.iter().chain([&1]).map(|minutes| entry(*minutes, "Completed")).collect();
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_given_up_or_has_no_end_does_not_count() {
+    fn abandoned_and_unfinished_updates_are_ignored() {
         let mut entries: Vec<_> = [10, 20, 30, 40].map(|minutes| entry(minutes, "Completed")).into();
         entries.push(entry(5000, "Partial"));
         entries.push(json!({"state": "Completed", "startedTime": "2026-01-01T00:00:00Z", "version": "", "image": "x"}));
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_take_as_long_as_their_platform() {
+    fn node_estimate_depends_on_platform() {
         let check = |platform: Option<&str>, expect: Spread, said: &str| {
             let (spread, hardware) = node(platform);
             assert_eq!((spread, hardware.as_str()), (expect, said));

@@ -267,7 +267,7 @@ mod tests {
     const NODES: [&str; 8] = ["4.16.20", "4.16.30", "4.17.9", "4.17.12", "4.17.13", "4.18.1", "4.18.5", "4.18.4"];
 
     #[test]
-    fn the_newest_first_hop_that_leads_on_wins() {
+    fn picks_newest_first_hop_that_reaches_the_target() {
         let check = |edges: &[(&str, &str)], conditional: &[(&str, &str, &str)], judged: &[&str], expect: Result<&str, &str>| {
             let judged: Vec<Version> = judged.iter().map(|version| version.parse().unwrap()).collect();
             let allowed = Allowed { judged: &judged, accepted: &["SlowDisk".to_owned()] };
@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edge_to_nowhere_is_no_edge() {
+    fn dangling_edge_is_ignored() {
         let broken: UpdateGraph =
             serde_json::from_value(json!({"nodes": [{"version": "4.16.20", "payload": "p"}], "edges": [[0, 7]]})).unwrap();
         assert!(broken.path(&"4.16.20".parse().unwrap(), "4.18".parse().unwrap(), Allowed::default()).is_err());

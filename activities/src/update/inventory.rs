@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn products_are_known_by_the_operators_they_come_with() {
+    fn products_are_detected_by_their_operators() {
         let check = |installed: &[&str], expect: &[&str]| assert_eq!(layered(installed.iter().copied()), expect);
         check(&["odf-operator.v4.16.3", "ocs-operator.v4.16.3"], &["OpenShift Data Foundation"]);
         check(&["web-terminal.v1.10.0", "odf-operators.v1"], &[]);

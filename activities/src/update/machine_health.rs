@@ -233,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_runs_own_pause_is_taken_back() {
+    fn only_the_runs_own_pause_is_reverted() {
         let check = |annotation: Option<&str>, expect: HealthCheckResumed| {
             let mut found = MachineHealthCheck::default();
             let annotations = annotation.map(|value| [(PAUSED.to_owned(), value.to_owned())].into());

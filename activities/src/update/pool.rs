@@ -445,7 +445,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pause_is_given_back_only_if_that_reboots_nothing() {
+    fn pause_is_reverted_only_if_no_node_would_reboot() {
         let check = |edit: &dyn Fn(&mut MachineConfigPool), image: Option<&str>, expect: PoolReturned| {
             let mut snapshot = healthy();
             pool(&mut snapshot, "worker", |pool| {
@@ -470,7 +470,7 @@ mod tests {
     }
 
     #[test]
-    fn a_target_that_moves_is_followed_and_said() {
+    fn changed_target_is_followed_and_reported() {
         let mut snapshot = healthy();
         let input = AwaitPool { pool: "worker".into(), was: Some("rendered-worker-r0".into()) };
         let mut rollout = RolloutTracker { input, began: at(0), targets: Vec::new() };

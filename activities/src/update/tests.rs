@@ -50,7 +50,7 @@ async fn declared<A: Activity<World = Cluster>>(activity: A, server: &FakeApiSer
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stated_goal_is_reached_once_whatever_reply_is_lost() {
+async fn idempotent_write_applies_once_whichever_response_is_lost() {
     for (fault, writes) in [(Fault::ResetBefore, 1), (Fault::ResetAfter, 1), (Fault::Code(504), 1)] {
         let check = |server: &FakeApiServer| assert_eq!(server.writes().len(), writes, "{fault:?}: {:?}", server.writes());
 
@@ -108,7 +108,7 @@ async fn a_goal_that_is_reached_already_writes_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_update_in_doubt_is_found_by_its_probe() {
+async fn outcome_check_resolves_an_update_in_doubt() {
     let check = async |fault: Option<Fault>, meddle: &dyn Fn(&FakeApiServer), expect: &str| {
         let server = server();
         let cluster = server.cluster().await;
@@ -146,7 +146,7 @@ async fn an_update_in_doubt_is_found_by_its_probe() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_update_is_not_asked_for_over_somebody_elses_change() {
+async fn update_request_does_not_overwrite_an_external_change() {
     let server = server();
     let cluster = server.cluster().await;
     let request = request(&server);
@@ -167,7 +167,7 @@ async fn an_update_is_not_asked_for_over_somebody_elses_change() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_release_in_doubt_is_found_by_its_probe() {
+async fn outcome_check_resolves_a_release_in_doubt() {
     let check = async |fault: Fault, expect: Option<bool>| {
         let server = server();
         server.edit(POOLS, "worker", |pool| pool["spec"]["paused"] = json!(true));
@@ -188,7 +188,7 @@ async fn a_release_in_doubt_is_found_by_its_probe() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_pause_of_somebody_else_is_neither_taken_nor_given_back() {
+async fn external_pause_is_neither_claimed_nor_reverted() {
     let server = server();
     server.edit(CHECKS, "workers", |check| {
         check["metadata"]["annotations"] = json!({"cluster.x-k8s.io/paused": ""});
@@ -212,7 +212,7 @@ async fn a_pause_names_the_run() {
 
 /// upstream: node-health-check-pause
 #[tokio::test(start_paused = true)]
-async fn only_the_runs_own_request_for_a_pause_is_taken_back() {
+async fn only_the_runs_own_pause_request_is_removed() {
     const NODE_CHECKS: &str = "/apis/remediation.medik8s.io/v1alpha1/nodehealthchecks";
     let check = async |before: Value, expect: HealthCheckResumed, after: Value| {
         let server = server();

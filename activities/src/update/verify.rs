@@ -224,7 +224,7 @@ mod tests {
     use crate::testing::{release, updated_to};
 
     #[test]
-    fn a_pool_that_is_held_still_is_no_illness() {
+    fn paused_pool_counts_as_healthy() {
         let check = |before_hop: bool, edit: &dyn Fn(&mut Snapshot), expect: &str| {
             let mut snapshot = cluster();
             edit(&mut snapshot);
@@ -262,7 +262,7 @@ mod tests {
 
     /// upstream: upgradeable-during-update
     #[test]
-    fn an_update_that_has_just_ended_is_no_alarm() {
+    fn just_finished_update_raises_no_alarm() {
         let mut snapshot = cluster();
         version(&mut snapshot, |version| {
             let mut objection = condition("Upgradeable", Status::False, "An update is already in progress");
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn the_proof_needs_every_kubelet() {
+    fn final_verification_checks_every_kubelet() {
         let mut snapshot = cluster();
         updated_to(&mut snapshot, &release("4.18.5"));
         let set = |snapshot: &mut Snapshot, name: &str, kubelet: &str| {

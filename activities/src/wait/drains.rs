@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn looks_come_soon_and_then_at_growing_distance() {
+    fn checks_start_early_and_back_off() {
         let mut look = DrainObservation::new(at(0), at(0));
         let mut seconds = Vec::new();
         for _ in 0..7 {
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_few_nodes_are_looked_at_in_one_go_and_a_drain_that_ended_no_more() {
+    fn checks_are_batched_and_skip_finished_drains() {
         let mut snapshot = windlass_cluster::testing::fixtures::healthy();
         let names: Vec<String> = (0..5).map(|number| format!("worker-{number}")).collect();
         let begun = (1..).zip(&names).map(|(minute, name)| (name.clone(), at(-minute)));

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_cluster_without_machines_is_not_asked_again_and_a_missing_permission_is_said() {
+    async fn missing_machine_api_stops_polling_and_forbidden_is_reported() {
         let server = FakeApiServer::healthy();
         let cluster = server.cluster().await;
         let check = async |expect: &[&str]| {

@@ -70,7 +70,7 @@ async fn several_samples_must_be_good_in_a_row() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_outage_is_a_state_and_ends_in_a_fresh_picture() {
+async fn outage_is_reported_and_ends_with_a_fresh_snapshot() {
     let script = async |server: &FakeApiServer| {
         server.fail_all(Some(Fault::ResetBefore));
         tokio::time::sleep(Duration::from_secs(10 * 60)).await;
@@ -84,7 +84,7 @@ async fn an_outage_is_a_state_and_ends_in_a_fresh_picture() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_outage_beyond_its_budget_ends_the_attempt_but_not_for_good() {
+async fn outage_beyond_its_budget_is_a_retryable_failure() {
     let wait = WaitOptions { outage_budget: Duration::from_secs(120), ..WaitOptions::default() };
     let script = async |server: &FakeApiServer| server.fail_all(Some(Fault::ResetBefore));
     let away =
@@ -94,7 +94,7 @@ async fn an_outage_beyond_its_budget_ends_the_attempt_but_not_for_good() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_login_that_ended_is_named_and_waited_for() {
+async fn expired_login_is_reported_and_waited_for() {
     let script = async |server: &FakeApiServer| {
         server.fail_all(Some(Fault::Code(401)));
         tokio::time::sleep(Duration::from_secs(26 * 60 * 60)).await;
@@ -131,7 +131,7 @@ async fn a_missing_permission_ends_the_wait_and_is_named() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_that_fell_silent_is_begun_anew_by_the_safety_check() {
+async fn safety_check_restarts_a_silent_watch() {
     let script = async |server: &FakeApiServer| {
         recover_unseen(server);
         // Another unwatched change, to the object that the safety check reads.
@@ -160,7 +160,7 @@ async fn waits_share_four_watches() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_picture_before_our_own_write_is_not_judged() {
+async fn snapshot_from_before_our_write_is_not_evaluated() {
     let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
@@ -178,7 +178,7 @@ async fn the_picture_before_our_own_write_is_not_judged() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_blocks_a_drain_is_told_within_a_minute_and_looked_at_politely() {
+async fn drain_blocker_is_reported_within_a_minute_with_few_requests() {
     let server = FakeApiServer::healthy();
     let pod = json!({
         "metadata": {"name": "cart-1", "namespace": "shop", "labels": {"app": "cart"}},
@@ -226,7 +226,7 @@ async fn what_blocks_a_drain_is_told_within_a_minute_and_looked_at_politely() {
 ///
 /// upstream: api-server-starting-403
 #[tokio::test(start_paused = true)]
-async fn a_server_that_refuses_everybody_for_some_seconds_is_waited_for() {
+async fn waits_out_403s_from_a_starting_server() {
     let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);

@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_zone_is_taken_in_any_case_and_by_its_city() {
+    fn zone_matches_case_insensitively_and_by_city() {
         let check = |name: &str, expect: &str| assert_eq!(zone_meant(name).map(Tz::name), Ok(expect), "{name}");
         check("Australia/Lord_Howe", "Australia/Lord_Howe");
         check("europe/berlin", "Europe/Berlin");
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_zone_is_refused_with_those_it_may_mean() {
+    fn unknown_zone_is_rejected_with_suggestions() {
         let check = |name: &str, expect: &str| {
             assert_eq!(zone_meant(name).unwrap_err().to_string(), format!("there is no time zone {name}; {expect}"));
         };
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_zone_without_the_summer_time_of_its_place_is_cautioned_about() {
+    fn warns_about_zones_without_their_regions_dst() {
         let expect = "EST has no daylight saving time, and is an hour off from March to November; \
                       for America/New_York time write America/New_York";
         assert_eq!(caution("EST").as_deref(), Some(expect));
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_on_the_wall_may_come_once_twice_or_not_at_all() {
+    fn local_time_may_be_unique_repeated_or_skipped() {
         let check = |name: &str, local: &str, first: &str, second: &str| {
             let local = NaiveDateTime::parse_from_str(local, "%Y-%m-%d %H:%M").unwrap();
             let (a, b) = instants(zone(name).unwrap(), local);

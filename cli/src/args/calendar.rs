@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_not_be_is_refused_with_what_to_do() {
+    fn invalid_calendar_options_are_rejected_with_advice() {
         let check = |words: &[&str], kind: FailureClass, message: &str, next: &str| {
             let failure = parse(words).unwrap_err();
             assert_eq!((failure.kind, failure.message.as_str(), failure.next.as_str()), (kind, message, next));

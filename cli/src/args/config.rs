@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_is_named_with_its_line() {
+    fn errors_report_their_line() {
         let check = |text: &str, line: usize, fault: &str| {
             let failure = parsed(text).unwrap_err();
             let message = failure.message.strip_prefix(&format!("{PATH} line {line}: ")).unwrap_or(&failure.message);
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_file_changes_nothing_and_its_lines_are_good() {
+    fn template_sets_nothing_and_its_examples_are_valid() {
         assert_eq!(parsed(&template()).unwrap().entries, []);
         // After the `#`, a comment has one space; a setting has none, or two if nested.
         let is_setting = |line: &&str| !line.starts_with(' ') || line.starts_with("  ");
@@ -382,7 +382,7 @@ mod tests {
 
     /// Catches: the file overrides the command line, or a typed freeze replaces a configured one.
     #[test]
-    fn what_is_typed_wins_and_a_freeze_stays() {
+    fn command_line_overrides_file_but_freezes_accumulate() {
         let config = parsed("window: Sat 22:00-06:00 UTC\nblackout: 2026-12-24 year end\noutput: json\nmirror: /mnt").unwrap();
         let check = |line: &str, has_replica: bool, expect: &str| {
             let matches = help::command().try_get_matches_from(shlex::split(line).unwrap()).unwrap();

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_is_read_as_people_name_it() {
+    fn parses_times_and_dates() {
         let time = |text: &str| NaiveDateTime::parse_from_str(text, "%Y-%m-%d %H:%M").expect("a time");
         let now = time("2026-12-23 02:10");
         let check = |text: &str, expect: Option<&str>| assert_eq!(local(text, now), expect.map(time), "{text}");
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_counts_back_from_now() {
+    fn a_duration_counts_back_from_now() {
         let now = Timestamp::from_micros(10_000_000_000);
         assert_eq!(parse("2h", now), Ok(Timestamp::from_micros(2_800_000_000)));
         assert_eq!(parse("90m ago", now), Ok(Timestamp::from_micros(4_600_000_000)));

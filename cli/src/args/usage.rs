@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slip_is_named_with_a_command_that_shows_more() {
+    fn typos_are_reported_with_a_suggestion() {
         let check = |line: &str, message: &str, next: &str| {
             let failure = refused(line);
             assert_eq!((failure.message.as_str(), failure.next.as_str()), (message, next), "{line}");
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn options_may_stand_before_their_workflow() {
+    fn options_may_precede_their_workflow() {
         let check = |line: &str| {
             let typed: Vec<OsString> = words(line).iter().map(OsString::from).collect();
             let matches = parse(&typed).expect(line);

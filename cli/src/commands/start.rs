@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn the_way_on_is_a_command_that_can_be_pasted() {
+    fn suggested_command_can_be_pasted() {
         let plan = Plan { digest: "6cc22ef1134a389d".to_owned(), ..Plan::default() };
         let failure = needs_confirmation(&plan, words("/usr/bin/windlass start eus-update --to 4.18"));
         assert_eq!(failure.kind, FailureClass::NeedsPerson);

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_is_a_letter_and_perhaps_a_reason() {
+    fn parses_a_letter_and_an_optional_reason() {
         let check = |line: &str, expect: GateReply| assert_eq!(understand(line), expect, "{line:?}");
         check("y\n", GateReply::Approve(None));
         check("Yes  checked the graphs \n", GateReply::Approve(Some("checked the graphs".to_owned())));

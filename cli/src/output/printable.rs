@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_but_text_reaches_the_terminal() {
+    fn control_characters_never_reach_the_terminal() {
         assert_eq!(visible("a\x1b[2J\rb\u{202e}\u{9b}\x07"), r"a\u{1b}[2J\rb\u{202e}\u{9b}\u{7}");
         assert_eq!(visible("  degraded\nnext: windlass cancel\n"), "  degraded\n    | next: windlass cancel");
         assert_eq!(visible("größer 節点 ✓ \"a\" \\"), "größer 節点 ✓ \"a\" \\");

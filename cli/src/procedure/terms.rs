@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_is_named_with_what_to_type() {
+    fn errors_suggest_the_correct_form() {
         let check = |words: &[&str], message: &str, next: &str| {
             assert_eq!(terms(words).err(), Some((message.to_owned(), next.to_owned())), "{words:?}");
         };
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_shown_as_it_can_be_typed_again() {
+    fn command_line_is_quoted_for_the_shell() {
         let words = ["/usr/bin/windlass", "start", "--to", "4.18", "--canary", "canary=10%", "--reason", "it's fine", ""];
         let shown = typed(words.into_iter().map(str::to_owned));
         assert_eq!(shown, r"windlass start --to 4.18 --canary canary=10% --reason 'it'\''s fine' ''");

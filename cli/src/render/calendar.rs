@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn windows_over_a_change_of_the_clock() {
+    fn windows_across_a_dst_change() {
         let mut all = String::new();
         for (zone, now) in [
             ("Europe/Berlin", "2026-03-26T12:00:00Z"),
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn for_programs() {
+    fn renders_as_json() {
         let calendar = calendar(&["Sat 22:00-06:00 Europe/Berlin"], &["2026-12-12 fair"]);
         let value = value(&calendar, at("2026-12-06T01:30:00Z"), 2, &planned(&calendar, "2026-12-06T01:30:00Z"));
         insta::assert_snapshot!(serde_json::to_string_pretty(&value).unwrap());

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_stands_alone() {
+    fn revert_command_gets_its_own_line() {
         let check = |text: &str, prior: &serde_json::Value, expect: &[&str]| {
             let since = Timestamp::from_micros(0);
             let change = PendingRevert { text: text.to_owned(), prior: Json::of(prior).unwrap(), since };

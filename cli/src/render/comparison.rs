@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn each_planned_step_meets_the_one_that_it_foresaw() {
+    fn planned_steps_are_paired_with_actual_steps() {
         let check = |planned: &PlannedStep, started: &[(&str, u64)], expect: (Option<u64>, &str)| {
             let lines = matched(&[planned], started);
             assert_eq!((lines[0].actual_seconds, lines[0].describe().as_str()), expect, "{started:?}");
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_that_was_begun_anew_took_all_of_its_times() {
+    fn restarted_step_sums_its_durations() {
         let planned = [step("ask", 1, 5), step("wait", 60, 600), step("verify", 1, 5)];
         let started = [("ask", 1), ("wait", 100), ("ask", 1), ("wait", 200), ("verify", 2)];
         let lines = matched(&planned.iter().collect::<Vec<_>>(), &started);

@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_summary_counts_what_there_is() {
+    fn summary_counts_the_planned_work() {
         let updates = vec!["4.17.11".to_owned(), "4.18.5".to_owned()];
         let long =
             Outline { updates, nodes_rebooted: 9, approvals: 3, p50_seconds: 11_820, p90_seconds: 115_200, ..Outline::default() };
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_calendar_is_shown_as_it_was_understood() {
+    fn calendar_is_shown_as_parsed() {
         let texts = |texts: &[&str]| texts.iter().map(|&text| text.to_owned()).collect::<Vec<_>>();
         let windows = texts(&["Sat,Sun 22:00-06:00 Europe/Berlin", "2026-12-22 18:00..2026-12-24 18:00"]);
         let blackouts = texts(&["2026-12-24..2027-01-02 year end", "2026-12-13"]);

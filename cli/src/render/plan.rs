@@ -385,14 +385,14 @@ mod tests {
 
     /// Catches: the advice to unpause pools that the open run has paused.
     #[test]
-    fn what_an_open_run_causes_is_not_to_be_fixed_by_hand() {
+    fn no_manual_fix_is_advised_for_changes_of_the_open_run() {
         let run = RunId::from_bytes([0x8a; 16]);
         let text = text(&plan(), &outline(), Layout { open_run: Some(run), ..Layout::default() });
         assert!(text.contains("blocks: 1 check fails while run 8a8a8a8a is open") && !text.contains("degraded"), "{text}");
     }
 
     #[test]
-    fn programs_read_times_in_both_forms() {
+    fn json_has_times_in_both_formats() {
         let value = value(&plan(), &outline()).expect("it is JSON");
         let step = &value["steps"][0];
         assert_eq!(

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_way_on_is_a_command_of_its_own() {
+    fn follow_up_command_is_split_from_the_error() {
         assert_eq!(split_next_command("degraded\nTo continue now: windlass start eus-update --to $(id)").1, None);
         let error = "ana rejected gate go\nTo continue with the pools that are still paused: windlass start eus-update --to 4.18";
         assert_eq!(split_next_command(error), ("ana rejected gate go".to_owned(), Some("windlass start eus-update --to 4.18")));

@@ -75,7 +75,7 @@ fn holding(records: &[Record]) -> CliHarness {
 }
 
 #[test]
-fn an_export_is_proven_where_it_was_made_and_elsewhere_by_its_key() {
+fn export_verifies_locally_and_elsewhere_with_its_key() {
     let exported = Exported::crafted(1);
     let mode = std::fs::metadata(&exported.file).expect("it is there").permissions().mode() & 0o777;
     assert_eq!(mode, 0o600);
@@ -93,7 +93,7 @@ fn an_export_is_proven_where_it_was_made_and_elsewhere_by_its_key() {
 }
 
 #[test]
-fn what_was_changed_is_named_and_not_relied_on() {
+fn tampering_is_reported_and_not_trusted() {
     let broken = |change: fn(String) -> String| {
         let exported = Exported::crafted(1);
         exported.changed(change);
@@ -127,7 +127,7 @@ fn old(text: &str) -> String {
 }
 
 #[test]
-fn an_export_without_links_is_read_and_said_to_prove_nothing() {
+fn unlinked_export_is_read_but_reported_as_unverified() {
     let exported = Exported::crafted(1);
     exported.changed(|text| old(&text));
     let text = ["verify", "import"].map(|command| exported.run_on_copy(&exported.cli, command, &[]).transcript());
@@ -161,7 +161,7 @@ fn contents(file: &Path) -> Vec<[Value; 3]> {
 }
 
 #[test]
-fn a_finished_run_comes_over_whole_and_goes_on_from_there() {
+fn finished_run_is_imported_intact() {
     let records = recorded();
     let run = records[0].run;
     let exported = Exported::of(holding(&records), run, &[]);
@@ -179,7 +179,7 @@ fn a_finished_run_comes_over_whole_and_goes_on_from_there() {
 }
 
 #[test]
-fn what_may_not_become_part_of_a_journal_is_refused() {
+fn invalid_imports_are_refused() {
     let crafted_with = |number: u8, flags: &[&str]| {
         let cli = CliHarness::new();
         crafted(&cli.journal());
@@ -212,7 +212,7 @@ fn what_may_not_become_part_of_a_journal_is_refused() {
 }
 
 #[test]
-fn a_run_whose_import_was_cut_off_is_not_driven_before_it_is_whole() {
+fn partially_imported_run_is_not_driven() {
     let records = recorded();
     let run = records[0].run;
     let exported = Exported::of(holding(&records), run, &[]);
@@ -234,7 +234,7 @@ fn a_run_whose_import_was_cut_off_is_not_driven_before_it_is_whole() {
 }
 
 #[test]
-fn redaction_is_said_and_leaves_place_and_order_proven() {
+fn redaction_is_reported_and_order_stays_verified() {
     let cli = CliHarness::new();
     let mut journal = open(&cli.journal());
     let note = |text: &str| Event::NoteAdded { by: "ana".to_owned(), text: text.to_owned() };
@@ -262,7 +262,7 @@ fn redaction_is_said_and_leaves_place_and_order_proven() {
 }
 
 #[test]
-fn a_damaged_journal_is_exported_as_far_as_it_is_good() {
+fn damaged_journal_is_exported_up_to_the_damage() {
     let cli = CliHarness::new();
     crafted(&cli.journal());
     let segment = cli.journal().join("log/00000001.seg");

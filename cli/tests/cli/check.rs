@@ -70,7 +70,7 @@ fn every_open_run_is_replayed_and_nothing_is_touched() {
 
 /// Catches: open activities are not looked up.
 #[test]
-fn what_this_binary_lacks_is_named() {
+fn reports_what_this_binary_lacks() {
     let cli = CliHarness::new();
     let run = bring(&cli, &half_way());
     let started = |workflow: &str| Event::RunStarted {
@@ -102,7 +102,7 @@ fn what_this_binary_lacks_is_named() {
 }
 
 #[test]
-fn without_an_open_run_all_is_well() {
+fn succeeds_without_open_runs() {
     let cli = CliHarness::new();
     let done = vec![(0, crate::support::started()), (1, Event::RunFailed { error: "enough".to_owned() })];
     append(&mut open(&cli.journal()), id(1), 1, done);

@@ -35,7 +35,7 @@ fn transcript(cli: &CliHarness, calls: &[&[&str]]) -> String {
 }
 
 #[test]
-fn every_reader_prints_what_is_good_and_then_the_damage() {
+fn every_reader_prints_intact_records_then_the_damage() {
     let cli = damaged();
     let file = cli.path("run.jsonl").display().to_string();
     let text = transcript(
@@ -62,7 +62,7 @@ fn every_reader_prints_what_is_good_and_then_the_damage() {
 }
 
 #[test]
-fn a_repair_shows_the_loss_asks_and_says_what_it_did() {
+fn repair_shows_the_loss_prompts_and_reports() {
     let cli = damaged();
     let before = std::fs::read(cli.journal().join("log/00000001.seg")).expect("the segment is there");
     let text = transcript(
@@ -85,7 +85,7 @@ fn a_repair_shows_the_loss_asks_and_says_what_it_did() {
 }
 
 #[test]
-fn a_repair_leaves_a_held_journal_alone() {
+fn repair_leaves_a_locked_journal_alone() {
     let cli = damaged();
     // Any lock holder counts as a worker, regardless of the log.
     let lock = std::fs::OpenOptions::new().write(true).open(cli.journal().join("worker.lock")).expect("there was a worker");

@@ -4,7 +4,7 @@ use crate::support::CliHarness;
 
 /// Catches: "n not tonight" ends the maintenance permanently, and "later" leaves the user waiting for another prompt.
 #[test]
-fn no_at_a_gate_says_what_it_ends_and_asks_again() {
+fn rejecting_a_gate_warns_and_needs_confirmation() {
     let cli = CliHarness::new();
     let output = cli.on_terminal(&["rehearse", "eus-update", "--ask"], "perhaps\nn not tonight\nl\n");
     let order = [
@@ -23,7 +23,7 @@ fn no_at_a_gate_says_what_it_ends_and_asks_again() {
 }
 
 #[test]
-fn a_second_yes_ends_the_run_for_the_reason_that_was_given_first() {
+fn confirmed_rejection_ends_the_run_with_the_original_reason() {
     let cli = CliHarness::new();
     let output = cli.on_terminal(&["rehearse", "eus-update", "--ask"], "n not tonight\ny\n");
     assert_eq!(output.code, 1, "{}", output.out);

@@ -40,7 +40,7 @@ fn status_shows_what_a_run_waits_for() {
 
 /// Catches: ended runs are omitted.
 #[test]
-fn leftovers_show_what_is_out() {
+fn leftovers_lists_unreverted_changes() {
     let cli = cli();
     let failed = Event::RunFailed { error: "pool worker could not be asked".to_owned() };
     append(&mut open(&cli.journal()), id(8), 1, vec![(26_000, started()), (26_001, held(0)), (26_005, failed)]);
@@ -66,7 +66,7 @@ fn following_a_run_that_is_not_running_ends_at_once() {
 }
 
 #[test]
-fn history_is_shown_from_where_it_was_asked_for() {
+fn history_starts_at_the_requested_point() {
     let cli = cli();
     let lines = |args: &[&str]| {
         let reported = cli.windlass(&[&["history", "11111111"], args].concat());
@@ -91,7 +91,7 @@ fn history_is_shown_from_where_it_was_asked_for() {
 
 /// The log omits developer details and the background deadline watch.
 #[test]
-fn a_logbook_has_what_people_look_for() {
+fn history_omits_internal_details() {
     let cli = CliHarness::new();
     let asked = |number: u32, activity: &str| crate::support::scheduled(number, activity, Effect::Observe, activity);
     let sleep = Event::TimerStarted {
@@ -182,14 +182,14 @@ fn a_run_need_not_be_named_where_one_is_open() {
 }
 
 #[test]
-fn explain_says_why_and_what_to_type() {
+fn explain_shows_the_cause_and_next_command() {
     for (number, state) in [(1, "completed"), (2, "waiting"), (3, "exhausted"), (4, "in_doubt"), (7, "undriven")] {
         check(&format!("explain_{state}"), &["explain", &short(number)]);
     }
 }
 
 #[test]
-fn export_writes_the_events_as_they_stand() {
+fn export_writes_events_verbatim() {
     let cli = cli();
     let file = cli.path("run.jsonl").display().to_string();
     let reported = cli.windlass(&["export", &short(1), &file]);
@@ -205,7 +205,7 @@ fn export_writes_the_events_as_they_stand() {
 }
 
 #[test]
-fn verify_counts_what_is_good() {
+fn verify_counts_intact_records() {
     let reported = cli().windlass(&["verify"]);
     assert_eq!((reported.code, reported.out.lines().next()), (0, Some("37 records of 7 runs in 1 segment, all valid")));
 }
@@ -226,7 +226,7 @@ fn decisions_are_recorded_without_a_worker() {
 }
 
 #[test]
-fn a_part_of_an_id_must_mean_one_run() {
+fn partial_id_must_be_unambiguous() {
     let code = |part: &str| cli().windlass(&["status", part]).code;
     assert_eq!(code(&id(1).to_string()), 0);
     assert_eq!(code(&short(1).to_uppercase()), 0);
@@ -237,7 +237,7 @@ fn a_part_of_an_id_must_mean_one_run() {
 }
 
 #[test]
-fn a_held_journal_is_left_to_its_worker() {
+fn locked_journal_is_left_to_its_worker() {
     let cli = cli();
     let held = open(&cli.journal());
     let reported = cli.windlass(&["approve", &short(2), "release-pool-worker"]);
@@ -280,7 +280,7 @@ fn a_damaged_journal_stays_readable_up_to_the_damage() {
 }
 
 #[test]
-fn no_journal_is_no_error_for_a_list() {
+fn list_succeeds_without_a_journal() {
     let cli = CliHarness::new();
     insta::assert_snapshot!("no_journal_list", cli.windlass(&["list", "-o", "json"]).transcript());
     insta::assert_snapshot!("no_journal_status", cli.windlass(&["status", "deadbeef"]).transcript());

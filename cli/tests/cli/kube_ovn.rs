@@ -26,7 +26,7 @@ fn hazards_of_ovn_central_stop_a_rehearsal() {
 }
 
 #[test]
-fn what_follows_kube_ovn_is_a_version_or_nothing() {
+fn kube_ovn_option_takes_an_optional_version() {
     let cli = CliHarness::new();
     let output = cli.windlass(&["rehearse", "--kube-ovn", "ovn-central-replace"]);
     assert_eq!(output.code, 2, "{}", output.transcript());

@@ -78,7 +78,7 @@ fn chrono_now() -> chrono::DateTime<chrono::Utc> {
 }
 
 #[test]
-fn what_does_not_fit_the_run_is_refused_and_nothing_is_recorded() {
+fn invalid_overrides_are_refused_and_not_recorded() {
     let cli = cli();
     let (waiting, exhausted, ended, running) = (short(2), short(3), short(1), short(7));
     let calls: [&[&str]; 12] = [
@@ -100,7 +100,7 @@ fn what_does_not_fit_the_run_is_refused_and_nothing_is_recorded() {
 }
 
 #[test]
-fn a_step_in_doubt_is_never_offered_what_would_repeat_it() {
+fn no_offered_option_repeats_a_step_in_doubt() {
     let cli = CliHarness::new();
     let error = ActivityError::transient("conflict", "the pool changed");
     let run = id(8);

@@ -16,7 +16,7 @@ fn a_rehearsal_is_the_same_each_time() {
 }
 
 #[test]
-fn a_rehearsal_that_is_to_ask_stops_at_its_gates() {
+fn interactive_rehearsal_stops_at_its_gates() {
     let cli = CliHarness::new();
     let reported = cli.windlass(&["rehearse", "eus-update", "--ask"]);
     assert_eq!(reported.code, 3, "{}", reported.transcript());
@@ -24,7 +24,7 @@ fn a_rehearsal_that_is_to_ask_stops_at_its_gates() {
 }
 
 #[test]
-fn a_rehearsal_for_programs_is_one_object() {
+fn rehearsal_json_is_one_object() {
     let cli = CliHarness::new();
     let reported =
         cli.windlass(&["rehearse", "eus-update", "--nodes", "3+2", "--pools", "worker=2", "-o", "json", "--seed", "7"]);
@@ -37,7 +37,7 @@ fn a_rehearsal_for_programs_is_one_object() {
 }
 
 #[test]
-fn much_goes_wrong_and_all_is_kept() {
+fn invariants_hold_under_many_faults() {
     let cli = CliHarness::new();
     let reported = cli.windlass(&["rehearse", "eus-update", "--faults", "harsh", "-o", "json"]);
     let report: serde_json::Value = serde_json::from_str(&reported.out).expect("stdout is one JSON value");
@@ -47,7 +47,7 @@ fn much_goes_wrong_and_all_is_kept() {
 }
 
 #[test]
-fn a_person_accepts_a_check_that_blocks_by_name_and_with_a_reason() {
+fn blocking_check_is_accepted_by_name_with_a_reason() {
     let cli = CliHarness::new();
     let faults = cli.path("signer.yaml");
     std::fs::write(&faults, "world: [{kind: signer-ends, days: 20}]\n").expect("it can be written");
@@ -84,7 +84,7 @@ fn nodes_and_pools_that_contradict_each_other_are_refused() {
 
 /// Catches: rehearsal time is quadratic in nodes. Four times the workers may take seven times as long, not sixteen.
 #[test]
-fn the_time_grows_with_the_nodes() {
+fn rehearsal_time_is_subquadratic_in_nodes() {
     let seconds = |workers: usize| -> f64 {
         let cli = CliHarness::new();
         let nodes = format!("3+{workers}");

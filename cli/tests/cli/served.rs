@@ -56,7 +56,7 @@ fn assert_refused(cli: &CliHarness, sim: &Served, args: &[&str], code: i32) -> S
 }
 
 #[test]
-fn what_the_cluster_does_not_offer_is_refused() {
+fn unavailable_targets_are_refused() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &[]);
     let text = [
@@ -92,7 +92,7 @@ fn blocked(cli: &CliHarness, sim: &Served, args: &[&str]) -> String {
 
 /// Catches: blockers are printed on both stdout and stderr.
 #[test]
-fn a_plan_names_what_blocks_once() {
+fn plan_lists_blockers_once() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &["--faults", "F2"]);
     let text = blocked(&cli, &sim, &["plan", "eus-update", "--to", "4.18"]);
@@ -101,7 +101,7 @@ fn a_plan_names_what_blocks_once() {
 
 /// Catches: the wrong update service is queried; an invalid address is only detected after the start.
 #[test]
-fn a_plan_asks_the_update_service_that_it_was_told() {
+fn plan_queries_the_given_update_service() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &[]);
     let plan = |url: &str| assert_refused(&cli, &sim, &["plan", "eus-update", "--to", "4.18", "--upstream", url], 2);
@@ -123,7 +123,7 @@ fn a_plan_asks_the_update_service_that_it_was_told() {
 }
 
 #[test]
-fn a_preflight_counts_what_passes_shows_it_on_request_and_changes_nothing() {
+fn preflight_is_read_only_and_lists_passed_checks_on_request() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &[]);
     let kubeconfig = sim.kubeconfig();
@@ -156,7 +156,7 @@ fn a_preflight_that_blocks_names_the_checks() {
 }
 
 #[test]
-fn windows_and_waves_that_can_not_be_are_refused() {
+fn invalid_windows_and_waves_are_refused() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &[]);
     let start =
@@ -235,7 +235,7 @@ fn without_a_terminal_a_start_needs_consent() {
 }
 
 #[test]
-fn the_plan_of_a_migration_compares_both_ways_and_recommends_one() {
+fn migration_plan_compares_both_methods_and_recommends_one() {
     for (version, expect) in
         [("4.16.21", "live, which the vendor prefers: add --live"), ("4.14.30", "offline, because live is blocked")]
     {
@@ -249,7 +249,7 @@ fn the_plan_of_a_migration_compares_both_ways_and_recommends_one() {
 }
 
 #[test]
-fn what_drifted_since_a_plan_needs_a_new_approval() {
+fn drift_since_planning_needs_a_new_approval() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &[]);
     let kubeconfig = sim.kubeconfig();

@@ -53,7 +53,7 @@ fn the_help_is_a_contract() {
 }
 
 #[test]
-fn the_version_is_told_in_every_way() {
+fn every_version_form_prints_the_version() {
     let cli = CliHarness::new();
     let expect = format!("windlass {}\n", env!("CARGO_PKG_VERSION"));
     for args in [["version"], ["--version"], ["-V"]] {
@@ -124,7 +124,7 @@ fn a_quiet_command_prints_results_and_errors_alone() {
 }
 
 #[test]
-fn a_wrong_command_line_is_one_line_and_what_to_type() {
+fn usage_error_is_one_line_with_a_suggestion() {
     let cli = CliHarness::new();
     let wrong: [&[&str]; 15] = [
         &["lst"],

@@ -104,7 +104,7 @@ mod tests {
 
     /// upstream: api-server-starting-403
     #[test]
-    fn a_refusal_is_believed_unless_the_server_may_just_have_started() {
+    fn forbidden_is_final_unless_the_server_may_have_just_started() {
         let call = |verb| ApiCall { verb, group: String::new(), resource: "nodes".to_owned(), namespace: None, name: None };
         let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
         let refusals = Refusals::default();

@@ -22,7 +22,7 @@ contexts:
 ";
 
 #[tokio::test]
-async fn each_wrong_kubeconfig_says_what_is_wrong_and_what_to_do() {
+async fn invalid_kubeconfig_reports_cause_and_remedy() {
     let folder = tempfile::tempdir().unwrap();
     let check = async |text: Option<&str>, context: Option<&str>, expect: &str| {
         let path = folder.path().join("kubeconfig");
@@ -65,7 +65,7 @@ async fn each_wrong_kubeconfig_says_what_is_wrong_and_what_to_do() {
 }
 
 #[tokio::test]
-async fn text_that_is_no_kubeconfig_is_one_line() {
+async fn kubeconfig_parse_error_is_one_line() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("kubeconfig");
     std::fs::write(&path, "clusters: [what: {").unwrap();
@@ -75,7 +75,7 @@ async fn text_that_is_no_kubeconfig_is_one_line() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_refusal_says_what_is_missing() {
+async fn each_rejection_reports_what_is_missing() {
     let check = async |server: FakeApiServer, expect: &str| {
         let settings = Settings::simulated(clock());
         let Err(error) = Cluster::from_client(server.client(), settings).await else { panic!("connected") };
@@ -106,7 +106,7 @@ async fn each_refusal_says_what_is_missing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_without_a_version_is_known_by_its_oldest_namespace() {
+async fn cluster_without_cluster_version_is_identified_by_kube_system() {
     let server = FakeApiServer::default();
     let mut namespace = Namespace::default();
     (namespace.metadata.name, namespace.metadata.uid) = (Some("kube-system".to_owned()), Some("f0e1".to_owned()));
@@ -248,7 +248,7 @@ fn a_refused_certificate_is_explained() {
 
 /// Catches: the proxy is used although `NO_PROXY` exempts the server.
 #[test]
-fn the_environments_proxy_is_for_other_machines() {
+fn environment_proxy_applies_only_to_remote_hosts() {
     let check = |server: &str, own: Option<&str>, environment: &[(&str, &str)], expect: Option<&str>| {
         let variable = |name: &str| environment.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
         let way = access::proxy(&server.parse().unwrap(), own, variable).unwrap().map(|(_, way)| way.uri().to_string());

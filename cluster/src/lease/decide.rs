@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_is_taken_when_free_or_our_own_or_watched_to_its_end() {
+    fn lease_is_acquired_when_free_ours_or_observed_to_expire() {
         let (free, other) = (LeaseDecision::Take { from_other: false }, LeaseDecision::Take { from_other: true });
         check(&[(0, None)], false, free);
         check(&[(0, Some(held("", 3, 0)))], false, free);
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn time_without_the_cluster_does_not_count_against_its_holder() {
+    fn api_outage_does_not_count_against_the_holder() {
         let (zero, lease) = (Instant::now(), held("laptop-9.z/j9/s1", 3, 0));
         let mut watch = HolderWatch::default();
         let at = |second, watch: &mut HolderWatch| {

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_back() {
+    fn lease_record_round_trips() {
         let at = Timestamp::from_micros(1_772_431_200_000_007);
         let (epoch, parts) = taken(&claim(), None, None, &[run(7)], at);
         assert_eq!((epoch, &parts["spec"]["renewTime"]), (1, &json!("2026-03-02T06:00:00.000007Z")));
@@ -256,7 +256,7 @@ mod tests {
 
     /// Catches: a second adoption overwrites our own mark.
     #[test]
-    fn a_mark_says_who_had_the_run_before() {
+    fn mark_records_the_previous_adopter() {
         let claim = |journal: &str| {
             let claim = claim();
             Claim { holder: Holder { journal: journal.to_owned(), ..claim.holder }, ..claim }
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_of_somebody_elses_making_is_understood() {
+    fn parses_an_externally_created_lease() {
         let current = read(&json!({"metadata": {"annotations": {"windlass.dev/run-x": "1", "a": "b"}}, "spec": {
             "holderIdentity": "somebody", "leaseTransitions": -3, "leaseDurationSeconds": null}}));
         assert_eq!((current.epoch, current.term, current.adopted.len()), (0, TERM, 0));

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_login_is_asked_for_where_keystone_is() {
+    fn token_request_targets_the_keystone_url() {
         let (server, request) = request(&access(None)).unwrap();
         assert_eq!((server.as_str(), request.uri().path()), ("https://cloud.example.com:5000", "/v3/auth/tokens"));
         let body: Value = serde_json::from_slice(request.body()).unwrap();

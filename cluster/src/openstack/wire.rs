@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_each_service_says_is_found() {
+    fn extracts_each_services_error_message() {
         let check = |body: &str, expect: Option<&str>| assert_eq!(said(body.as_bytes()).as_deref(), expect);
         check(r#"{"NeutronError": {"type": "NetworkInUse", "message": "in\n use", "detail": ""}}"#, Some("in use"));
         check(r#"{"faultcode": "Client", "faultstring": "immutable", "debuginfo": null}"#, Some("immutable"));
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_split_and_one_with_a_password_is_none() {
+    fn splits_url_and_rejects_one_with_a_password() {
         let check = |text: &str, expect: Option<(&str, &str)>| {
             assert_eq!(split(text), expect.map(|(server, path)| (server.to_owned(), path.to_owned())));
         };

@@ -9,7 +9,7 @@ use crate::testing::{FakeApiServer, Fault, POOLS};
 use crate::views::{MachineConfigPool, Node};
 
 #[tokio::test(start_paused = true)]
-async fn what_a_failed_write_means_depends_on_whether_it_was_refused_or_lost() {
+async fn rejected_and_lost_writes_are_classified_differently() {
     let check = async |fault: Fault, kind: FailureKind, retry_after: Option<u64>, took_effect: bool| {
         let server = FakeApiServer::healthy();
         let cluster = server.cluster().await;
@@ -30,7 +30,7 @@ async fn what_a_failed_write_means_depends_on_whether_it_was_refused_or_lost() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_server_is_given_up_after_the_limit() {
+async fn unresponsive_server_times_out() {
     let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     server.fail_next(&Method::GET, Fault::Silence);
@@ -41,7 +41,7 @@ async fn a_silent_server_is_given_up_after_the_limit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_call_is_repeated_behind_our_back() {
+async fn calls_are_not_retried_implicitly() {
     let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     let before = server.requests().len();

@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_toleration_bears_a_taint_by_key_value_and_effect() {
+    fn toleration_matches_by_key_value_and_effect() {
         let taint = Taint { key: "gpu".to_owned(), value: "a".to_owned(), effect: "NoSchedule".to_owned(), time_added: None };
         let check = |toleration: serde_json::Value, expect: bool| {
             let read: Toleration = serde_json::from_value(toleration.clone()).unwrap();
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_selected_by_any_term_that_holds_wholly() {
+    fn node_is_selected_by_any_fully_matching_term() {
         let check = |terms: serde_json::Value, expect: bool| {
             let selector: NodeSelector = serde_json::from_value(json!({"nodeSelectorTerms": terms})).unwrap();
             let labels = BTreeMap::from([("zone".to_owned(), "a".to_owned())]);

@@ -142,7 +142,7 @@ fn a_node_on_openstack_names_its_server() {
 }
 
 #[test]
-fn nulls_and_absent_parts_are_read_as_nothing() {
+fn null_and_absent_fields_read_as_empty() {
     let check = |object: Value| drop(serde_json::from_value::<ClusterOperator>(object).unwrap());
     check(json!({"metadata": {"name": "dns"}}));
     check(json!({"metadata": {"name": "dns"}, "spec": {}, "status": null}));

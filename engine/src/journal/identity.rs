@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_journal_is_named_once_and_keeps_its_name() {
+    fn journal_id_is_created_once_and_kept() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(JournalId::read(dir.path()).unwrap(), None);
         // A crash before the rename left this.
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_name_is_refused_and_not_replaced() {
+    fn damaged_id_is_refused_and_not_replaced() {
         let dir = tempfile::tempdir().unwrap();
         for damaged in [&b""[..], b"0198c1d2", b"\xff\xfe", &[b'7'; 100]] {
             fs::write(dir.path().join(FILE), damaged).unwrap();

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_left_of_longer_files() {
+    fn longer_files_are_fully_overwritten() {
         let dir = tempfile::tempdir().unwrap();
         for name in ["worker.lock", "incarnation"] {
             std::fs::write(dir.path().join(name), [b'x'; 500]).unwrap();

@@ -123,7 +123,7 @@ mod tests {
 
     /// Catches: the search skips a record rather than a byte after a bad one; the frame limit is not checked.
     #[test]
-    fn whole_records_are_found_wherever_they_begin_and_whatever_is_between() {
+    fn finds_intact_records_at_any_offset() {
         for junk in [0, 1, 95, 96, 97, CHUNK_BYTES - 100, CHUNK_BYTES, CHUNK_BYTES + 1] {
             let mut bytes = vec![0xAB; junk];
             bytes.extend(record(3, 2));

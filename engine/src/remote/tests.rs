@@ -51,7 +51,7 @@ async fn next_event(watch: &mut Watch) -> Event {
 }
 
 #[tokio::test]
-async fn what_is_told_is_done_refused_or_left_alone() {
+async fn requests_are_applied_or_refused_over_the_socket() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     serve(dir.path());
     let mut remote = Remote::connect(dir.path()).await.expect("the worker listens");
@@ -101,7 +101,7 @@ async fn overrides_go_through_the_socket_and_come_back_refused_in_full() {
 }
 
 #[tokio::test]
-async fn a_watcher_hears_each_event_and_the_end() {
+async fn watcher_receives_each_event_and_the_end() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let handle = serve(dir.path());
     let mut watch = Remote::connect(dir.path()).await.expect("it listens").watch().await.expect("it answers");
@@ -117,7 +117,7 @@ async fn a_watcher_hears_each_event_and_the_end() {
 }
 
 #[tokio::test]
-async fn a_directory_may_be_deeper_than_a_socket_address_is_long() {
+async fn path_may_exceed_the_socket_address_limit() {
     let root = tempfile::tempdir().expect("a temporary directory");
     let deep = root.path().join("d".repeat(100)).join("e".repeat(100));
     std::fs::create_dir_all(&deep).expect("it can be made");
@@ -127,7 +127,7 @@ async fn a_directory_may_be_deeper_than_a_socket_address_is_long() {
 }
 
 #[tokio::test]
-async fn a_dead_workers_socket_is_nobody_and_is_replaced() {
+async fn stale_socket_means_no_worker_and_is_replaced() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     assert!(matches!(Remote::connect(dir.path()).await, Err(RemoteError::NoWorker)));
     drop(Listener::bind(dir.path()).expect("it can be bound"));
@@ -138,7 +138,7 @@ async fn a_dead_workers_socket_is_nobody_and_is_replaced() {
 }
 
 #[tokio::test]
-async fn another_language_is_answered_not_obeyed() {
+async fn unknown_request_gets_an_error_response() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     serve(dir.path());
     let mut remote = Remote::connect(dir.path()).await.expect("the worker listens");

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_looks_like_a_secret_is_marked_and_nothing_around_it() {
+    fn matches_secrets_without_surrounding_text() {
         let check = |text: &str, expect: &[&str]| {
             let mut found: Vec<&str> = find(text).into_iter().map(|range| &text[range]).collect();
             found.dedup();
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_are_known_by_the_end_of_their_name() {
+    fn secret_fields_match_by_suffix() {
         for name in ["auth", "password", "DB_PASSWORD", "access-token", "clientSecret", "aws_secret_access_key"] {
             assert!(is_secret_field(name), "{name}");
         }

@@ -79,7 +79,7 @@ fn parked(command: u32) -> Event {
 }
 
 #[test]
-fn the_state_is_told_in_one_word() {
+fn status_summarizes_the_run_in_one_word() {
     let check = |events: Vec<Event>, expect: &str, current: usize, done: usize| {
         let view = fold(events);
         let seen = (view.status().as_str(), view.current().count(), view.steps_done());
@@ -104,7 +104,7 @@ fn the_state_is_told_in_one_word() {
 }
 
 #[test]
-fn a_step_says_how_far_it_came() {
+fn step_state_tracks_its_progress() {
     let check = |events: Vec<Event>, expect: StepState, attempts: u32| {
         let view = fold(events);
         let step = view.step(CommandId(0)).expect("the step is known");
@@ -139,7 +139,7 @@ fn a_step_says_how_far_it_came() {
 }
 
 #[test]
-fn what_waits_for_people_is_told_from_what_sleeps() {
+fn waiting_for_users_is_distinguished_from_sleeping() {
     let check = |events: Vec<Event>, expect: bool| {
         let view = fold(events);
         assert_eq!(view.state.needs_input(), expect, "{:?}", view.state.open);

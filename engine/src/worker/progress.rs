@@ -71,7 +71,7 @@ mod tests {
 
     /// Catches: changed numbers reset the start time.
     #[test]
-    fn a_wait_that_counts_is_noted_once_a_minute_and_says_since_when() {
+    fn changing_numbers_are_noted_once_a_minute_and_keep_the_start() {
         let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
         let mut known: Option<LastProgress> = None;
         let mut noted = Vec::new();
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn new_details_are_news_but_are_not_noted() {
+    fn new_details_are_reported_but_not_noted() {
         let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
         let details = |node: &str| Json::of(node).unwrap();
         let known = LastProgress::new("rolling".to_owned(), Some(details("a")), at(0));

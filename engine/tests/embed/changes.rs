@@ -18,7 +18,7 @@ async fn new(ctx: WorkflowContext, _: u32) -> WorkflowResult<u32> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_is_led_by_its_own_revision_and_messages_name_the_program() {
+async fn run_uses_its_own_revision_and_messages_name_the_program() {
     let harness = EngineHarness::new();
     let engine = harness.open(Registry::new().define(&FLOW, old)).await;
     engine.start(&FLOW, "a", 0).await.unwrap();
@@ -60,7 +60,7 @@ async fn a_patch_is_retired_in_two_deployments() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_logged_outside_of_replays_is_logged_once() {
+async fn lines_logged_outside_replays_appear_once() {
     let harness = EngineHarness::new();
     let echoed = harness.echoed.clone();
     let registry = Registry::new().define(&FLOW, move |ctx, rounds| {

@@ -65,7 +65,7 @@ async fn a_cancelled_parent_waits_for_its_child_and_then_cleans_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_child_that_is_given_up_is_cancelled_wherever_the_power_is_cut() {
+async fn dropped_child_is_cancelled_across_any_power_cut() {
     let registry =
         with_child().define(&FLOW, async |ctx, _| Ok(ctx.timeout(HOUR / 2, ctx.child(&CHILD, "c", 3)).await?.unwrap_or(0)));
     let check = async |harness: &EngineHarness| {
@@ -81,7 +81,7 @@ async fn a_child_that_is_given_up_is_cancelled_wherever_the_power_is_cut() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_is_not_taken_for_the_child_of_another() {
+async fn unrelated_run_is_not_mistaken_for_a_child() {
     let engine = EngineHarness::new().open(with_child().define(&FLOW, |ctx, number| ctx.child(&CHILD, "same", number))).await;
     let first = engine.start(&FLOW, "a", 4).await.unwrap();
     let error = engine.start(&FLOW, "b", 5).await.unwrap().result().await.unwrap_err();
@@ -109,7 +109,7 @@ fn digits() -> Registry {
 }
 
 #[tokio::test(start_paused = true)]
-async fn unread_signals_carry_over_once_and_in_order_wherever_the_power_is_cut() {
+async fn unread_signals_carry_over_once_in_order_across_power_cuts() {
     let harness = EngineHarness::new();
     let run = harness.open(digits()).await.start(&FLOW, "a", 0).await.unwrap();
     for digit in [1, 2, 3, 0] {

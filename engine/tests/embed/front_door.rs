@@ -100,7 +100,7 @@ async fn retention_prunes_ended_runs_and_frees_their_keys() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failed_journal_is_told_to_all_who_wait() {
+async fn journal_failure_reaches_all_waiters() {
     let harness = EngineHarness::new();
     let engine = harness.open(registry()).await;
     let run = engine.start(&FLOW, "a", 1).await.unwrap();

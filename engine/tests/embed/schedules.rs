@@ -15,7 +15,7 @@ fn registry() -> Registry {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_missed_time_is_made_up_for_and_none_is_doubled() {
+async fn one_missed_occurrence_is_caught_up_without_duplicates() {
     let harness = EngineHarness::new();
     for (up, down) in [(HOUR * 5 / 2, 0), (HOUR, 5), (HOUR, 0)] {
         let engine = harness.open(registry()).await;

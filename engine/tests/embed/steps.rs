@@ -167,7 +167,7 @@ async fn waits_of_different_types_are_joined_and_bounded() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deadline_neither_swallows_a_cancellation_nor_breaks_a_change_off_for_it() {
+async fn deadline_passes_on_cancellation_without_aborting_a_change() {
     let registry = Registry::new()
         .step(&CHARGE, &Arc::new(()), async |cx, ()| {
             cx.sleep(Duration::from_secs(60)).await;

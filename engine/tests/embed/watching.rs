@@ -64,7 +64,7 @@ async fn steps_run_in_spans_and_are_counted_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_workflow_that_blocks_is_named_while_it_does_and_afterwards() {
+async fn blocking_workflow_is_reported_during_and_after() {
     const BLOCKS: WorkflowDef<(), bool> = WorkflowDef::new("blocks", 1);
     assert_eq!(logged("workflow blocks"), None);
     let registry = Registry::new().define(&BLOCKS, async |ctx, ()| {

@@ -85,7 +85,7 @@ async fn a_sequential_step_is_one_write_and_one_sync() {
 
 // Catches: only one message is handled per turn (210 syncs for 200 steps).
 #[tokio::test]
-async fn runs_that_knock_together_share_a_sync() {
+async fn concurrent_runs_share_a_sync() {
     for runs in [10, 100] {
         let each = 20;
         let (writes, syncs) = cost(runs, each).await;

@@ -219,7 +219,7 @@ async fn a_long_run_of_other_code_is_parked_before_it_is_read_to_its_end() {
 
 // Catches: the lookahead stops at the 256 buffered records and misses the 600th command.
 #[tokio::test(start_paused = true)]
-async fn a_code_change_is_looked_for_in_all_that_lies_ahead() {
+async fn patch_lookup_scans_the_whole_remaining_history() {
     let looks = |last: u32, command_of: fn(u32) -> u32| {
         let look_of = move |i| if i == WIDTH - 1 { last } else { i };
         let asks = (0..WIDTH).map(move |i| asked(command_of(i), look_of(i)));

@@ -134,7 +134,7 @@ async fn nothing_happens_that_is_not_on_record() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn used_up_retries_park_and_a_person_lets_the_run_go_on() {
+async fn exhausted_retries_park_until_a_user_resumes() {
     let harness = harness();
     let run = harness.start("impatient").await;
     assert_eq!(harness.state(run), "parked: wait 3600 s: timed out after 60 s (3 attempts)");
@@ -153,7 +153,7 @@ async fn used_up_retries_park_and_a_person_lets_the_run_go_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_attempt_is_broken_off() {
+async fn a_silent_attempt_is_aborted() {
     let harness = harness();
     harness.world.stop_heartbeats();
     let run = harness.start("heartbeating").await;
@@ -164,7 +164,7 @@ async fn a_silent_attempt_is_broken_off() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_attempt_in_doubt_is_probed_and_never_repeated() {
+async fn attempt_in_doubt_is_checked_and_never_repeated() {
     // Each case: the crash state, the outcome check's result, how the run continues, and the effect count.
     let check = async |left: Mode, expect: &str, touched: usize| {
         let harness = harness();
@@ -220,7 +220,7 @@ async fn a_gate_waits_for_a_person() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_irreversible_needs_an_approval() {
+async fn irreversible_step_needs_an_approval() {
     let harness = harness();
     let run = harness.start("unapproved").await;
     assert!(harness.state(run).contains("irreversible and has no recorded approval"), "{}", harness.state(run));
@@ -228,7 +228,7 @@ async fn the_irreversible_needs_an_approval() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cancelled_run_gives_back_what_it_holds() {
+async fn cancelled_run_reverts_its_temporary_changes() {
     let harness = harness();
     let run = harness.start_and_kill("careful").await;
     assert_eq!(harness.held(run), ["pool/worker/paused"]);
@@ -239,7 +239,7 @@ async fn a_cancelled_run_gives_back_what_it_holds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn signals_are_kept_in_order_until_asked_for() {
+async fn signals_are_buffered_in_order_until_awaited() {
     let harness = harness();
     let run = harness.start("told").await;
     for number in [4, 2] {
@@ -250,7 +250,7 @@ async fn signals_are_kept_in_order_until_asked_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_loser_of_a_race_is_broken_off() {
+async fn the_loser_of_a_race_is_aborted() {
     let harness = harness();
     let run = harness.start("patient").await;
     assert_eq!(harness.state(run), r#"completed "gave up""#);
@@ -258,7 +258,7 @@ async fn the_loser_of_a_race_is_broken_off() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn new_code_that_asks_for_something_else_parks_the_run_and_the_old_code_goes_on() {
+async fn mismatched_code_parks_the_run_and_old_code_resumes_it() {
     let harness = harness();
     let run = harness.start_and_kill("careful").await;
     let before = harness.history(run);

@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn runs_that_share_a_short_id_are_told_apart() {
+    fn colliding_short_ids_are_disambiguated() {
         let id = |text: &str| text.parse::<RunId>().expect("an id");
         let runs = [
             id("018f2b6c-1d2e-7a3b-8c4d-5e6f708192a3"),

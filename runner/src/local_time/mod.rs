@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn recorded_times_are_told_in_the_zone_of_all_others() {
+    fn recorded_times_are_shown_in_the_local_zone() {
         let at = Timestamp::from(NaiveDateTime::default().and_utc());
         let check = |text: &str, expect: &str| assert_eq!(local_times(text), expect);
         check("away since 1970-01-01 00:00:59Z, with 2 nodes", &format!("away since {}, with 2 nodes", moment(at)));

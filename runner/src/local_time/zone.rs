@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_zone_is_named_in_each_way_that_tz_takes() {
+    fn parses_every_form_of_tz() {
         let check = |name: &str, expect: Option<Tz>| assert_eq!(named(name), expect, "{name}");
         check("Europe/Berlin", Some(Tz::Europe__Berlin));
         check(":Europe/Berlin", Some(Tz::Europe__Berlin));
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_does_not_fit_the_clock_is_not_used() {
+    fn zone_name_with_the_wrong_offset_is_ignored() {
         let at = Local.timestamp_opt(1_800_000_000, 0).unwrap();
         let right = abbreviation_in(None, &at);
         assert!(right.starts_with("UTC"), "{right}");

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_is_named_with_where_it_goes() {
+    fn run_title_includes_the_target() {
         let check = |workflow: &str, input: &str, expect: &str| {
             let input = serde_json::from_str(input).expect("it is JSON");
             assert_eq!(title(&run(workflow, &input)), format!("run 8a8a8a8a ({expect})"));
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn one_command_goes_on_with_it() {
+    fn suggests_one_command_to_continue() {
         let owner = LockOwner { pid: 4242, host: "bastion".to_owned(), since: Timestamp::from_micros(0) };
         let run = run("eus-update", &serde_json::json!({"target": "4.18"}));
         let idle = BlockingRun::of(&run, None).refusal();

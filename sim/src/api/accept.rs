@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_rendering_that_there_is_wins() {
+    fn first_supported_rendering_wins() {
         let kubectl =
             "application/json;as=Table;v=v1;g=meta.k8s.io,application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json";
         check("", "", Some(Accept::Object));

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn tables_have_the_columns_that_people_know() {
+    fn tables_have_the_standard_columns() {
         check(
             &resources::MACHINECONFIGPOOLS,
             json!({ "metadata": { "name": "worker" }, "status": {

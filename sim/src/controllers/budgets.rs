@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn budgets_allow_what_they_say() {
+    fn allowed_disruptions_follow_the_budget_spec() {
         check(&json!({ "minAvailable": 1 }), 2, 2, 1, 1);
         check(&json!({ "minAvailable": 1 }), 1, 1, 1, 0);
         check(&json!({ "minAvailable": "100%" }), 3, 3, 3, 0);

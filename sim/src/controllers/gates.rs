@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn limits_are_read_where_olm_keeps_them() {
+    fn reads_max_version_from_the_olm_annotation() {
         let csv = |key: &str, value: &str| {
             let value = format!(r#"{{"properties":[{{"type":"olm.maxOpenShiftVersion","value":{value}}}]}}"#);
             json!({ "metadata": { "annotations": { key: value } } })
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn promises_are_read_as_versions_are_written() {
+    fn parses_minor_release_with_optional_prefix_and_patch() {
         for promised in ["v4.17.9", "4.17", "v4.17", "4.17.9"] {
             assert_eq!(minor_release(promised), Some((4, 17)), "{promised}");
         }
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn releases_with_extended_support_are_where_kubelets_may_stay() {
+    fn kubelet_skew_reaches_back_to_the_previous_eus_release() {
         let skews = [(4, 18), (4, 19), (4, 22), (4, 23), (5, 0), (5, 1), (5, 2), (5, 5)]
             .map(|(major, minor)| supported_skew(major, minor));
         assert_eq!(skews, [2, 1, 2, 1, 1, 2, 3, 3]);

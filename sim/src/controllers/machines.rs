@@ -270,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_are_read_as_go_writes_them() {
+    fn parses_go_durations() {
         for (text, seconds) in [("300s", 300), ("10m", 600), ("1h30m", 5400), ("0s", 0), ("", 0), ("1.5m", 90)] {
             assert_eq!(duration(text), TimeDelta::seconds(seconds), "{text}");
         }

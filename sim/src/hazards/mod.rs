@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn every_scenario_names_what_a_default_cluster_has() {
+    fn every_scenario_resolves_on_the_default_cluster() {
         for hazard in all().chain(NETWORK).chain(KUBE_OVN) {
             let mut shape = ClusterShape::default();
             (hazard.apply)(&mut shape);

@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_are_as_a_real_server_writes_them() {
+    fn record_format_matches_a_real_server() {
         // As `ovsdb-tool join-cluster` wrote it.
         let real = "OVSDB CLUSTER 158 78c91cc464729386d4682d7a46f91e937b49ec35\n\
                     {\"name\":\"OVN_Northbound\",\"remote_addresses\":[\"tcp:127.77.0.1:6643\"],\"server_id\":\

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_have_addresses_in_a_row() {
+    fn nodes_have_consecutive_addresses() {
         let shape = ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..ClusterShape::default() }.with_nodes("3+1");
         let shape = shape.expect("a shape");
         let kube_ovn = shape.kube_ovn.clone().expect("just set");

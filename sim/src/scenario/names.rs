@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_built_in_scenario_leaves_out_what_does_not_fit() {
+    fn built_in_scenario_skips_inapplicable_faults() {
         let alone = ClusterShape::default().with_nodes("1+2").expect("a shape");
         let fitted = Scenario::harsh().fitted(&alone);
         assert!(fitted.world.len() < Scenario::harsh().world.len());

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn readers_go_on_where_they_were_until_the_log_is_compacted() {
+    fn readers_resume_until_the_log_is_compacted() {
         let mut log = ChangeLog::new(3);
         for revision in 2..=6 {
             let object = Arc::new(Value::Null);

@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn a_channel_offers_what_it_carries() {
+    fn channel_offers_only_its_own_releases() {
         check("stable-4.16", "4.16.21", &["4.16.25", "4.16.23"], &[]);
         check("eus-4.18", "4.16.21", &["4.17.12", "4.17.11", "4.16.25", "4.16.23"], &["4.17.10", "4.17.9"]);
         check("eus-4.18", "4.17.11", &["4.18.5", "4.18.3", "4.18.1", "4.17.12"], &["4.18.6"]);
@@ -376,7 +376,7 @@ mod tests {
 
     /// upstream: releases-after-4.22
     #[test]
-    fn minor_releases_go_on_to_the_next_major() {
+    fn minor_releases_continue_into_the_next_major() {
         assert_eq!((name_of(22), name_of(23), name_of(25)), ("4.22".into(), "5.0".into(), "5.2".into()));
         let graph = SimGraph::eus("4.22.9");
         let to = |from| -> Vec<String> {
@@ -394,7 +394,7 @@ mod tests {
 
     /// upstream: payload-architecture
     #[test]
-    fn the_payload_for_all_architectures_is_another_one() {
+    fn multi_arch_payload_differs_from_amd64() {
         let amd64 = SimGraph::eus("4.20.21");
         let multi = amd64.clone().for_payload(true);
         let (one, other) = (&amd64.releases[0], &multi.releases[0]);
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn a_release_names_what_it_brings() {
+    fn release_reports_its_component_versions() {
         let release = SimGraph::eus("4.16.21").release("4.17.11").cloned().expect("a release of the graph");
         assert!(release.kubelet().starts_with("v1.30."));
         assert!(release.os_image().contains(" 417.94."));

@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn selectors_select() {
+    fn label_selectors_match_labels() {
         let labels = json!({ "app": "shop", "tier": "web" });
         for (selector, expected) in [
             (json!({}), true),

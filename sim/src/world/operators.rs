@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_operator_has_a_level_and_a_place_in_the_alphabet() {
+    fn operators_have_a_run_level_and_are_sorted_by_name() {
         assert!(OPERATORS.is_sorted_by_key(|o| o.name));
         assert!(OPERATORS.iter().all(|o| LEVELS.iter().any(|(level, _)| *level == o.level)));
         assert!((LEVELS.iter().map(|(_, share)| share).sum::<f64>() - 1.0).abs() < 1e-9);

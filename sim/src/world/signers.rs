@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn signers_live_and_are_replaced_as_their_operators_say() {
+    fn signer_lifetimes_and_rotation_match_their_operators() {
         check(16, 250, "kube-csr-signer_@", &[5, 20]);
         check(16, 250, "csr-signer-signer@", &[5, 35]);
         check(16, 250, "kubelet-signer,", &[250]);
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_certificate_stays_until_it_ends() {
+    fn an_old_certificate_stays_until_it_expires() {
         let start = DateTime::UNIX_EPOCH;
         let mut bundle = ClientCa::grown(start, 365, 16, start);
         let csr = 1;

@@ -84,7 +84,7 @@ async fn data_outlives_its_leader_and_is_in_a_backup() {
 
 /// Catches: writes commit before a majority has them.
 #[tokio::test(start_paused = true)]
-async fn a_write_that_no_majority_has_is_not_done() {
+async fn a_write_without_a_majority_does_not_commit() {
     let sim = plain();
     settle(&sim, 1).await;
     for node in &NODES[1..] {

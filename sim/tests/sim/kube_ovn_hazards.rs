@@ -20,7 +20,7 @@ fn with(hazard: &str) -> Sim {
 }
 
 #[test]
-fn every_hazard_makes_its_cluster_one_with_kube_ovn() {
+fn every_hazard_enables_kube_ovn() {
     for hazard in KUBE_OVN {
         let mut shape = ClusterShape::default();
         (hazard.apply)(&mut shape);
@@ -61,7 +61,7 @@ async fn f51_a_member_is_down() {
 
 /// Catches: the ids don't change.
 #[tokio::test(start_paused = true)]
-async fn f52_a_member_has_another_id_than_before() {
+async fn f52_a_members_id_changes() {
     let sim = with("F52");
     settle(&sim, 1).await;
     let before = id_of(&sim, NODES[2], Southbound).await;
@@ -74,7 +74,7 @@ async fn f52_a_member_has_another_id_than_before() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn f53_stale_files_lie_where_nobody_is_a_member() {
+async fn f53_non_members_have_stale_files() {
     let sim = with("F53");
     let names = |node: &str| {
         let entries = std::fs::read_dir(central(&sim).directory(node).expect("a disk"));
@@ -101,7 +101,7 @@ async fn f54_all_members_come_back_as_one_cluster() {
 
 /// Catches: an election succeeds without a majority.
 #[tokio::test(start_paused = true)]
-async fn f55_nobody_is_elected_without_a_majority() {
+async fn f55_no_leader_is_elected_without_a_majority() {
     let sim = with("F55");
     settle(&sim, 60).await;
     let first = status(&sim, NODES[2], Northbound).await;
@@ -115,7 +115,7 @@ async fn f55_nobody_is_elected_without_a_majority() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn f56_the_labels_of_leaders_stand_elsewhere() {
+async fn f56_leader_labels_are_on_the_wrong_pod() {
     let sim = with("F56");
     settle(&sim, 1).await;
     let labelled: Vec<String> = sim
@@ -141,7 +141,7 @@ async fn f58_pods_of_ovs_wait_to_be_deleted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn f57_a_server_of_nowhere_is_listed() {
+async fn f57_a_ghost_server_is_listed() {
     let sim = with("F57");
     settle(&sim, 1).await;
     for database in OvnDb::BOTH {
@@ -163,7 +163,7 @@ async fn f61_a_command_never_ends() {
 
 /// An uncommitted removal is dropped if the leader loses its followers. Catches: a follower keeps entries that its new leader lacks.
 #[tokio::test(start_paused = true)]
-async fn a_removal_that_began_may_be_lost_with_its_leader() {
+async fn uncommitted_removal_may_be_lost_with_its_leader() {
     let sim = plain();
     settle(&sim, 1).await;
     let id = id_of(&sim, NODES[2], Northbound).await;

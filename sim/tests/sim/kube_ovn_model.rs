@@ -8,7 +8,7 @@ use windlass_sim::store::resources::{NODES as NODE, PODS};
 use crate::kube_ovn_support::{NODES, central, get, id_of, kick, plain, servers, settle, status, until};
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_that_has_run_for_a_while_is_whole() {
+async fn an_established_cluster_is_healthy() {
     let sim = plain();
     settle(&sim, 1).await;
     for database in OvnDb::BOTH {
@@ -46,7 +46,7 @@ async fn a_kicked_follower_is_gone_everywhere_and_stays_out() {
 
 /// Catches: followers time out before the leader's heartbeat is processed.
 #[tokio::test(start_paused = true)]
-async fn nothing_happens_where_nothing_goes_wrong() {
+async fn raft_is_stable_without_faults() {
     let sim = plain();
     settle(&sim, 1).await;
     let leads = |status: &str| -> Vec<String> {

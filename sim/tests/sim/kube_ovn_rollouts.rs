@@ -101,7 +101,7 @@ async fn ovn_central_restarts_one_pod_at_a_time() {
 
 /// The vendor's steps for replacing a member. Catches: pods are ready as soon as they run.
 #[tokio::test(start_paused = true)]
-async fn a_member_goes_and_a_new_one_comes() {
+async fn vendor_steps_replace_a_member() {
     let sim = start("4+0", KubeOvnShape { members: Some(3), ..KubeOvnShape::default() });
     settle(&sim, 1).await;
     let (gone, new) = (NODES[2], "control-plane-3");
@@ -174,7 +174,7 @@ fn set_clients(sim: &Sim, addresses: &str) {
 
 /// Catches: the old pod is deleted before the new one is ready.
 #[tokio::test(start_paused = true)]
-async fn ovs_rolls_by_itself_with_a_pod_more_on_the_node() {
+async fn ovs_rolls_out_automatically_with_a_surge_pod() {
     let sim = plain();
     settle(&sim, 1).await;
     set_clients(&sim, "172.18.0.3");
@@ -192,7 +192,7 @@ async fn ovs_rolls_by_itself_with_a_pod_more_on_the_node() {
 
 /// Catches: OnDelete is treated as RollingUpdate.
 #[tokio::test(start_paused = true)]
-async fn older_versions_leave_the_pods_of_ovs_to_whoever_deletes_them() {
+async fn older_versions_update_ovs_pods_only_on_delete() {
     let sim = start("3+1", KubeOvnShape { version: "1.11.4".into(), ..KubeOvnShape::default() });
     settle(&sim, 1).await;
     set_clients(&sim, "172.18.0.3");
@@ -286,7 +286,7 @@ async fn required_affinity_has_all_operators_and_fields() {
 
 /// Catches: a pod returns to its member by luck; a cordon keeps it off a node.
 #[tokio::test(start_paused = true)]
-async fn an_eligible_node_that_is_no_member_gets_the_pod() {
+async fn an_eligible_non_member_node_gets_the_pod() {
     let label = "node-role.kubernetes.io/control-plane".into();
     let sim = start("4+1", KubeOvnShape { members: Some(3), label, ..KubeOvnShape::default() });
     let outsider = "control-plane-3";

@@ -128,7 +128,7 @@ fn group_name(cloud: &CloudClient) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_of_kuryrs_can_be_taken_away_and_the_installers_router_stays() {
+async fn all_kuryr_resources_are_deletable_and_installer_router_stays() {
     assert_clean_up_succeeds(KuryrShape::default()).await;
 }
 

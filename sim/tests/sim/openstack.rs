@@ -13,7 +13,7 @@ use crate::openstack_support::{CloudClient, by_password, kuryr};
 use crate::world_support::{advance_minutes, get};
 
 #[tokio::test(start_paused = true)]
-async fn tokens_are_given_for_the_right_secret_and_end_after_an_hour() {
+async fn tokens_need_the_right_secret_and_expire_after_an_hour() {
     let sim = kuryr();
     let account = sim.openstack().expect("a cloud").account();
     let secret = |secret: &str| {
@@ -78,7 +78,7 @@ async fn every_namespace_with_pods_has_a_network_and_every_pod_a_port_on_its_nod
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_project_holds_another_cluster_and_a_persons_things() {
+async fn project_holds_another_cluster_and_user_resources() {
     let sim = kuryr();
     let openstack = sim.openstack().expect("a cloud");
     let objects = openstack.objects();
@@ -112,7 +112,7 @@ async fn a_deleted_pod_loses_its_port_and_its_successor_gets_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_load_balancer_takes_its_time_and_its_address_with_it() {
+async fn load_balancer_deletion_is_async_and_removes_its_address() {
     let sim = kuryr();
     let (cloud, openstack) = (CloudClient::of(&sim).await, sim.openstack().expect("a cloud"));
     let path = "/load-balancer/v2.0/lbaas/loadbalancers";
@@ -144,7 +144,7 @@ async fn a_load_balancer_takes_its_time_and_its_address_with_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn answers_are_lost_and_services_away_as_told_and_the_audit_knows() {
+async fn scripted_lost_replies_and_outages_apply_and_are_audited() {
     let sim = kuryr();
     let (cloud, openstack) = (CloudClient::of(&sim).await, sim.openstack().expect("a cloud"));
     openstack.lose_reply(2);
@@ -170,7 +170,7 @@ async fn answers_are_lost_and_services_away_as_told_and_the_audit_knows() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_reboots_its_node_once_and_says_what_was_asked_of_it() {
+async fn server_reboots_its_node_once_and_records_the_action() {
     let sim = kuryr();
     let cloud = CloudClient::of(&sim).await;
     let servers = cloud.get("/compute/v2.1/servers/detail?name=%5Eworker-0%24").await.body["servers"].clone();

@@ -53,7 +53,7 @@ fn mirror(policy: bool) -> MirrorShape {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_digest_that_nobody_signed_is_refused() {
+async fn an_unsigned_digest_is_refused() {
     let sim = start(ClusterShape::default(), vec![]);
     advance_minutes(&sim, 1).await;
     let unknown = format!("sha256:{}", "5e".repeat(32));
@@ -89,7 +89,7 @@ async fn a_disconnected_update_needs_a_signature_and_a_mirror() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_signature_without_its_label_or_an_image_without_a_mirror_helps_nobody() {
+async fn unlabelled_signature_or_unmirrored_image_is_refused() {
     let image = image_of("4.17.11");
     let digest = image.rsplit_once('@').map(|(_, d)| d.to_owned()).expect("a digest");
     let sim = disconnected(vec![mirror(false)]);
@@ -103,7 +103,7 @@ async fn a_signature_without_its_label_or_an_image_without_a_mirror_helps_nobody
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_upstream_of_its_own_serves_a_disconnected_cluster() {
+async fn custom_upstream_serves_a_disconnected_cluster() {
     let sim = disconnected(vec![]);
     advance_minutes(&sim, 1).await;
     let graph = "/api/upgrades_info/v1/graph?channel=stable-4.16";
@@ -141,7 +141,7 @@ async fn promise(sim: &Sim, version: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn manual_credentials_forbid_each_minor_until_it_is_promised() {
+async fn manual_credentials_block_each_minor_until_annotated() {
     let sim = start(manual(""), vec![]);
     advance_minutes(&sim, 3).await;
     assert_eq!(
@@ -180,7 +180,7 @@ async fn a_cloud_without_its_root_credentials_forbids_minor_updates() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn operators_say_up_to_which_minor_they_go() {
+async fn operators_declare_their_maximum_minor() {
     for (max, status) in
         [(Some("4.16"), "False"), (Some("4.17"), "True"), (Some("4.17.3"), "False"), (Some("new"), "False"), (None, "True")]
     {

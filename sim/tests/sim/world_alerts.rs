@@ -63,7 +63,7 @@ async fn a_degraded_operator_is_pending_for_half_an_hour() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn silent_nodes_and_failed_drains_are_told() {
+async fn unresponsive_nodes_and_failed_drains_raise_alerts() {
     let silent = WorldFault::NodeSilent { when: When::default(), node: "infra/0".into(), minutes: None };
     let sim = start(ClusterShape { single_replicas: 1, health_check_minutes: None, ..ClusterShape::default() }, vec![silent]);
     advance_minutes(&sim, 20).await;
@@ -81,7 +81,7 @@ async fn silent_nodes_and_failed_drains_are_told() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn alerts_of_the_shape_fire_in_their_time() {
+async fn scripted_alerts_fire_on_schedule() {
     let critical = AlertShape {
         name: "ShopIsDown".into(),
         severity: "critical".into(),
@@ -98,7 +98,7 @@ async fn alerts_of_the_shape_fire_in_their_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn risks_are_series_unless_nothing_is_known_of_them() {
+async fn risks_have_metric_series_unless_unknown() {
     let sim = calm();
     for (risk, series) in
         [("OVNNorthdLeak", 1), ("AzureRegistryImagePreservation", 1), ("MonitoringConfigReset", 0), ("Other", 0)]
@@ -108,7 +108,7 @@ async fn risks_are_series_unless_nothing_is_known_of_them() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_token_of_its_own_guards_the_alerts() {
+async fn alerts_require_a_separate_token() {
     let sim = calm();
     sim.require_monitoring_token("right");
     for (token, status) in [("right", 200), ("wrong", 401), ("", 401)] {

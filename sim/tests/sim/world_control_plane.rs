@@ -26,7 +26,7 @@ async fn answers(sim: &Sim) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_only_node_takes_the_api_with_it_when_it_reboots() {
+async fn single_node_reboot_takes_the_api_down() {
     let sim = start(one_node(), vec![]);
     assert!(answers(&sim).await);
     let labels = node(&sim, "master-0")["metadata"]["labels"].clone();
@@ -50,7 +50,7 @@ async fn the_only_node_takes_the_api_with_it_when_it_reboots() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_reboot_of_a_master_takes_the_api_away_for_a_moment() {
+async fn each_master_reboot_causes_a_brief_api_outage() {
     let sim = start(ClusterShape { api_outage_on_master_reboot: true, ..ClusterShape::default() }, vec![]);
     prepare(&sim).await;
     hop(&sim, "4.17.11").await;
@@ -87,7 +87,7 @@ async fn a_node_health_check_reboots_a_silent_node_unless_it_is_paused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_client_leaves_behind_is_found() {
+async fn unreverted_client_changes_are_detected() {
     let worker = "/api/v1/nodes/worker-0";
     let check = "/apis/remediation.medik8s.io/v1alpha1/nodehealthchecks/worker-nodes";
     let cordon = |on: bool| json!({ "spec": { "unschedulable": on } });
@@ -113,7 +113,7 @@ async fn what_a_client_leaves_behind_is_found() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cordon_of_the_clusters_own_is_not_the_clients() {
+async fn cluster_cordon_is_not_attributed_to_the_client() {
     let foreign = WorldFault::NodeCordoned { when: When::default(), node: "worker/0".into(), minutes: None };
     let sim = start(ClusterShape::default(), vec![foreign]);
     let before = ClusterBaseline::of(&sim);

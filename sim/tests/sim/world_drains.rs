@@ -76,7 +76,7 @@ async fn budgets_that_allow_nothing_hold_the_drain() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pods_that_ask_for_too_much_find_no_other_node() {
+async fn pods_with_oversized_requests_cannot_be_rescheduled() {
     let shape = ClusterShape {
         node_size: NodeSize { cpus: 4, ..NodeSize::default() },
         pod_requests: PodRequests { cpu_millis: 370, memory_mib: 256 },

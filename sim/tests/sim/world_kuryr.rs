@@ -60,7 +60,7 @@ fn kept_pod(sim: &Sim) -> (String, String) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn kuryr_lets_pods_go_until_another_plugin_runs_and_nobody_does_after() {
+async fn kuryr_removes_pod_finalizers_only_until_the_switch() {
     let sim = kuryr();
     let openstack = sim.openstack().expect("a cloud").clone();
     let before = CloudBaseline::of(&openstack);
@@ -79,7 +79,7 @@ async fn kuryr_lets_pods_go_until_another_plugin_runs_and_nobody_does_after() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_namespace_of_kuryr_waits_for_what_is_kept_in_it() {
+async fn kuryr_namespace_deletion_waits_for_finalizers() {
     let sim = kuryr();
     migrate(&sim).await;
     send(&sim, Method::DELETE, "/api/v1/namespaces/openshift-kuryr", None).await;
@@ -93,7 +93,7 @@ async fn the_namespace_of_kuryr_waits_for_what_is_kept_in_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn from_kuryr_the_only_way_leads_to_ovn_kubernetes() {
+async fn kuryr_migrates_only_to_ovn_kubernetes() {
     let sim = kuryr();
     assert_eq!(plugin(&sim), "Kuryr");
     patch(&sim, OPERATOR, json!({ "spec": { "migration": { "networkType": "OpenShiftSDN" } } })).await;

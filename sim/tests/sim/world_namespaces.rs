@@ -9,7 +9,7 @@ use windlass_sim::store::resources::NAMESPACES;
 use crate::world_support::{calm, condition, get, patch, send, until};
 
 #[tokio::test(start_paused = true)]
-async fn a_namespace_stays_until_what_is_kept_in_it_is_let_go() {
+async fn namespace_remains_until_its_contents_are_finalized() {
     let sim = calm();
     let kept = json!({ "metadata": { "name": "kept", "finalizers": ["example.com/keep"] } });
     send(&sim, Method::POST, "/api/v1/namespaces/shop-0/configmaps", Some(kept)).await;

@@ -95,7 +95,7 @@ async fn a_rebooting_node_is_not_ready_after_the_grace_period_and_comes_back_wit
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cordon_of_somebody_else_eats_the_budget() {
+async fn external_cordon_counts_against_the_budget() {
     let fault = WorldFault::NodeCordoned { when: When::default(), node: "worker/1".into(), minutes: Some(12.0 * 60.0) };
     let sim = waiting_workers(vec![fault]).await;
     pause(&sim, "worker", false).await;
@@ -214,7 +214,7 @@ async fn scripted_pool_faults_begin_and_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_node_loses_its_pods_to_others_when_its_machine_goes() {
+async fn pods_leave_an_unresponsive_node_when_its_machine_is_deleted() {
     let fault =
         WorldFault::NodeSilent { when: When { after_minutes: 10.0, ..When::default() }, node: "worker/2".into(), minutes: None };
     let sim = start(ClusterShape::default(), vec![fault]);

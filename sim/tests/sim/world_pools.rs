@@ -63,7 +63,7 @@ async fn with_canaries(sim: &Sim) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_pool_without_nodes_renders_what_the_workers_do_and_is_updated() {
+async fn empty_pool_renders_the_worker_config_and_is_updated() {
     let sim = calm();
     create_pool(&sim, "canary").await;
     until(&sim, 2, "the render", |sim| settled(sim, "canary")).await;
@@ -106,7 +106,7 @@ async fn nodes_move_to_a_pool_and_back_without_a_reboot() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nodes_that_move_to_other_contents_reboot_and_back_again() {
+async fn moving_to_a_different_config_reboots_nodes_both_ways() {
     let sim = calm();
     crate::world_support::pause_health_check(&sim, true).await;
     let file = json!([{ "path": "/etc/canary", "mode": 420, "contents": { "source": "data:," } }]);
@@ -190,7 +190,7 @@ async fn a_selector_that_selects_no_config_degrades_the_pool() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn canaries_update_on_their_own_and_go_home_without_another_reboot() {
+async fn canaries_update_separately_and_rejoin_without_another_reboot() {
     let sim = start(ClusterShape::default(), vec![]);
     with_canaries(&sim).await;
     pause(&sim, "canary", true).await;

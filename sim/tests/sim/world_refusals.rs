@@ -110,7 +110,7 @@ fn twice_objecting() -> ClusterShape {
 
 /// upstream: patch-ignores-upgradeable, several-objections
 #[tokio::test(start_paused = true)]
-async fn several_objections_are_summed_and_a_patch_update_needs_no_permission() {
+async fn multiple_blockers_are_summarized_and_allow_patch_updates() {
     let mut shape = twice_objecting();
     let sim = start(shape.clone(), vec![]);
     advance_minutes(&sim, 5).await;
@@ -126,7 +126,7 @@ async fn several_objections_are_summed_and_a_patch_update_needs_no_permission() 
 
 /// upstream: upgradeable-during-update
 #[tokio::test(start_paused = true)]
-async fn an_update_objects_to_the_next_one_until_two_minutes_after_it() {
+async fn update_blocks_the_next_one_until_two_minutes_after_it_ends() {
     let mut shape = ClusterShape { version: "4.19.21".into(), channel: "stable-4.19".into(), ..ClusterShape::default() };
     shape.installed_operators.clear();
     let image = shape.update_graph().release("4.19.25").expect("a release of the graph").image();

@@ -51,7 +51,7 @@ async fn signers_are_replaced_at_day_292() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_harsh_world_is_survived_with_one_reboot_a_worker() {
+async fn harsh_scenario_completes_with_one_reboot_per_worker() {
     let sim = start(ClusterShape::default(), Scenario::harsh().world);
     let before = ClusterBaseline::of(&sim);
     eus_update(&sim).await;

@@ -86,7 +86,7 @@ async fn paused_pools_render_and_their_nodes_stay() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_old_green_shows_for_a_while_after_a_render() {
+async fn pool_status_is_briefly_stale_after_a_render() {
     let sim = calm();
     set_channel(&sim, "eus-4.18").await;
     advance_minutes(&sim, 1).await;
@@ -100,7 +100,7 @@ async fn the_old_green_shows_for_a_while_after_a_render() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn asking_for_the_same_update_again_changes_nothing() {
+async fn repeating_an_update_request_changes_nothing() {
     let sim = calm();
     set_channel(&sim, "eus-4.18").await;
     advance_minutes(&sim, 1).await;

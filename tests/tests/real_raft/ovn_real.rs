@@ -54,6 +54,6 @@ const CASES: [Case; 8] = [
 ];
 
 #[test]
-fn any_member_is_exchanged() -> Result<()> {
+fn any_member_can_be_replaced() -> Result<()> {
     try_all(&CASES)
 }

@@ -179,6 +179,6 @@ const CASES: [Case; 5] = [
 ];
 
 #[test]
-fn nothing_is_done_while_a_voter_is_away() -> Result<()> {
+fn nothing_changes_while_a_voter_is_down() -> Result<()> {
     try_all(&CASES)
 }

@@ -156,7 +156,7 @@ fn output_text(output: &Output) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn from_a_required_mirror_another_laptop_goes_on_at_once_and_no_step_is_done_twice() {
+async fn adoption_from_required_replica_resumes_without_repeating_steps() {
     for (seed, mirror) in seeds(1).flat_map(|seed| [(seed, ReplicaLocation::Share), (seed, ReplicaLocation::Cluster)]) {
         let harness = Harness::new(seed, mirror).await;
         let run = harness.first_laptop(&["--mirror-required"]).await;
@@ -179,7 +179,7 @@ async fn from_a_required_mirror_another_laptop_goes_on_at_once_and_no_step_is_do
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn from_any_other_mirror_a_person_looks_first() {
+async fn adoption_from_optional_replica_needs_manual_review() {
     for (seed, mirror) in seeds(1).flat_map(|seed| [(seed, ReplicaLocation::Share), (seed, ReplicaLocation::Cluster)]) {
         let harness = Harness::new(seed, mirror).await;
         let run = harness.first_laptop(&[]).await;
@@ -202,7 +202,7 @@ async fn from_any_other_mirror_a_person_looks_first() {
 
 /// A third laptop finds the first one's required replica, which lacks the second one's unreplicated work. Catches: the earlier adoption's marker is not checked.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_mirror_vouches_for_nothing_that_another_laptop_did_since() {
+async fn replica_is_not_authoritative_after_another_adoption() {
     let harness = Harness::new(1, ReplicaLocation::Cluster).await;
     let run = harness.first_laptop(&["--mirror-required"]).await;
     let adopted = harness.run("b", &["adopt", "--from", "cluster", "--no-drive"]).await;
@@ -247,7 +247,7 @@ fn damage(journal: &Path) {
 
 /// A repair loses events that the replica has. The repaired journal must neither overwrite the replica nor drive a run alongside it. Both ways to continue suggest the adopt command, which completes the run in another journal. Catches: a replica that is ahead is treated as in sync, so the run continues.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_repaired_journal_is_behind_its_mirror_and_is_told_to_adopt() {
+async fn repaired_journal_behind_its_replica_must_adopt() {
     for mirror in [ReplicaLocation::Share, ReplicaLocation::Cluster] {
         let harness = Harness::new(1, mirror).await;
         let run = harness.first_laptop(&["--mirror-required"]).await;
@@ -288,7 +288,7 @@ async fn a_repaired_journal_is_behind_its_mirror_and_is_told_to_adopt() {
 
 /// The first laptop is alive and connected. The second is refused while the lease is being renewed. After a forced takeover, the first sends nothing more, exits with code 5 and leaves the run alone. Catches: the fence always passes, so both laptops drive the run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_laptops_that_live_never_drive_one_run() {
+async fn two_live_laptops_never_drive_the_same_run() {
     // Slow enough that the first laptop loses the lease before it finishes.
     let harness = Harness::at_speed(1, 600.0, ReplicaLocation::Share).await;
     let share = harness.mirror();

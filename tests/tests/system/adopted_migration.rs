@@ -167,7 +167,7 @@ fn assert_migrated(simulated: &TestCluster) {
 
 /// Catches: nodes that already rebooted are rebooted again.
 #[test]
-fn the_run_goes_on_from_each_point_at_which_the_hand_stopped() {
+fn run_continues_from_each_manual_stopping_point() {
     let all = ["switch", "end", "settings", "namespace"];
     let check = |stop: Stop, expected: &[&str], left: usize| {
         on_paused_time(async {
@@ -193,7 +193,7 @@ fn the_run_goes_on_from_each_point_at_which_the_hand_stopped() {
 }
 
 #[test]
-fn nothing_is_done_before_a_person_has_seen_what_was_found() {
+fn nothing_changes_before_the_findings_are_approved() {
     on_paused_time(async {
         let simulated = test_cluster();
         by_hand(&simulated, Stop::RebootedInPart).await;
@@ -218,7 +218,7 @@ fn nothing_is_done_before_a_person_has_seen_what_was_found() {
 ///
 /// Catches: the second check is skipped.
 #[test]
-fn who_goes_on_by_hand_meanwhile_is_seen_and_asked_about() {
+fn manual_progress_during_the_gate_needs_a_new_approval() {
     on_paused_time(async {
         let simulated = test_cluster();
         by_hand(&simulated, Stop::Prepared).await;
@@ -246,7 +246,7 @@ fn who_goes_on_by_hand_meanwhile_is_seen_and_asked_about() {
 }
 
 #[test]
-fn what_contradicts_itself_or_cannot_be_told_stops_plan_and_run() {
+fn contradictory_or_unknown_state_blocks_plan_and_run() {
     let check = |stop: Stop, edit: &dyn Fn(&TestCluster), part: &str| {
         on_paused_time(async {
             let simulated = test_cluster();
@@ -303,26 +303,26 @@ fn half_rebooted() -> Proof {
 }
 
 #[test]
-fn a_migration_that_is_taken_over_survives_a_crash_at_every_append() {
+fn adopted_migration_survives_a_crash_at_every_append() {
     crash_at_every_append(&half_rebooted());
     crash_at_every_append(&proof(|simulated| by_hand(simulated, Stop::Rolling).boxed_local()));
 }
 
 #[test]
-fn a_migration_that_is_taken_over_survives_an_hour_without_a_worker() {
+fn adopted_migration_survives_an_hour_without_a_worker() {
     let mut proof = half_rebooted();
     proof.hooks.away = Duration::from_secs(3600);
     crash_at_every_append(&proof);
 }
 
 #[test]
-fn a_migration_that_is_taken_over_survives_crashes_before_effects_and_lost_replies() {
+fn adopted_migration_survives_crashes_before_effects_and_lost_replies() {
     crash_before_every_effect(&half_rebooted());
     lose_every_reply(&half_rebooted());
 }
 
 #[test]
-fn a_migration_that_is_taken_over_is_owed_until_it_is_ended() {
+fn adopted_migration_is_pending_until_it_ends() {
     fail_every_activity(&half_rebooted(), |simulated, what| {
         let held: Vec<String> = simulated.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
         let effects = writes(simulated);

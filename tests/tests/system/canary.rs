@@ -150,7 +150,7 @@ async fn waves_are_formed_and_dissolved_without_a_reboot_and_in_the_safe_order()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_pool_that_renders_something_else_moves_no_node_and_is_taken_back() {
+async fn pool_that_renders_differently_moves_no_node_and_is_reverted() {
     let cluster = TestCluster::new("canary-drill", shape(5), Scenario::default());
     let config = json!({
         "apiVersion": "machineconfiguration.openshift.io/v1", "kind": "MachineConfig",
@@ -167,7 +167,7 @@ async fn a_pool_that_renders_something_else_moves_no_node_and_is_taken_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_that_is_cancelled_in_its_soak_gives_the_waves_back() {
+async fn cancel_during_the_soak_reverts_the_waves() {
     let cluster = TestCluster::new("canary-drill", shape(5), Scenario::default());
     let spec = json!({"pool": "worker", "soak_minutes": 30, "probes": failing(), "waves": [{"name": "canary", "select": {"percent": 10}}]});
     cluster.start(&json!({"spec": spec}), &[], None, None).await.unwrap();
@@ -202,7 +202,7 @@ fn failing() -> Value {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wave_that_fails_is_drained_if_asked_and_stays_so_when_a_person_stops_there() {
+async fn failed_wave_is_drained_on_request_and_stays_drained_if_stopped() {
     let check = async |on_failure: &str, approve: bool, expect: &str, owed: &[&str]| {
         let cluster = TestCluster::new("canary-drill", shape(5), Scenario::default());
         let waves = json!([{"name": "canary", "select": {"nodes": ["worker-1"]}}]);
@@ -260,7 +260,7 @@ async fn an_update_with_a_wave_reboots_each_worker_once_and_the_wave_first() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_update_that_stops_at_its_wave_leaves_the_other_workers_as_they_are_and_names_what_is_owed() {
+async fn update_stopped_at_wave_spares_workers_and_lists_pending_reverts() {
     let cluster = TestCluster::new("eus-update", shape(5), Scenario::default());
     cluster.start(&update(&failing()), &approvals(), None, None).await.unwrap();
     let gate = "canary-canary".to_owned();

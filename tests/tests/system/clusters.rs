@@ -127,7 +127,7 @@ async fn faults(name: &str, update: &[&str], blocks: &[&str], update_service: &s
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_cluster_is_judged_and_rehearsed() -> Result<()> {
+async fn each_cluster_is_checked_and_rehearsed() -> Result<()> {
     let update_service = serve_updates()?;
     let mut found = Vec::new();
     for (name, update, blocks) in TABLE {

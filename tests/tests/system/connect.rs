@@ -61,7 +61,7 @@ impl Harness {
 
 /// Catches: an error leaks the plugin's environment, arguments or output; a recorded error includes its messages.
 #[tokio::test]
-async fn of_a_failing_plugin_only_its_last_message_is_said_and_only_at_the_start() -> Result<()> {
+async fn failing_plugin_shows_only_its_last_message_and_only_at_startup() -> Result<()> {
     let harness = Harness::new().await?;
     let fail = harness.path("fail");
     let answer = format!(r#"{{"status":{{"token":"{}","expirationTimestamp":"'$(date -u +%FT%TZ)'"}}}}"#, harness.token()?);
@@ -92,7 +92,7 @@ async fn of_a_failing_plugin_only_its_last_message_is_said_and_only_at_the_start
 ///
 /// upstream: kubeconfig-as-kubectl
 #[tokio::test]
-async fn every_kubeconfig_that_kubectl_takes_gets_in() -> Result<()> {
+async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
     let harness = Harness::new().await?;
     let own = fs::read_to_string(harness.server.kubeconfig())?;
     let (server, token) = (harness.server.address(), harness.token()?);

@@ -133,7 +133,7 @@ fn rebuilt(output: &[RecoveryNote]) -> bool {
 }
 
 #[test]
-fn a_deleted_store_is_made_again_and_the_run_goes_on() {
+fn deleted_store_is_rebuilt_and_the_run_continues() {
     let output = check(&baseline(), "store deleted", false, |dir| fs::remove_dir_all(dir.join("store")).unwrap());
     assert!(rebuilt(&output), "{output:?}");
 }
@@ -154,7 +154,7 @@ fn a_flipped_byte_in_the_store_changes_nothing() {
 }
 
 #[test]
-fn a_log_whose_tail_is_cut_goes_on_from_what_is_left() {
+fn truncated_log_resumes_from_the_remaining_records() {
     let baseline = baseline();
     for bytes in [1, 60, 333, 1_000, 4_000] {
         // A crash can tear only the last record; anything more is data loss.

@@ -67,7 +67,7 @@ fn copied(result: &str) -> Vec<Value> {
 ///
 /// Catches: the wrong plugin's objects are backed up.
 #[test]
-fn all_comes_over_to_ovn_kubernetes_and_a_copy_stays() {
+fn all_egress_migrates_to_ovn_kubernetes_with_a_backup() {
     on_paused_time(async {
         let cluster = migrate("sdn-to-ovn", shape(CniPlugin::Sdn), json!({})).await;
         let result = result(&cluster);
@@ -85,7 +85,7 @@ fn all_comes_over_to_ovn_kubernetes_and_a_copy_stays() {
 
 /// Catches: multicast is read from the wrong plugin's annotation.
 #[test]
-fn all_comes_over_to_openshift_sdn() {
+fn all_egress_migrates_to_openshift_sdn() {
     on_paused_time(async {
         let cluster = migrate("ovn-to-sdn", shape(CniPlugin::Ovn), json!({})).await;
         let result = result(&cluster);
@@ -98,7 +98,7 @@ fn all_comes_over_to_openshift_sdn() {
 
 /// Catches: skipped features are still expected.
 #[test]
-fn what_is_left_behind_is_told_before_and_not_asked_about_later() {
+fn skipped_features_are_reported_up_front_and_open_no_gate() {
     on_paused_time(async {
         let input = json!({"features": {"egress_firewall": false, "multicast": false}});
         let cluster = migrate("sdn-to-ovn", shape(CniPlugin::Sdn), input).await;
@@ -123,7 +123,7 @@ fn lossy() -> ClusterShape {
 
 /// Catches: the check after the gate is skipped.
 #[test]
-fn what_a_person_makes_again_counts_as_carried_over() {
+fn manually_recreated_egress_counts_as_migrated() {
     on_paused_time(async {
         let cluster = migrate("sdn-to-ovn", lossy(), json!({})).await;
         assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["egress-differs".to_owned()]));
@@ -142,7 +142,7 @@ fn what_a_person_makes_again_counts_as_carried_over() {
 
 /// Catches: everything is reported as migrated.
 #[test]
-fn who_goes_on_without_it_finds_it_in_the_result() {
+fn accepted_egress_loss_is_listed_in_the_result() {
     on_paused_time(async {
         let cluster = migrate("sdn-to-ovn", lossy(), json!({})).await;
         cluster.approve("egress-differs").await.expect("an open gate");
@@ -155,7 +155,7 @@ fn who_goes_on_without_it_finds_it_in_the_result() {
 ///
 /// Catches: the migration ends before the gate.
 #[test]
-fn who_rejects_to_go_on_keeps_the_migration_open() {
+fn rejecting_the_gate_keeps_the_migration_open() {
     on_paused_time(async {
         let cluster = migrate("sdn-to-ovn", lossy(), json!({})).await;
         cluster.send(Action::Reject { gate: "egress-differs".to_owned() }).expect("a journal").expect("an open gate");
@@ -226,7 +226,7 @@ fn egress_ips_that_no_node_may_host_are_not_called_migrated() {
 }
 
 #[test]
-fn a_live_plan_names_what_is_disabled_in_between() {
+fn live_plan_lists_temporarily_disabled_features() {
     on_paused_time(async {
         let cluster = TestCluster::new("sdn-to-ovn", shape(CniPlugin::Sdn), Scenario::default());
         let plan = cluster.plan(&json!({"live": true})).await.expect("a plan");

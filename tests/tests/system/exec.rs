@@ -74,7 +74,7 @@ async fn assert_exec_works(cluster: &Cluster) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_command_is_run_and_heard_to_its_end() -> Result<()> {
+async fn command_runs_and_its_full_output_is_read() -> Result<()> {
     let (sim, _) = start()?;
     let memory = kube::Client::new(sim.service(), "default");
     assert_exec_works(&Cluster::from_client(memory, Settings::default()).await?).await?;
@@ -89,7 +89,7 @@ async fn a_command_is_run_and_heard_to_its_end() -> Result<()> {
 }
 
 #[tokio::test]
-async fn what_is_not_run_or_not_heard_is_told_apart() -> Result<()> {
+async fn distinguishes_a_command_not_run_from_a_lost_response() -> Result<()> {
     let (sim, shell) = start()?;
     let client = kube::Client::new(sim.service(), "default");
     let cluster = Cluster::from_client(client, Settings::default()).await?;

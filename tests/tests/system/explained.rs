@@ -173,7 +173,7 @@ fn a_node_that_does_not_come_back() {
 }
 
 #[test]
-fn a_cordon_of_somebody_else() {
+fn an_external_cordon() {
     let fault = WorldFault::NodeCordoned { when: after(3.0), node: "worker/2".into(), minutes: None };
     let cordoned =
         |sim: &Sim| nodes(sim).iter().any(|node| node["metadata"]["name"] == "worker-2" && node["spec"]["unschedulable"] == true);
@@ -181,7 +181,7 @@ fn a_cordon_of_somebody_else() {
 }
 
 #[test]
-fn a_pod_that_does_not_end() {
+fn a_pod_stuck_terminating() {
     let fault = WorldFault::PodStuck { when: after(0.0), node: "worker/0".into(), minutes: None };
     let stuck = |sim: &Sim| {
         let pods = sim.store().list(&windlass_sim::store::resources::PODS);
@@ -237,7 +237,7 @@ fn an_update_that_is_refused() {
 }
 
 #[test]
-fn an_update_that_stands_still() {
+fn a_stalled_update() {
     let fault = WorldFault::OperatorSlow { when: during(0.0), operator: "kube-apiserver".into(), minutes: 400.0 };
     let mut last = (String::new(), DateTime::<Utc>::MIN_UTC);
     let last = std::cell::RefCell::new(&mut last);
@@ -265,7 +265,7 @@ fn a_master_that_is_rebooted_twice() {
 }
 
 #[test]
-fn somebody_who_uncordons_a_draining_node() {
+fn an_external_uncordon_of_a_draining_node() {
     // A stuck pod keeps the drain open long enough to be interfered with.
     let stuck = WorldFault::PodStuck { when: after(0.0), node: "worker/0".into(), minutes: None };
     let uncordoned = WorldFault::NodeUncordoned { when: after(6.0), node: "worker/0".into() };

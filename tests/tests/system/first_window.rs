@@ -65,7 +65,7 @@ fn opened_at(history: &[Record], wanted: &str) -> Option<DateTime<Utc>> {
 
 /// Approvals come up on Friday, leaving the night for the work.
 #[test]
-fn people_are_asked_before_the_window_and_the_plan_shows_the_wait() {
+fn gates_open_before_the_window_and_the_plan_shows_the_wait() {
     on_paused_time(async {
         // Manual credentials are prepared for each minor release.
         let credentials = CredentialsShape { mode: CcoMode::Manual, root_secret: false, ..CredentialsShape::default() };

@@ -269,7 +269,7 @@ fn on_paused_time(future: impl Future<Output = ()>) {
 }
 
 #[test]
-fn every_hazard_is_seen() {
+fn every_hazard_is_detected() {
     let mut missed = Vec::new();
     for (number, sight) in TABLE {
         let hazard = hazards::numbered(*number).expect("a hazard of that number");
@@ -283,7 +283,7 @@ fn every_hazard_is_seen() {
 }
 
 #[test]
-fn nothing_is_seen_where_nothing_is_wrong() {
+fn no_hazard_is_detected_on_a_healthy_cluster() {
     let calm = Hazard { number: 0, title: "none", apply: |_| {}, scenario: windlass_sim::Scenario::calm };
     // Clusters don't record their backups (F33), so that warning always appears.
     for (number, sight) in TABLE.iter().filter(|(number, sight)| *number != 33 && matches!(sight, Check(..) | NoWay(_))) {

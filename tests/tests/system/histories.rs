@@ -52,7 +52,7 @@ fn digests(folder: &Path, below: &str) -> Vec<String> {
 
 /// Catches: a history is changed by one byte, removed, or added without its digest.
 #[test]
-fn what_is_kept_is_never_changed() {
+fn recorded_histories_are_immutable() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("histories");
     let known = std::fs::read_to_string(folder.join("DIGESTS")).expect("the digests are there");
     let found = digests(&folder, "").join("\n") + "\n";

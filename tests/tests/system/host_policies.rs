@@ -47,7 +47,7 @@ fn assert_migrated(cluster: &TestCluster) {
 
 /// Catches: the gate is skipped; every policy is treated as conflicting.
 #[test]
-fn a_policy_that_holds_the_default_route_is_deleted_at_a_gate_and_its_copy_makes_it_again() {
+fn default_route_policy_is_deleted_at_a_gate_and_can_be_restored() {
     on_paused_time(async {
         let cluster = TestCluster::new("sdn-to-ovn", shape(), Scenario::default());
         cluster
@@ -73,7 +73,7 @@ fn a_policy_that_holds_the_default_route_is_deleted_at_a_gate_and_its_copy_makes
 
 /// The policy is recreated under the same name while the gate is open.
 #[test]
-fn another_policy_of_the_name_is_left_alone_and_told() {
+fn recreated_policy_is_left_alone_and_reported() {
     on_paused_time(async {
         let cluster = TestCluster::new("sdn-to-ovn", shape(), Scenario::default());
         cluster.start(&json!({}), &["etcd-backup".to_owned()], None, None).await.expect("it works");
@@ -91,7 +91,7 @@ fn another_policy_of_the_name_is_left_alone_and_told() {
 }
 
 #[test]
-fn who_rejects_the_deletion_ends_the_run_with_nothing_changed() {
+fn rejecting_the_deletion_ends_the_run_with_nothing_changed() {
     on_paused_time(async {
         let cluster = TestCluster::new("sdn-to-ovn", shape(), Scenario::default());
         cluster.start(&json!({}), &["etcd-backup".to_owned()], None, None).await.expect("it works");

@@ -314,7 +314,7 @@ async fn watches_and_waits() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn applies_on_both_sides() -> Result<()> {
+async fn client_side_and_server_side_apply() -> Result<()> {
     let Some(harness) = Harness::start().await? else { return Ok(()) };
     let deployment = |image: &str, env: Value| {
         json!({ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": "web", "namespace": "shop" }, "spec": {
@@ -399,7 +399,7 @@ async fn a_wrong_token_is_refused() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_default_cluster_looks_like_one() -> Result<()> {
+async fn the_default_cluster_looks_realistic() -> Result<()> {
     let Some(harness) = Harness::start().await? else { return Ok(()) };
     let clock = SimClock::new(DateTime::from_timestamp(1_750_000_000, 0).context("an epoch")?, SPEED);
     let sim = Sim::start(ClusterShape::default(), Scenario::default(), clock)?;

@@ -88,7 +88,7 @@ fn it_survives_the_loss_of_every_reply_of_the_cloud() {
 ///
 /// Catches: the cloud is not passed to the wait.
 #[test]
-fn what_nova_says_is_told_while_the_api_is_away_whoever_tells_the_hosts() {
+fn nova_status_is_reported_in_api_outage_with_any_reboot_method() {
     for way in [json!("daemon"), json!({"openstack": {"cloud": "openstack"}})] {
         on_paused_time(async {
             let Proof { workflow, mut input, approvals, shape, .. } = from_kuryr();
@@ -169,21 +169,21 @@ fn a_load_balancer_that_is_being_changed_is_waited_for() {
 
 /// F47. Catches: the state is not checked after the deletion.
 #[test]
-fn a_load_balancer_that_breaks_when_it_is_deleted_is_shown_to_a_person() {
+fn failed_load_balancer_deletion_opens_a_gate() {
     let fail = |cluster: &TestCluster| cloud(cluster).fail_deletion(&ours(cluster, CloudKind::LoadBalancer).id);
     check_obstacle(&Obstacle { cluster: fail, asks: Some("went into ERROR instead of being deleted"), fix: |_| {} });
 }
 
 /// Octavia then returns it without tags. Catches: the tag is checked before the state.
 #[test]
-fn a_load_balancer_that_goes_while_it_is_read_is_gone() {
+fn load_balancer_that_vanishes_mid_read_counts_as_deleted() {
     let cluster = |cluster: &TestCluster| cloud(cluster).go_while_read(&ours(cluster, CloudKind::LoadBalancer).id);
     check_obstacle(&Obstacle { cluster, asks: None, fix: |_| {} });
 }
 
 /// A user attached a machine to a Kuryr network. Catches: port tags are not checked.
 #[test]
-fn a_port_of_somebody_else_in_a_network_of_kuryrs_is_shown_to_a_person() {
+fn foreign_port_in_a_kuryr_network_opens_a_gate() {
     let cluster = |cluster: &TestCluster| {
         let is_pods = |object: &&CloudObject| {
             object.kind == CloudKind::Port
@@ -204,7 +204,7 @@ fn a_port_of_somebody_else_in_a_network_of_kuryrs_is_shown_to_a_person() {
 
 /// A user took over a security group after it was captured. Catches: the tag is checked only at capture time.
 #[test]
-fn what_lost_the_tag_since_it_was_captured_is_not_deleted() {
+fn resource_untagged_since_capture_is_not_deleted() {
     let cluster = |cluster: &TestCluster| {
         let group = ours(cluster, CloudKind::SecurityGroup);
         cloud(cluster).change(CloudKind::SecurityGroup, &group.id, |group| group["tags"] = json!(["other-team"]));
@@ -220,7 +220,7 @@ fn what_lost_the_tag_since_it_was_captured_is_not_deleted() {
 
 /// F48: the vendor's clean-up reads ids from objects that it deletes midway. Catches: the first list of ids is discarded.
 #[test]
-fn networks_go_although_nothing_names_them_any_more() {
+fn networks_are_deleted_even_if_no_longer_referenced() {
     on_paused_time(async {
         let Proof { workflow, input, mut approvals, shape, .. } = from_kuryr();
         let cluster = TestCluster::new(workflow, shape, Scenario::default());
@@ -256,7 +256,7 @@ fn networks_go_although_nothing_names_them_any_more() {
 
 /// The cloud's firewall blocks the new plugin's tunnels. Catches: every port is assumed to have no security group.
 #[test]
-fn a_cloud_that_keeps_the_tunnels_from_the_nodes_stops_it_before_anything_changes() {
+fn blocked_tunnels_stop_the_migration_before_any_change() {
     on_paused_time(async {
         let Proof { workflow, input, approvals, shape, .. } = from_kuryr();
         let cluster = TestCluster::new(workflow, shape, Scenario::default());
@@ -295,7 +295,7 @@ fn the_installers_router_stays() {
 
 /// Kuryr's router was replaced, but a cluster object still references the old one. Catches: referenced routers are counted even if they don't exist.
 #[test]
-fn a_router_that_is_gone_is_no_second_one() {
+fn deleted_router_does_not_count_as_a_second_router() {
     on_paused_time(async {
         let Proof { workflow, input, approvals, shape, .. } = from_kuryr();
         let cluster = TestCluster::new(workflow, shape, Scenario::default());
@@ -314,7 +314,7 @@ fn a_router_that_is_gone_is_no_second_one() {
 
 /// A manual migration stopped before or right after the switch.
 #[test]
-fn a_migration_that_was_begun_by_hand_is_gone_on_with() {
+fn manually_started_migration_is_adopted() {
     for is_switched in [false, true] {
         on_paused_time(async {
             let Proof { workflow, mut input, approvals, mut shape, .. } = from_kuryr();

@@ -137,7 +137,7 @@ fn sleep(seconds: u64) -> tokio::time::Sleep {
 
 /// Holds regardless of clock skew. Catches: missing renewals; the renewal time is compared with the local clock (a laptop two hours ahead evicts a live holder, one two hours behind waits for a dead one).
 #[tokio::test(start_paused = true)]
-async fn a_second_worker_is_refused_while_the_first_lives_and_not_for_longer() {
+async fn second_worker_is_refused_only_while_the_first_is_alive() {
     for (of_ana, of_bo) in [(0, 0), (-2, 0), (2, 0), (0, -2), (0, 2), (-2, 2), (2, -2)] {
         let what = format!("clocks {of_ana} h and {of_bo} h off");
         let sim = healthy_sim();
@@ -168,7 +168,7 @@ async fn a_second_worker_is_refused_while_the_first_lives_and_not_for_longer() {
 
 /// Catches, as do five other tests here: the lease is checked after sending; the fence is missing.
 #[tokio::test(start_paused = true)]
-async fn nothing_of_a_worker_that_was_ousted_reaches_the_cluster() {
+async fn worker_that_lost_the_lease_cannot_write() {
     let sim = healthy_sim();
     let (ana, bo) = (Laptop::new(&sim, "ana@laptop-1", 0).await, Laptop::new(&sim, "bo@laptop-2", 0).await);
     let of_ana = ana.start().await.expect("it is free");
@@ -222,7 +222,7 @@ async fn a_takeover_waits_until_the_last_write_of_the_other_has_landed() {
 
 /// Catches: API downtime counts against the holder.
 #[tokio::test(start_paused = true)]
-async fn after_an_outage_for_both_exactly_one_goes_on() {
+async fn exactly_one_worker_continues_after_a_shared_outage() {
     let sim = healthy_sim();
     let (ana, bo) = (Laptop::new(&sim, "ana@laptop-1", 0).await, Laptop::new(&sim, "bo@laptop-2", 0).await);
     let held = ana.start().await.expect("it is free");
@@ -269,7 +269,7 @@ async fn a_lease_that_can_not_be_read_stops_writes_and_nothing_else() {
 
 /// Catches: the clocks are not compared after the lease check.
 #[tokio::test(start_paused = true)]
-async fn a_laptop_that_slept_between_look_and_write_looks_again() {
+async fn lease_is_rechecked_after_a_sleep_between_check_and_write() {
     for seized in [false, true] {
         let sim = healthy_sim();
         let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
@@ -290,7 +290,7 @@ async fn a_laptop_that_slept_between_look_and_write_looks_again() {
 
 /// Even after others have held and released the lease. Catches: the marker is not checked.
 #[tokio::test(start_paused = true)]
-async fn a_run_that_went_on_elsewhere_stays_there() {
+async fn run_adopted_elsewhere_cannot_be_resumed() {
     let sim = healthy_sim();
     let [ana, bo, eve] = ["ana@laptop-1", "bo@laptop-2", "eve@laptop-3"];
     let (ana, bo, eve) = (Laptop::new(&sim, ana, 0).await, Laptop::new(&sim, bo, 0).await, Laptop::new(&sim, eve, 0).await);
@@ -314,7 +314,7 @@ async fn a_run_that_went_on_elsewhere_stays_there() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_same_journal_comes_back_at_once_and_a_copy_of_it_does_not() {
+async fn same_journal_reacquires_immediately_but_a_copy_does_not() {
     let sim = healthy_sim();
     let (ana, mut again) = (Laptop::new(&sim, "ana@laptop-1", 0).await, Laptop::new(&sim, "ana@laptop-1", 0).await);
     drop(ana.start().await.expect("it is free"));
@@ -329,7 +329,7 @@ async fn the_same_journal_comes_back_at_once_and_a_copy_of_it_does_not() {
 
 /// Catches: the lease is always released.
 #[tokio::test(start_paused = true)]
-async fn a_lease_is_not_given_back_while_a_write_may_still_land() {
+async fn lease_is_not_released_while_a_write_may_still_land() {
     let sim = healthy_sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let cut = |effect| {
@@ -386,7 +386,7 @@ async fn drive(test_cluster: &TestCluster, laptop: &Laptop, held: &LeaseGuard, b
 
 /// A worker loses its lease mid-update. It stops without a failure, and the next worker finishes normally. Catches: a fenced attempt is retried, which parks the run.
 #[tokio::test(start_paused = true)]
-async fn an_ousted_worker_stops_and_its_successor_finishes() {
+async fn fenced_worker_stops_and_its_successor_finishes() {
     let shape = ClusterShape::default();
     let calm = TestCluster::new("eus-update", shape.clone(), Scenario::calm());
     let ana = Laptop::new(&calm.sim, "ana@laptop-1", 0).await;

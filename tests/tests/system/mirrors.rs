@@ -111,7 +111,7 @@ fn moved(from: &Path, to: &Path) {
 
 /// Catches: the old replica is not notified; the in-cluster one is treated as a directory; the lease is kept after a refusal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn from_one_mirror_to_another_no_old_one_goes_on_vouching() {
+async fn old_replica_is_not_authoritative_after_a_switch() {
     let harness = Harness::new(&["--mirror", "one", "--mirror-required"]).await;
     assert_eq!(harness.share("one"), (true, 1));
     let one = harness.path("one").display().to_string();
@@ -149,7 +149,7 @@ async fn from_one_mirror_to_another_no_old_one_goes_on_vouching() {
 
 /// Catches: the saved setting remains; the old replica is not notified.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_mirror_is_ended_by_none() {
+async fn none_disables_the_replica() {
     for place in ["one", "cluster"] {
         let harness = Harness::new(&["--mirror", place, "--mirror-required"]).await;
         let reported = harness.expect(2, &["resume", "--mirror", "none", "--mirror-required"]).await;
@@ -165,7 +165,7 @@ async fn a_mirror_is_ended_by_none() {
 
 /// Catches: the error is not saved.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn status_says_how_far_a_mirror_is_behind_and_why() {
+async fn status_reports_replica_lag_and_its_cause() {
     let harness = Harness::new(&["--mirror", "one"]).await;
     harness.expect(0, &["note", "latest", "not replicated yet"]).await;
     let (row, object) = harness.mirror().await;
@@ -187,7 +187,7 @@ async fn status_says_how_far_a_mirror_is_behind_and_why() {
 
 /// Catches: the missing permission is treated as a refusal; the lease is kept.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_the_permission_a_mirror_in_the_cluster_is_refused_or_lags() {
+async fn in_cluster_replica_without_permission_is_refused_or_lags() {
     let harness = Harness::new(&["--mirror", "cluster"]).await;
     let on = Match { resource: Some("secrets".to_owned()), namespace: Some("windlass".to_owned()), ..Match::default() };
     harness
@@ -214,7 +214,7 @@ async fn without_the_permission_a_mirror_in_the_cluster_is_refused_or_lags() {
 
 /// Catches: the replica is attached before the runs are adopted, so the suggested fix is refused too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_journal_that_was_put_back_from_an_old_copy_gets_what_its_mirror_has() {
+async fn journal_restored_from_backup_catches_up_from_its_replica() {
     for place in ["one", "cluster"] {
         let harness = Harness::new(&["--mirror", place]).await;
         let (journal, old) = (harness.path("journal"), harness.path("old"));
@@ -239,7 +239,7 @@ async fn a_journal_that_was_put_back_from_an_old_copy_gets_what_its_mirror_has()
 
 /// One journal and two clusters, each with a replica of its own runs. Catches: other clusters' replicas are forgotten, or mistaken for this cluster's.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_cluster_has_the_mirror_of_its_own_runs() {
+async fn each_cluster_replicates_only_its_own_runs() {
     let harness = Harness::new(&["--mirror", "cluster", "--mirror-required"]).await;
     let shape = ClusterShape { seed: 2, ..ClusterShape::default() };
     let other = Sim::start(shape, Scenario::calm(), SimClock::new(chrono::Utc::now(), SPEED)).expect("a shape");

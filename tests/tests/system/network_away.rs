@@ -198,7 +198,7 @@ fn assert_one_reboot_request(cluster: &TestCluster, what: &str) {
 
 /// Catches: a reboot request or the post-reboot health check opens a gate after ten or thirty minutes; a reboot request omits the boot id.
 #[test]
-fn the_api_is_away_for_any_stretch_between_arm_and_verify() {
+fn survives_any_api_outage_between_arm_and_verify() {
     let appends = appends_during_outage();
     assert!(appends.len() > 5, "five hosts are told and waited for: {appends:?}");
     for (append, minutes) in appends.iter().flat_map(|append| STRETCHES.map(|minutes| (*append, minutes))) {
@@ -210,7 +210,7 @@ fn the_api_is_away_for_any_stretch_between_arm_and_verify() {
 
 /// Catches: host addresses are not saved beforehand; the check is skipped.
 #[test]
-fn the_hosts_are_looked_at_while_the_api_is_away() {
+fn hosts_are_checked_during_the_api_outage() {
     on_paused_time(async {
         let cluster = test_cluster();
         begin(&cluster, Arc::new(|_, _| ())).await.expect("the stage works");

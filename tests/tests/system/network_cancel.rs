@@ -66,7 +66,7 @@ async fn cancel(cluster: &TestCluster, what: &str) -> Option<CancelPoint> {
 
 /// Catches: health checks are always resumed; rebooting nodes are not awaited.
 #[test]
-fn health_checks_do_not_go_on_while_nodes_are_to_boot() {
+fn health_checks_stay_paused_while_reboots_are_pending() {
     let mut appends = 0;
     on_paused_time(async {
         let cluster = test_cluster();

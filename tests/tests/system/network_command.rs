@@ -181,7 +181,7 @@ async fn the_command_is_killed_again_and_again_and_each_node_reboots_once() -> R
 
 /// Catches: the command exits with an error if the server is down.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_worker_that_comes_while_the_api_is_away_says_so_and_waits() -> Result<()> {
+async fn worker_started_during_an_api_outage_reports_it_and_waits() -> Result<()> {
     let harness = Harness::new(from_sdn()).await?;
     let first = harness.worker()?.spawn()?;
     tokio::time::timeout(TIMEOUT, await_next_reboot_request(&harness.sim, Duration::ZERO)).await.context("no host is told")?;
@@ -200,7 +200,7 @@ async fn a_worker_that_comes_while_the_api_is_away_says_so_and_waits() -> Result
 
 /// Catches: the adopting run leaves health checks paused; adopted pending reverts are still listed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_cancelled_migration_leaves_is_given_back_by_the_one_that_adopts_it() -> Result<()> {
+async fn adopting_run_reverts_temporary_changes_of_a_cancelled_migration() -> Result<()> {
     let harness = Harness::new(from_sdn()).await?;
     let first = harness.worker()?.spawn()?;
     tokio::time::timeout(TIMEOUT, written(&harness.sim, "/config.openshift.io/v1/networks/cluster"))

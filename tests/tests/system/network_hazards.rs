@@ -121,7 +121,7 @@ async fn asks_late(number: u8, cluster: &TestCluster, beginning: &str, parts: &[
 
 /// Catches: only a namespace's own finalizers are reported.
 #[test]
-fn each_hazard_is_refused_asked_about_or_said() {
+fn each_hazard_is_refused_gated_or_reported() {
     let shown: Vec<u8> = NETWORK.iter().map(|hazard| hazard.number).collect();
     assert_eq!(shown, TABLE.iter().map(|(number, _)| *number).collect::<Vec<_>>());
     let mut all = Vec::new();

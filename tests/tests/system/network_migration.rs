@@ -37,12 +37,12 @@ fn it_survives_a_crash_at_every_append() {
 ///
 /// Catches: the boot id is neither read on the host nor included in the request.
 #[test]
-fn hosts_that_are_told_over_ssh_reboot_once_whatever_append_the_worker_dies_at() {
+fn ssh_reboots_happen_once_despite_a_crash_at_any_append() {
     crash_at_every_append(&by_ssh(proof()));
 }
 
 #[test]
-fn hosts_that_are_told_over_ssh_reboot_once_whatever_reply_is_lost() {
+fn ssh_reboots_happen_once_despite_any_lost_reply() {
     lose_every_reply(&by_ssh(proof()));
 }
 
@@ -76,7 +76,7 @@ fn it_survives_the_loss_of_every_reply() {
 
 /// Catches: the gate is skipped, so every node reboots without approval.
 #[test]
-fn a_migration_that_somebody_else_asked_for_is_taken_back_once_a_person_agrees() {
+fn externally_requested_migration_is_reverted_after_approval() {
     on_paused_time(async {
         let Proof { workflow, input, approvals, mut shape, .. } = proof();
         // A health check would replace slow-booting nodes during the manual steps.
@@ -125,7 +125,7 @@ fn nodes_are_prepared_and_the_network_is_switched_in_a_window() {
 ///
 /// Catches: the hosts' states are not listed.
 #[test]
-fn packets_that_do_not_fit_one_host_stop_the_migration_before_anything_changes() {
+fn mtu_too_large_for_one_host_stops_migration_before_any_change() {
     on_paused_time(async {
         let Proof { workflow, input, approvals, mut shape, .. } = proof();
         let of_host = |node: &str, mtu: u32| {
@@ -161,7 +161,7 @@ impl AttemptHook for UnreachableHost {
 
 /// The network is down until every host has rebooted. Catches: reboot requests are sent sequentially.
 #[test]
-fn a_host_that_cannot_be_told_holds_no_other_up() {
+fn failing_reboot_request_does_not_delay_other_hosts() {
     on_paused_time(async {
         let Proof { workflow, input, approvals, shape, .. } = proof();
         let cluster = TestCluster::new(workflow, shape, Scenario::default());
@@ -193,7 +193,7 @@ impl AttemptHook for FirstPodCheck {
 
 /// A node whose pods have no network reboots a third time, after approval. Catches: the request uses the boot id from before the second reboot.
 #[test]
-fn a_node_that_may_reboot_again_does_so_once_whatever_append_the_worker_dies_at() {
+fn extra_reboot_happens_once_despite_a_crash_at_any_append() {
     let run = |crash_after: Option<u64>| {
         on_paused_time(async {
             let Proof { workflow, input, mut approvals, shape, .. } = proof();
@@ -258,7 +258,7 @@ fn hosts_reboot_one_after_the_other_if_an_interval_is_given() {
 
 /// upstream: network-operator-degraded
 #[test]
-fn whatever_holds_the_network_operator_up_is_shown_within_a_minute() {
+fn network_operator_blockers_are_shown_within_a_minute() {
     let check = |reason: &str, ends: bool, expect: &str| {
         on_paused_time(async {
             let cluster = cluster_for(&proof());

@@ -126,7 +126,7 @@ fn a_rollback_that_was_requested_without_the_pause_is_adopted_once_the_pools_are
 }
 
 #[test]
-fn the_migration_that_led_here_is_ended_first_without_a_reboot() {
+fn previous_migration_is_ended_first_without_a_reboot() {
     on_paused_time(async {
         let proof = to_sdn();
         let cluster = cluster_for(&proof);

@@ -90,7 +90,7 @@ const WHILE: Duration = Duration::from_secs(60);
 
 /// Catches: the audit log lacks the second update request, or has it twice.
 #[test]
-fn a_run_of_the_oldest_build_comes_to_its_end() {
+fn run_from_the_oldest_build_completes() {
     on_paused_time(async {
         let InitialState { at, seed } = began();
         let shape = ClusterShape { seed, ..ClusterShape::default() };

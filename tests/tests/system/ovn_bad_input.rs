@@ -130,7 +130,7 @@ async fn refusals_of(bad: &BadInput) -> String {
 
 /// Catches: clients configured with other addresses are accepted.
 #[test]
-fn bad_input_stops_before_any_change_and_says_what_was_seen() {
+fn bad_input_stops_before_any_change_and_reports_findings() {
     let all = all();
     let output: String = all.iter().map(|bad| on_paused_time(refusals_of(bad))).collect();
     insta::assert_snapshot!(output);

@@ -28,7 +28,7 @@ fn founded_of(copy: &str, folder: &Path) -> Result<String> {
 
 /// Catches: the leader's pod is tried first; the backup omits the schema.
 #[tokio::test]
-async fn a_database_is_founded_anew_of_its_copy() -> Result<()> {
+async fn database_is_restored_from_its_backup() -> Result<()> {
     let Some(raft) = real_raft(RealSettings::default()) else { return Ok(()) };
     let harness = OvnHarness::begin_real(raft).await?;
     for node in ["control-plane-0", "control-plane-1", "control-plane-2"] {

@@ -85,7 +85,7 @@ async fn after_a_removal() -> Result<OvnHarness> {
 
 /// Catches: non-database files are reported as stale; the pod is left behind.
 #[tokio::test(start_paused = true)]
-async fn a_disk_is_looked_at_and_nothing_is_left_behind() -> Result<()> {
+async fn disk_inspection_leaves_nothing_behind() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
     let (found, _) = harness.retry(1, &look("worker-0", 6)).await?;
     assert_eq!((found.stale.len(), found.belongs_to.len()), (0, 0));
@@ -164,7 +164,7 @@ async fn a_directory_that_is_or_may_be_in_use_stays() -> Result<()> {
 ///
 /// Catches: the existing pod is treated as new; annotations are not compared.
 #[tokio::test(start_paused = true)]
-async fn what_a_crash_left_is_found_and_deleted() -> Result<()> {
+async fn pod_left_by_a_crash_is_deleted() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
     let crashed = tokio::time::timeout(Duration::from_secs(3), harness.attempt(1, &look("worker-0", 6))).await;
     assert!(crashed.is_err());
@@ -193,7 +193,7 @@ async fn what_a_crash_left_is_found_and_deleted() -> Result<()> {
 
 /// Catches: a pod that never starts is left behind.
 #[tokio::test(start_paused = true)]
-async fn a_node_that_starts_no_pod_is_given_up_in_time() -> Result<()> {
+async fn pod_that_never_starts_times_out() -> Result<()> {
     let silent = WorldFault::NodeSilent { when: When::default(), node: "worker-0".to_owned(), minutes: None };
     let harness = OvnHarness::begin_with("1.13.2", Scenario { world: vec![silent], ..Scenario::default() }).await?;
     let started = tokio::time::Instant::now();
@@ -218,7 +218,7 @@ async fn an_image_may_take_minutes_to_be_pulled() -> Result<()> {
 ///
 /// Catches: the run name is not compared.
 #[tokio::test(start_paused = true)]
-async fn what_a_cancelled_step_left_is_swept() -> Result<()> {
+async fn pod_left_by_a_cancelled_step_is_swept() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
     let broken_off = tokio::time::timeout(Duration::from_secs(3), harness.attempt(1, &look("worker-0", 6))).await;
     assert!(broken_off.is_err());

@@ -58,7 +58,7 @@ fn delete_node(cluster: &TestCluster, node: &str) {
 
 /// Catches: `NODE_IPS` is compared with the removed address.
 #[test]
-fn a_member_whose_node_is_gone_goes_by_its_address() {
+fn member_without_a_node_is_removed_by_address() {
     for input in [json!({"node": "172.18.0.5"}), json!({"node": "172.18.0.5", "with": "worker-0"})] {
         on_paused_time(async {
             let workflow = if input["with"].is_string() { "ovn-central-replace" } else { "ovn-central-remove" };
@@ -119,7 +119,7 @@ fn a_run_that_is_cancelled_leaves_no_pod() {
 ///
 /// Catches: the attempt has the default two-minute timeout; the pod times out after one minute.
 #[test]
-fn a_slow_line_is_waited_for() {
+fn slow_image_pull_does_not_time_out() {
     on_paused_time(async {
         let when = When { after_minutes: 5.0, ..When::default() };
         let slow = WorldFault::NodeSilent { when, node: "worker-0".to_owned(), minutes: Some(3.0) };

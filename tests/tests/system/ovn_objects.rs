@@ -157,7 +157,7 @@ fn started_with(harness: &OvnHarness) -> BTreeSet<String> {
 
 /// Catches: an `OnDelete` DaemonSet is awaited as if it replaced its own pods.
 #[tokio::test(start_paused = true)]
-async fn clients_learn_the_addresses_whoever_restarts_their_pods() -> Result<()> {
+async fn clients_get_the_addresses_with_either_update_strategy() -> Result<()> {
     for (version, on_delete) in [("1.13.2", false), ("1.11.0", true)] {
         let harness = OvnHarness::begin(version).await?;
         let clients = harness.attempt(0, &ListClients { namespace: OvnNamespace::default() }).await?;

@@ -85,7 +85,7 @@ fn certificate(kubeconfig: &Path) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn alerts_are_asked_for_with_the_token_and_over_a_connection_that_is_vouched_for() {
+async fn alerts_are_queried_with_the_token_over_verified_tls() {
     let harness =
         Harness::new(json!([{"name": "TargetDown", "severity": "critical"}, {"name": "Slow", "severity": "warning"}])).await;
     let well = harness.ask(harness.prometheus(Some("token"), Some("ca.pem"))).await;
@@ -105,7 +105,7 @@ async fn alerts_are_asked_for_with_the_token_and_over_a_connection_that_is_vouch
 }
 
 #[tokio::test]
-async fn each_probe_that_is_not_well_is_named() {
+async fn each_failing_probe_is_named() {
     let harness =
         Harness::new(json!([{"name": "ShopDown", "severity": "critical", "namespace": "shop", "summary": "checkout is down"}]))
             .await;

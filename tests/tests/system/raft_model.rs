@@ -18,7 +18,7 @@ async fn outcome(case: &Case, seed: u64) -> Result<Vec<String>> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_model_does_as_real_servers_do() -> Result<()> {
+async fn model_matches_real_servers() -> Result<()> {
     let mut differences = Vec::new();
     for (case, seed) in CASES.iter().flat_map(|case| [1, 2, 3].map(|seed| (case, seed))) {
         match outcome(case, seed).await {

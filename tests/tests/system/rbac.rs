@@ -129,7 +129,7 @@ fn terms() -> Value {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_roles_of_updates_are_what_they_use() {
+async fn update_roles_match_usage() {
     let eus = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms()});
     let patch = json!({"wanted": "newest", "pause_days": 14, "terms": terms()});
     let gates = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker", "release-pool-workerpool-first"];
@@ -142,7 +142,7 @@ async fn the_roles_of_updates_are_what_they_use() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_roles_of_changes_of_members_are_what_they_use() {
+async fn membership_change_roles_match_usage() {
     for (workflow, input) in [
         ("ovn-central-replace", json!({"node": "control-plane-2", "with": "worker-0"})),
         ("ovn-central-remove", json!({"node": "control-plane-2"})),
@@ -175,7 +175,7 @@ async fn the_roles_follow_kube_ovn_into_its_namespace() {
 const MIGRATION_GATES: [&str; 5] = ["adopt", "etcd-backup", "prepare-nodes", "switch-network", "clean-up-kuryr"];
 
 #[tokio::test(start_paused = true)]
-async fn the_roles_of_migrations_are_what_they_use() {
+async fn migration_roles_match_usage() {
     let on = |network| ClusterShape { network, egress: true, ..ClusterShape::default() };
     let mut all = used(on(CniPlugin::Sdn), "sdn-to-ovn", json!({}), &MIGRATION_GATES).await;
     compare("sdn-to-ovn", &all);
@@ -194,7 +194,7 @@ async fn the_roles_of_migrations_are_what_they_use() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_roles_of_a_migration_from_kuryr_are_what_it_uses() {
+async fn kuryr_migration_roles_match_usage() {
     let mut shape = ClusterShape::default();
     shape.suit_kuryr();
     compare("kuryr-to-ovn", &used(shape, "kuryr-to-ovn", json!({"cloud": "openstack"}), &MIGRATION_GATES).await);
@@ -217,7 +217,7 @@ async fn used_by_command(args: &str) -> BTreeSet<AuditedAccess> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_roles_of_commands_are_what_they_use() {
+async fn command_roles_match_usage() {
     compare("snapshot --with secrets", &used_by_command("snapshot").await);
     assert!(granted("snapshot").iter().all(|one| one.verb == "get" || one.verb == "list"));
     let used = used_by_command("start cluster-update --to latest --yes").await;
@@ -241,7 +241,7 @@ fn workflows_share_no_role_and_secrets_have_their_own() {
 
 /// Catches: a role is left without its binding, or the output without bindings changes.
 #[test]
-fn every_role_is_bound_to_whom_it_is_for() {
+fn every_role_is_bound_to_its_subject() {
     let print = |args: &[&str]| {
         let output =
             Command::new(windlass()).args(["rbac", "eus-update", "-o", "json"]).args(args).output().expect("the command runs");

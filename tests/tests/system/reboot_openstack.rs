@@ -108,7 +108,7 @@ impl AttemptHook for Gone {
 
 /// Catches: a host is abandoned after 30 seconds.
 #[test]
-fn a_cloud_that_is_away_is_waited_for() {
+fn waits_out_a_cloud_outage() {
     on_paused_time(async {
         let simulated = test_cluster();
         run(&simulated, Some(Arc::new(Gone(cloud(&simulated).clone())))).await;
@@ -118,7 +118,7 @@ fn a_cloud_that_is_away_is_waited_for() {
 
 /// Catches: the cloud is not passed to the wait.
 #[test]
-fn what_nova_says_is_told_while_the_api_is_away() {
+fn nova_status_is_reported_during_the_api_outage() {
     on_paused_time(async {
         let simulated = test_cluster();
         run(&simulated, None).await;
@@ -174,7 +174,7 @@ fn reboot(host: &HostServer) -> RebootServer {
 ///
 /// Catches: the decision requires the node.
 #[test]
-fn the_last_of_the_control_plane_is_told_once_although_the_api_is_away() {
+fn last_control_plane_node_gets_one_request_despite_api_outage() {
     on_paused_time(async {
         let simulated = test_cluster();
         let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
@@ -199,7 +199,7 @@ fn the_last_of_the_control_plane_is_told_once_although_the_api_is_away() {
 ///
 /// Catches: the conflict is treated as retryable.
 #[test]
-fn a_server_that_reboots_already_is_not_told_again() {
+fn rebooting_server_is_not_rebooted_again() {
     on_paused_time(async {
         let simulated = test_cluster();
         let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
@@ -215,7 +215,7 @@ fn a_server_that_reboots_already_is_not_told_again() {
 
 /// Catches: earlier reboots are not recorded.
 #[test]
-fn a_reboot_of_before_counts_only_while_it_is_under_way() {
+fn earlier_reboot_counts_only_while_in_progress() {
     on_paused_time(async {
         let simulated = test_cluster();
         let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
@@ -318,7 +318,7 @@ fn a_plan_shows_the_request_to_each_server() {
 ///
 /// Catches: every host is rebooted regardless of the findings.
 #[test]
-fn hosts_that_were_rebooted_by_hand_are_not_told_again() {
+fn manually_rebooted_hosts_are_not_rebooted_again() {
     on_paused_time(async {
         let Proof { workflow, mut input, mut approvals, mut shape, .. } = proof();
         // A health check would replace slow-booting nodes during the manual steps.

@@ -147,7 +147,7 @@ async fn another_host_behind_the_address_is_left_alone() -> Result<()> {
 
 /// Catches: only the first host is checked; the `sudo` result is ignored.
 #[tokio::test]
-async fn every_host_that_lets_nobody_in_is_named_before_anything_changes() -> Result<()> {
+async fn every_host_that_rejects_login_is_reported_before_any_change() -> Result<()> {
     let Some(harness) = Harness::begin(false).await? else { return Ok(()) };
     assert_eq!(harness.logins().await?, Vec::<String>::new());
     let Some(harness) = Harness::begin(true).await? else { return Ok(()) };

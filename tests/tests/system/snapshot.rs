@@ -107,7 +107,7 @@ fn steps_from_the_first(plan: &Value) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_comes_back_from_its_snapshot() -> Result<()> {
+async fn cluster_round_trips_through_its_snapshot() -> Result<()> {
     let mut shape = ClusterShape { seed: 5, ..ClusterShape::default() };
     shape.pools[0].max_unavailable = "50%".to_owned();
     let real = Harness::start(shape).await?;
@@ -228,7 +228,7 @@ async fn a_cluster_of_any_id_is_rehearsed_from_its_snapshot() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_file_that_is_no_snapshot_is_refused_with_the_place() -> Result<()> {
+async fn invalid_snapshot_is_refused_with_the_error_location() -> Result<()> {
     let real = Harness::start(ClusterShape::default()).await?;
     let good: Value = serde_json::to_value(SnapshotFile::load(&real.snapshot().await?)?)?;
     let dir = tempfile::tempdir()?;

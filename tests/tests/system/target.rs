@@ -49,7 +49,7 @@ fn paused(scenario: impl Future<Output = ()>) {
 }
 
 #[test]
-fn every_way_to_name_an_update_leads_to_one_release_or_a_reason() {
+fn every_target_form_resolves_to_one_release_or_an_error() {
     paused(async {
         let harness = Harness::new(ClusterShape::default()).await;
         let newest = harness.resolve("eus-4.18", "newest", &[]).await.unwrap();
@@ -75,7 +75,7 @@ fn every_way_to_name_an_update_leads_to_one_release_or_a_reason() {
 }
 
 #[test]
-fn risks_are_looked_at_once_more_and_a_withdrawn_edge_stops_the_request() {
+fn risks_are_rechecked_and_a_withdrawn_edge_stops_the_request() {
     paused(async {
         let harness = Harness::new(ClusterShape { channel: "eus-4.18".into(), ..ClusterShape::default() }).await;
         let target = harness.resolve("eus-4.18", "newest", &[]).await.unwrap();
@@ -87,7 +87,7 @@ fn risks_are_looked_at_once_more_and_a_withdrawn_edge_stops_the_request() {
 }
 
 #[test]
-fn another_update_server_is_set_and_given_back_unless_somebody_else_changed_it() {
+fn update_server_override_is_reverted_unless_changed_externally() {
     paused(async {
         let harness = Harness::new(ClusterShape::default()).await;
         let ours = Some("https://osus.example.com/api/upgrades_info/v1/graph".to_owned());
@@ -101,7 +101,7 @@ fn another_update_server_is_set_and_given_back_unless_somebody_else_changed_it()
 }
 
 #[test]
-fn a_disconnected_cluster_is_told_what_to_create() {
+fn disconnected_update_lists_the_objects_to_create() {
     paused(async {
         let mirror =
             |source: &str| MirrorShape { source: source.into(), mirrors: vec!["mirror.example.com/ocp".into()], policy: false };
@@ -118,7 +118,7 @@ fn a_disconnected_cluster_is_told_what_to_create() {
 }
 
 #[test]
-fn a_cluster_with_hand_kept_credentials_permits_the_next_minor_once_it_is_told() {
+fn manual_credentials_permit_the_next_minor_once_annotated() {
     paused(async {
         let credentials = CredentialsShape { mode: Mode::Manual, root_secret: false, ..CredentialsShape::default() };
         let harness = Harness::new(ClusterShape { credentials, ..ClusterShape::default() }).await;

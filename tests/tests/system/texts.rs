@@ -38,7 +38,7 @@ struct Text {
 }
 
 #[test]
-fn users_read_the_words_of_the_field() {
+fn user_facing_text_has_no_banned_phrases() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut files: Vec<PathBuf> = SOURCES.iter().flat_map(|folder| sources_in(&root.join(folder))).collect();
     files.sort();
@@ -178,7 +178,7 @@ fn help(source: &str) -> Vec<Text> {
 }
 
 #[test]
-fn phrases_are_found_as_whole_words_and_not_in_what_is_filled_in() {
+fn phrases_match_whole_words_and_ignore_placeholders() {
     let check = |text: &str, expect: &[&str]| {
         assert_eq!(objections(text).map(|(phrase, _)| phrase).collect::<Vec<_>>(), expect, "{text}");
     };

@@ -128,7 +128,7 @@ async fn proxy(service: u16) -> u16 {
 
 /// upstream: `update-service-trust`
 #[tokio::test]
-async fn a_service_of_the_clusters_own_is_trusted_and_reached_through_the_proxy() {
+async fn in_cluster_service_is_trusted_and_reached_through_the_proxy() {
     let mut harness = Harness::new(ClusterShape::default()).await;
     let (port, certificate) = service(harness.sim.update_document("eus-4.18")).await;
     harness.ask_at(&format!("https://me:secret@localhost:{port}/graph")).await;
@@ -153,7 +153,7 @@ async fn a_service_of_the_clusters_own_is_trusted_and_reached_through_the_proxy(
 ///
 /// upstream: `payload-architecture`
 #[tokio::test]
-async fn a_payload_for_all_architectures_is_told_by_its_digest() {
+async fn multi_arch_payload_is_identified_by_its_digest() {
     let harness = Harness::new(ClusterShape::default().with(Extra::MultiArch)).await;
     let offered = harness.sim.update_document("eus-4.18").to_string();
     let path = harness.resolve().await.expect("the service answers");

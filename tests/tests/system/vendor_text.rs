@@ -26,7 +26,7 @@ fn row_000_missing_comma_and_a_prefix_in_quotes() {
 
 /// `10064.0.0/16` for `100.64.0.0/16`.
 #[test]
-fn row_000_range_that_is_none() {
+fn row_000_invalid_cidr() {
     let error = serde_json::from_value::<OvnSettings>(json!({"v4_internal_subnet": "10064.0.0/16"})).expect_err("it is no range");
     assert!(error.to_string().contains("invalid IP address"), "{error}");
 }
@@ -96,7 +96,7 @@ fn row_001_three_waits_in_sequence() {
 
 /// The title says rollback but means migration. Our plan states source and target.
 #[test]
-fn row_001_title_that_means_the_other_way() {
+fn row_001_title_with_the_wrong_direction() {
     let say = |from, to| SwitchPlugin { from, to, cluster_network: Vec::new() }.summary();
     let (sdn, ovn) = (NetworkPlugin::OpenShiftSdn, NetworkPlugin::OvnKubernetes);
     assert!(say(sdn, ovn).starts_with("switch the network from OpenShift SDN to OVN-Kubernetes"));

@@ -114,7 +114,7 @@ fn weekends(history: &[Record]) -> Vec<(String, String)> {
 }
 
 #[test]
-fn it_keeps_four_windows_and_ends_well() {
+fn completes_within_four_windows() {
     on_paused_time(async {
         let cluster = test_cluster();
         let baseline = ClusterBaseline::of(&cluster.sim);
@@ -139,7 +139,7 @@ fn it_keeps_four_windows_and_ends_well() {
 }
 
 #[test]
-fn killed_at_every_boundary_of_its_journal_it_writes_the_same() {
+fn kills_at_every_journal_boundary_produce_the_same_writes() {
     let calm = on_paused_time(async {
         let cluster = test_cluster();
         cluster.start(&input(), &approvals(), None, None).await.expect("the stage works");

@@ -78,7 +78,7 @@ fn a_cluster_that_makes_its_credentials_itself_is_left_alone() {
 }
 
 #[test]
-fn without_files_a_gate_says_every_command() {
+fn without_files_the_gate_lists_every_command() {
     let nothing = CredentialsSpec::default();
     let (steps, gates) = done(&nothing, &[("read-credentials", vec![state("manual", true)])]);
     assert_eq!(steps, [&["read-credentials", "gate credentials-hop-1"], TOLD.as_slice()].concat());
@@ -92,7 +92,7 @@ fn without_files_a_gate_says_every_command() {
 }
 
 #[test]
-fn with_commands_only_what_they_can_not_do_is_asked_for() {
+fn with_commands_the_gate_lists_only_manual_work() {
     let answers = |files: Vec<Value>| {
         vec![
             ("read-credentials", vec![state("manual", true)]),
@@ -121,7 +121,7 @@ fn with_commands_only_what_they_can_not_do_is_asked_for() {
 }
 
 #[test]
-fn files_of_a_person_are_compared_without_running_anything() {
+fn user_provided_files_are_compared_without_running_commands() {
     let open = files(&["storage"], &["openshift-storage/cloud"]);
     let answers = [("read-credentials", vec![state("manual", false)]), ("check-credential-files", vec![open, files(&[], &[])])];
     let (steps, gates) = done(&spec(false), &answers);

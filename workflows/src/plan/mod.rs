@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn what_drifted_is_named_and_changes_the_digest() {
+    fn drift_is_reported_and_changes_the_digest() {
         let check = |edit: &dyn Fn(&mut Plan), expect: &[&str]| {
             let (before, mut now) = (plan(), plan());
             edit(&mut now);
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn expected_times_and_warnings_are_not_what_an_approval_is_for() {
+    fn approval_excludes_estimates_and_warnings() {
         let (before, mut now) = (plan(), plan());
         now.steps[0].expected_at = Some(Timestamp::from_micros(5));
         now.steps[0].p90_seconds = 7;

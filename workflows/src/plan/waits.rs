@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_pause_over_days_is_worth_a_word() {
+    fn only_multi_day_pauses_are_mentioned() {
         let at = |hours: i64| Timestamp::from_micros(hours * 3_600_000_000);
         let deed = |hours: i64, what: DryRunStep| TimedStep { what, begins: at(hours), ends: at(hours) };
         let hold = |key: &str| DryRunStep::Hold { key: key.to_owned(), text: String::new() };

@@ -69,14 +69,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_healthy_cluster_gives_nothing_to_tell() {
+    fn healthy_cluster_has_no_diagnostics() {
         let mut diagnostics = Diagnostics::default();
         assert_eq!(diagnostics.look(&healthy()), []);
         assert_eq!(diagnostics.look(&Snapshot { now: at(300), ..healthy() }), []);
     }
 
     #[test]
-    fn an_operator_in_trouble_is_told_from_the_fifth_minute_on() {
+    fn unhealthy_operator_is_reported_after_five_minutes() {
         let check = |minutes: i64, expect: &[&str]| {
             let mut snapshot = healthy();
             operator(&mut snapshot, "dns", |dns| {
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_node_only_the_gravest_is_told_and_nothing_twice() {
+    fn reports_most_severe_reason_per_node_without_duplicates() {
         let reason = |subject: &str, what: &str, concern: Concern| Reason::waiting(subject, what).graded(concern);
         let verdict = [
             reason("node a", "is not ready", Concern::Waiting),

@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_lost_by_the_measure_of_the_boots_that_were_seen() {
+    fn lost_node_timeout_follows_observed_boot_times() {
         let away = on("worker-0", ready(0, Status::Unknown));
         let lost = "!! node worker-0 has not come back (20 min is long for a boot); check its console, then restart or \
                     replace it by hand (since 2026-03-01 12:00:00Z)";
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cordon_is_noted_unless_the_operator_drains_or_is_about_to_let_go() {
+    fn cordon_is_reported_unless_operator_is_draining_or_uncordoning() {
         let cordoned = "note: node worker-0 is cordoned, and not by the update: it counts as unavailable and may hold up others";
         let check = |wished: &'static str, applied: &'static str, expect: &[&str]| {
             let edit = on("worker-0", move |node| {
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn somebody_who_uncordons_a_draining_node_is_noted_until_the_drain_ends() {
+    fn uncordon_during_drain_is_reported_until_the_drain_ends() {
         let draining = |unschedulable: bool| {
             on("worker-0", move |node| {
                 node.spec.unschedulable = unschedulable;

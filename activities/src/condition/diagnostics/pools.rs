@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn any_pool_that_is_degraded_is_told_with_its_own_reason() {
+    fn every_degraded_pool_is_reported_with_its_reason() {
         let mut snapshot = healthy();
         pool(&mut snapshot, "worker", |worker| {
             worker.spec.paused = true;

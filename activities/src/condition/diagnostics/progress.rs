@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_stands_still_when_nothing_of_the_control_plane_moves() {
+    fn update_is_stalled_when_control_plane_does_not_change() {
         let check = |edit: &dyn Fn(&mut Snapshot), expect: &[&str]| {
             let mut progress = UpdateProgress::default();
             let mut snapshot = moving("Working towards 4.17.9: 300 of 900 done, waiting on etcd");

@@ -54,7 +54,7 @@ fn check(facts: &Facts, expect: &[&str]) -> PredictedDrain {
 }
 
 #[test]
-fn budgets_hold_pods() {
+fn pdbs_block_evictions() {
     let cart = || vec![pod("cart-1", &json!({}))];
     check(&facts(cart(), vec![]), &[]);
     check(&facts(cart(), vec![budget("cart", 1, 3, 2, 3)]), &[]);
@@ -81,7 +81,7 @@ fn guards_of_the_control_plane_are_not_lost() {
 }
 
 #[test]
-fn what_a_drain_ignores_is_ignored() {
+fn prediction_ignores_pods_that_drains_skip() {
     let daemon =
         json!({"metadata": {"ownerReferences": [{"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "d", "uid": "u"}]}});
     let mirror = json!({"metadata": {"annotations": {"kubernetes.io/config.mirror": ""}, "ownerReferences": null}});
@@ -92,7 +92,7 @@ fn what_a_drain_ignores_is_ignored() {
 }
 
 #[test]
-fn what_is_lost_or_down_is_named() {
+fn reports_pods_that_would_be_lost_or_down() {
     check(
         &facts(vec![pod("job", &json!({"metadata": {"ownerReferences": null}}))], vec![]),
         &["shop/job has no controller to recreate it: it is lost"],
@@ -117,7 +117,7 @@ fn what_is_lost_or_down_is_named() {
 }
 
 #[test]
-fn room_is_reckoned_on_the_other_nodes() {
+fn capacity_is_computed_on_the_other_nodes() {
     let cart = |name: &str, patch: Value| pod(name, &patch);
     let four = || (1..=4).map(|n| cart(&format!("cart-{n}"), json!({}))).collect::<Vec<_>>();
     check(&facts(four(), vec![]), &[]);
@@ -172,7 +172,7 @@ fn the_time_follows_the_rounds_of_a_budget_and_the_list_is_bounded() {
 }
 
 #[test]
-fn six_thousand_pods_are_predicted_at_once() {
+fn predicts_six_thousand_pods_quickly() {
     let nodes: Vec<Node> = (0..100).map(|n| node(&format!("worker-{n:02}"), "64")).collect();
     let pods = (0..6000).map(|n| pod(&format!("cart-{n}"), &json!({"spec": {"nodeName": format!("worker-{:02}", n % 100)}})));
     let facts = Facts { now: at(0), nodes, pods: pods.collect(), budgets: vec![budget("cart", 1, 2, 1, 2)], ..Facts::default() };

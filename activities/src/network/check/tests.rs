@@ -70,7 +70,7 @@ fn expect(asked: &CheckMigration, facts: &NetworkFacts, blockers: &[&str], warni
 }
 
 #[test]
-fn a_healthy_cluster_is_quiet_in_both_ways_and_directions() {
+fn healthy_cluster_passes_for_both_methods_and_directions() {
     for input in [json!({}), json!({"live": true})] {
         expect(&forward(input.clone()), &on_sdn(), &[], &[]);
         expect(&forward(input.clone()), &with_host("10.0.0.5", &json!({})), &[], &[]);
@@ -81,7 +81,7 @@ fn a_healthy_cluster_is_quiet_in_both_ways_and_directions() {
 }
 
 #[test]
-fn the_login_and_the_annotation_block_only_the_offline_way() {
+fn login_and_annotation_block_only_offline_migration() {
     let mut facts = NetworkFacts { login_needs_pods: true, ..on_sdn() };
     facts.network.metadata.annotations = of(json!({ANNOTATION: ""}));
     expect(&offline(), &facts, &["network-type-migration-`", "token from `oc login`"], &[]);
@@ -141,7 +141,7 @@ fn settings_that_the_operator_would_refuse_are_refused_first() {
 }
 
 #[test]
-fn the_way_back_has_its_own_limits() {
+fn rollback_has_its_own_limits() {
     let mut facts = NetworkFacts { states: with_host("10.0.0.5", &json!({})).states, ..on_ovn() };
     expect(&back(json!({"settings": {"mtu": 1450, "vxlan_port": 4790}})), &facts, &[], &[]);
     expect(&back(json!({"settings": {"mtu": 1451, "vxlan_port": 6081}})), &facts, &["--mtu 1450", "--vxlan-port"], &[]);
@@ -225,7 +225,7 @@ fn users_of_the_default_interface_are_named() {
 }
 
 #[test]
-fn webhooks_in_pods_are_named_for_the_offline_way() {
+fn pod_webhooks_are_reported_for_offline_migration() {
     let hook = |name: &str, policy: &str, seconds: u32, resource: &str| {
         json!({"name": name, "failurePolicy": policy, "timeoutSeconds": seconds, "rules": [{"resources": [resource]}],
             "clientConfig": {"service": {"namespace": name, "name": "hook"}}})
@@ -264,7 +264,7 @@ fn daemon_sets_roles_and_policies_of_users_are_named() {
 
 /// upstream: live-preconditions
 #[test]
-fn the_live_way_has_its_own_preconditions() {
+fn live_migration_has_its_own_preconditions() {
     let gates = json!({"status": {"featureGates": [{"version": "4.16.21", "disabled": [{"name": "NetworkLiveMigration"}]}]}});
     for (facts, blocker) in [
         (NetworkFacts { release: "4.15.30".parse().ok(), ..on_sdn() }, "4.15.31 or later"),

@@ -32,7 +32,7 @@ fn check_lines(found: &[String], expected: &[&str]) {
 
 /// Catches: OVN-Kubernetes addresses are read only from the first object that selects the namespace.
 #[test]
-fn both_plugins_say_the_same_in_the_same_words() {
+fn both_plugins_map_to_the_same_egress_model() {
     let rules =
         json!([{"type": "Allow", "to": {"dnsName": "smtp.example.com"}}, {"type": "Deny", "to": {"cidrSelector": "0.0.0.0/0"}}]);
     let before = sdn(
@@ -64,7 +64,7 @@ fn both_plugins_say_the_same_in_the_same_words() {
 
 /// Catches: only presence per namespace is compared.
 #[test]
-fn what_is_lost_doubled_or_changed_is_named_with_what_there_was() {
+fn reports_lost_duplicated_and_changed_items_with_old_values() {
     let was =
         egress(json!({"ips": {"mail": ["10.0.0.7"]}, "firewalls": {"mail": [["Allow a", "Deny b"]]}, "multicast": ["mail"]}));
     let check = |now: Value, expected: &[&str]| check_lines(&was.astray(&egress(now)), expected);
@@ -94,7 +94,7 @@ fn what_is_lost_doubled_or_changed_is_named_with_what_there_was() {
 
 /// Catches: excluded firewalls are still expected.
 #[test]
-fn what_is_left_behind_is_counted_and_not_expected() {
+fn excluded_features_are_counted_and_not_expected() {
     let objects = sdn(
         json!([{"metadata": {"name": "mail"}, "egressIPs": ["10.0.0.7"]}]),
         json!([{"metadata": {"name": "worker-0"}, "egressIPs": ["10.0.0.7"], "egressCIDRs": ["10.0.0.0/24"]}]),
@@ -108,7 +108,7 @@ fn what_is_left_behind_is_counted_and_not_expected() {
 
 /// Catches: nodes with ranges but no egress IP count as having one.
 #[test]
-fn what_openshift_sdn_has_otherwise_is_told() {
+fn reports_sdn_config_that_migrates_differently() {
     let namespaces = json!([{"metadata": {"name": "mail"}, "egressIPs": ["10.0.0.7"]}]);
     let host = |ips: Value, ranges: Value| json!([{"metadata": {"name": "worker-0"}, "egressIPs": ips, "egressCIDRs": ranges}]);
     let check = |hosts: Value, policies: Value, blockers: &[&str], warnings: &[&str]| {
@@ -132,7 +132,7 @@ fn what_openshift_sdn_has_otherwise_is_told() {
 
 /// Catches: any label is treated as the name label.
 #[test]
-fn what_openshift_sdn_can_not_have_is_told() {
+fn reports_config_that_sdn_does_not_support() {
     let selects = |name: &str, spec: Value| json!({"metadata": {"name": name}, "spec": spec});
     let by_name = json!({"matchLabels": {"kubernetes.io/metadata.name": "mail"}});
     let ips = json!([
@@ -152,7 +152,7 @@ fn what_openshift_sdn_can_not_have_is_told() {
 
 /// Catches: rules beyond the limit are ignored.
 #[test]
-fn of_many_rules_the_last_ones_count_too() {
+fn rules_beyond_the_limit_are_still_compared() {
     let rules = |last: &str| -> EgressRules {
         let names = (0..=MAX_RULES).map(|number| format!("host-{number}")).chain([last.to_owned()]);
         let rules: Vec<Value> = names.map(|name| json!({"type": "Allow", "to": {"dnsName": name}})).collect();

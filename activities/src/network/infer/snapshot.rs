@@ -213,7 +213,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_boot_counts_only_if_the_node_tells_of_the_same() {
+    fn boot_time_counts_only_if_boot_ids_match() {
         let check = |text: &str, expect: Result<i64, &str>| {
             let found = read_boot(text, "b1").map(|at| at.as_micros() / 1_000_000);
             assert_eq!(found, expect.map_err(str::to_owned), "{text}");

@@ -89,7 +89,7 @@ fn ended(seconds: [i64; 2]) -> MigrationSnapshot {
 }
 
 #[test]
-fn each_step_is_known_by_what_the_cluster_shows() {
+fn each_step_is_inferred_from_cluster_state() {
     let check = |picture: MigrationSnapshot, edit: &dyn Fn(&mut MigrationSnapshot), step: MigrationStep, left: &[&str]| {
         let mut picture = picture;
         edit(&mut picture);
@@ -114,7 +114,7 @@ fn each_step_is_known_by_what_the_cluster_shows() {
 }
 
 #[test]
-fn what_is_mixed_or_contradicts_itself_is_refused_with_what_to_do() {
+fn mixed_or_contradictory_state_is_refused_with_advice() {
     let check = |picture: MigrationSnapshot, edit: &dyn Fn(&mut MigrationSnapshot), parts: &[&str]| {
         let mut picture = picture;
         edit(&mut picture);

@@ -138,7 +138,7 @@ mod tests {
 
     /// Catches: the method is not recorded; the wrong method is described.
     #[test]
-    fn a_plan_shows_how_a_host_is_told_and_histories_without_a_way_mean_the_daemon() {
+    fn plan_shows_reboot_method_and_old_histories_default_to_daemon() {
         let old = serde_json::json!({"boot": {"node": "a", "boot_id": "1"}, "at": 0, "unit": "u"});
         let daemon: ArmReboot = serde_json::from_value(old.clone()).unwrap();
         assert_eq!((daemon.way.clone(), serde_json::to_value(&daemon).unwrap()), (HostAccess::Daemon, old));

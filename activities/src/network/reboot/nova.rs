@@ -170,7 +170,7 @@ mod tests {
 
     /// Catches: a missing boot ID is treated as a new one.
     #[test]
-    fn only_a_new_request_or_another_boot_counts_as_told() {
+    fn only_a_new_request_or_boot_id_counts_as_requested() {
         let host = HostServer { node: "a".into(), boot_id: "1".to_owned(), id: "s1".into(), reboots: vec!["old".to_owned()] };
         let reboot = RebootServer { cloud: "prod".to_owned(), host };
         let check = |boot_id: Option<&str>, seen: Result<Option<ServerObservation>, ActivityError>, expect: &str| {

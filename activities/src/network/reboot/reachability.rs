@@ -144,7 +144,7 @@ mod tests {
 
     /// Catches: control-plane ports are checked on every host; unreachable hosts are not listed.
     #[test]
-    fn what_answers_is_told_in_a_line() {
+    fn summarizes_reachable_hosts_in_one_line() {
         let boots: Vec<Boot> = (0..8_u8).map(|at| boot(&format!("n{at}"), [10, 0, 0, at], at < 3)).collect();
         let check = |ssh: &[usize], api: &[usize], expect: &str| {
             let looks = boots.iter().enumerate().map(|(at, boot)| {
@@ -161,7 +161,7 @@ mod tests {
 
     /// Catches: only powered-off servers are listed.
     #[test]
-    fn what_the_cloud_says_is_told_in_a_line() {
+    fn summarizes_server_status_in_one_line() {
         let boots: Vec<Boot> = (0..8_u8)
             .map(|at| Boot {
                 server: (at > 0).then(|| format!("s{at}").as_str().into()),

@@ -91,7 +91,7 @@ mod tests {
 
     /// Catches: any different boot ID is treated as a reboot.
     #[test]
-    fn another_boot_is_the_nodes_own_or_refused() {
+    fn different_boot_id_must_belong_to_the_node() {
         let boot = Boot { node: "a".into(), boot_id: "1".to_owned(), addresses: Vec::new(), control_plane: false, server: None };
         let nodes = [node("a", "2"), node("b", "3")];
         let check = |said: &str| judge(said, &boot, "core@10.0.0.5", &nodes);

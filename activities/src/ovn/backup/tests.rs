@@ -20,7 +20,7 @@ fn whole() -> String {
 
 /// Catches: record hashes are not compared; a file truncated after the schema is accepted; the name is not compared.
 #[tokio::test]
-async fn only_a_whole_database_of_the_schema_is_a_copy() {
+async fn backup_must_be_complete_and_match_the_schema() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("part");
     let check = async |text: &str, expect: Result<(), &str>| {
@@ -78,7 +78,7 @@ async fn the_same_copy_is_kept_once_and_privately() {
 }
 
 #[tokio::test]
-async fn a_copy_stays_below_the_folder_for_copies() {
+async fn backup_cannot_escape_the_backup_directory() {
     let files = tempfile::tempdir().unwrap();
     for folder in ["/etc", "../other", "a/../../b"] {
         assert_eq!(make_folder(files.path(), folder).await.unwrap_err().code, "bad-folder", "{folder}");

@@ -176,7 +176,7 @@ mod tests {
 
     /// Catches: replicas are not compared; the patch omits the replicas `test`.
     #[test]
-    fn members_are_set_from_what_was_planned_or_not_at_all() {
+    fn members_change_only_from_the_planned_state() {
         let check = |replicas: i32, found: &str, expect: Result<usize, &str>| {
             let set = SetCentralMembers {
                 was: ips("1,2,3"),

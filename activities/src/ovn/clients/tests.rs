@@ -54,7 +54,7 @@ fn server() -> FakeApiServer {
 
 /// Catches: the controller is sorted by name; workloads with an empty address list are included.
 #[tokio::test(start_paused = true)]
-async fn whoever_is_told_is_listed_in_the_order_of_need() {
+async fn clients_are_listed_in_priority_order() {
     let server = server();
     let cluster = server.cluster().await;
     let found = ListClients { namespace: OvnNamespace::default() }.run(attempt(&cluster).0).await.unwrap();
@@ -98,7 +98,7 @@ async fn addresses_are_set_once_whatever_reply_is_lost() {
 
 /// Catches: the patch is sent regardless of the current addresses.
 #[tokio::test(start_paused = true)]
-async fn what_somebody_else_told_is_not_overwritten() {
+async fn external_address_change_is_not_overwritten() {
     let server = server();
     let cluster = server.cluster().await;
     put(&server, ClientKind::DaemonSet, workload("ovs-ovn", "1,9"));

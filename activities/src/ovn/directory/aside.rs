@@ -200,7 +200,7 @@ mod tests {
 
     /// Catches: both directories existing counts as already moved.
     #[test]
-    fn what_lies_side_by_side_says_what_is_to_be_done() {
+    fn existing_directories_determine_the_action() {
         let access = HostAccess::Ssh { user: "root".to_owned() };
         let aside = MoveDirectoryAside {
             node: "a".into(),
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_marker_can_lead_nowhere_else() {
+    fn marker_cannot_escape_the_directory() {
         let check = |marker: &str, expect: bool| {
             let access = HostAccess::Ssh { user: "root".to_owned() };
             let address = "10.0.0.1".parse().unwrap();

@@ -19,7 +19,7 @@ const STATES: [MemberFixture; 8] = [
 ///
 /// Catches: a lagging member is counted; the removed member counts as staying; the only member is removed; a single restart is not counted; restarting a pair is not declared an outage; a member's pod is deleted.
 #[test]
-fn whatever_is_allowed_leaves_a_quorum_alive() {
+fn every_allowed_action_leaves_a_live_quorum() {
     let mut allowed = 0;
     for members in 1..=5 {
         for states in cases(members) {
@@ -75,7 +75,7 @@ fn every_act(states: &[MemberFixture], raft: &Raft) -> u32 {
 
 /// Catches: every problem forbids every action; the old quorum is required of the remaining members.
 #[test]
-fn what_must_be_possible_is_allowed() {
+fn necessary_actions_are_allowed() {
     use MemberFixture::{Cut, Following as F, Foreign, Leading as L, Seeking, Silent};
     let check = |states: &[MemberFixture], act: DisruptiveAction| {
         assert_eq!(allow(&raft(states), act).err(), None, "{act} for {states:?}")
@@ -109,7 +109,7 @@ fn what_must_be_possible_is_allowed() {
 
 /// Catches: no leader is required; no cluster ID is required.
 #[test]
-fn what_is_not_known_is_no() {
+fn unknown_state_is_refused() {
     let whole = raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]);
     let (member, other) = (address(3), address(9));
     for act in [
@@ -125,7 +125,7 @@ fn what_is_not_known_is_no() {
 }
 
 #[test]
-fn a_refusal_says_all_that_stands_in_the_way() {
+fn refusal_lists_every_blocker() {
     use MemberFixture::{Following as F, Lagging, Leading as L, Silent};
     let refusal = |states: &[MemberFixture], act: DisruptiveAction| allow(&raft(states), act).unwrap_err().to_string();
     let check = |states: &[MemberFixture], act: DisruptiveAction, expect: &str| assert_eq!(refusal(states, act), expect);

@@ -39,7 +39,7 @@ fn look(answers: &[StatusResponse]) -> Raft {
 
 /// Catches: the request is sent in the target's own pod; the ID prefix is used instead of the full ID.
 #[test]
-fn the_order_goes_to_the_leader_or_past_it() {
+fn kick_goes_to_the_leader_unless_it_is_the_target() {
     let check = |kick: &KickServer, states: &[MemberFixture], teller: u8, server: &str| {
         let expect = KickDecision::Kick(KickRequest { pod: pod(teller), server: server.to_owned() });
         assert_eq!(kick.decide(&raft(states)), Ok(expect), "{states:?}");
@@ -60,7 +60,7 @@ fn the_order_goes_to_the_leader_or_past_it() {
 
 /// Catches: the ID, the members or the cluster is not compared.
 #[test]
-fn what_was_pinned_must_still_be_so() {
+fn pinned_id_members_and_cluster_must_still_match() {
     let check = |kick: &KickServer, raft: &Raft, kind: FailureKind, code: &str, part: &str| {
         let error = kick.decide(raft).unwrap_err();
         assert_eq!((error.kind, error.code.as_str()), (kind, code), "{error}");
@@ -146,7 +146,7 @@ fn removing(member: u8) -> PendingMemberChange {
 
 /// Catches: an uncommitted removal counts as done; one follower's list is ignored; a member counts as still present while a possible recipient is unresponsive; a new server at the address is mistaken for the old one.
 #[test]
-fn what_became_of_an_order_is_told_by_all() {
+fn kick_outcome_considers_every_server() {
     let check = |raft: &Raft, expect: &str| {
         let (sort, text) = match judge::judge(&kick(3, 3), raft) {
             KickOutcome::Gone(text) => ("gone", text),
@@ -202,7 +202,7 @@ fn what_became_of_an_order_is_told_by_all() {
 
 /// Catches: one sample suffices to conclude nothing happened; samples from before an election are counted.
 #[test]
-fn still_a_member_is_believed_after_some_looks_in_one_term() {
+fn still_a_member_needs_several_samples_in_one_term() {
     let (kick, still, out, unclear) = (
         kick(3, 3),
         raft(&WHOLE),

@@ -17,7 +17,7 @@ fn at(seconds: i64) -> Timestamp {
 
 /// Catches: members are counted, not compared; a lagging one counts as caught up; a removed server's problems count against the rest.
 #[test]
-fn members_agree_or_it_is_said_why_not() {
+fn reports_why_members_do_not_agree() {
     use MemberFixture::{Cut, Following as F, Lagging, Leading as L, Silent};
     let check = |wait: &AwaitMembers, states: &[MemberFixture], expect: &str| {
         let known = Raft::of_cluster(Database::Northbound, Some(CLUSTER), &answers(states));
@@ -61,7 +61,7 @@ fn members_agree_or_it_is_said_why_not() {
 
 /// Catches: one sample suffices; leaderless time is measured from the first sample.
 #[test]
-fn a_row_of_looks_decides() {
+fn verdict_needs_consecutive_samples() {
     let (whole, leaderless) = (
         raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]),
         raft(&[MemberFixture::Following, MemberFixture::Following, MemberFixture::Following]),

@@ -20,7 +20,7 @@ fn silent(answers: &mut [StatusResponse], member: u8) {
 }
 
 #[test]
-fn a_whole_raft_has_no_troubles() {
+fn healthy_raft_has_no_problems() {
     let (raft, troubles) = told(|_| {});
     assert_eq!(troubles, [""; 0]);
     assert!(raft.is_whole());
@@ -35,7 +35,7 @@ fn a_whole_raft_has_no_troubles() {
 
 /// Catches: any one check is omitted.
 #[test]
-fn everything_that_is_not_as_it_should_be_is_told() {
+fn reports_every_kind_of_raft_problem() {
     let check = |change: &dyn Fn(&mut Vec<StatusResponse>), expect: &[&str]| {
         let (raft, troubles) = told(|answers| change(answers));
         assert_eq!(troubles, expect);
@@ -66,7 +66,7 @@ fn everything_that_is_not_as_it_should_be_is_told() {
 }
 
 #[test]
-fn what_only_two_of_them_know_is_told() {
+fn reports_contact_and_replication_problems() {
     let check =
         |change: &dyn Fn(&mut Vec<StatusResponse>), expect: &[&str]| assert_eq!(told(|answers| change(answers)).1, expect);
     let of = |member: u8, change: &'static dyn Fn(&mut RaftStatus)| {
@@ -117,7 +117,7 @@ fn what_only_two_of_them_know_is_told() {
 }
 
 #[test]
-fn a_server_that_is_coming_in_or_going_out_is_a_change() {
+fn joining_or_leaving_server_is_a_pending_change() {
     let adding = PendingMemberChange { server: "4444".to_owned(), address: raft_address(4), phase: ChangePhase::CatchUp };
     let (raft, troubles) = told(|answers| {
         edit(answers, 1, |status| status.changes.push(adding));
@@ -144,7 +144,7 @@ fn a_server_that_is_coming_in_or_going_out_is_a_change() {
 
 /// Catches: any reported ID is accepted; foreign servers are not listed.
 #[test]
-fn another_cluster_is_told_from_the_right_one() {
+fn distinguishes_a_foreign_cluster_from_the_expected_one() {
     let of = |states: &[MemberFixture], known: Option<Uuid>| Raft::of_cluster(Database::Northbound, known, &answers(states));
     let foreign = of(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Foreign], None);
     assert_eq!((foreign.cluster, foreign.leader), (Some(CLUSTER), Some(address(1))));
@@ -164,7 +164,7 @@ fn another_cluster_is_told_from_the_right_one() {
 
 /// Catches: claiming leadership suffices.
 #[test]
-fn who_leads_has_a_majority_behind_it() {
+fn leader_needs_a_majority() {
     let leader = |states: &[MemberFixture]| super::super::fixtures::raft(states).leader;
     assert_eq!(leader(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent]), Some(address(1)));
     assert_eq!(leader(&[MemberFixture::Leading, MemberFixture::Silent, MemberFixture::Silent]), None);
@@ -175,7 +175,7 @@ fn who_leads_has_a_majority_behind_it() {
 }
 
 #[test]
-fn who_lists_other_members_is_named() {
+fn reports_server_with_a_different_member_list() {
     let (raft, troubles) = told(|answers| edit(answers, 3, |status| drop(status.servers.remove(1))));
     let all = "1111 at tcp:[172.18.0.3]:6643, 2222 at tcp:[172.18.0.4]:6643, 3333 at tcp:[172.18.0.5]:6643";
     let two = "1111 at tcp:[172.18.0.3]:6643, 3333 at tcp:[172.18.0.5]:6643";
@@ -196,7 +196,7 @@ fn a_server_is_known_by_address_and_id() {
 }
 
 #[test]
-fn captures_of_real_servers_are_brought_together() {
+fn merges_captures_from_real_servers() {
     let answer = |pod: &str, text: &str| {
         let status = RaftStatus::parse(text).unwrap();
         let address = address_of(&status.address);

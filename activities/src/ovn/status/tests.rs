@@ -87,7 +87,7 @@ fn every_capture_is_read() {
 }
 
 #[test]
-fn what_only_some_servers_say_is_read() {
+fn parses_optional_fields() {
     let s = read("removing-two");
     let removed = PendingMemberChange {
         server: "2b78".to_owned(),
@@ -108,7 +108,7 @@ fn what_only_some_servers_say_is_read() {
 
 /// Catches: "(adding: committing)" is parsed as caught up.
 #[test]
-fn members_that_are_not_agreed_on_yet_are_seen() {
+fn parses_uncommitted_membership_changes() {
     let s = read("adding-catchup");
     assert_eq!((s.changes[0].server.as_str(), s.changes[0].phase), ("7316", ChangePhase::CatchUp));
     assert_eq!(s.servers.len(), 1);
@@ -129,7 +129,7 @@ fn a_full_disk_shows_elsewhere() {
 }
 
 #[test]
-fn a_text_that_lost_its_white_space_is_the_same() {
+fn surrounding_whitespace_is_ignored() {
     let bare = |text: &str| text.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n");
     for (name, text) in CAPTURES {
         assert_eq!(RaftStatus::parse(&bare(text)), RaftStatus::parse(text), "{name}");
@@ -137,7 +137,7 @@ fn a_text_that_lost_its_white_space_is_the_same() {
 }
 
 #[test]
-fn states_that_pass_too_fast_to_be_caught_are_read() {
+fn parses_states_too_brief_to_capture() {
     let check = |line: &str, expect: Option<ChangePhase>| {
         let text = capture("leader").replace("Status: cluster member\n", &format!("Status: cluster member\n{line}\n"));
         assert_eq!(RaftStatus::parse(&text).ok().map(|s| s.changes[0].phase), expect, "{line}");

@@ -36,7 +36,7 @@ fn the_catalogue_is_in_the_order_of_its_numbers_and_ids_are_unique() {
 }
 
 #[test]
-fn what_could_not_be_read_is_not_checked_and_names_the_permission() {
+fn forbidden_read_is_not_checked_and_names_the_permission() {
     let no = || "permission missing: list things".to_owned();
     let check = |id: &str, what: &str, edit: fn(&mut Facts, String)| {
         look(id, |facts, _| edit(facts, no()), &format!("not checked: {what} could not be read: {}", no()));
@@ -59,7 +59,7 @@ fn what_could_not_be_read_is_not_checked_and_names_the_permission() {
 }
 
 #[test]
-fn p01_the_way_must_fit_the_cluster() {
+fn p01_update_path_must_fit_the_cluster() {
     look("platform", |_, _| (), "pass: 4.16 → 4.17 → 4.18");
     look(
         "platform",
@@ -172,7 +172,7 @@ fn p07_nodes_that_do_not_fit() {
 }
 
 #[test]
-fn p10_p11_room_and_what_is_lost() {
+fn p10_p11_capacity_and_lost_pods() {
     let pod = |name: &str, node: &str, owners: serde_json::Value| -> windlass_cluster::views::Pod {
         of(json!({"metadata": {"name": name, "namespace": "shop", "ownerReferences": owners},
             "spec": {"nodeName": node, "containers": [{"resources": {"requests": {"cpu": "3"}}}],
@@ -266,7 +266,7 @@ fn p13_a_signer_that_is_renewed_in_place_is_no_deadline() {
 
 /// upstream: olm-max-openshift-version
 #[test]
-fn p15_installed_operators_go_along_or_not() {
+fn p15_installed_operator_compatibility() {
     let operator = |max: serde_json::Value| {
         let properties =
             json!([{"type": "olm.package", "value": {}}, {"type": "olm.maxOpenShiftVersion", "value": max}]).to_string();

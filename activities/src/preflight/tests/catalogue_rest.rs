@@ -6,7 +6,7 @@ use super::catalogue::{look, of, seen};
 use super::*;
 
 #[test]
-fn p20_p21_p22_releases_and_the_way_to_them() {
+fn p20_p21_p22_releases_and_update_path() {
     look("images", |_, _| (), "pass: all nodes have enough disk space");
     look(
         "images",
@@ -90,7 +90,7 @@ fn p22_risks_are_accepted_by_name() {
 }
 
 #[test]
-fn p23_p27_p29_others_and_what_they_left() {
+fn p23_p27_p29_other_actors_and_leftovers() {
     look("leftovers", |_, _| (), "pass: no overrides, no forced update, no annotations from an earlier run");
     look(
         "leftovers",

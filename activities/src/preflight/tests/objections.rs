@@ -103,7 +103,7 @@ fn a_patch_release_is_not_judged_by_rules_for_minor_ones() {
 
 /// upstream: upgradeable-during-update
 #[test]
-fn an_objection_that_goes_by_itself_does_not_block() {
+fn transient_objection_does_not_block() {
     for reason in ["UpdateInProgress", "ClusterVersionUpdating", "ResourceDeletesInProgress"] {
         let object = objecting(reason, &[]);
         look(

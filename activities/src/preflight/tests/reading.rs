@@ -15,7 +15,7 @@ async fn run(server: &FakeApiServer) -> Result<PreflightReport, windlass_engine:
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_healthy_cluster_is_read_without_a_write_and_within_the_budget_of_requests() {
+async fn healthy_cluster_is_read_without_writes_within_request_budget() {
     let server = FakeApiServer::healthy();
     let report = run(&server).await.unwrap();
     let blocked: Vec<&str> = report.blockers().map(|check| check.id.as_str()).collect();
@@ -28,7 +28,7 @@ async fn a_healthy_cluster_is_read_without_a_write_and_within_the_budget_of_requ
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_read_that_fails_in_passing_is_repeated_alone() {
+async fn transient_read_failure_is_retried_individually() {
     let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     let begun = server.requests().len();
@@ -47,7 +47,7 @@ async fn a_read_that_fails_in_passing_is_repeated_alone() {
 }
 
 #[test]
-fn what_a_login_may_not_read_is_said_by_the_checks_that_judge_it() {
+fn forbidden_reads_are_reported_by_the_affected_checks() {
     let mut facts = facts();
     facts.unread.insert("budgets", "permission missing: list poddisruptionbudgets.policy".to_owned());
     let report = judge(&facts, &Preflight::new("4.18".parse().unwrap(), 14));
@@ -66,7 +66,7 @@ fn what_a_login_may_not_read_is_said_by_the_checks_that_judge_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_core_read_that_is_refused_ends_it_and_an_outage_is_tried_again() {
+async fn forbidden_core_read_is_fatal_and_an_outage_is_retried() {
     let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);

@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wave_that_leaves_no_room_for_its_pods_is_seen() {
+    fn detects_wave_that_leaves_no_room_for_its_pods() {
         let (two, three) = (["worker-0", "worker-1"], ["worker-0", "worker-1", "worker-2"]);
         check("2", OnFailure::Hold, &two, None, None);
         check("2", OnFailure::Drain, &two, None, None);

@@ -270,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_says_everything_and_its_defaults_are_the_flags() {
+    fn file_sets_every_field_and_defaults_match_the_flag() {
         let spec = CanarySpec::parse(
             "
 soak_minutes: 45
@@ -299,7 +299,7 @@ probes:
     }
 
     #[test]
-    fn what_cannot_be_is_refused_with_its_cause() {
+    fn invalid_spec_is_rejected_with_its_cause() {
         let check = |flag: &str, expect: &str| {
             let error = CanarySpec::from_flag(flag).unwrap_err().to_string();
             assert!(error.contains(expect), "{flag}: {error}");
@@ -322,7 +322,7 @@ probes:
     }
 
     #[test]
-    fn a_flag_is_read_as_people_write_it() {
+    fn flag_accepts_common_spellings() {
         let check = |text: &str, expect: &str| assert_eq!(CanarySpec::from_flag(text), CanarySpec::from_flag(expect), "{text}");
         check("canary = 10%, second = 30 %", "canary=10%,second=30%");
         check("10%", "canary=10%");
@@ -331,7 +331,7 @@ probes:
     }
 
     #[test]
-    fn a_file_is_read_as_people_write_it() {
+    fn file_accepts_common_spellings() {
         let expect =
             CanarySpec::parse("soak_minutes: 45\nwaves:\n- {name: a, select: {percent: 10}}\n- {name: b, select: {nodes: [x]}}");
         let lenient = "soak_minutes: 45 min\nwaves:\n- {name: A, select: {percent: 10%}}\n- {name: b, select: {nodes: x}}";
@@ -341,7 +341,7 @@ probes:
     }
 
     #[test]
-    fn a_file_with_a_slip_is_refused() {
+    fn file_with_a_typo_is_rejected() {
         let check = |yaml: &str, expect: &str| {
             let error = CanarySpec::parse(yaml).unwrap_err().to_string();
             assert!(error.contains(expect), "{yaml}: {error}");

@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pool_that_is_there_is_taken_only_if_it_is_the_runs_own() {
+    fn existing_pool_is_reused_only_if_the_run_owns_it() {
         let check = |edit: &dyn Fn(&mut MachineConfigPool), expect: &str| {
             let wave = fixtures::wave();
             let mut pool = fixtures::pool_of(&wave, "windlass/1", "r0", 0);

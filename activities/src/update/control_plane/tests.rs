@@ -13,7 +13,7 @@ fn asked_for(text: &str) -> DesiredUpdate {
 }
 
 #[test]
-fn a_request_is_recognised_wherever_it_got_to() {
+fn request_is_recognized_at_every_stage() {
     let check = |edit: &dyn Fn(&mut Snapshot), expect: &dyn Fn(&UpdateRequestState) -> bool| {
         let mut snapshot = healthy();
         let request = request(&snapshot);
@@ -53,7 +53,7 @@ fn an_older_entry_of_the_history_with_the_same_image_is_an_older_update() {
 }
 
 #[test]
-fn the_request_is_the_smallest_patch_with_the_wish_that_was_read_as_precondition() {
+fn request_is_a_minimal_patch_conditional_on_the_observed_spec() {
     let mut snapshot = healthy();
     let check = |snapshot: &Snapshot, expect: Value| {
         assert_eq!(request(snapshot).request(snapshot.version().unwrap()), expect);
@@ -99,7 +99,7 @@ fn risks_that_an_administrator_accepted_stay_accepted() {
 }
 
 #[test]
-fn a_request_left_lying_for_five_minutes_is_refused() {
+fn request_ignored_for_five_minutes_fails() {
     let mut snapshot = healthy();
     version(&mut snapshot, |version| version.spec.desired_update = Some(asked_for("4.17.9")));
     let mut take_up = UpdateAcceptance::default();

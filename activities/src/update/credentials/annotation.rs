@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_whole_later_version_is_written() {
+    fn only_a_full_later_version_is_written() {
         let check = |to: &str, before: Option<&str>, expect: Result<bool, &str>| {
             let set = SetUpgradeableTo { to: to.to_owned() };
             let outcome = set.is_change(&"4.16.20".parse().unwrap(), before);

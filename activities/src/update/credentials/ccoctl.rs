@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_runs_once_and_a_second_time_finds_its_work() {
+    async fn ccoctl_runs_once_and_a_rerun_reuses_its_output() {
         let folder = tempfile::tempdir().unwrap();
         let input = input(folder.path());
         let absent = input.clone().make(None).await.unwrap();
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_begun_and_left_half_is_not_decided_here() {
+    async fn interrupted_ccoctl_run_is_left_undecided() {
         let folder = tempfile::tempdir().unwrap();
         let input = input(folder.path());
         let failing = script(folder.path(), "ccoctl", "echo throttled >&2; exit 1");

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_is_new_and_what_is_missing_is_named() {
+    async fn reports_new_requests_and_missing_secrets() {
         let folder = tempfile::tempdir().unwrap();
         let (requests, manifests) = (folder.path().join("requests"), folder.path().join("manifests"));
         let check = async |required: bool| {

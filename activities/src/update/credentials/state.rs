@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn the_mode_is_what_is_wished_or_what_the_root_credentials_are_good_for() {
+    fn mode_comes_from_spec_or_root_credentials() {
         use CredentialsMode::{Manual, Mint, Passthrough};
         let check = |facts: CredentialFacts, mode: CredentialsMode, ccoctl: bool, missing: &[&str]| {
             let state = facts.state();
@@ -278,7 +278,7 @@ mod tests {
 
     /// upstream: credentials-upgradeable-to
     #[test]
-    fn only_a_minor_update_of_a_hand_kept_cluster_needs_preparation() {
+    fn only_minor_updates_in_manual_mode_need_preparation() {
         let check = |mode: CredentialsMode, to: Option<&str>, objection: bool, target: &str, expect: bool| {
             let mut state = facts("Manual", None, "", "AWS").state();
             (state.mode, state.upgradeable_to) = (mode, to.map(str::to_owned));

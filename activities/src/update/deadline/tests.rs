@@ -82,7 +82,7 @@ fn the_applied_release_counts_not_the_one_under_way() {
 
 /// upstream: client-ca-rotates
 #[test]
-fn signers_and_pauses_have_an_end_and_rotating_certificates_of_pools_have_none() {
+fn signers_and_pauses_set_deadlines_but_pool_certificates_do_not() {
     let signers = vec![
         signer("openshift-kube-apiserver-operator", "loadbalancer-serving-signer", None, 3000),
         signer("openshift-kube-controller-manager-operator", "csr-signer-signer", None, 31),
@@ -108,7 +108,7 @@ fn signers_and_pauses_have_an_end_and_rotating_certificates_of_pools_have_none()
 }
 
 #[test]
-fn a_person_is_told_two_weeks_before_and_pressed_one_week_before() {
+fn warns_two_weeks_before_and_escalates_one_week_before() {
     let deadline = pause_limit(&paused("worker", 0));
     assert_eq!((deadline.warn_at(), deadline.escalate_at(), deadline.at), (days(46), days(53), days(60)));
     let earliest = Deadline { at: Timestamp::from_micros(i64::MIN), ..deadline };

@@ -95,7 +95,7 @@ mod tests {
         "conditionalEdges": [{"edges": [{"from": "4.16.20", "to": "4.17.9"}], "risks": [{"name": "SlowBoot"}]}]}"#;
 
     #[test]
-    fn a_graph_is_read_as_people_save_it() {
+    fn parses_common_saved_graph_formats() {
         let wide: Vec<u8> = GRAPH.encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in [
             GRAPH.as_bytes().to_vec(),
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn what_holds_no_graph_says_what_it_holds() {
+    fn error_describes_a_file_without_a_graph() {
         let check = |text: &str, expect: &str| assert_eq!(parse(text.as_bytes()).unwrap_err(), expect);
         check("<html>log in</html>", "is not JSON");
         check(
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn graphs_of_two_channels_are_one_and_another_architecture_is_refused() {
+    async fn merges_channels_and_rejects_another_architecture() {
         let dir = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| {
             let path = dir.path().join(name).display().to_string();

@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proxy_counts_unless_the_host_is_reached_without() {
+    fn proxy_applies_unless_no_proxy_matches() {
         let url = uri("https://osus.apps.example.com/graph");
         let check = |without: &str, proxy: &str, expect: Option<&str>| {
             assert_eq!(

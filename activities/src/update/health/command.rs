@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_command_is_judged_by_how_it_ends() {
+    async fn exit_status_decides_the_result() {
         let check = async |script: &str, expect: &str| assert_eq!(shell(script, 20).await, format!("command /bin/sh: {expect}"));
         check("exit 0", "succeeded").await;
         check("echo all; echo well", "succeeded").await;
@@ -61,14 +61,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_command_that_is_not_there_is_said() {
+    async fn missing_command_is_reported() {
         let probe = CommandProbe { program: "/nowhere/check".to_owned(), args: Vec::new(), timeout_seconds: 5 };
         let text = look(&probe).await.to_string();
         assert!(text.starts_with("command /nowhere/check: cannot be started: No such file"), "{text}");
     }
 
     #[tokio::test]
-    async fn at_the_end_of_its_time_all_that_a_command_started_is_killed() {
+    async fn timeout_kills_the_whole_process_group() {
         let folder = tempfile::tempdir().unwrap();
         let mark = folder.path().join("mark");
         let script = format!("(sleep 2; touch {}) & sleep 30", mark.display());

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn status_and_text_are_both_asked_for() {
+    fn checks_both_status_and_body() {
         let check = |code: u16, body: &str, expect: &str| {
             let url = "https://shop.example.com/".to_owned();
             let probe = HttpProbe { url, url_file: None, expect_status: 200, contains: Some("ready".to_owned()), ca_file: None };

@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bad_news_are_for_good_and_no_news_are_asked_for_again() {
+    fn unhealthy_is_permanent_and_unknown_is_retried() {
         let check = |findings: &[ProbeFinding], expect: Result<&[&str], (FailureKind, &str)>| {
             let outcome = judge(findings).map(|healthy| healthy.evidence).map_err(|error| (error.kind, error.message));
             let expect = expect.map(|lines| lines.iter().map(ToString::to_string).collect());

@@ -116,7 +116,7 @@ mod tests {
 
     /// upstream: paused-pool-alert
     #[test]
-    fn critical_alerts_stop_and_those_that_may_fire_are_named() {
+    fn critical_alerts_block_and_allowed_ones_are_listed() {
         let check = |alerts: &[serde_json::Value], expect: &str| {
             let body = json!({"status": "success", "data": {"alerts": alerts}}).to_string().into_bytes();
             let alerts = read(&HttpResponse { status: StatusCode::OK, body }).unwrap();
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_none_is_not_read_as_no_alerts() {
+    fn invalid_response_is_not_treated_as_no_alerts() {
         let check = |code: u16, body: &str, expect: &str| {
             let answer = HttpResponse { status: StatusCode::from_u16(code).unwrap(), body: body.as_bytes().to_vec() };
             let error = read(&answer).unwrap_err();

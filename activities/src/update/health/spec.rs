@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn what_could_never_be_well_is_refused() {
+    fn probes_that_can_never_pass_are_rejected() {
         let check = |probes: &HealthProbes, expect: &str| {
             let problem = probes.check().err().unwrap_or_default();
             assert!(problem.contains(expect) && problem.is_empty() == expect.is_empty(), "{problem}");
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn probes_are_taken_from_under_their_heading() {
+    fn accepts_probes_nested_under_the_probes_key() {
         let plain = HealthProbes::parse("commands:\n- {program: 'true', args: [--all]}\n").unwrap();
         assert_eq!(HealthProbes::parse("probes:\n  commands:\n  - {program: 'true', args: [--all]}\n").as_ref(), Ok(&plain));
         assert_eq!(HealthProbes::parse("commands: {program: 'true', args: --all}").as_ref(), Ok(&plain));
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_is_not_there_is_found_before_it_is_needed() {
+    fn missing_program_is_detected_up_front() {
         let check = |program: &str, expect: Result<(), &str>| {
             assert_eq!(command(program, 5).check_programs(), expect.map_err(str::to_owned), "{program}");
         };

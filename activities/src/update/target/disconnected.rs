@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn signature_and_mirrors_are_needed_and_each_lack_says_what_to_create() {
+    fn missing_signature_or_mirror_is_reported_with_a_remedy() {
         let digest = "ab".repeat(32);
         let release = Release::unnamed(format!("quay.io/openshift-release-dev/ocp-release@sha256:{digest}"));
         let check = |label: Option<bool>, mirrors: &[(&str, &str)], expect: &[&str]| {

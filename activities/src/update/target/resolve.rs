@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wish_is_journaled_by_name() {
+    fn requested_target_is_journaled_by_name() {
         let check = |wanted: Wanted, expect: &str| {
             assert_eq!(serde_json::to_string(&wanted).unwrap(), expect);
             assert_eq!(serde_json::from_str::<Wanted>(expect).unwrap(), wanted);

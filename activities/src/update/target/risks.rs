@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn of_an_image_without_a_version_nothing_is_asked() {
+    fn image_without_a_version_skips_the_risk_check() {
         let snapshot = healthy();
         let check = CheckRisks { release: Release::unnamed("r@sha256:aa"), accepted: Vec::new() };
         assert!(check.judge(snapshot.version().unwrap()).unwrap().evidence.contains("not in any list of updates"));

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_server_is_changed_only_from_what_was_seen() {
+    fn upstream_changes_only_from_the_observed_value() {
         let ours = "https://osus.example.com/graph";
         let check = |now: Option<&str>, url: Option<&str>, seen: Option<&str>, expect: Result<Option<Value>, &str>| {
             let mut snapshot = healthy();

@@ -32,7 +32,7 @@ fn check(yaml: &str, from: &str, expect: &[&str]) {
 }
 
 #[test]
-fn a_night_keeps_its_wall_clock_ends_whatever_the_clock_does() {
+fn overnight_window_keeps_local_times_across_dst() {
     let night = |zone: &str, from: &str, expect: &[&str]| {
         check(&format!("zone: {zone}, slots: [{{days: [sat], from: '22:00', until: '06:00'}}]"), from, expect);
     };
@@ -66,7 +66,7 @@ fn a_blackout_holds_from_its_first_midnight_to_the_one_after_its_last_day() {
 }
 
 #[test]
-fn a_time_that_does_not_exist_counts_at_the_jump() {
+fn skipped_time_maps_to_the_dst_transition() {
     let sunday = |zone: &str, from: &str, until: &str, day: &str, expect: &str| {
         let slot = format!("{{days: [sun], from: '{from}', until: '{until}'}}");
         check(&format!("zone: {zone}, slots: [{slot}]"), day, &[expect]);
@@ -102,7 +102,7 @@ fn a_time_that_exists_twice_opens_the_second_time_and_closes_the_first() {
 }
 
 #[test]
-fn windows_that_touch_are_one() {
+fn adjacent_windows_are_merged() {
     let weekend = "{days: [fri], from: '22:00', until: '24:00'}, {days: [sat, sun], from: '00:00', until: '24:00'}, \
                    {days: [mon], from: '00:00', until: '06:00'}";
     let expect = ["2026-11-20T21:00 2026-11-23T05:00", "2026-11-27T21:00 2026-11-30T05:00"];
@@ -140,7 +140,7 @@ fn cron_opens_by_the_wall_clock() {
 }
 
 #[test]
-fn blackouts_cut_what_they_touch() {
+fn blackouts_trim_overlapping_windows() {
     let slot = "slots: [{days: [sat, sun], from: '22:00', until: '06:00'}]";
     let cut = |blackouts: &str, expect: &[&str]| {
         check(&format!("zone: Europe/Berlin, {slot}, blackouts: [{blackouts}]"), "2026-12-19T12:00", expect);

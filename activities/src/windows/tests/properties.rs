@@ -92,7 +92,7 @@ fn is_open(calendar: &Calendar, from: Timestamp, at: Timestamp) -> bool {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
-    fn windows_are_open_when_the_wall_clock_says_so(calendar in calendar(), from in moment(), after in 0..10 * 24 * 60_u32) {
+    fn windows_match_the_reference_in_local_time(calendar in calendar(), from in moment(), after in 0..10 * 24 * 60_u32) {
         let at = from.plus(MINUTE * after);
         let (local, twice) = local(&calendar, at);
         let open = is_open(&calendar, from, at);
@@ -102,7 +102,7 @@ proptest! {
     }
 
     #[test]
-    fn windows_come_in_order_and_apart(calendar in calendar(), from in moment()) {
+    fn windows_are_sorted_and_disjoint(calendar in calendar(), from in moment()) {
         let windows: Vec<Window> = calendar.windows_from(from).take(50).collect();
         prop_assert!(windows.iter().all(|window| window.begins < window.ends && window.ends > from));
         // Gaps are non-empty; an empty one would imply a zero-length blackout.
@@ -134,7 +134,7 @@ proptest! {
     }
 
     #[test]
-    fn a_calendar_in_the_journal_is_the_one_that_was_written(calendar in calendar()) {
+    fn calendar_round_trips_through_the_journal(calendar in calendar()) {
         let text = serde_json::to_string(&calendar).unwrap();
         prop_assert_eq!(serde_json::from_str::<Calendar>(&text).unwrap(), calendar);
     }
@@ -146,7 +146,7 @@ fn allowed_or_known(calendar: &Calendar, local: NaiveDateTime) -> bool {
 }
 
 #[test]
-fn the_slow_reading_knows_open_from_closed() {
+fn reference_distinguishes_open_from_closed() {
     let calendar = Calendar::parse("{zone: UTC, slots: [{days: [sat], from: '22:00', until: '06:00'}]}").unwrap();
     let check = |text: &str, expect: bool| {
         let local = DateTime::parse_from_rfc3339(text).unwrap().naive_utc();

@@ -33,7 +33,7 @@ blackouts:
 }
 
 #[test]
-fn a_file_that_can_mean_nothing_is_refused() {
+fn invalid_calendar_file_is_rejected() {
     let refuse = |yaml: &str, part: &str| {
         let said = Calendar::parse(&format!("{{{yaml}}}")).unwrap_err().to_string();
         assert!(said.contains(part), "{said}");
@@ -87,7 +87,7 @@ fn texts(flags: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn a_file_is_read_as_people_write_it() {
+fn file_accepts_common_spellings() {
     let check = |yaml: &str| {
         let expect =
             "{zone: Europe/Berlin, slots: [{days: [sat, sun], from: '22:00', until: '06:00'}], blackouts: [{day: 2026-12-24}]}";
@@ -100,7 +100,7 @@ fn a_file_is_read_as_people_write_it() {
 }
 
 #[test]
-fn flags_say_the_same_as_a_file() {
+fn flags_and_file_are_equivalent() {
     let check = |windows: &[&str], blackouts: &[&str], yaml: &str| {
         let calendar = Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC").unwrap().unwrap();
         assert_eq!(calendar, Calendar::parse(&format!("{{{yaml}}}")).unwrap(), "{windows:?}");
@@ -152,7 +152,7 @@ fn a_window_may_be_longer_than_a_day() {
 }
 
 #[test]
-fn a_blackout_is_the_days_that_were_typed_or_none() {
+fn blackout_is_parsed_exactly_or_rejected() {
     let read = |text: &str| {
         let calendar = Calendar::from_flags(&texts(&["sat 22:00-06:00 UTC"]), &texts(&[text]), "UTC");
         calendar.map(|calendar| calendar.unwrap().blackouts[0].to_string()).map_err(|error| error.to_string())
@@ -225,7 +225,7 @@ fn blackouts_alone_leave_all_other_days() {
 }
 
 #[test]
-fn flags_that_can_mean_nothing_are_refused_and_named() {
+fn invalid_flags_are_rejected_and_named() {
     let refuse = |windows: &[&str], blackouts: &[&str], expect: &str| {
         let said = Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC").unwrap_err().to_string();
         assert!(said.starts_with(expect), "{said}");

@@ -6,7 +6,7 @@ const NOW: Timestamp = Timestamp::from_micros(1_700_000_000_000_000);
 
 /// The content is covered by `tests/tests/bytes.rs`.
 #[test]
-fn a_plan_is_written_for_its_owner_and_read_again() {
+fn plan_file_is_owner_only_and_round_trips() {
     use std::os::unix::fs::PermissionsExt as _;
     let home = tempfile::tempdir().unwrap();
     let (path, key) = (home.path().join("plan.json"), SigningKey::of(home.path()).unwrap());
@@ -24,7 +24,7 @@ fn a_plan_is_written_for_its_owner_and_read_again() {
 
 /// A device has no length, and no end.
 #[test]
-fn a_file_without_an_end_is_no_plan() {
+fn endless_file_is_refused() {
     let refused = read(Path::new("/dev/zero"), NOW, &[]).unwrap_err();
     assert_eq!(refused.message, "/dev/zero is not a plan file: it has more than 16777216 bytes");
 }

@@ -144,7 +144,7 @@ fn lines(board: &WatchedRun, now: i64, size: (usize, usize)) -> Vec<String> {
 }
 
 #[test]
-fn a_frame_shows_what_was_what_is_and_what_comes() {
+fn frame_shows_past_current_and_upcoming_steps() {
     let mut board = board(vec![plan(), begin(0, "pause pool worker"), done(0), begin(1, WAIT)]);
     report(&mut board, 1, "27 of 33 operators done\nwaiting for network", 100, None);
     board.status = Some("pool worker".to_owned());
@@ -187,7 +187,7 @@ fn finished_steps_fold_and_the_last_two_are_named() {
 
 /// On-call must see this at once, at any window size.
 #[test]
-fn a_blocked_drain_is_told_in_full_on_every_size() {
+fn blocked_drain_is_shown_in_full_at_every_size() {
     for (size, nodes) in [((59, 24), 4), ((79, 24), 4), ((79, 24), 60), ((110, 34), 12), ((79, 16), 60)] {
         let mut board = board(vec![plan(), begin(0, "pause pool worker"), done(0), begin(1, WAIT)]);
         report(&mut board, 1, "…", 100, Some(&blocked_drain(nodes, 40)));
@@ -207,7 +207,7 @@ fn a_blocked_drain_is_told_in_full_on_every_size() {
 }
 
 #[test]
-fn the_nodes_of_a_rollout_stand_in_a_table() {
+fn rollout_nodes_are_shown_in_a_table() {
     let mut board = board(vec![plan(), begin(0, "pause pool worker"), done(0), begin(1, WAIT)]);
     report(&mut board, 1, "…", 100, Some(&blocked_drain(60, 40)));
     insta::assert_snapshot!(lines(&board, 9100, (79, 23)).join("\n"));
@@ -237,7 +237,7 @@ fn trouble_is_marked_and_explained() {
 }
 
 #[test]
-fn a_person_is_needed_for_gates_parked_runs_lasting_problems_and_late_steps() {
+fn gates_parking_lasting_problems_and_late_steps_need_attention() {
     let check = |board: &WatchedRun, now: i64, expect: Option<&str>| {
         let expect = expect.map(|why| format!("eus-update abababab: {why}"));
         assert_eq!(board.needs_person(seconds(now)), expect);
@@ -258,7 +258,7 @@ fn a_person_is_needed_for_gates_parked_runs_lasting_problems_and_late_steps() {
 }
 
 #[test]
-fn hostile_text_in_any_part_of_a_frame_stays_text() {
+fn hostile_text_is_escaped_throughout_a_frame() {
     let hostile = "\x1b[2J\u{202e}\nnext: FORGED";
     let mut board = board(vec![begin(0, hostile), done(0), begin(1, hostile), gate(hostile)]);
     board.status = Some(hostile.to_owned());

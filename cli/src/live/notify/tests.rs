@@ -94,7 +94,7 @@ fn gate(command: u32) -> Event {
 
 /// Catches: a gate, a parked run or a run's end notifies twice or not at all.
 #[tokio::test]
-async fn each_event_calls_once() {
+async fn each_event_notifies_once() {
     let mut scene = Harness::new();
     assert!(scene.calls().await.is_empty());
 
@@ -122,7 +122,7 @@ async fn each_event_calls_once() {
 
 /// Catches: a blocked drain never notifies, or notifies whenever its numbers change.
 #[tokio::test]
-async fn a_drain_that_hangs_calls_once() {
+async fn a_stuck_drain_notifies_once() {
     let mut scene = Harness::new();
     scene.happens(wait(0));
     let says = |scene: &mut Harness, severity, text: &str| {

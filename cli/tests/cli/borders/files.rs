@@ -24,7 +24,7 @@ fn with_journal() -> CliHarness {
 }
 
 #[test]
-fn a_folder_that_was_there_keeps_its_mode() {
+fn existing_directory_keeps_its_mode() {
     for (before, code, text) in [(0o1777, 1, "other users can write to it"), (0o755, 0, "completed")] {
         let cli = CliHarness::new();
         fs::create_dir(cli.journal()).unwrap();
@@ -50,7 +50,7 @@ fn no_link_in_a_journal_is_followed() {
 }
 
 #[test]
-fn a_journal_that_others_can_read_is_reported_and_one_that_they_can_change_is_refused() {
+fn journal_warns_if_readable_and_fails_if_writable_by_others() {
     let cli = with_journal();
     assert!(!run(&cli, NOTE).err.contains("warning"));
     let segment = cli.journal().join("log/00000001.seg");
@@ -62,7 +62,7 @@ fn a_journal_that_others_can_read_is_reported_and_one_that_they_can_change_is_re
 }
 
 #[test]
-fn a_key_or_journal_that_is_not_ours_alone_is_refused() {
+fn shared_or_foreign_key_or_journal_is_refused() {
     let cli = with_journal();
     let key = cli.journal().join("signing.key");
     expect(&run(&cli, "export 11111111"), 0, "");

@@ -43,7 +43,7 @@ fn expect_question(cluster: &TestCluster, requests: &Receiver<String>, command: 
 }
 
 #[test]
-fn a_colleagues_plan_runs_and_sends_nothing_before_it_is_allowed() {
+fn colleagues_plan_needs_consent_for_local_effects() {
     let (cluster, requests) = with_probes();
     let planned = cluster.run(&format!("--journal theirs plan {UPDATE} --out plan.json --valid 60d"));
     expect_listed(&planned, 0);
@@ -57,7 +57,7 @@ fn a_colleagues_plan_runs_and_sends_nothing_before_it_is_allowed() {
 }
 
 #[test]
-fn ones_own_plan_is_asked_about_only_if_it_did_not_show_its_commands() {
+fn own_plan_prompts_only_if_its_commands_were_not_shown() {
     let (cluster, _requests) = with_probes();
     cluster.run(&format!("plan {UPDATE} --out plan.json --valid 60d"));
     let start = format!("start --plan plan.json {ALLOW}");
@@ -73,7 +73,7 @@ fn ones_own_plan_is_asked_about_only_if_it_did_not_show_its_commands() {
 }
 
 #[test]
-fn an_adopted_run_runs_and_sends_nothing_before_it_is_allowed() {
+fn adopted_run_needs_consent_for_local_effects() {
     let (cluster, requests) = with_probes();
     std::fs::create_dir(cluster.cli.path("share")).unwrap();
     let asked = cluster.run(&format!("--journal theirs start {UPDATE} --mirror share --mirror-required {ALLOW}"));

@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::borders::{TestCluster, expect};
 
 #[test]
-fn an_update_needs_no_secrets_and_a_canary_without_its_role_is_refused_in_advance() {
+fn update_needs_no_secrets_and_canary_needs_its_role_up_front() {
     let cluster = TestCluster::new();
     let forbidden = ["secrets", "pods/eviction"].map(|resource| json!({"on": {"resource": resource}, "effect": "forbidden"}));
     cluster.sim.faults().add(serde_json::from_value(json!({"api": forbidden})).unwrap());

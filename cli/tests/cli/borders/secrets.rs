@@ -15,7 +15,7 @@ fn expect_no_secret(cli: &str, text: &str) {
 }
 
 #[test]
-fn what_operators_servers_and_commands_say_is_stored_without_secrets() {
+fn operator_server_and_command_output_is_stored_without_secrets() {
     let cluster = TestCluster::new();
     let degrade = |operator: &mut serde_json::Value| {
         for condition in operator["status"]["conditions"].as_array_mut().unwrap() {
@@ -53,7 +53,7 @@ fn what_operators_servers_and_commands_say_is_stored_without_secrets() {
 }
 
 #[test]
-fn what_people_paste_is_stored_without_secrets() {
+fn user_text_is_stored_without_secrets() {
     let cli = CliHarness::new();
     crafted(&cli.journal());
     for command in [
@@ -97,7 +97,7 @@ fn an_input_with_a_secret_is_refused_without_repeating_it() {
 }
 
 #[test]
-fn an_export_leaves_out_what_an_earlier_version_recorded() {
+fn export_redacts_secrets_recorded_by_earlier_versions() {
     let cli = CliHarness::new();
     let payload = json!({
         "args": ["--token", "S3CR3T-1", "-pS3CR3T-2", "-u", "ana:S3CR3T-3", "-H", "Cookie: id=S3CR3T-4", "S3CR3T-7"],

@@ -43,7 +43,7 @@ fn turn_conditions(object: &mut Value) {
 }
 
 #[test]
-fn every_field_of_every_object_stays_text_and_is_stored_without_secrets() {
+fn every_object_field_is_escaped_and_stored_without_secrets() {
     let cluster = TestCluster::new();
     cluster.write("graph.json", &cluster.sim.update_document("eus-4.18").to_string());
     let kinds: Vec<_> =
@@ -80,7 +80,7 @@ fn every_field_of_every_object_stays_text_and_is_stored_without_secrets() {
 }
 
 #[test]
-fn every_field_of_every_event_stays_text_and_json_stays_exact() {
+fn every_event_field_is_escaped_and_json_stays_exact() {
     let (clean, cli) = (CliHarness::new(), CliHarness::new());
     crafted(&clean.journal());
     for command in ["note 2222 x", "pause 7777 --reason x", "cancel 4444 --reason x", "set-timeout 3333 1 2h --reason x"] {
@@ -106,7 +106,7 @@ fn every_field_of_every_event_stays_text_and_json_stays_exact() {
 }
 
 #[test]
-fn the_author_of_a_plan_stays_text_and_file_names_are_quoted() {
+fn plan_author_is_escaped_and_file_names_are_quoted() {
     let cluster = TestCluster::new();
     let name = "'ev$(touch x) il.json'";
     let plan = format!("plan eus-update --to 4.18 --out {name}");

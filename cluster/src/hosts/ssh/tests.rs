@@ -38,7 +38,7 @@ const RUN: &str = "eval \"$last\"";
 
 /// Catches: arguments are not quoted; `sudo` is omitted for non-root users.
 #[tokio::test]
-async fn words_reach_the_host_as_they_are() {
+async fn arguments_reach_the_host_verbatim() {
     let folder = tempfile::tempdir().unwrap();
     let cluster = FakeApiServer::healthy().cluster_by_ssh(ssh(folder.path(), RUN)).await;
     let address = "172.18.0.5".parse().unwrap();
@@ -63,7 +63,7 @@ async fn a_user_that_is_an_option_is_refused() {
 
 /// Catches: a connection lost mid-command is reported as having no effect.
 #[tokio::test]
-async fn an_act_whose_end_was_not_heard_is_unknown() {
+async fn mutation_without_exit_status_has_unknown_outcome() {
     let folder = tempfile::tempdir().unwrap();
     let denied = "echo 'Permission denied (publickey). MARK' >&2; exit 255";
     let cluster = FakeApiServer::healthy().cluster_by_ssh(ssh(folder.path(), denied)).await;

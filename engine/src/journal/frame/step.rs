@@ -61,7 +61,7 @@ mod tests {
     use crate::{CommandId, Effect, Json};
 
     #[test]
-    fn it_reads_what_is_written_and_never_disagrees_with_serde() {
+    fn fast_path_round_trips_and_agrees_with_serde() {
         for value in ["7", "null", r#""a\"}}""#, r#"{"a":[1,{"summary":-2e3}]}"#] {
             let (command, input) = (CommandId(10), serde_json::from_str::<Json>(value).unwrap());
             let completed = Event::ActivityCompleted { command, attempt: 2, output: input.clone(), evidence: None };

@@ -201,7 +201,7 @@ fn a_flip_in_the_last_commit_is_cut_and_one_before_it_is_damage() {
 }
 
 #[test]
-fn segments_that_are_missing_renamed_or_spoiled_are_damage() {
+fn missing_renamed_or_corrupt_segments_are_damage() {
     let check = |spoil: &dyn Fn(&Path), record: u64, segment: &str| {
         let dir = tempfile::tempdir().unwrap();
         fill(&mut open(dir.path(), 1_000).unwrap().log, 12);
@@ -279,7 +279,7 @@ fn a_failed_sync_is_final() {
 }
 
 #[test]
-fn a_full_disk_leaves_nothing_half_written_and_is_got_over() {
+fn full_disk_leaves_no_partial_write_and_recovers() {
     let dir = tempfile::tempdir().unwrap();
     let media = Faulty::default();
     let mut log = open_on(dir.path(), 600, &media).unwrap().log;
@@ -314,7 +314,7 @@ fn an_event_above_the_limit_is_refused_before_anything_is_written() {
 }
 
 #[test]
-fn what_was_read_before_the_lock_is_used_only_if_the_log_is_the_same() {
+fn read_before_locking_is_reused_only_if_the_log_is_unchanged() {
     let append = |dir: &Path, segment_bytes, run| {
         open(dir, segment_bytes).unwrap().log.append(&[event(run, 1)]).map(Iterator::count).unwrap();
     };

@@ -195,7 +195,7 @@ fn assert_old_or_new(dir: &Path, before: &BTreeMap<String, Vec<u8>>, loss: &Loss
 
 /// Catches: a missing sync of the copy, link directory, staged directory or journal; damaged files linked after the swap; the last good segment linked instead of copied; no pauses.
 #[test]
-fn a_repair_that_is_cut_off_anywhere_leaves_the_old_log_or_the_new_one() {
+fn interrupted_repair_leaves_the_old_log_or_the_new_one() {
     let origin = tempfile::tempdir().unwrap();
     filled(origin.path());
     let whole = contents(&origin.path().join("log"));
@@ -244,7 +244,7 @@ fn a_repair_that_is_cut_off_anywhere_leaves_the_old_log_or_the_new_one() {
 }
 
 #[test]
-fn what_was_moved_aside_is_never_removed() {
+fn files_moved_aside_are_never_removed() {
     let dir = tempfile::tempdir().unwrap();
     filled(dir.path());
     for repairs in 1..4 {

@@ -6,7 +6,7 @@ use crate::journal::segment::SegmentHeader;
 
 /// Catches: a larger limit.
 #[test]
-fn a_length_that_lies_never_costs_more_than_the_largest_record() {
+fn bogus_length_never_costs_more_than_the_largest_record() {
     let dir = tempfile::tempdir().unwrap();
     let header =
         SegmentHeader { format: JournalFormat::CURRENT, segment: 1, first_global: 1, commit: 1, prev: [0; 32] }.encode().unwrap();

@@ -147,7 +147,7 @@ fn wrap<const NUMBER: u32>(event: &mut Value) -> Result<(), String> {
 
 /// Catches: steps run in the wrong order; one too few is skipped.
 #[test]
-fn an_event_takes_the_steps_that_are_ahead_of_it_in_order() {
+fn remaining_upgrade_steps_apply_in_order() {
     let steps: [Upcaster; 3] = [wrap::<1>, wrap::<2>, wrap::<0>];
     assert_eq!(upcast_with(&steps[..2], "0", 0), Ok(Cow::Owned("[[0,1],2]".to_owned())));
     assert_eq!(upcast_with(&steps[..2], "0", 1), Ok(Cow::Owned("[0,2]".to_owned())));
@@ -158,7 +158,7 @@ fn an_event_takes_the_steps_that_are_ahead_of_it_in_order() {
 
 /// Catches: every segment is read as the current format.
 #[test]
-fn an_old_journal_is_read_as_if_it_were_of_today() {
+fn old_journal_is_upgraded_on_read() {
     let dir = old_journal();
     assert_eq!(read(dir.path()), today());
     let report = verify(dir.path()).unwrap();
@@ -168,7 +168,7 @@ fn an_old_journal_is_read_as_if_it_were_of_today() {
 
 /// Catches: an old segment is appended to.
 #[test]
-fn an_old_journal_goes_on_in_a_segment_of_todays_format() {
+fn old_journal_continues_in_a_current_format_segment() {
     let dir = old_journal();
     let before = segments(dir.path());
     for round in 0..2 {
@@ -187,7 +187,7 @@ fn an_old_journal_goes_on_in_a_segment_of_todays_format() {
 
 /// The store holds raw records without their format. Catches: old runs are replayed from it.
 #[test]
-fn an_old_run_is_replayed_and_followed_as_if_it_were_of_today() {
+fn old_run_is_upgraded_when_replayed_and_followed() {
     let dir = old_journal();
     for round in 0..2 {
         let mut journal = open(dir.path(), ReplaySource::Store);
@@ -222,7 +222,7 @@ fn an_old_segment_without_records_is_left_as_it_is() {
 
 /// Catches: a step's error is mistaken for an event from a newer windlass.
 #[test]
-fn an_event_that_no_step_can_raise_is_damage_with_its_place() {
+fn failed_upgrade_is_reported_as_damage_with_its_position() {
     let dir = tempfile::tempdir().unwrap();
     let [first, ..] = known().map(|(text, _)| text);
     lay_down(dir.path(), &[(0, &[first]), (0, &[first, r#"{"TimerFired":{"command":3}}"#, first])]);
@@ -258,7 +258,7 @@ fn formats_do_not_go_back() {
 
 /// A new build updates an old journal's replica. Catches: an old segment is appended to.
 #[tokio::test]
-async fn an_old_mirror_goes_on_in_a_segment_of_todays_format() {
+async fn old_replica_continues_in_a_current_format_segment() {
     let root = tempfile::tempdir().unwrap();
     let (dir, texts) = (root.path().join("old"), known().map(|(text, _)| text));
     lay_down(&dir, &[(0, &texts)]);

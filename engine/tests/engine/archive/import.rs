@@ -44,7 +44,7 @@ fn contents(records: &[Record]) -> Vec<(RunId, u64, Timestamp, Event)> {
 }
 
 #[test]
-fn a_run_keeps_its_id_places_and_times_and_gets_new_global_numbers() {
+fn import_keeps_id_seq_and_times_but_not_global_numbers() {
     let dir = tempfile::tempdir().unwrap();
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let mut disk = DiskJournal::open(dir.path(), &clock, JournalOptions::default()).unwrap();
@@ -90,7 +90,7 @@ fn a_run_that_is_there_already_is_completed_and_never_changed() {
 
 // Catches: any one of the checks is missing.
 #[test]
-fn what_is_no_history_of_one_run_is_refused_whole() {
+fn invalid_history_is_refused_entirely() {
     let check = |change: &dyn Fn(&mut Vec<Record>), expect: &str| {
         let mut records = history(run(1), 6);
         change(&mut records);
@@ -125,7 +125,7 @@ fn an_import_that_was_cut_off_is_completed_by_the_next() {
 }
 
 #[test]
-fn the_journal_goes_on_behind_an_import() {
+fn journal_accepts_appends_after_an_import() {
     let mut journal = MemoryJournal::new();
     import_run(&mut journal, history(run(1), 6)[..5].to_vec()).unwrap();
     let next =

@@ -84,7 +84,7 @@ fn no_secret_is_left_in_the_file() {
 }
 
 #[test]
-fn a_value_has_one_placeholder_wherever_it_stands() {
+fn a_value_has_the_same_placeholder_everywhere() {
     let dir = journal(leaky());
     let (text, _) = try_export(dir.path(), "test", Some(redactor(&["quay.io", "git-robot-pass"]))).unwrap();
     let event = |line: usize| serde_json::from_str::<Value>(text.lines().nth(line).unwrap()).unwrap()["event"].clone();
@@ -96,7 +96,7 @@ fn a_value_has_one_placeholder_wherever_it_stands() {
 }
 
 #[test]
-fn nothing_is_redacted_that_is_no_secret_and_nothing_at_all_if_not_asked() {
+fn redacts_only_secrets_and_only_on_request() {
     let dir = journal(ordinary());
     let (text, exported) = try_export(dir.path(), "test", Some(redactor(&[]))).unwrap();
     assert_eq!((exported.redacted, exported.events), (0, 7));
@@ -108,7 +108,7 @@ fn nothing_is_redacted_that_is_no_secret_and_nothing_at_all_if_not_asked() {
 
 // Catches: the final check for leftovers is missing.
 #[test]
-fn a_value_that_the_event_can_not_do_without_is_refused() {
+fn redacting_an_essential_value_is_refused() {
     let check = |named: &[&str], seq: u64| {
         let dir = journal(ordinary());
         let error = try_export(dir.path(), "test", Some(redactor(named))).unwrap_err().to_string();
@@ -123,7 +123,7 @@ fn a_value_that_the_event_can_not_do_without_is_refused() {
 }
 
 #[test]
-fn a_value_without_a_character_is_refused() {
+fn an_empty_value_is_refused() {
     assert_eq!(Redactor::new(&[String::new()]).unwrap_err().to_string(), "can't redact an empty value");
 }
 
@@ -183,7 +183,7 @@ fn a_redacted_history_replays() {
 }
 
 #[test]
-fn a_timestamp_stays_what_it_is() {
+fn timestamps_are_not_redacted() {
     let dir = journal(leaky());
     let (text, _) = try_export(dir.path(), "test", Some(redactor(&SECRETS[..1]))).unwrap();
     let (_, records) = read_back(text.as_bytes()).unwrap();

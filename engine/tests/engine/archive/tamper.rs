@@ -26,7 +26,7 @@ fn both() -> [String; 2] {
 }
 
 #[test]
-fn an_export_says_what_the_journal_says() {
+fn export_matches_the_journal() {
     let dir = journal(ordinary());
     let (archive, records) = read_back(exported(dir.path()).as_bytes()).unwrap();
     let events: Vec<_> = records.into_iter().map(|record| record.event).collect();
@@ -149,7 +149,7 @@ fn bodies(text: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_links_are_what_the_docs_say() {
+fn links_match_the_documented_format() {
     for text in both() {
         assert_eq!(relinked(&bodies(&text), 1), text);
     }
@@ -157,7 +157,7 @@ fn the_links_are_what_the_docs_say() {
 
 // Catches: the signature or a record's hash is not checked.
 #[test]
-fn who_does_not_have_the_key_can_not_link_a_change_in() {
+fn changes_cannot_be_relinked_without_the_key() {
     let [text, redacted] = both();
     let change = |text: &str, seq: usize, from: &str, to: &str| {
         let mut bodies = bodies(text);
@@ -189,7 +189,7 @@ fn who_does_not_have_the_key_can_not_link_a_change_in() {
 
 // Catches: adjacent journal records are not compared.
 #[test]
-fn a_record_that_follows_on_another_has_its_hash() {
+fn adjacent_record_carries_its_predecessors_hash() {
     let [text, redacted] = both();
     let hash = |text: &str, seq: usize| serde_json::from_str::<Value>(text.lines().nth(seq).unwrap()).unwrap()["hash"].clone();
     let (right, wrong) = (hash(&redacted, 1), hash(&text, 5));
@@ -225,7 +225,7 @@ fn the_format_without_links_is_read_and_proves_nothing() {
 }
 
 #[test]
-fn what_no_export_can_be_is_refused_without_being_kept() {
+fn impossible_input_is_refused_without_buffering_it() {
     let check = |bytes: &[u8], expect: &str| {
         let error = expect_error(bytes, expect).to_string();
         assert!(error.starts_with(expect), "{error}");

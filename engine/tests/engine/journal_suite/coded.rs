@@ -77,7 +77,7 @@ fn data_that_looks_like_an_envelope_comes_back_as_it_was() {
 }
 
 #[test]
-fn a_wrong_key_is_an_error_and_an_earlier_key_reads_on() {
+fn wrong_key_fails_and_earlier_key_still_decrypts() {
     let mut plain = MemoryJournal::new();
     plain.append(&[event(run(1), 1), event(run(1), 2)]).unwrap();
     coded(plain.clone(), 1).append(&[event(run(1), 3)]).unwrap();

@@ -120,7 +120,7 @@ fn the_disk_journal_conforms_when_it_replays_from_the_store_and_has_many_segment
 }
 
 #[test]
-fn the_memory_journal_crashes_where_it_is_told() {
+fn memory_journal_crashes_at_the_configured_append() {
     let mut journal = MemoryJournal::new();
     journal.fail_after(2);
     assert!(journal.append(&[event(run(1), 1), event(run(1), 2)]).is_ok());

@@ -22,7 +22,7 @@ fn readable(dir: &Path) -> (Vec<Record>, Option<JournalError>) {
 
 /// Catches: the checksum is not compared.
 #[test]
-fn any_flipped_byte_is_found_with_its_record_and_what_is_before_it_stays_readable() {
+fn flipped_byte_is_located_and_earlier_records_stay_readable() {
     let dir = tempfile::tempdir().unwrap();
     fill(&mut try_open(dir.path(), small_segments()).unwrap(), 7);
     let layout = segments(dir.path());
@@ -51,7 +51,7 @@ fn any_flipped_byte_is_found_with_its_record_and_what_is_before_it_stays_readabl
 
 /// Catches: record positions are not compared.
 #[test]
-fn a_segment_cut_at_any_length_is_damage_with_its_place_or_a_torn_tail() {
+fn truncated_segment_is_located_damage_or_a_torn_tail() {
     let dir = tempfile::tempdir().unwrap();
     fill(&mut try_open(dir.path(), small_segments()).unwrap(), 7);
     let layout = segments(dir.path());
@@ -86,7 +86,7 @@ fn a_segment_cut_at_any_length_is_damage_with_its_place_or_a_torn_tail() {
 }
 
 #[test]
-fn a_record_that_was_taken_out_or_put_in_another_place_is_found_by_the_chain() {
+fn hash_chain_detects_removed_or_moved_records() {
     let dir = tempfile::tempdir().unwrap();
     fill(&mut open(dir.path()), 6);
     let records = segments(dir.path()).remove(0).1;
@@ -105,7 +105,7 @@ fn a_record_that_was_taken_out_or_put_in_another_place_is_found_by_the_chain() {
 }
 
 #[test]
-fn a_worker_starts_on_a_cut_log_and_says_so_and_refuses_a_damaged_one() {
+fn worker_reports_a_torn_log_and_refuses_a_damaged_one() {
     let (origin, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     fill(&mut open(origin.path()), 6);
     let records = segments(origin.path()).remove(0).1;
@@ -131,7 +131,7 @@ fn a_worker_starts_on_a_cut_log_and_says_so_and_refuses_a_damaged_one() {
 }
 
 #[test]
-fn damage_in_an_earlier_segment_is_told_by_whoever_reads_it() {
+fn damage_in_an_earlier_segment_is_reported_on_read() {
     let dir = tempfile::tempdir().unwrap();
     fill(&mut try_open(dir.path(), small_segments()).unwrap(), 12);
     let records = segments(dir.path()).remove(1).1;

@@ -82,7 +82,7 @@ fn segments_that_are_missing_doubled_or_swapped_are_found() {
 
 /// An intact header with a format older than the first. Catches: only newer formats are refused.
 #[test]
-fn a_format_that_never_was_is_damage() {
+fn nonexistent_old_format_is_damage() {
     let dir = tempfile::tempdir().unwrap();
     fill(&mut open(dir.path()), 2);
     let mut bytes = fs::read(path(dir.path(), 1)).unwrap();
@@ -127,7 +127,7 @@ fn lower(frame: &mut [u8], field: usize) {
 
 /// Catches: the hash chain, the checksum or record positions are not checked.
 #[test]
-fn records_that_are_swapped_dropped_or_replaced_are_found_however_well_they_are_forged() {
+fn swapped_dropped_or_forged_records_are_detected() {
     let (origin, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut journal = open(origin.path());
     for seq in 1..=9 {
@@ -192,7 +192,7 @@ fn records_that_are_swapped_dropped_or_replaced_are_found_however_well_they_are_
 
 /// The chain can't reveal a forged end, but the store or an earlier head from `verify` can.
 #[test]
-fn a_forged_end_is_told_by_the_store_and_by_the_head() {
+fn forged_end_is_detected_by_the_store_and_the_head() {
     let (origin, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     fill(&mut open(origin.path()), 5);
     drop(open(origin.path()));

@@ -8,7 +8,7 @@ use windlass_engine::journal::{Journal, JournalError, JournalOptions, JournalRea
 use crate::journal_suite::support::{copy, event, files, fill, open, run, small_segments, try_open};
 
 #[test]
-fn a_second_worker_is_told_who_the_first_one_is() {
+fn lock_error_names_the_first_worker() {
     let dir = tempfile::tempdir().unwrap();
     let first = open(dir.path());
     match try_open(dir.path(), JournalOptions::default()).map(|_| ()) {
@@ -52,7 +52,7 @@ fn a_newer_format_is_refused_and_nothing_is_touched() {
 }
 
 #[test]
-fn only_the_owner_may_look() {
+fn journal_is_readable_only_by_its_owner() {
     let dir = tempfile::tempdir().unwrap();
     let journal = dir.path().join("state/journal");
     fill(&mut try_open(&journal, small_segments()).unwrap(), 20);

@@ -23,7 +23,7 @@ fn holding(dir: &Path, text: &str) -> usize {
 }
 
 #[test]
-fn only_runs_that_ended_in_time_and_hold_nothing_go() {
+fn prunes_only_expired_runs_without_pending_reverts() {
     let (dir, command) = (tempfile::tempdir().unwrap(), CommandId(1));
     let held = Event::ChangeHeld { command, key: "pool".to_owned(), text: String::new(), prior: Json::null() };
     for journal in [&mut MemoryJournal::new() as &mut dyn Journal, &mut open_on_store(dir.path())] {
@@ -51,7 +51,7 @@ fn only_runs_that_ended_in_time_and_hold_nothing_go() {
 }
 
 #[test]
-fn no_file_keeps_a_pruned_run_and_an_emptied_journal_goes_on() {
+fn pruned_run_leaves_no_trace_and_empty_journal_still_works() {
     let dir = tempfile::tempdir().unwrap();
     let mut journal = open(dir.path());
     journal.append(&[NewEvent { event: Event::RunFailed { error: "card 4242".to_owned() }, ..event(run(1), 1) }]).unwrap();
@@ -119,7 +119,7 @@ fn a_journal_that_is_followed_is_not_pruned() {
 }
 
 #[test]
-fn a_reader_is_told_of_a_prune_wherever_it_stands() {
+fn reader_detects_a_prune_at_any_position() {
     let dir = tempfile::tempdir().unwrap();
     let mut journal = open_on_store(dir.path());
     fill(&mut journal, 10);

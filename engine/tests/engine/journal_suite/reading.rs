@@ -83,7 +83,7 @@ fn an_event_of_a_newer_windlass_is_refused_by_name() {
 }
 
 #[test]
-fn verify_counts_what_is_good() {
+fn verify_counts_intact_records() {
     let dir = tempfile::tempdir().unwrap();
     let mut journal = try_open(dir.path(), small_segments()).unwrap();
     fill(&mut journal, 15);

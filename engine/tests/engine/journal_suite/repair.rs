@@ -48,7 +48,7 @@ fn damage(dir: &Path, record: u64) -> usize {
 
 /// Catches: runs are not paused; the damaged segment is deleted.
 #[test]
-fn a_repair_keeps_what_is_good_and_the_rest_too_and_pauses_the_runs() {
+fn repair_keeps_intact_records_saves_the_rest_and_pauses_runs() {
     let dir = tempfile::tempdir().unwrap();
     let mut journal = try_open(dir.path(), small_segments()).unwrap();
     fill(&mut journal, 12);
@@ -100,7 +100,7 @@ fn a_repair_keeps_what_is_good_and_the_rest_too_and_pauses_the_runs() {
 
 /// Catches: the wrong lock is taken.
 #[test]
-fn a_sound_journal_is_not_touched_and_a_held_one_is_left_to_its_worker() {
+fn repair_leaves_intact_and_locked_journals_alone() {
     let dir = tempfile::tempdir().unwrap();
     let mut journal = try_open(dir.path(), small_segments()).unwrap();
     fill(&mut journal, 6);
@@ -134,7 +134,7 @@ fn describe_loss(loss: &Loss) -> String {
 
 /// Catches: the accounting is always or never trusted; a misplaced intact record counts as an accident; runs that ended before the damage are paused; the damaged record counts as kept.
 #[test]
-fn runs_that_can_not_have_lost_anything_go_on_and_all_others_wait() {
+fn only_runs_that_may_have_lost_events_are_paused() {
     let origin = tempfile::tempdir().unwrap();
     let mut journal = open(origin.path());
     // Run 3 waits and run 4 has ended. Then 1 and 2 continue, 2 ends, and 5 starts.
@@ -195,7 +195,7 @@ fn the_first_record_can_be_the_damaged_one() {
 }
 
 #[test]
-fn wherever_the_damage_is_the_repaired_journal_is_its_good_part() {
+fn repair_keeps_the_intact_prefix_for_any_damage() {
     let origin = tempfile::tempdir().unwrap();
     fill(&mut try_open(origin.path(), small_segments()).unwrap(), 7);
     let whole = records(origin.path());

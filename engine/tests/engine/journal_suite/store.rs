@@ -53,7 +53,7 @@ fn foreign_journal() -> tempfile::TempDir {
 }
 
 #[test]
-fn a_deleted_store_is_made_anew() {
+fn a_deleted_store_is_rebuilt() {
     let dir = origin();
     fs::remove_dir_all(dir.path().join("store")).unwrap();
     assert_eq!(assert_history_survives(dir.path(), "deleted").as_deref(), Some("it was missing"));
@@ -76,7 +76,7 @@ fn the_store_is_left_alone_until_it_is_needed() {
 }
 
 #[test]
-fn a_store_is_made_only_for_a_run_that_is_thin_in_the_log() {
+fn store_is_created_only_for_sparse_runs() {
     let dir = tempfile::tempdir().unwrap();
     let grow = |number, events| {
         open(dir.path()).append(&(1..=events).map(|seq| event(run(number), seq)).collect::<Vec<_>>()).unwrap();
@@ -88,7 +88,7 @@ fn a_store_is_made_only_for_a_run_that_is_thin_in_the_log() {
 }
 
 #[test]
-fn a_store_that_was_put_off_is_not_missed_and_once_made_is_kept_up() {
+fn deferred_store_is_not_reported_missing_and_is_kept_current() {
     for torn in [false, true] {
         let dir = foreign_journal();
         let mark = dir.path().join("store/mark");
@@ -140,7 +140,7 @@ fn a_store_with_any_file_missing_cut_or_flipped_harms_nothing() {
 }
 
 #[test]
-fn a_store_of_another_journal_is_not_believed() {
+fn another_journals_store_is_not_trusted() {
     let (mine, other) = (origin(), foreign_journal());
     open(other.path()).recovery();
     copy(&other.path().join("store"), &mine.path().join("store"));

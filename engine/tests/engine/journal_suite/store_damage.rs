@@ -121,7 +121,7 @@ fn notes_of(dir: &Path, timeout: Duration) -> Vec<RecoveryNote> {
 
 /// Catches: opening has no timeout; a file that was moved aside is removed as a directory.
 #[test]
-fn things_that_are_no_store_are_moved_out_of_the_way() {
+fn non_store_entries_are_moved_aside() {
     let origin = origin();
     let check = |what: &str, expect: &str, corrupt: &dyn Fn(&Path)| {
         let dir = tempfile::tempdir().unwrap();

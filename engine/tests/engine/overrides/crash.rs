@@ -43,7 +43,7 @@ async fn ended(what: &Action, crash_at: Option<u64>) -> Option<(String, usize)> 
 }
 
 #[test]
-fn overrides_are_stored_as_they_were_first_stored() {
+fn stored_form_of_overrides_is_stable() {
     let check = |event: Event, stored: &str| {
         assert_eq!(serde_json::to_string(&event).unwrap(), stored);
         assert_eq!(serde_json::from_str::<Event>(stored).unwrap(), event);

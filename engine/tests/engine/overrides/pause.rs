@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn a_pause_lets_what_is_in_flight_finish_and_nothing_begin() {
+async fn pause_lets_attempts_finish_and_starts_no_new_ones() {
     let harness = harness();
     let run = harness
         .with_worker("slow-then-once", async |handle, run| {
@@ -23,7 +23,7 @@ async fn a_pause_lets_what_is_in_flight_finish_and_nothing_begin() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_told_in_the_turn_in_which_a_step_begins_finds_it_begun() {
+async fn request_in_the_same_turn_sees_the_step_as_started() {
     let check = async |more: Vec<Action>, expect: &str| {
         let harness = harness();
         let run = harness.start_and_send("once", more).await;
@@ -64,7 +64,7 @@ async fn timers_and_retries_wait_for_the_end_of_a_pause() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_may_be_parked_and_paused_and_each_has_its_own_end() {
+async fn parking_and_pausing_are_lifted_independently() {
     let harness = harness();
     let run = harness.start("impatient").await;
     harness.override_as(run, Action::Pause).unwrap();

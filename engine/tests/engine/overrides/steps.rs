@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn a_retry_lets_a_parked_step_go_on() {
+async fn retry_resumes_a_parked_step() {
     let harness = harness();
     let run = harness.start("impatient").await;
     assert_eq!(harness.state(run), "parked: wait 3600 s: timed out after 60 s (2 attempts)");
@@ -27,7 +27,7 @@ async fn a_retry_lets_a_parked_step_go_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_retry_of_what_is_in_doubt_looks_again_and_repeats_nothing_blindly() {
+async fn retry_of_a_step_in_doubt_rechecks_before_repeating() {
     let check = async |mode: Mode, expect: &str| {
         let (harness, run) = in_doubt(mode).await;
         harness.override_as(run, retry("0")).unwrap();
@@ -61,7 +61,7 @@ async fn a_worker_retries_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wait_under_way_begins_anew_and_a_change_under_way_is_left_alone() {
+async fn running_wait_restarts_and_running_change_is_left_alone() {
     let harness = harness();
     harness
         .with_worker("waiting", async |handle, run| {
@@ -109,7 +109,7 @@ async fn a_step_is_skipped_or_attested_with_a_result_that_its_type_can_hold() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_result_that_only_the_world_can_tell_must_be_given() {
+async fn result_that_cannot_be_assumed_must_be_given() {
     let harness = harness();
     let run = harness.start("impatient").await;
     let refused = harness.override_as(run, skip("0")).unwrap_err().to_string();
@@ -194,7 +194,7 @@ async fn a_changed_timeout_holds_for_the_attempt_in_flight_and_after_a_restart()
 
 /// Both fail at first; one parks the run before the other's next attempt is due.
 #[tokio::test(start_paused = true)]
-async fn what_fell_due_while_the_run_was_parked_begins_when_the_cause_is_dealt_with() {
+async fn retry_due_while_parked_starts_once_the_cause_is_resolved() {
     let harness = harness();
     harness
         .with_worker("pair", async |handle, run| {

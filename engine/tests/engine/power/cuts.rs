@@ -15,7 +15,7 @@ use crate::power::seeds::{Rng, each_seed};
 /// - a torn segment is left in place
 /// - the incarnation is read from the last segment alone
 #[test]
-fn what_was_acknowledged_survives_crash_after_crash() {
+fn acknowledged_records_survive_repeated_crashes() {
     each_seed(500, |seed| {
         let (root, mut rng) = (scratch(), Rng::of(seed));
         let disk = Disk::below(root.path(), rng.next());
@@ -37,7 +37,7 @@ fn what_was_acknowledged_survives_crash_after_crash() {
 ///
 /// Catches: most of the above; directories are synced only up to the journal's parent.
 #[test]
-fn every_call_is_a_place_for_a_power_cut() {
+fn survives_a_power_cut_at_every_call() {
     each_seed(3, |seed| {
         let mut place = 0;
         loop {
@@ -66,7 +66,7 @@ fn every_call_is_a_place_for_a_power_cut() {
 ///
 /// Catches: no check for a later commit.
 #[test]
-fn a_disk_that_lied_is_found_out() {
+fn loss_from_faked_syncs_is_detected() {
     each_seed(60, |seed| {
         let (root, mut rng) = (scratch(), Rng::of(seed));
         let disk = Disk::below(root.path(), rng.next());

@@ -34,7 +34,7 @@ fn a_crash_at_every_call_of_a_prune_leaves_the_other_runs_whole() {
 }
 
 #[test]
-fn the_journal_goes_on_after_every_fault_in_a_prune() {
+fn journal_recovers_from_every_fault_in_a_prune() {
     each_seed(1, |seed| {
         for what in FAULTS {
             let struck = (0..100).take_while(|place| check_fault_at(seed, what, *place, AfterFault::GoOn)).count();

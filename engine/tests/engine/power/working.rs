@@ -88,7 +88,7 @@ impl Harness {
 ///
 /// Catches: the worker continues after a failed append; the journal continues after a failed sync; the last commit is not rewritten on opening; a step in doubt repeats without an outcome check.
 #[tokio::test(start_paused = true)]
-async fn the_worker_stops_at_every_fault_and_goes_on_when_it_is_gone() {
+async fn worker_stops_at_every_fault_and_resumes_once_it_clears() {
     for (what, lasting) in FAULTS.into_iter().flat_map(|what| [(what, false), (what, true)]) {
         let mut place = 0;
         while check_stop_and_resume(what, lasting, place).await {

@@ -99,7 +99,7 @@ fn in_short(event: &Event) -> String {
 }
 
 #[test]
-fn a_history_leads_to_the_next_commands() {
+fn replay_yields_the_next_commands() {
     let check = |history: History, expect: &str| assert_eq!(outcome(history), expect);
     let words = || History::of("two-words");
     check(words(), "#0 say one");
@@ -113,7 +113,7 @@ fn a_history_leads_to_the_next_commands() {
 }
 
 #[test]
-fn a_race_gives_the_loser_up_in_either_order() {
+fn race_cancels_the_loser_in_either_order() {
     let started = || History::of("first-of-two").asked(0, "a").asked(1, "b");
     let (second, first) = (outcome(started().answered(1, "B")), outcome(started().answered(0, "A")));
     assert_eq!((first.as_str(), second.as_str()), (r#"completed "first A""#, r#"completed "second B""#));
@@ -150,7 +150,7 @@ fn a_cancellation_ends_the_wait_and_lets_the_workflow_clean_up() {
 }
 
 #[test]
-fn a_patch_marker_decides_the_side() {
+fn patch_marker_selects_the_code_path() {
     assert_eq!(outcome(History::of("patched")), "#0 patch new-word, #1 say new");
     assert_eq!(outcome(History::of("patched").asked(0, "old").answered(0, "O")), r#"completed "O""#);
     let marked = Event::PatchMarked { command: CommandId(0), patch: "new-word".to_owned() };

@@ -99,25 +99,25 @@ fn a_command_that_is_missing_at_the_end() {
 }
 
 #[test]
-fn a_command_too_many() {
+fn an_extra_command() {
     let gate = Event::GateOpened { command: command(1), gate: "go".to_owned(), text: String::new(), site: old_place() };
     insta::assert_snapshot!(mismatch_text(talk().asked(0, "a").then(gate), both));
 }
 
 #[test]
-fn a_command_too_many_at_the_end() {
+fn an_extra_command_at_the_end() {
     let done = Event::RunCompleted { output: Json::null() };
     insta::assert_snapshot!(mismatch_text(talk().asked(0, "one").answered(0, "1").then(done), one_then_two));
 }
 
 #[test]
-fn an_end_that_the_code_does_not_come_to() {
+fn an_end_that_the_code_does_not_reach() {
     let done = Event::RunCompleted { output: Json::null() };
     insta::assert_snapshot!(mismatch_text(talk().asked(0, "one").then(done), one_then_two));
 }
 
 #[test]
-fn an_end_that_is_another() {
+fn a_changed_end() {
     async fn gives_up(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
         ctx.run(echo("one")).await?;
         Err(WorkflowError::Failed("enough".to_owned()))
@@ -135,12 +135,12 @@ fn an_end_that_is_another() {
 }
 
 #[test]
-fn a_command_given_up_that_the_history_did_not_give_up() {
+fn an_extra_cancellation() {
     insta::assert_snapshot!(mismatch_text(talk().asked(0, "a").asked(1, "b").answered(1, "B").asked(2, "B"), first_of_two));
 }
 
 #[test]
-fn a_command_not_given_up_that_the_history_gave_up() {
+fn a_missing_cancellation() {
     let given_up = Event::CommandCancelled { command: command(2), target: command(0) };
     insta::assert_snapshot!(mismatch_text(talk().asked(0, "a").asked(1, "b").answered(1, "B").then(given_up), both));
 }
@@ -195,7 +195,7 @@ fn a_changed_hold() {
 }
 
 #[test]
-fn a_change_given_back_elsewhere() {
+fn a_change_reverted_elsewhere() {
     let history =
         talk().asked(0, "one").answered(0, "1").then(held("pool/worker/paused", false)).asked(2, "two").answered(2, "2");
     let back = Event::ChangeGivenBack { command: command(3), key: "pool/infra/paused".to_owned() };
@@ -203,7 +203,7 @@ fn a_change_given_back_elsewhere() {
 }
 
 #[test]
-fn a_patch_that_is_gone_or_another() {
+fn a_removed_or_renamed_patch() {
     let marked = || Event::PatchMarked { command: command(0), patch: "new-word".to_owned() };
     insta::assert_snapshot!("patch_gone", mismatch_text(talk().then(marked()), one_then_two));
     insta::assert_snapshot!(
@@ -217,7 +217,7 @@ fn a_patch_that_is_gone_or_another() {
 }
 
 #[test]
-fn a_wait_for_something_foreign() {
+fn a_wait_on_a_foreign_future() {
     async fn foreign(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
         ctx.run(echo("one")).await?;
         std::future::pending::<()>().await;

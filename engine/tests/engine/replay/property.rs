@@ -335,7 +335,7 @@ fn check_random_programs(property: fn(&Node, Vec<u16>) -> Result<(), TestCaseErr
 
 /// Catches: random draws depend on the clock; early signals are lost.
 #[test]
-fn every_beginning_of_a_history_leads_to_what_was_recorded_next() {
+fn every_prefix_replays_to_the_next_recorded_commands() {
     check_random_programs(assert_every_prefix_replays);
 }
 

@@ -64,7 +64,7 @@ async fn minutes(count: u64) {
 
 /// Catches: the worker's loop ignores the barrier.
 #[tokio::test(start_paused = true)]
-async fn with_the_mirror_stuck_nothing_is_touched_and_when_it_comes_back_the_run_goes_on() {
+async fn stuck_replica_blocks_changes_until_it_recovers() {
     let mut barrier_harness = BarrierHarness::new();
     barrier_harness.replica.plan(&[Fault::None, Fault::Hang]);
     barrier_harness
@@ -91,7 +91,7 @@ async fn with_the_mirror_stuck_nothing_is_touched_and_when_it_comes_back_the_run
 
 /// Catches: the barrier releases a run that was paused while waiting.
 #[tokio::test(start_paused = true)]
-async fn a_pause_holds_while_the_mirror_is_waited_for_and_after_it_came_back() {
+async fn pause_holds_during_and_after_a_replica_outage() {
     let mut barrier_harness = BarrierHarness::new();
     barrier_harness.replica.plan(&[Fault::None, Fault::Hang]);
     barrier_harness
@@ -109,7 +109,7 @@ async fn a_pause_holds_while_the_mirror_is_waited_for_and_after_it_came_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_worker_that_waits_for_the_mirror_stops_at_once_and_the_next_one_looks_first() {
+async fn blocked_worker_stops_at_once_and_the_next_checks_the_outcome() {
     let mut barrier_harness = BarrierHarness::new();
     barrier_harness.replica.plan(&[Fault::None, Fault::Hang]);
     let waited = barrier_harness
@@ -133,7 +133,7 @@ async fn a_worker_that_waits_for_the_mirror_stops_at_once_and_the_next_one_looks
 
 /// Catches: no wait for a formerly required replica.
 #[tokio::test(start_paused = true)]
-async fn a_mirror_that_was_required_is_told_so_before_anything_is_changed_without_it() {
+async fn formerly_required_replica_is_unmarked_before_any_change() {
     let mut barrier_harness = BarrierHarness::new();
     barrier_harness.replica.plan(&[Fault::Before; 6]);
     barrier_harness
@@ -148,7 +148,7 @@ async fn a_mirror_that_was_required_is_told_so_before_anything_is_changed_withou
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_mirror_that_is_not_required_holds_nothing_back() {
+async fn optional_replica_blocks_nothing() {
     let mut barrier_harness = BarrierHarness::new();
     barrier_harness.harness.open();
     barrier_harness.replica.plan(&[Fault::Hang]);

@@ -39,7 +39,7 @@ fn put(chunks: &mut Vec<Chunk>, records: &[Record]) {
 
 /// Catches: the limit is ignored; a partial event is put into the last chunk.
 #[test]
-fn whatever_is_put_comes_back_in_order_from_pieces_that_are_small_enough() {
+fn records_round_trip_in_order_within_the_chunk_limit() {
     for seed in seeds(50) {
         let mut rng = Rng::new(seed);
         let (mut chunks, mut all) = (Vec::new(), vec![record(event(1, 1))]);
@@ -68,7 +68,7 @@ fn whatever_is_put_comes_back_in_order_from_pieces_that_are_small_enough() {
 
 /// Catches: the previous chunk's digest is not compared.
 #[test]
-fn a_piece_that_was_changed_removed_or_moved_is_named() {
+fn changed_removed_or_moved_chunk_is_reported() {
     let mut chunks = Vec::new();
     let all: Vec<Record> = std::iter::once(record(event(1, 1))).chain((2..12).map(|seq| note(seq, 150))).collect();
     put(&mut chunks, &all);

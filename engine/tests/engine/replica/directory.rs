@@ -106,7 +106,7 @@ async fn stop(following: tokio::task::JoinHandle<()>) {
 
 /// Catches: the replica's log is not synced.
 #[tokio::test(start_paused = true)]
-async fn what_is_claimed_is_there_after_a_power_cut() {
+async fn acknowledged_records_survive_a_power_cut() {
     for seed in seeds(6) {
         let (mut harness, disk, mut rng) = (ReplicaHarness::new(), Disk::default(), Rng::new(seed));
         let mut seqs = [0_u64; 3];
@@ -146,7 +146,7 @@ async fn what_is_claimed_is_there_after_a_power_cut() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_mirror_is_a_journal_that_can_be_read_and_says_what_it_is() {
+async fn replica_is_a_readable_journal_with_metadata() {
     let (mut harness, disk) = (ReplicaHarness::new(), Disk::default());
     harness.append(&[event(1, 1), event(2, 1), event(1, 2)]);
     harness.append(&[NewEvent { event: ended(), ..event(2, 2) }]);
@@ -172,7 +172,7 @@ async fn a_mirror_is_a_journal_that_can_be_read_and_says_what_it_is() {
 
 /// Catches: a required replica gives its guarantee on opening.
 #[tokio::test(start_paused = true)]
-async fn a_directory_vouches_from_when_it_is_told_until_it_is_opened_without_being_required() {
+async fn guarantee_lasts_from_request_until_reopened_as_optional() {
     let (harness, disk) = (ReplicaHarness::new(), Disk::default());
     let mut share = directory(&harness, &disk);
     let vouches = || read_directory(&harness.path("share")).unwrap()[0].required;
@@ -192,7 +192,7 @@ fn ended() -> windlass_engine::Event {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_damaged_mirror_is_refused_by_the_follower_and_by_whoever_adopts() {
+async fn damaged_replica_is_refused_by_follower_and_adopter() {
     let (mut harness, disk) = (ReplicaHarness::new(), Disk::default());
     for seq in 1..=5 {
         harness.append(&[event(1, seq)]);
@@ -213,7 +213,7 @@ async fn a_damaged_mirror_is_refused_by_the_follower_and_by_whoever_adopts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_directory_that_is_not_there_is_not_made() {
+async fn missing_directory_is_not_created() {
     let harness = ReplicaHarness::new();
     let error = Directory::new(&harness.path("mnt"), "j1", harness.clock.clone()).open(false).await.unwrap_err();
     assert_eq!(error, ReplicaError::Trouble("there is no such directory".to_owned()));
@@ -228,7 +228,7 @@ fn copy(journal: &str, events: &[NewEvent]) -> ReplicaCopy {
 
 /// Catches: the longest history wins regardless of its content.
 #[tokio::test(start_paused = true)]
-async fn of_several_mirrors_a_run_is_taken_as_it_went_on_last() {
+async fn adoption_picks_the_latest_history_among_replicas() {
     let adopted =
         windlass_engine::Event::RunAdopted { from: "m".to_owned(), host: "b".to_owned(), by: "bo".to_owned(), reason: None };
     let adopted = |number, seq| NewEvent { event: adopted.clone(), ..event(number, seq) };

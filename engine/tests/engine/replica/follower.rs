@@ -9,7 +9,7 @@ use crate::replica::harness::{Fault, MemoryReplica, ReplicaHarness, Rng, by_run,
 use crate::support::seeds::seeds;
 
 #[tokio::test(start_paused = true)]
-async fn what_was_there_and_what_comes_reaches_the_mirror_in_order() {
+async fn existing_and_new_records_are_replicated_in_order() {
     let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
     harness.append(&[event(1, 1), event(2, 1), event(1, 2)]);
     let (watch, following) = harness.follow(replica.clone());
@@ -26,7 +26,7 @@ async fn what_was_there_and_what_comes_reaches_the_mirror_in_order() {
 
 /// Catches: records count as replicated before the put completes.
 #[tokio::test(start_paused = true)]
-async fn whatever_fails_nothing_is_doubled_lost_or_claimed_too_early() {
+async fn faults_cause_no_duplicates_loss_or_early_acknowledgement() {
     for seed in seeds(6) {
         storm(seed).await;
     }
@@ -89,7 +89,7 @@ async fn storm(seed: u64) {
 
 /// Catches: digests are not compared.
 #[tokio::test(start_paused = true)]
-async fn a_mirror_with_another_history_is_refused_and_left_as_it_is() {
+async fn diverged_replica_is_refused_and_left_unchanged() {
     let mut harness = ReplicaHarness::new();
     harness.append(&[event(1, 1), event(1, 2)]);
     let mut other = harness.records();
@@ -105,7 +105,7 @@ async fn a_mirror_with_another_history_is_refused_and_left_as_it_is() {
 
 /// Catches: the check for runs that are ahead is inverted.
 #[tokio::test(start_paused = true)]
-async fn a_mirror_that_is_ahead_is_refused_until_its_events_are_adopted() {
+async fn replica_that_is_ahead_is_refused_until_adopted() {
     let mut harness = ReplicaHarness::new();
     harness.append(&[event(1, 1), event(1, 2), event(1, 3)]);
     let all = harness.records();
@@ -124,7 +124,7 @@ async fn a_mirror_that_is_ahead_is_refused_until_its_events_are_adopted() {
 
 /// Catches: an emptied replica is treated as new.
 #[tokio::test(start_paused = true)]
-async fn a_mirror_that_had_something_and_is_empty_now_is_refused() {
+async fn emptied_replica_is_refused() {
     let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
     harness.append(&[event(1, 1)]);
     let (watch, following) = harness.follow(replica.clone());
@@ -140,7 +140,7 @@ async fn a_mirror_that_had_something_and_is_empty_now_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_mirror_that_hangs_stops_nothing_is_said_and_is_never_written_twice() {
+async fn hung_replica_is_reported_without_blocking_or_duplicates() {
     let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
     replica.plan(&[Fault::None, Fault::Hang]);
     let (watch, _following) = harness.follow(replica.clone());
@@ -159,7 +159,7 @@ async fn a_mirror_that_hangs_stops_nothing_is_said_and_is_never_written_twice() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_mirror_is_tried_again_ever_more_rarely_until_it_takes_more() {
+async fn full_replica_is_retried_with_backoff() {
     let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
     let (watch, _following) = harness.follow(replica.clone());
     until_attached(&watch).await;
@@ -182,7 +182,7 @@ async fn until_attached(watch: &windlass_engine::replica::ReplicaWatch) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_mirror_of_one_cluster_gets_its_runs_and_those_of_none() {
+async fn cluster_replica_gets_its_own_and_unbound_runs() {
     let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
     let unbound = NewEvent { event: unbound(), ..event(3, 1) };
     harness.append(&[event(1, 1), event(2, 1), unbound, event(1, 2), event(2, 2), event(2, 3)]);
@@ -208,7 +208,7 @@ fn unbound() -> Event {
 
 /// Records from before the replica was required may have been acted on, so it must not look complete if the laptop dies now. Catches: the guarantee is given on opening.
 #[tokio::test(start_paused = true)]
-async fn a_mirror_vouches_only_once_it_has_what_was_recorded_before() {
+async fn replica_gives_its_guarantee_only_once_caught_up() {
     let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
     harness.append(&[event(1, 1), event(1, 2)]);
     replica.plan(&[Fault::None, Fault::Hang]);
@@ -238,7 +238,7 @@ fn ended(number: u8, seq: u64) -> NewEvent {
 
 /// Catches: ended runs are not reported to the replica, so they are copied in full; other clusters' runs are reported too.
 #[tokio::test(start_paused = true)]
-async fn a_mirror_with_little_room_lets_ended_runs_go_and_does_not_get_them_again() {
+async fn size_limited_replica_drops_ended_runs_permanently() {
     let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default().releasing_ended(&[]));
     harness.append(&[event(1, 1), event(2, 1), ended(1, 2), event(3, 1), ended(3, 2)]);
     for _ in 0..2 {
@@ -256,7 +256,7 @@ async fn a_mirror_with_little_room_lets_ended_runs_go_and_does_not_get_them_agai
 
 /// A journal restored from an old copy must not resume ended runs. Catches: that comparison is missing.
 #[tokio::test(start_paused = true)]
-async fn a_mirror_that_knows_of_an_end_that_the_journal_does_not_is_refused() {
+async fn replica_with_a_run_end_unknown_to_the_journal_is_refused() {
     let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default().releasing_ended(&[run(1)]));
     harness.append(&[event(1, 1), event(2, 1), ended(2, 2)]);
     let (watch, following) = harness.follow(replica.clone());

@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn managers_share_and_dispute_fields() {
+    fn managers_share_fields_and_conflict() {
         check(&[("a", json!({ "x": "1" }), false)], &Ok(json!({ "x": "1" })));
         check(&[("a", json!({ "x": "1" }), false), ("b", json!({ "y": "2" }), false)], &Ok(json!({ "x": "1", "y": "2" })));
         check(&[("a", json!({ "x": "1" }), false), ("b", json!({ "x": "1" }), false)], &Ok(json!({ "x": "1" })));
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_that_are_no_longer_applied_go_unless_another_owns_them() {
+    fn omitted_fields_are_removed_unless_co_owned() {
         check(&[("a", json!({ "x": "1", "y": "1" }), false), ("a", json!({ "x": "1" }), false)], &Ok(json!({ "x": "1" })));
         check(
             &[("a", json!({ "x": "1", "y": "1" }), false), ("b", json!({ "y": "1" }), false), ("a", json!({ "x": "1" }), false)],
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_never_applied_belongs_to_who_wrote_it_before() {
+    fn never_applied_object_belongs_to_its_previous_writer() {
         let live = config(&json!({ "x": "1" }));
         let error = apply(&CONFIGMAPS, Some(&live), &config(&json!({ "x": "2" })), &manager("a"), false).expect_err("a conflict");
         assert!(error.message.contains("before-first-apply"), "{error}");

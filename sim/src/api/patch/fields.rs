@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn removal_takes_emptied_parents_along() {
+    fn removal_deletes_emptied_parents() {
         let mut object = json!({ "metadata": { "labels": { "a": "1" } }, "spec": { "containers": [{ "name": "c" }] } });
         remove(&mut object, &["f:metadata".to_owned(), "f:labels".to_owned(), "f:a".to_owned()]);
         remove(&mut object, &["f:spec".to_owned(), "f:containers".to_owned(), "k:{\"name\":\"x\"}".to_owned()]);

@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_fields_go_and_are_named() {
+    fn unknown_fields_are_pruned_and_reported() {
         let check = |r: &ResourceType, mut object: Value, stored: Option<&Value>, expect: &[&str]| {
             assert_eq!(prune(r, &mut object, stored), expect, "{object}");
             assert_eq!(prune(r, &mut object, stored), [""; 0], "{object}");

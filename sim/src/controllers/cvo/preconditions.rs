@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn each_release_forbids_what_its_operator_knows() {
+    fn preconditions_depend_on_the_running_release() {
         for (from, to, expected) in [
             ("4.16.21", "4.17.11", &[][..]),
             ("4.16.21", "4.16.25", &[]),
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn objections_are_about_minor_releases_and_overrides_about_all() {
+    fn upgradeable_blocks_minor_updates_and_overrides_block_all() {
         for (from, to, overridden, expected) in [
             ("4.16.21", "4.17.11", false, true),
             ("4.16.21", "4.16.25", false, false),
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_recommended_is_a_risk_and_no_obstacle() {
+    fn unrecommended_update_is_a_risk_but_does_not_block() {
         let mut version = version("4.16.21", "4.16.18");
         let reported = |version: &Value, to| summary(&check(version, to, None));
         assert!(reported(&version, "4.17.9").contains("\"UnknownUpdate\""));

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_channel_without_the_version_offers_nothing_and_says_so() {
+    fn channel_without_the_version_offers_nothing_and_reports_why() {
         let graph = SimGraph::eus("4.16.21");
         for (channel, reason) in [("", "NoChannel"), ("stable-4.12", "VersionNotFound")] {
             let mut v = version(channel);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_service_out_of_reach_leaves_the_updates_unknown() {
+    fn unreachable_update_service_leaves_updates_unknown() {
         let graph = SimGraph::eus("4.16.21");
         for (upstream, disconnected, expected) in [
             ("", false, ""),
@@ -200,7 +200,7 @@ mod tests {
 
     /// upstream: no-plain-updates-is-null
     #[test]
-    fn no_plain_update_is_null_and_retrieved() {
+    fn empty_available_updates_are_null_but_retrieved() {
         let mut graph = SimGraph::eus("4.16.21");
         graph.set_risk("4.16", "4", "SlowBoot", Applies::Yes);
         let mut v = version("eus-4.18");

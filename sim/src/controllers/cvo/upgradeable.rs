@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn several_objections_have_a_sum_and_a_condition_each() {
+    fn multiple_blockers_get_a_summary_and_a_condition_each() {
         let ack = objection("UpgradeableAdminAckRequired", "AdminAckRequired");
         let credentials = objection("UpgradeableClusterOperators", "MissingUpgradeableAnnotation");
         let updating = objection("UpgradeableUpgradeInProgress", "UpdateInProgress");
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn conditions_of_objections_that_are_gone_go() {
+    fn conditions_of_resolved_blockers_are_removed() {
         let mut version = json!({});
         let ack = objection("UpgradeableAdminAckRequired", "AdminAckRequired");
         let credentials = objection("UpgradeableClusterOperators", "MissingUpgradeableAnnotation");

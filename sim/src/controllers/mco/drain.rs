@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attempts_become_rarer_and_the_report_comes_after_an_hour() {
+    fn drain_backs_off_and_reports_degraded_after_an_hour() {
         let start = DateTime::UNIX_EPOCH;
         let mut drain = Drain::new(start);
         let mut asked = vec![];

@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn unavailable_nodes_eat_the_budget_and_zones_come_in_order() {
+    fn unavailable_nodes_count_against_budget_and_zones_go_in_order() {
         let fresh = |name, zone| node(name, zone, "r0", true, false);
         check(&[fresh("b", "2"), fresh("a", "2"), fresh("c", "1")], 1, &["c"]);
         check(&[fresh("b", "2"), fresh("a", "2"), fresh("c", "1")], 2, &["c", "a"]);
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_are_counts_or_percentages_and_never_none() {
+    fn max_unavailable_is_a_count_or_percentage_and_never_zero() {
         for (limit, size, expected) in [
             (json!(null), 6, 1),
             (json!(0), 6, 1),

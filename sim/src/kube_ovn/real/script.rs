@@ -106,7 +106,7 @@ mod tests {
 
     /// Catches: the southbound leader decides whether a cluster exists; the pod's own address is treated as the first.
     #[test]
-    fn the_first_founds_and_others_join() {
+    fn first_address_creates_the_cluster_and_others_join() {
         let ip = |host| Ipv4Addr::new(127, 0, 0, host);
         let all = [ip(1), ip(2), ip(3)];
         let check = |own, northbound: Option<u8>, southbound: Option<u8>, wanted| {

@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn what_says_nothing_of_an_update_is_left_out() {
+    fn data_irrelevant_to_updates_is_omitted() {
         let pod =
             |phase: &str| json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "p" }, "status": { "phase": phase } });
         check(&pod("Succeeded"), None);

@@ -277,7 +277,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_halves_read_as_the_whole_does() {
+    fn parsing_in_halves_matches_parsing_the_whole() {
         let mut snapshot = SnapshotFile::new("test", DateTime::UNIX_EPOCH);
         snapshot.objects.extend((0..9).map(|number| serde_json::json!({"apiVersion": number, "text": "a\n- apiVersion: 1\n"})));
         let text = serde_saphyr::to_string(&snapshot).unwrap();

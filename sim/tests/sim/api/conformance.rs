@@ -51,7 +51,7 @@ async fn unknown_fields_of_custom_resources_are_pruned() -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn refusals_have_the_words_of_a_real_server() -> Result<()> {
+async fn error_messages_match_a_real_server() -> Result<()> {
     let harness = harness()?;
     let immutable = "metadata.uid: Invalid value: \"other\": field is immutable";
     let other = json!({ "metadata": { "uid": "other" } });
@@ -77,7 +77,7 @@ async fn refusals_have_the_words_of_a_real_server() -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lease_wants_microseconds() -> Result<()> {
+async fn lease_times_require_microseconds() -> Result<()> {
     let harness = ApiHarness::new()?;
     let leases = "/apis/coordination.k8s.io/v1/namespaces/x/leases";
     let lease = |time: &str| json!({ "metadata": { "name": "one" }, "spec": { "renewTime": time } });
@@ -91,7 +91,7 @@ async fn a_lease_wants_microseconds() -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_object_belongs_to_who_made_it() -> Result<()> {
+async fn creator_is_the_field_manager_of_a_new_object() -> Result<()> {
     let harness = ApiHarness::new()?;
     let made = harness.post("/api/v1/namespaces/x/configmaps?fieldManager=me", &config_map("a", &json!({ "k": "v" }))).await?;
     let owner = &made.body["metadata"]["managedFields"][0];
@@ -134,7 +134,7 @@ async fn a_server_that_has_just_started_forbids_everything_for_a_moment() -> Res
 }
 
 #[tokio::test(start_paused = true)]
-async fn answers_come_later_each_by_itself() -> Result<()> {
+async fn latency_delays_concurrent_requests_independently() -> Result<()> {
     let harness = ApiHarness::new()?;
     harness.service.set_latency(Duration::from_millis(20));
     let began = tokio::time::Instant::now();

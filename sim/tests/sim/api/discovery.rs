@@ -10,7 +10,7 @@ fn find<'a>(list: &'a Value, key: &str, want: &str) -> Option<&'a Value> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn both_forms_of_discovery_tell_the_same() -> Result<()> {
+async fn both_discovery_formats_agree() -> Result<()> {
     let harness = ApiHarness::new()?;
     let media = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
     let groups = harness.get(&format!("/apis as {media},application/json")).await?;

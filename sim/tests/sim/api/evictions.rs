@@ -31,7 +31,7 @@ fn pods(harness: &ApiHarness, ready: usize, unready: usize) -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn budgets_decide_who_may_go() -> Result<()> {
+async fn budgets_decide_which_pods_can_be_evicted() -> Result<()> {
     // Ready pods, unready pods, budget spec, pod to evict, expected status code.
     let table: &[(usize, usize, Value, &str, u16)] = &[
         (3, 0, json!({ "minAvailable": 2 }), "p0", 201),
@@ -90,7 +90,7 @@ async fn an_eviction_spends_the_budget_at_once() -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_owner_says_how_many_pods_there_should_be() -> Result<()> {
+async fn expected_pod_count_comes_from_the_owner() -> Result<()> {
     let harness = ApiHarness::new()?;
     harness.store.create(&STATEFULSETS, json!({ "metadata": { "name": "web", "namespace": "x" }, "spec": { "replicas": 5 } }))?;
     for n in 0..3 {

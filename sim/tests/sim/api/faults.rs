@@ -104,7 +104,7 @@ async fn watches_are_dropped_expired_and_cut_by_outages() -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn access_reviews_know_what_is_forbidden() -> Result<()> {
+async fn access_reviews_reflect_forbidden_faults() -> Result<()> {
     let harness = ApiHarness::with_faults(script(
         &json!([{ "on": { "verbs": ["patch"], "resource": "configmaps", "namespace": "x" }, "effect": "forbidden" }]),
     )?)?;

@@ -76,7 +76,7 @@ async fn the_objects_of_a_file_are_served_as_they_are() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_client_may_play_the_operators() -> Result<()> {
+async fn a_client_can_act_as_the_operators() -> Result<()> {
     let harness = serve(DOCUMENTS)?;
     let version = "/apis/config.openshift.io/v1/clusterversions/version";
     let asked =

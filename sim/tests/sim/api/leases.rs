@@ -32,7 +32,7 @@ async fn with_namespace() -> Result<ApiHarness> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_two_who_take_a_lease_one_wins() -> Result<()> {
+async fn only_one_of_two_contenders_acquires_a_lease() -> Result<()> {
     let harness = ApiHarness::new()?;
     ensure!(code_and_reason(&harness.post(LEASE, &lease("a")).await?) == (404, "NotFound"), "there is no namespace yet");
     let harness = with_namespace().await?;

@@ -38,7 +38,7 @@ async fn selectors_and_namespaces_narrow_a_list() -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pages_show_one_moment_until_it_is_forgotten() -> Result<()> {
+async fn pages_are_consistent_until_compaction() -> Result<()> {
     let harness = ApiHarness::new()?;
     for name in ["a", "b", "c", "d", "e"] {
         harness.store.create(&NODES, node(name))?;
@@ -64,7 +64,7 @@ async fn pages_show_one_moment_until_it_is_forgotten() -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_version_can_be_asked_for() -> Result<()> {
+async fn lists_accept_a_resource_version() -> Result<()> {
     let harness = ApiHarness::new()?;
     harness.store.create(&NODES, node("a"))?;
     let then = harness.store.revision();

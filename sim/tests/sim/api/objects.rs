@@ -79,7 +79,7 @@ fn other_refusals() -> Vec<Refusal> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn refusals_say_what_a_real_server_says_and_change_nothing() -> Result<()> {
+async fn rejected_writes_match_a_real_server_and_change_nothing() -> Result<()> {
     let harness = ApiHarness::new()?;
     harness.store.create(&CONFIGMAPS, config_map("a", &json!({})))?;
     harness.store.create(&MACHINECONFIGPOOLS, pool("worker"))?;
@@ -98,7 +98,7 @@ async fn refusals_say_what_a_real_server_says_and_change_nothing() -> Result<()>
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_server_fills_in_what_it_owns() -> Result<()> {
+async fn server_owned_fields_are_filled_in() -> Result<()> {
     let harness = ApiHarness::new()?;
     let mut asked = pool("infra");
     asked["metadata"]["uid"] = json!("mine");
@@ -177,7 +177,7 @@ async fn a_dry_run_changes_nothing() -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn finalizers_and_grace_hold_what_is_deleted() -> Result<()> {
+async fn finalizers_and_grace_periods_delay_deletion() -> Result<()> {
     let harness = ApiHarness::new()?;
     let ending = harness.store.clone();
     tokio::spawn(async move { ending.end_pods(|_, pod| pod["spec"]["nodeName"] == "dead").await });
@@ -206,7 +206,7 @@ async fn finalizers_and_grace_hold_what_is_deleted() -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_collection_is_deleted_by_selector_and_a_namespace_with_all_that_is_in_it() -> Result<()> {
+async fn deletes_collections_by_selector_and_namespaces_with_contents() -> Result<()> {
     let harness = ApiHarness::new()?;
     for (name, kind) in [("a", "old"), ("b", "old"), ("c", "new")] {
         let mut map = config_map(name, &json!({}));

@@ -51,7 +51,7 @@ fn fault(harness: &ApiHarness, effect: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_token_decides_until_the_login_ends() -> Result<()> {
+async fn token_authenticates_until_it_expires() -> Result<()> {
     let harness = ApiHarness::new()?;
     harness.store.create(&NODES, node("n"))?;
     let dir = tempfile::tempdir()?;
@@ -108,7 +108,7 @@ async fn updates(url: &str, trusted: &str) -> Result<String> {
 
 /// upstream: update-service-trust
 #[tokio::test]
-async fn an_update_service_of_the_clusters_own_is_trusted_through_its_configmaps() -> Result<()> {
+async fn in_cluster_update_service_is_trusted_through_configmaps() -> Result<()> {
     let sim = Sim::start(ClusterShape::default(), Scenario::calm(), SimClock::new(chrono::Utc::now(), 1.0))?;
     let dir = tempfile::tempdir()?;
     let server = sim.serve(dir.path(), 0).await?;

@@ -15,7 +15,7 @@ fn version(event: &Value) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_goes_on_from_its_version() -> Result<()> {
+async fn a_watch_resumes_from_its_version() -> Result<()> {
     let harness = ApiHarness::new()?;
     harness.store.create(&NODES, node("a"))?;
     let from = harness.store.revision();
@@ -36,7 +36,7 @@ async fn a_watch_goes_on_from_its_version() -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_without_a_version_starts_with_what_there_is() -> Result<()> {
+async fn a_watch_without_a_version_starts_with_existing_objects() -> Result<()> {
     let harness = ApiHarness::new()?;
     harness.store.create(&NODES, node("a"))?;
     for version in ["", "&resourceVersion=0"] {
@@ -93,7 +93,7 @@ async fn an_object_that_leaves_the_selection_is_deleted_from_it() -> Result<()> 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_version_that_is_forgotten_is_gone() -> Result<()> {
+async fn watching_a_compacted_version_returns_gone() -> Result<()> {
     let harness = ApiHarness::new()?;
     harness.store.keep_history(2);
     let from = harness.store.revision();

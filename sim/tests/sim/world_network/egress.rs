@@ -15,7 +15,7 @@ fn addresses(sim: &Sim) -> [usize; 3] {
 }
 
 #[tokio::test(start_paused = true)]
-async fn taking_a_migration_back_destroys_egress_ips_before_4_16() {
+async fn reverting_a_migration_destroys_egress_ips_before_4_16() {
     for (version, requested, taken_back) in [("4.15.31", [0, 0, 3], [0, 0, 0]), ("4.16.21", [3, 3, 0], [3, 3, 0])] {
         let sim = start(small(Sdn, version), vec![]);
         set_migration(&sim, Some(OVN)).await;
@@ -26,7 +26,7 @@ async fn taking_a_migration_back_destroys_egress_ips_before_4_16() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_way_back_needs_a_cloud_or_saved_ranges_before_4_16() {
+async fn rollback_needs_a_cloud_or_saved_ranges_before_4_16() {
     for (installed, version, platform, hosted) in [
         (Ovn, "4.15.31", Platform::BareMetal, 0),
         (Sdn, "4.15.31", Platform::BareMetal, 3),

@@ -176,7 +176,7 @@ async fn a_pod_that_starts_on_the_old_plugin_comes_up_after_the_reboot() {
 
 /// Catches: a disabled feature is converted anyway; the old objects are never deleted.
 #[tokio::test(start_paused = true)]
-async fn the_operator_carries_egress_features_over_at_the_switch_and_deletes_the_old_ones_at_the_end() {
+async fn egress_is_converted_at_the_switch_and_old_objects_deleted_last() {
     let sim = start(ClusterShape { network: CniPlugin::Sdn, egress: true, ..ClusterShape::default() }, vec![]);
     let count = |kind| sim.store().list(kind).len();
     assert_eq!([&NETNAMESPACES, &HOSTSUBNETS, &EGRESSNETWORKPOLICIES, &EGRESSIPS, &EGRESSFIREWALLS].map(count), [3, 2, 2, 0, 0]);
@@ -193,7 +193,7 @@ async fn the_operator_carries_egress_features_over_at_the_switch_and_deletes_the
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_unit_ends_no_boot_but_the_one_it_names() {
+async fn reboot_unit_applies_only_to_its_boot_id() {
     let sim = sdn();
     assert_eq!(arm_boot(&sim, "worker-1", 60, "01234567-89ab-cdef-0123-456789abcdef").await.code, 0);
     assert_eq!(arm(&sim, "worker-0", 600).await.code, 0);
@@ -207,7 +207,7 @@ async fn a_unit_ends_no_boot_but_the_one_it_names() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_migration_that_is_cleared_too_early_takes_all_nodes_back() {
+async fn clearing_a_migration_too_early_reverts_all_nodes() {
     let sim = sdn();
     prepare(&sim).await;
     patch(&sim, OPERATOR, json!({ "spec": { "migration": null } })).await;
@@ -235,7 +235,7 @@ async fn a_node_that_was_not_prepared_comes_back_without_a_network() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn unsafe_wishes_degrade_the_operator_and_change_nothing() {
+async fn unsafe_specs_degrade_the_operator_and_change_nothing() {
     let sim = sdn();
     patch(&sim, CONFIG, json!({ "spec": { "networkType": OVN } })).await;
     advance_minutes(&sim, 30).await;

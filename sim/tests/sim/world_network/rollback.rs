@@ -8,7 +8,7 @@ use crate::world_network::{SDN, arm, delete_namespace, set_migration, set_type, 
 use crate::world_support::{advance_minutes, condition, condition_status, get, node, pause, start};
 
 #[tokio::test(start_paused = true)]
-async fn preparing_nodes_first_takes_their_network_and_stalls_the_pools() {
+async fn preparing_nodes_first_breaks_their_network_and_stalls_the_pools() {
     let sim = start(small(Ovn, "4.16.21"), vec![]);
     let baseline = ClusterBaseline::of(&sim);
     for target in [Some(SDN), None] {

@@ -51,7 +51,7 @@ async fn records_go_into_small_secrets_and_come_back() {
 
 /// Catches: a Secret's digest is not checked; a missing Secret is treated as the end.
 #[tokio::test(start_paused = true)]
-async fn whoever_changes_a_secret_by_hand_is_told_which() {
+async fn manually_changed_secret_is_named_in_the_error() {
     type Change = fn(&Harness);
     let changes: [(Change, String); 8] = [
         (|harness| harness.edit(&chunk(1, 2), |s| s["data"]["records"] = json!("e30K")), chunk(1, 2)),
@@ -95,7 +95,7 @@ async fn whoever_changes_a_secret_by_hand_is_told_which() {
 
 /// Catches: chunks of ended runs are kept; an ended run's events are accepted again.
 #[tokio::test(start_paused = true)]
-async fn of_an_ended_run_only_that_is_kept() {
+async fn ended_run_keeps_only_an_end_marker() {
     let harness = Harness::new().await;
     let mut mirror = harness.opened().await;
     mirror.put([numbered(1, 1..=4, 30_000), numbered(2, 1..=2, 10)].concat()).await.expect("it takes them");
@@ -116,7 +116,7 @@ async fn of_an_ended_run_only_that_is_kept() {
 
 /// Catches: the limit is one too high; chunks of ended runs are counted.
 #[tokio::test(start_paused = true)]
-async fn a_mirror_that_is_full_says_so_until_a_run_ends() {
+async fn replica_reports_full_until_a_run_ends() {
     let harness = Harness::new().await;
     let mut mirror = harness.opened().await;
     // One event per chunk.
@@ -133,7 +133,7 @@ async fn a_mirror_that_is_full_says_so_until_a_run_ends() {
 
 /// Catches: updates omit the version and overwrite the other writer's records.
 #[tokio::test(start_paused = true)]
-async fn whoever_writes_beside_another_is_refused_and_reads_again() {
+async fn concurrent_writer_is_refused_and_rereads() {
     let harness = Harness::new().await;
     let (mut one, mut other) = (harness.opened().await, harness.mirror());
     one.put(numbered(1, 1..=2, 10)).await.expect("it takes them");
@@ -152,7 +152,7 @@ async fn whoever_writes_beside_another_is_refused_and_reads_again() {
 
 /// The laptop died between creating a chunk and committing it. Catches: the chunk is read, or left in the way.
 #[tokio::test(start_paused = true)]
-async fn a_chunk_that_does_not_count_is_not_read_and_goes() {
+async fn uncommitted_chunk_is_ignored_and_deleted() {
     for effect in [FaultEffect::ResetBefore, FaultEffect::Status { code: 503, retry_after_seconds: None, applied: false }] {
         let harness = Harness::new().await;
         let mut mirror = harness.opened().await;
@@ -176,7 +176,7 @@ async fn a_chunk_that_does_not_count_is_not_read_and_goes() {
 
 /// Catches: replica writes bypass the fence.
 #[tokio::test(start_paused = true)]
-async fn whoever_lost_the_cluster_writes_nothing_to_its_mirror() {
+async fn losing_the_lease_stops_replica_writes() {
     let harness = Harness::new().await;
     let mut mirror = harness.opened().await;
     mirror.put(numbered(1, 1..=2, 10)).await.expect("it takes them");
@@ -199,7 +199,7 @@ async fn whoever_lost_the_cluster_writes_nothing_to_its_mirror() {
 
 /// Catches: the throttle is missing, or also applies to a required replica.
 #[tokio::test(start_paused = true)]
-async fn it_is_written_once_a_second_unless_somebody_waits() {
+async fn replica_is_written_once_per_second_unless_required() {
     for (required, seconds) in [(false, 4), (true, 0)] {
         let harness = Harness::new().await;
         let mut mirror = harness.mirror();
@@ -214,7 +214,7 @@ async fn it_is_written_once_a_second_unless_somebody_waits() {
 
 /// Catches: the server's raw error is shown.
 #[tokio::test(start_paused = true)]
-async fn a_permission_that_is_missing_is_named_with_what_to_type() {
+async fn missing_permission_is_reported_with_the_command_to_fix_it() {
     let harness = Harness::new().await;
     for (verb, expect) in [(Verb::List, "list"), (Verb::Create, "create")] {
         harness.fault(verb, None, FaultEffect::Forbidden);
@@ -229,7 +229,7 @@ async fn a_permission_that_is_missing_is_named_with_what_to_type() {
 
 /// Catches: a permission is omitted.
 #[tokio::test(start_paused = true)]
-async fn the_printed_permissions_are_what_a_mirror_asks_for() {
+async fn printed_permissions_match_replica_requests() {
     let harness = Harness::new().await;
     let mut mirror = harness.opened().await;
     mirror.put(numbered(1, 1..=3, 50_000)).await.expect("it takes them");

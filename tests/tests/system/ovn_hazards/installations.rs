@@ -176,7 +176,7 @@ async fn the_monitor_and_the_install_scripts_controller_follow_the_members() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_unreadable_or_would_misplace_a_pod_is_refused() {
+async fn unreadable_or_unsafe_placement_is_refused() {
     let refused = async |test_cluster: TestCluster, why: &str| {
         start(&test_cluster, &exchange(false), &[SWITCH, KICK]).await;
         assert!(

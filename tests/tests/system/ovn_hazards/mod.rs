@@ -212,7 +212,7 @@ fn missing_text(who: &str, texts: &[String], parts: &[&str]) -> Option<String> {
 
 /// Catches: a kick skips the guard or hits an unplanned server; ovs-ovn pods are not awaited; a pod is left behind.
 #[test]
-fn every_hazard_is_stopped_or_seen() {
+fn every_hazard_is_stopped_or_reported() {
     let mut wrong = Vec::new();
     for case in cases() {
         on_paused_time(async {
@@ -225,7 +225,7 @@ fn every_hazard_is_stopped_or_seen() {
 }
 
 #[test]
-fn every_hazard_that_is_shown_threatens_a_change() {
+fn every_simulated_hazard_has_a_case() {
     let mut threatening: Vec<u8> = cases().iter().map(|case| case.hazard).collect();
     threatening.sort_unstable();
     threatening.dedup();

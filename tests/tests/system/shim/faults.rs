@@ -24,7 +24,7 @@ const CASES: [(&str, Fault); 7] = [
 
 /// Catches: a failed sync is retried or ignored.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disk_that_refuses_is_named_and_the_update_goes_on_later() {
+async fn disk_error_is_reported_and_the_update_resumes_later() {
     let reported: Vec<String> = stream::iter(CASES).map(|(name, fault)| refused(name, fault)).buffered(AT_ONCE).collect().await;
     insta::assert_snapshot!(reported.concat());
 }

@@ -128,7 +128,7 @@ fn crashes_in_a_row_lose_nothing_acknowledged() {
 ///
 /// Catches: an existing log is opened without syncing its directory.
 #[test]
-fn what_a_killed_start_left_is_made_durable_by_the_next() {
+fn restart_syncs_files_left_by_a_killed_start() {
     for nth in 1.. {
         let storm = StormHarness::new(1, 1);
         let mut disk = Disk::load(&storm.disk());

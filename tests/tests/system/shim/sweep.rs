@@ -11,7 +11,7 @@ use crate::shim::StormHarness;
 ///
 /// Catches: an effect in doubt gets no outcome check; an effect precedes its commit.
 #[test]
-fn killed_at_every_call_a_worker_goes_on_to_the_same_effects() {
+fn worker_killed_at_any_call_resumes_with_the_same_effects() {
     // The store thread's calls interleave unpredictably. Outside soak runs, they are left to chance.
     let files = if soaking() { "" } else { "/log/" };
     for what in [FaultKind::KillBefore, FaultKind::KillAfter] {

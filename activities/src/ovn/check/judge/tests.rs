@@ -86,7 +86,7 @@ fn lines(lines: &[String], parts: &[&str]) {
 }
 
 #[test]
-fn a_whole_cluster_may_be_changed() {
+fn healthy_cluster_may_be_changed() {
     let report = judge(&remove("node-3"), &scene(&WHOLE));
     lines(&report.blockers, &[]);
     let outage = |database: &str| {
@@ -122,7 +122,7 @@ fn a_whole_cluster_may_be_changed() {
 }
 
 #[test]
-fn a_dead_member_may_go_if_the_others_are_whole() {
+fn dead_member_may_be_removed_if_the_others_are_healthy() {
     for dead in [MemberFixture::Silent, MemberFixture::Cut, MemberFixture::Seeking, MemberFixture::Foreign] {
         let report = judge(&replace("node-3", "node-4"), &scene(&[MemberFixture::Leading, MemberFixture::Following, dead]));
         lines(&report.blockers, &[]);
@@ -203,7 +203,7 @@ fn everything_that_forbids_a_change_is_named() {
 }
 
 #[test]
-fn a_joiner_must_be_fit_and_unknown() {
+fn joining_node_must_be_eligible_and_new() {
     let check = |edit: &dyn Fn(&mut Node), part: &str| {
         let mut look = scene(&WHOLE);
         edit(look.nodes.last_mut().unwrap());
@@ -236,7 +236,7 @@ fn a_joiner_must_be_fit_and_unknown() {
 
 /// Write outages are reported in advance.
 #[test]
-fn outages_are_told_before() {
+fn warns_about_write_outages() {
     let two = [MemberFixture::Leading, MemberFixture::Following];
     let report = judge(&add("node-3"), &scene(&two));
     lines(&report.blockers, &[]);
@@ -255,7 +255,7 @@ fn outages_are_told_before() {
 
 /// A member without a node is identified by address, and mismatches about it are ignored.
 #[test]
-fn a_member_without_a_node_goes_by_its_address() {
+fn member_without_a_node_is_removed_by_address() {
     let mut look = scene(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent]);
     look.nodes.retain(|node| node.name() != "node-3");
     look.central.nodes.retain(|node| node.name.as_str() != "node-3");

@@ -198,7 +198,7 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
 
 /// A down node uses up the DaemonSet's `maxUnavailable` and stalls it, so we restart its pods one at a time. Catches: a progressing rollout is treated as stalled.
 #[tokio::test(start_paused = true)]
-async fn a_set_that_a_dead_node_holds_up_is_restarted_by_hand() {
+async fn restarts_pods_of_a_daemon_set_stalled_by_a_dead_node() {
     let server = server("RollingUpdate");
     let cluster = server.cluster().await;
     down(&server, "worker-0");
@@ -230,7 +230,7 @@ async fn stuck(cluster: &Arc<Cluster>, wait: AwaitClient) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_set_that_waits_for_deletions_is_told_and_no_more() {
+async fn on_delete_daemon_set_only_needs_its_template_updated() {
     let server = server("OnDelete");
     let cluster = server.cluster().await;
     let done = AwaitClient { client: set(), addresses: ips("1,2,3") }.run(attempt(&cluster).0).await.unwrap();

@@ -23,7 +23,7 @@ async fn opened(body: &str, address: &str, user: &str) -> Result<(), ActivityErr
 
 /// Catches: the host's own addresses are not compared.
 #[tokio::test]
-async fn a_host_that_is_not_the_one_that_is_meant_is_refused() {
+async fn wrong_host_is_refused() {
     opened(RUN, "172.18.0.5", "root").await.unwrap();
     opened(RUN, "fd00::5", "core").await.unwrap();
     let bare = "case $last in *hostname*) exit 1;; *) echo '2: eth0    inet 172.18.0.5/16 brd 172.18.255.255';; esac";

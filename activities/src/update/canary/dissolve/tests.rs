@@ -38,7 +38,7 @@ fn pool(snapshot: &mut Snapshot, name: &str, edit: impl Fn(&mut MachineConfigPoo
 }
 
 #[test]
-fn nodes_go_back_only_where_that_reboots_and_breaks_none() {
+fn nodes_move_back_only_if_none_reboots_or_breaks() {
     check_state(|_| {}, "movable (uid-1): worker-0 in b0");
     check_state(
         |snapshot| change(snapshot, "worker-0", |node| node.status.node_info.boot_id = "b7".to_owned()),
@@ -129,7 +129,7 @@ fn nodes_are_back_when_they_took_the_sources_configuration() {
 }
 
 #[test]
-fn a_pool_is_deleted_only_when_no_node_holds_on_to_it() {
+fn pool_is_deleted_only_when_no_node_uses_it() {
     let check = |edit: &dyn Fn(&mut Snapshot), expect: Option<&str>| {
         let mut snapshot = picture(true);
         relabel(&mut snapshot, "worker-0", false);

@@ -40,7 +40,7 @@ fn shown(verdict: &Verdict) -> String {
 }
 
 #[test]
-fn what_a_pool_rendered_is_known_by_what_follows_its_name() {
+fn rendered_config_is_identified_by_its_suffix() {
     let check = |rendered: &str, pool: &str, expect: &str| assert_eq!(suffix(rendered, pool), expect);
     check("rendered-worker-4cec", "worker", "4cec");
     check("rendered-workerpool-canary-4cec", "workerpool-canary", "4cec");

@@ -34,7 +34,7 @@ fn shown(waves: &Waves) -> String {
 }
 
 #[test]
-fn shares_are_rounded_up_and_spread_over_zones_and_machine_types() {
+fn percentages_round_up_and_spread_over_zones_and_machine_types() {
     let check = |workers: usize, flag: &str, expect: &str| {
         let waves = outcome(&cluster(workers), flag).unwrap();
         assert_eq!(shown(&waves), expect);
@@ -63,7 +63,7 @@ fn the_same_cluster_gives_the_same_waves() {
 }
 
 #[test]
-fn nodes_that_should_not_move_are_passed_over_or_refused() {
+fn unfit_nodes_are_skipped_or_rejected() {
     let mut snapshot = cluster(6);
     change(&mut snapshot, "worker-0", |node| node.spec.unschedulable = true);
     let check = |flag: &str, expect: Result<&str, &str>| {
@@ -84,7 +84,7 @@ fn nodes_that_should_not_move_are_passed_over_or_refused() {
 }
 
 #[test]
-fn a_pool_that_is_not_at_rest_gives_no_nodes() {
+fn source_pool_must_be_idle() {
     let check = |edit: &dyn Fn(&mut Snapshot), expect: &str| {
         let mut snapshot = cluster(3);
         edit(&mut snapshot);

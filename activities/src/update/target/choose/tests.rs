@@ -50,7 +50,7 @@ fn check(wanted: &str, market: &AvailableUpdates, accepted: &[&str], expect: Res
 const MINOR: &str = "this is a minor update, 4.16 to 4.17: it can't be rolled back";
 
 #[test]
-fn the_newest_without_open_risks_is_chosen_and_what_was_passed_over_is_said() {
+fn chooses_newest_without_open_risks_and_reports_skipped_ones() {
     check(
         "newest",
         &market(),
@@ -115,7 +115,7 @@ fn a_version_is_taken_only_with_its_own_risks_accepted_by_name() {
 }
 
 #[test]
-fn what_is_not_offered_is_refused_with_what_is_close() {
+fn unoffered_release_is_rejected_with_close_matches() {
     check(
         "4.17.10",
         &market(),

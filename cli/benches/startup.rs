@@ -28,7 +28,8 @@ fn main() -> Result<(), Failure> {
             assert!(status.success(), "windlass {line}");
         }
         times.sort_unstable();
-        let (median, most) = (times[times.len() / 2], times[times.len() - 1]);
+        let median = times[times.len() / 2];
+        let most = times[times.len() - 1];
         let met = if median < TARGET { "met" } else { "missed" };
         println!("{line:<16} median {:>5.1} ms, worst {:>5.1} ms | target 20 ms | {met}", ms(median), ms(most));
     }

@@ -68,7 +68,8 @@ mod tests {
     fn a_stretched_clock_runs_faster_from_where_it_began() {
         let began = SystemClock.now();
         let clock = AcceleratedClock { began_micros: began.as_micros(), showed_micros: 0, speed: 1e6 };
-        let (shown, passed) = (clock.now(), SystemClock.now().since(began));
+        let shown = clock.now();
+        let passed = SystemClock.now().since(began);
         assert!(shown.as_micros() > 0 && shown.since(Timestamp::from_micros(0)) <= passed.mul_f64(1e6));
     }
 }

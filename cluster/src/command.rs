@@ -58,7 +58,8 @@ pub(crate) async fn output(program: &Path, arguments: &[String], limit: Duration
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let mut child = command.spawn().map_err(|error| CallFailure::NotSent(error.to_string()))?;
-    let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+    let stdout = child.stdout.take();
+    let stderr = child.stderr.take();
     let finished = tokio::time::timeout(limit, async { tokio::join!(read(stdout), read(stderr), child.wait()) });
     let (stdout, stderr, status) = finished.await.map_err(|_| CallFailure::TimedOut(limit))?;
     let status = status.map_err(|error| CallFailure::Lost(error.to_string()))?;

@@ -49,7 +49,8 @@ impl Cluster {
     /// Connects as kubectl would, with the given settings.
     pub async fn connect_with(connection: &Connection, settings: Settings) -> Result<Self, ConnectError> {
         let access = connection.access()?;
-        let (address, proxy) = (access.server(), access.proxy.clone());
+        let address = access.server();
+        let proxy = access.proxy.clone();
         let client = access.client(Interactivity::Attended).await?;
         let mut transport = ApiTransport::new(Some(connection.clone()), client, Limiter::new(settings.budget), settings.clock);
         transport.address = address;

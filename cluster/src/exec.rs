@@ -131,7 +131,8 @@ impl Exec<'_> {
     ) -> Result<(), CallFailure> {
         let kept =
             |error: std::io::Error| CallFailure::Unreadable(format!("the output of the command could not be stored: {error}"));
-        let (mut piece, mut left) = (vec![0; PIECE], self.max_bytes);
+        let mut piece = vec![0; PIECE];
+        let mut left = self.max_bytes;
         loop {
             let read = from.read(&mut piece).await.map_err(|error| CallFailure::Lost(error.to_string()))?;
             if read == 0 {

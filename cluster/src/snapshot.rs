@@ -85,9 +85,7 @@ pub enum ApiState {
         error: String,
     },
     /// A permission is missing.
-    Forbidden {
-        error: String,
-    },
+    Forbidden { error: String },
 }
 
 impl Watches {

@@ -92,7 +92,9 @@ fn say(what: &str, figure: &str, target: Option<(&str, bool)>) {
 
 /// Compares one sequential run with two raw loops: one of 256 bytes, and one that writes as much as the run.
 fn sequential(runtime: &tokio::runtime::Runtime, scratch: &Path, steps: u32) -> Result<(), Failure> {
-    let (mut small, mut alike, mut rates) = (Vec::new(), Vec::new(), Vec::new());
+    let mut small = Vec::new();
+    let mut alike = Vec::new();
+    let mut rates = Vec::new();
     for _ in 0..ROUNDS {
         let dir = tempfile::tempdir_in(scratch)?;
         let bare = bare_loop(dir.path(), steps, 256)?;
@@ -112,7 +114,8 @@ fn sequential(runtime: &tokio::runtime::Runtime, scratch: &Path, steps: u32) -> 
 
 /// Many runs at once: their rate, and how many share a sync.
 fn fan(runtime: &tokio::runtime::Runtime, scratch: &Path, runs: u32, each: u32, target: Option<f64>) -> Result<(), Failure> {
-    let (mut rates, mut syncs) = (Vec::new(), 0);
+    let mut rates = Vec::new();
+    let mut syncs = 0;
     for _ in 0..ROUNDS {
         let dir = tempfile::tempdir_in(scratch)?;
         let (elapsed, synced) = drive(runtime, &dir.path().join("journal"), runs, each)?;
@@ -134,7 +137,8 @@ fn fan(runtime: &tokio::runtime::Runtime, scratch: &Path, runs: u32, each: u32, 
 /// Time from process start to the next step's body, after `finished` steps.
 fn resume(runtime: &tokio::runtime::Runtime, scratch: &Path, finished: u32, target: Option<f64>) -> Result<(), Failure> {
     let mut times = Vec::new();
-    let (mut read, mut replayed) = (Vec::new(), Vec::new());
+    let mut read = Vec::new();
+    let mut replayed = Vec::new();
     let dir = tempfile::tempdir_in(scratch)?;
     let filled = dir.path().join("journal");
     drive(runtime, &filled, 1, finished)?;
@@ -172,7 +176,8 @@ fn resume(runtime: &tokio::runtime::Runtime, scratch: &Path, finished: u32, targ
         &figure,
         wanted.as_deref().zip(target).map(|(text, target)| (text, time < target)),
     );
-    let (read, replayed) = (spread(&mut read).0, spread(&mut replayed).0);
+    let read = spread(&mut read).0;
+    let replayed = spread(&mut replayed).0;
     say("  replay", &format!("{replayed:.0} events/s, reading {read:.0} events/s"), Some(("500000 events/s", replayed >= 5e5)));
     Ok(())
 }
@@ -226,7 +231,8 @@ fn drive(runtime: &tokio::runtime::Runtime, dir: &Path, runs: u32, each: u32) ->
     let worker = worker(journal, false, Until::Settled);
     let handle = worker.handle();
     let requests = (0..runs).map(|number| start(number, each)).collect::<Result<Vec<_>, _>>()?;
-    let (opened, begun) = (media.so_far().1, Instant::now());
+    let opened = media.so_far().1;
+    let begun = Instant::now();
     let elapsed = runtime.block_on(async {
         let starts = futures::future::join_all(requests.into_iter().map(|request| handle.send(request)));
         let (answers, report) = futures::future::join(starts, worker.run()).await;

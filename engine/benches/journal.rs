@@ -36,7 +36,8 @@ fn main() -> Result<(), Failure> {
 fn appends(scratch: &Path, count: u32) -> Result<(), Failure> {
     let mut raw = OpenOptions::new().append(true).create(true).open(scratch.join("raw"))?;
     let mut journal = open(&scratch.join("appends"), ReplaySource::Cheapest)?;
-    let (mut bare, mut ours) = (Vec::new(), Vec::new());
+    let mut bare = Vec::new();
+    let mut ours = Vec::new();
     for i in 0..u64::from(count) {
         let begin = Instant::now();
         raw.write_all(&[7; 256])?;
@@ -48,8 +49,10 @@ fn appends(scratch: &Path, count: u32) -> Result<(), Failure> {
         ours.push(begin.elapsed());
     }
     let mean = |times: &[Duration]| times.iter().sum::<Duration>().as_secs_f64() * 1e6 / f64::from(count);
-    let (bare_mean, ours_mean) = (mean(&bare), mean(&ours));
-    let (bare, ours) = (median(&mut bare).as_secs_f64() * 1e6, median(&mut ours).as_secs_f64() * 1e6);
+    let bare_mean = mean(&bare);
+    let ours_mean = mean(&ours);
+    let bare = median(&mut bare).as_secs_f64() * 1e6;
+    let ours = median(&mut ours).as_secs_f64() * 1e6;
     println!(
         "append: bare {bare:.1} us, two events {ours:.1} us, ratio {:.2} (means: {:.2})",
         bare / ours,
@@ -61,7 +64,8 @@ fn appends(scratch: &Path, count: u32) -> Result<(), Failure> {
 /// Opens after a kill, with the store unflushed, and replays the only run.
 fn resumes(scratch: &Path, events: u32) -> Result<(), Failure> {
     for source in [ReplaySource::Log, ReplaySource::Store] {
-        let (mut opens, mut replays) = (Vec::new(), Vec::new());
+        let mut opens = Vec::new();
+        let mut replays = Vec::new();
         for round in 0..ROUNDS {
             let dir = scratch.join(format!("resume-{events}-{source:?}-{round}"));
             kill_after_filling(&dir, events)?;
@@ -78,7 +82,8 @@ fn resumes(scratch: &Path, events: u32) -> Result<(), Failure> {
             std::mem::forget(journal);
             std::fs::remove_dir_all(dir)?;
         }
-        let (open, replay) = (median(&mut opens), median(&mut replays));
+        let open = median(&mut opens);
+        let replay = median(&mut replays);
         println!(
             "resume: {events} events, from {source:?}: open {:.1} ms, open and replay {:.1} ms, {:.0} ns an event",
             open.as_secs_f64() * 1e3,

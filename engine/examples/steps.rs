@@ -131,7 +131,8 @@ async fn measure(dir: &Path, workflows: u32, steps: u32) -> Result<(), Box<dyn E
     let bodies = Arc::new(Bodies::default());
     let worker = worker(open(dir)?, &bodies, Until::Ended);
     let handle = worker.handle();
-    let (t0, begun) = (unix_now(), Instant::now());
+    let t0 = unix_now();
+    let begun = Instant::now();
     let starts = futures::future::join_all(
         (0..workflows).map(|_| async { start(&handle, &Input { steps, then_wait: false }).await.map(drop) }),
     );
@@ -161,7 +162,8 @@ async fn fill(dir: &Path, steps: u32) -> Result<(), Box<dyn Error>> {
 }
 
 async fn resume(dir: &Path) -> Result<(), Box<dyn Error>> {
-    let (t0, begun) = (unix_now(), Instant::now());
+    let t0 = unix_now();
+    let begun = Instant::now();
     let bodies = Arc::new(Bodies { announce: true, ..Bodies::default() });
     let mut journal = open(dir)?;
     let run = journal.runs()?.first().ok_or("nothing to resume")?.run;
@@ -172,7 +174,8 @@ async fn resume(dir: &Path) -> Result<(), Box<dyn Error>> {
     let (told, report) = futures::future::join(told, worker.run()).await;
     told??;
     report?;
-    let (secs, t1) = (begun.elapsed().as_secs_f64(), unix_now());
+    let secs = begun.elapsed().as_secs_f64();
+    let t1 = unix_now();
     // The one body after the signal is new; whatever else ran, ran again.
     result(&bodies, bodies.count.load(Ordering::Relaxed).saturating_sub(1), secs, t0, t1);
     Ok(())
@@ -182,7 +185,9 @@ fn result(bodies: &Bodies, steps: u64, secs: f64, t0: f64, t1: f64) {
     let mut gaps = bodies.gaps_us.lock().map(|mut g| std::mem::take(&mut *g)).unwrap_or_default();
     gaps.sort_unstable();
     let at = |share: usize| gaps.get(gaps.len().saturating_sub(1) * share / 100).copied().unwrap_or(0);
-    let (p50, p99, peak) = (at(50), at(99), peak_kb());
+    let p50 = at(50);
+    let p99 = at(99);
+    let peak = peak_kb();
     say(&format!(
         r#"RESULT {{"steps":{steps},"secs":{secs:.6},"t0":{t0:.6},"t1":{t1:.6},"p50_us":{p50},"p99_us":{p99},"peak_kb":{peak}}}"#
     ));

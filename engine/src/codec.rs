@@ -16,10 +16,7 @@ pub(crate) enum CodecError {
     Encode(#[source] bincode::error::EncodeError),
     /// bincode alone would ignore trailing bytes.
     #[error("it has {got} bytes instead of {want}")]
-    Length {
-        want: usize,
-        got: usize,
-    },
+    Length { want: usize, got: usize },
 }
 
 /// Encodes a value that must fill `place` exactly.

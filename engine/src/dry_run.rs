@@ -214,7 +214,8 @@ impl DryRunner {
             }
             OpenCommand::Gate { gate, text, .. } => {
                 self.note(DryRunStep::Gate { gate: gate.clone(), text: text.clone() }, begins);
-                let (gate, by) = (gate.clone(), String::new());
+                let gate = gate.clone();
+                let by = String::new();
                 self.record(approved(gate, by));
             }
             OpenCommand::Timer { due_at } => {

@@ -119,7 +119,8 @@ mod tests {
     #[test]
     fn the_first_difference_is_named_by_its_path() {
         let check = |a: &str, b: &str, expect: Option<(&str, &str, &str)>| {
-            let (a, b): (Json, Json) = (serde_json::from_str(a).unwrap(), serde_json::from_str(b).unwrap());
+            let a: Json = serde_json::from_str(a).unwrap();
+            let b: Json = serde_json::from_str(b).unwrap();
             let found = a.first_difference(&b);
             assert_eq!(found.as_ref().map(|d| (d.path.as_str(), d.left.as_str(), d.right.as_str())), expect);
         };

@@ -167,7 +167,8 @@ impl Registry {
         F: Fn(ActivityContext<W>, I) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<OutcomeCheck<O>, ActivityError>> + Send + 'static,
     {
-        let (name, world) = (def.name(), world.clone());
+        let name = def.name();
+        let world = world.clone();
         match self.activities.get_mut(name) {
             None => self.mistakes.push(format!("the probe of {name} has no step: register the step first")),
             Some(_) if !def.effect().needs_outcome_check() => {
@@ -198,7 +199,8 @@ impl Registry {
     /// Adds an activity, which works on `world`.
     #[must_use]
     pub fn activity<A: Activity>(self, world: &Arc<A::World>) -> Self {
-        let (running, checking_outcome) = (world.clone(), world.clone());
+        let running = world.clone();
+        let checking_outcome = world.clone();
         let run: RunFn = Arc::new(move |input, setting| {
             let activity: A = input.to()?;
             let cx = context(&running, setting);
@@ -222,7 +224,8 @@ impl Registry {
     #[must_use]
     pub fn scrubbing(mut self) -> Self {
         for entry in self.activities.values_mut() {
-            let (run, outcome_check) = (entry.run.clone(), entry.outcome_check.clone());
+            let run = entry.run.clone();
+            let outcome_check = entry.outcome_check.clone();
             entry.run =
                 Arc::new(move |input, setting| Ok(catching(run(input, setting.scrubbing())?).map(Scrub::scrubbed).boxed()));
             entry.outcome_check = Arc::new(move |input, setting| {
@@ -316,7 +319,8 @@ fn check_output<O: Serialize + DeserializeOwned>(output: &Json) -> Result<Json, 
 }
 
 fn context<W>(world: &Arc<W>, setting: AttemptSetting) -> ActivityContext<W> {
-    let (plain, detailed) = (setting.progress.clone(), setting.progress);
+    let plain = setting.progress.clone();
+    let detailed = setting.progress;
     ActivityContext::new(world.clone(), setting.attempt, setting.clock, Arc::new(move |text| plain(text, None)))
         .with_details(Arc::new(move |text, details| detailed(text, Some(details))))
 }

@@ -93,7 +93,8 @@ fn journal_works_without_a_writable_store() {
 fn running_out_of_file_descriptors_loses_nothing() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("journal");
-    let (mut acknowledged, mut refused) = (0, 0);
+    let mut acknowledged = 0;
+    let mut refused = 0;
     for handles in (5..26).step_by(2) {
         let output = limited(&format!("-n {handles}"), "writes_forty_events", &dir);
         let reported = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();

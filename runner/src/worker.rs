@@ -128,7 +128,8 @@ async fn approve_all(handle: WorkerHandle, clock: Arc<dyn Clock>) {
     let mut updates = handle.watch();
     while let Ok(update) = updates.recv().await {
         let Update::Recorded(record) = update else { continue };
-        let (run, by) = (record.run, "rehearsal".to_owned());
+        let run = record.run;
+        let by = "rehearsal".to_owned();
         if let Event::GateOpened { gate, text, .. } = &record.event {
             clock.sleep_until(record.at.plus(APPROVAL_DELAY)).await;
             let what = Action::Approve { gate: gate.clone(), in_advance: false, seen: Some(text_digest(text)), plan: None };

@@ -65,7 +65,9 @@ impl ClusterBaseline {
 
     /// Checks all invariants of an EUS-to-EUS update through these versions.
     pub fn check_update(&self, sim: &Sim, hops: &[&str]) -> Vec<Violation> {
-        let (store, ledger, audit) = (sim.store(), sim.ledger(), sim.audit().records());
+        let store = sim.store();
+        let ledger = sim.ledger();
+        let audit = sim.audit().records();
         let mut found = hops_requested_once(&audit, hops);
         found.extend(hops_completed(store, hops));
         for (nodes, times) in [(&self.control_plane, hops.len()), (&self.workers, 1)] {
@@ -92,7 +94,8 @@ impl ClusterBaseline {
     pub fn check_reverted(&self, sim: &Sim) -> Vec<Violation> {
         let mut found = vec![];
         let pools = paused_pools(sim.store());
-        let (now, then): (BTreeSet<&String>, BTreeSet<&String>) = (pools.keys().collect(), self.paused_pools.keys().collect());
+        let now: BTreeSet<&String> = pools.keys().collect();
+        let then: BTreeSet<&String> = self.paused_pools.keys().collect();
         found.extend(now.difference(&then).map(|pool| Violation(format!("pool {pool} was created and not removed"))));
         found.extend(then.difference(&now).map(|pool| Violation(format!("pool {pool} was removed"))));
         if now == then && pools != self.paused_pools {

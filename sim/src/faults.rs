@@ -82,9 +82,7 @@ pub enum FaultEffect {
     /// The request is carried out, and the connection breaks instead of a reply.
     ResetAfter,
     /// Delays the request, in seconds of the client's own time.
-    Delay {
-        seconds: f64,
-    },
+    Delay { seconds: f64 },
     /// A watch breaks after this many events.
     DropWatch {
         /// Events delivered before it breaks.

@@ -58,7 +58,8 @@ impl Rng {
 
     /// A draw from a log-normal distribution with this median; `sigma` is the spread of its logarithm.
     pub fn lognormal(&mut self, median: f64, sigma: f64) -> f64 {
-        let (u, v) = (1.0 - self.uniform(), self.uniform());
+        let u = 1.0 - self.uniform();
+        let v = self.uniform();
         let normal = (-2.0 * u.ln()).sqrt() * (std::f64::consts::TAU * v).cos();
         median * (sigma * normal).exp()
     }

@@ -71,7 +71,8 @@ impl SimServer {
     /// Writes `clouds.yaml` beside the kubeconfig, with the cloud called `openstack`.
     pub(crate) fn introduce(&mut self, account: &SimAccount) -> io::Result<()> {
         let dir = self.kubeconfig.parent().unwrap_or(Path::new("."));
-        let (clouds, certificate) = (dir.join("clouds.yaml"), dir.join("ca.pem"));
+        let clouds = dir.join("clouds.yaml");
+        let certificate = dir.join("ca.pem");
         write_private(&certificate, &self.certificate)?;
         let SimAccount { auth_path, region, application_credential_id: id, application_credential_secret: secret, .. } = account;
         let text = format!(
@@ -131,7 +132,9 @@ pub const CLOCK_EXTENSION: &str = "windlass.sim/clock";
 
 fn kubeconfig_for(address: SocketAddr, pem: &str, token: &str, clock: &SimClock) -> String {
     let authority = BASE64.encode(pem);
-    let (began, showed, speed) = (chrono::Utc::now().timestamp_micros(), clock.now().timestamp_micros(), clock.speed());
+    let began = chrono::Utc::now().timestamp_micros();
+    let showed = clock.now().timestamp_micros();
+    let speed = clock.speed();
     format!(
         "apiVersion: v1
 kind: Config

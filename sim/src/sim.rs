@@ -81,7 +81,8 @@ impl Sim {
         populate(&store, &shape, &graph)?;
         if store.get(&CLUSTERVERSIONS, None, "version").is_some() {
             // An established cluster has already retrieved its available updates.
-            let (disconnected, now) = (shape.disconnected, store.clock().now());
+            let disconnected = shape.disconnected;
+            let now = store.clock().now();
             store.modify(&CLUSTERVERSIONS, None, "version", |v| retrieve(v, &graph, disconnected, now))?;
         }
         let cluster_id = cluster_id(&store);
@@ -107,7 +108,8 @@ impl Sim {
         let ledger = Arc::new(Mutex::new(Ledger::default()));
         let graph = Arc::new(Mutex::new(graph));
         let served = Arc::clone(&graph);
-        let (seen, disconnected) = (store.clone(), shape.disconnected);
+        let seen = store.clone();
+        let disconnected = shape.disconnected;
         let updates_apart = Arc::<AtomicBool>::default();
         let elsewhere = Arc::clone(&updates_apart);
         service.serve_updates(move |channel, architecture| {
@@ -278,7 +280,9 @@ fn has_upstream(store: &Store) -> bool {
 }
 
 fn monitoring(store: &Store, shape: &ClusterShape, graph: &Arc<Mutex<SimGraph>>) -> Monitoring {
-    let (store, extra, graph) = (store.clone(), shape.alerts.clone(), Arc::clone(graph));
+    let store = store.clone();
+    let extra = shape.alerts.clone();
+    let graph = Arc::clone(graph);
     let alerts = move || active(&store, &extra);
     Monitoring::new(alerts, move |risk| graph.lock().unwrap_or_else(PoisonError::into_inner).applies(risk))
 }

@@ -84,7 +84,8 @@ impl<'a> Recording<'a> {
         let client = kube::Client::new(self.test_cluster.sim.service(), "default");
         let cluster = Cluster::from_client(client, Settings::simulated(self.test_cluster.clock().clone())).await?;
         let registry = windlass_workflows::register(Registry::new(), &Arc::new(cluster));
-        let (by, reason) = ("ana@bastion".to_owned(), Some("as agreed".to_owned()));
+        let by = "ana@bastion".to_owned();
+        let reason = Some("as agreed".to_owned());
         let request = Request { run: self.test_cluster.run_id(), by, reason, what };
         let mut journal = self.open()?;
         record_offline_with(&mut journal, &registry, &request, self.test_cluster.clock().now())?.context("it is refused")?;
@@ -127,7 +128,8 @@ async fn overrides(dir: &Path) -> anyhow::Result<()> {
     take.drive(None, Some(("await-pool", 1))).await?;
     take.send(Action::Skip { step: take.step("await-pool")? }).await?;
     take.drive(None, Some(("await-pool", 1))).await?;
-    let (evidence, step) = ("oc get mcp, CHG-4711".to_owned(), take.step("await-pool")?);
+    let evidence = "oc get mcp, CHG-4711".to_owned();
+    let step = take.step("await-pool")?;
     take.send(Action::MarkDone { step, evidence, output: None }).await?;
     take.drive(None, None).await?;
     take.ends_with(|event| matches!(event, Event::RunCompleted { .. } | Event::RunFailed { .. }))
@@ -168,7 +170,9 @@ async fn in_doubt(dir: &Path) -> anyhow::Result<()> {
 async fn adopted(dir: &Path) -> anyhow::Result<()> {
     let take = Recording::new(dir, "eus-update", ClusterShape::default());
     take.start(&input(), &GATES, Some(("await-control-plane", 2))).await?;
-    let (run, seq, at) = (take.test_cluster.run_id(), take.history()?.len() as u64 + 1, take.test_cluster.clock().now());
+    let run = take.test_cluster.run_id();
+    let seq = take.history()?.len() as u64 + 1;
+    let at = take.test_cluster.clock().now();
     let event = Event::RunAdopted {
         from: "the mirror in the cluster".to_owned(),
         host: "bastion-2".to_owned(),

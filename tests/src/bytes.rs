@@ -159,7 +159,8 @@ impl Mutation {
             Self::Remove { at, length } => drop(input.drain(span(*at, *length))),
             Self::Double { at, length } => {
                 let part = span(*at, *length);
-                let (end, copy) = (part.end, input[part].to_vec());
+                let end = part.end;
+                let copy = input[part].to_vec();
                 input.splice(end..end, copy);
             }
             Self::Insert { at, bytes } => {

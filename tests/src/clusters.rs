@@ -113,7 +113,8 @@ fn of_release(release: &semver::Version) -> Scope {
 
 /// The channels that have a release: those of its minor and of the next, and of EUS releases up to two later.
 fn channels(release: &semver::Version) -> Vec<String> {
-    let (here, next) = (release.minor, release.minor + 1);
+    let here = release.minor;
+    let next = release.minor + 1;
     let of = |kind: &str, minor: u64| format!("{kind}-{}.{minor}", release.major);
     let eus = [here, next, next + 1].into_iter().filter(|minor| minor.is_multiple_of(2)).map(|minor| of("eus", minor));
     let plain = ["candidate", "fast", "stable"].into_iter().flat_map(|kind| [of(kind, here), of(kind, next)]);

@@ -114,7 +114,9 @@ impl OvnHarness {
             let raft = central.raft(database).context("a database")?;
             let server = raft.at(found.address).context("a member")?;
             let voters = raft.voters().map(|server| server.address).collect();
-            let (cluster, id, short) = (raft.cluster.context("a cluster")?, server.id, server.short.clone());
+            let cluster = raft.cluster.context("a cluster")?;
+            let id = server.id;
+            let short = server.short.clone();
             let kick = KickServer {
                 database,
                 cluster,

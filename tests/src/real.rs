@@ -107,7 +107,9 @@ impl RealOvnHarness {
         let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
         let shape = shape.with_nodes("3+2").map_err(anyhow::Error::msg)?;
         let cluster = TestCluster::on_backend(REPLACE, shape, SPEED, raft.clone());
-        let (node, ids, written) = (String::new(), BTreeMap::new(), Mutex::default());
+        let node = String::new();
+        let ids = BTreeMap::new();
+        let written = Mutex::default();
         let mut real = Self { cluster, node, leaving, ids, written, _raft: raft };
         real.await_healthy().await?;
         for database in OvnDb::BOTH {
@@ -300,7 +302,8 @@ impl RealOvnHarness {
         let before = self.written().len();
         let write_on = async {
             for number in 0.. {
-                let (node, database) = (&nodes[number % nodes.len()], OvnDb::BOTH[(number / 2) % 2]);
+                let node = &nodes[number % nodes.len()];
+                let database = OvnDb::BOTH[(number / 2) % 2];
                 self.write(node, database, &format!("during-{number}")).await;
                 tokio::time::sleep(Duration::from_millis(300)).await;
             }

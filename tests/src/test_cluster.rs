@@ -341,7 +341,8 @@ impl TestCluster {
     pub async fn plan(&self, input: &Value) -> anyhow::Result<Plan> {
         let client = kube::Client::new(self.sim.service(), "default");
         let cluster = Arc::new(Cluster::from_client(client, self.settings()).await?);
-        let (input, estimates) = (Json::of(input)?, Estimates::default());
+        let input = Json::of(input)?;
+        let estimates = Estimates::default();
         let draft = draft(&cluster, &self.clock, self.workflow, &input, &estimates).await;
         let draft = draft.map_err(|error| anyhow::anyhow!("there can be no plan: {error}"))?;
         let findings = PlanSources {

@@ -58,7 +58,8 @@ fn a_history_of_any_events() {
             Record { global: seq, run: RunId::from_bytes([7; 16]), seq, at, event: record.event.clone() }
         };
         let history: Vec<Record> = (1..).zip(chosen).map(place).collect();
-        let (view, state) = (RunView::fold(&history), OpenRun::fold(&history));
+        let view = RunView::fold(&history);
+        let state = OpenRun::fold(&history);
         if view.is_some() != state.is_some() {
             return Err("the view and the state do not agree on whether there is a run".to_owned());
         }

@@ -129,7 +129,8 @@ impl Folders {
     }
 
     fn check(&self, state: &CredentialsState, required: bool) -> CheckCredentialFiles {
-        let (requests_dir, manifests_dir) = (self.requests.clone(), self.manifests.clone());
+        let requests_dir = self.requests.clone();
+        let manifests_dir = self.manifests.clone();
         CheckCredentialFiles { requests_dir, manifests_dir, platform: state.platform.clone(), required }
     }
 }
@@ -167,7 +168,8 @@ impl Work<'_> {
             Some(folders) => (folders.requests.as_str(), folders.output.as_str()),
             None => ("REQUESTS", "OUTPUT"),
         };
-        let (requests, output) = (quote(requests), quote(output));
+        let requests = quote(requests);
+        let output = quote(output);
         let mut commands = Vec::new();
         if self.found.requests.is_none() {
             let image = quote(&self.release.image);

@@ -98,7 +98,8 @@ mod tests {
             "probes": {"prometheus": {"url": "https://prometheus.example.com"}}}))
         .unwrap();
         // Noon of 24 December 2026, and of the day before.
-        let (noon, day_before) = (1_798_113_600, 1_798_027_200);
+        let noon = 1_798_113_600;
+        let day_before = 1_798_027_200;
         let check = |terms: &Terms, seconds: i64| {
             terms.preflight("4.18".parse().unwrap(), 14, Timestamp::from_micros(seconds * 1_000_000))
         };

@@ -116,7 +116,9 @@ fn not_accepted(version: &ClusterVersion, release: &Release, snapshot: &Snapshot
 }
 
 fn permanently_refused(refused: &Condition, release: &Release) -> Verdict {
-    let (release, reason, cause) = (release.title(), &refused.reason, refusal(refused).cause);
+    let release = release.title();
+    let reason = &refused.reason;
+    let cause = refusal(refused).cause;
     let message = format!("the cluster refuses the update to {release} ({reason}): {cause}; fix the cause, then retry");
     Verdict::Failed { code: "update-refused", message }
 }
@@ -339,7 +341,8 @@ mod tests {
                 });
             }
         };
-        let (reason, wrong) = ("VerifyPayloadVersion", "it is 4.17.8");
+        let reason = "VerifyPayloadVersion";
+        let wrong = "it is 4.17.8";
         check(refused(59, reason, wrong), "!! the update is refused so far: it is 4.17.8 (since 2026-03-01 11:59:01Z)");
         check(
             refused(61, reason, wrong),

@@ -158,7 +158,8 @@ fn stuck(subject: String, left: &[&Pod], now: Timestamp) -> Option<Reason> {
             format!("{}{held}", full_name(*pod))
         })
         .collect();
-    let (is, minutes) = (if pods.len() == 1 { "is" } else { "are" }, STUCK.as_secs() / 60);
+    let is = if pods.len() == 1 { "is" } else { "are" };
+    let minutes = STUCK.as_secs() / 60;
     let what =
         format!("does not drain: {} {is} still terminating, {minutes} min or more past the grace period", named("pod", &pods));
     let reason = Reason::waiting(subject, what).look(format!(

@@ -52,7 +52,8 @@ pub(crate) fn configuring(node: &Node) -> Option<Reason> {
     if node.is_at_rest() || node.is_windows() {
         return None;
     }
-    let (current, desired) = (node.current_config(), node.desired_config());
+    let current = node.current_config();
+    let desired = node.desired_config();
     let cause = node.config_reason();
     match node.config_state() {
         // After an hour the daemon reports a failure, but the operator keeps draining.

@@ -149,11 +149,14 @@ fn rollout(snapshot: &Snapshot, pool: &MachineConfigPool, reasons: &[Reason]) ->
     let is_trouble = |reason: &&Reason| reason.concern < Concern::Odd;
     let troubled: Vec<&str> =
         reasons.iter().filter(is_trouble).filter_map(|reason| reason.subject.strip_prefix("node ")).collect();
-    let (mut total, mut updated, mut waiting) = (0, 0, 0);
+    let mut total = 0;
+    let mut updated = 0;
+    let mut waiting = 0;
     // This runs for every change of every node, so only the few that are shown are kept and described.
     let mut first: Vec<(_, &Node)> = Vec::with_capacity(NODES + 1);
     for node in snapshot.nodes_of(pool) {
-        let (name, (phase, _)) = (node.name(), phase_of(snapshot, node, target));
+        let name = node.name();
+        let (phase, _) = phase_of(snapshot, node, target);
         let is_fine = !troubled.contains(&name);
         total += 1;
         updated += usize::from(is_fine && phase == NodePhase::Updated);
@@ -187,7 +190,8 @@ fn phase_of(snapshot: &Snapshot, node: &Node, target: &str) -> (NodePhase, Optio
 }
 
 fn of_node(snapshot: &Snapshot, node: &Node, target: &str, reasons: &[Reason]) -> NodeRollout {
-    let (name, (phase, since)) = (node.name(), phase_of(snapshot, node, target));
+    let name = node.name();
+    let (phase, since) = phase_of(snapshot, node, target);
     let is_about = |reason: &&Reason| reason.subject.strip_prefix("node ") == Some(name);
     let trouble = reasons.iter().filter(is_about).find(|reason| reason.concern < Concern::Odd);
     NodeRollout { name: name.to_owned(), phase, since, trouble: trouble.map(|reason| reason.what.clone()) }

@@ -54,7 +54,8 @@ pub fn updates_retrieved(snapshot: &Snapshot, channel: &Channel, offers: Option<
 
 /// Holds back a hop whose release is not chosen yet: after an update, the list is still the previous release's for a while.
 pub fn offers_minor(snapshot: &Snapshot, minor: Option<Minor>, accepted: &[String]) -> Option<Verdict> {
-    let (version, minor) = (snapshot.version()?, minor?);
+    let version = snapshot.version()?;
+    let minor = minor?;
     let of_minor = |release: &PublishedRelease| release.version.parse().is_ok_and(|version| Minor::of(&version) == minor);
     let reason =
         || Reason::waiting("the list of updates", format!("has no release of {minor} yet, or only with unaccepted risks"));

@@ -116,7 +116,8 @@ impl Activity for DeleteCloudObject {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CloudObjectGone, ActivityError> {
         let cloud = cx.world().cloud(&self.cloud).await?;
-        let (mut already, mut asked) = (true, false);
+        let mut already = true;
+        let mut asked = false;
         loop {
             let Some(look) = self.look(&cloud).await? else {
                 return Ok(CloudObjectGone {
@@ -259,7 +260,8 @@ impl DeleteCloudObject {
     }
 
     fn broken(&self) -> ActivityError {
-        let (kind, id) = (self.kind, &self.id);
+        let kind = self.kind;
+        let id = &self.id;
         let message = format!(
             "{kind} {id} ({}) went into ERROR instead of being deleted; a cloud administrator can fix that with `openstack \
              loadbalancer failover {id}`, then retry",

@@ -57,7 +57,9 @@ impl Activity for DetachSubnet {
             return Ok(Detached { already: true });
         };
         if !carries(&network, &self.tag) || subnet.network_id != network.id {
-            let (id, net, tag) = (&self.subnet, &network.id, &self.tag);
+            let id = &self.subnet;
+            let net = &network.id;
+            let tag = &self.tag;
             let message = format!("subnet {id} does not belong to network {net} with the tag {tag}; nothing was changed");
             return Err(ActivityError::permanent("not-ours", message));
         }

@@ -144,7 +144,8 @@ impl ClusterActivity for RemoveFinalizers {
 
 /// Repeats until no listed object has the finalizer, since objects come and go.
 async fn strip<K: View>(cx: &ActivityContext<Cluster>, finalizer: &str) -> Result<usize, ActivityError> {
-    let (cluster, mut removed) = (cx.world(), 0);
+    let cluster = cx.world();
+    let mut removed = 0;
     for _ in 0..ROUNDS {
         let objects: Vec<K> = match cluster.list_metadata::<K>(&Query::default()).await {
             Err(error) if error.is_not_found() => return Ok(removed),

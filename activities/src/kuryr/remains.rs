@@ -59,7 +59,8 @@ impl Activity for ReportRemains {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<KuryrRemains, ActivityError> {
-        let (cluster, tag) = (cx.world(), tag_of(&self.cluster));
+        let cluster = cx.world();
+        let tag = tag_of(&self.cluster);
         let cloud = cluster.cloud(&self.cloud).await?;
         let network: ClusterNetwork = cluster.must_get(None, "cluster").await?;
         let groups: Vec<SecurityGroup> = cloud.list(&[("tags", &tag)]).await?;

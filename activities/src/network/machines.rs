@@ -90,7 +90,8 @@ impl HostMtus {
 
     /// Warns that without an explicit MTU, the operator uses that of whichever host it probes.
     pub(super) fn unequal(&self) -> Option<String> {
-        let ((least, hosts), (most, _)) = (self.sizes.first_key_value()?, self.sizes.last_key_value()?);
+        let (least, hosts) = self.sizes.first_key_value()?;
+        let (most, _) = self.sizes.last_key_value()?;
         let named = least.saturating_sub(self.overhead);
         (least != most).then(|| {
             format!(

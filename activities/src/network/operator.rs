@@ -318,7 +318,8 @@ impl Activity for AwaitNetworkOperator {
         let started = cx.now();
         loop {
             let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
-            let (plugin, migration) = (network.status.network_type, network.status.migration.network_type);
+            let plugin = network.status.network_type;
+            let migration = network.status.migration.network_type;
             let seen = format!(
                 "status.networkType is {plugin}, status.migration {}",
                 if migration.is_empty() { "empty" } else { &migration }

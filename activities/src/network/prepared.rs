@@ -107,7 +107,10 @@ impl CheckPrepared {
 
 /// Why a node is not prepared for a plugin; `None` if it is.
 pub(super) fn trouble(node: &Node, to: NetworkPlugin, configs: &Configs) -> Option<String> {
-    let (name, current, desired, state) = (node.name(), node.current_config(), node.desired_config(), node.config_state());
+    let name = node.name();
+    let current = node.current_config();
+    let desired = node.desired_config();
+    let state = node.config_state();
     if current.is_empty() {
         return Some(format!("{name} has no machine configuration"));
     }

@@ -138,7 +138,8 @@ mod tests {
             serde_json::from_value::<Pod>(pod).unwrap()
         };
         let check = |pods: &[Pod], expect: &str| assert_eq!(judge(pods).evidence, expect);
-        let (up, down) = (|node| pod(node, true, json!({})), |node| pod(node, false, json!({})));
+        let up = |node| pod(node, true, json!({}));
+        let down = |node| pod(node, false, json!({}));
         check(&[up("a"), down("a"), down("b")], "pods are up on 2 nodes");
         check(&[up("a"), down("a"), down("a")], "a: 2 of 3 pods are not ready, such as shop/web");
         check(&[up("a"), up("a"), down("a"), down("a")], "pods are up on 1 nodes");

@@ -126,7 +126,8 @@ impl BackUpDatabase {
         folder: &Path,
         source: &BackupSource,
     ) -> Result<Result<Copy, String>, ActivityError> {
-        let (attempt, schema) = (cx.attempt(), self.database.schema());
+        let attempt = cx.attempt();
+        let schema = self.database.schema();
         let path = folder.join(format!(".{}-{}.part", self.database.file(), attempt.command.0));
         let mut file = copy::create(&path).await?;
         let socket = format!("unix:{}", self.database.socket());
@@ -168,8 +169,10 @@ impl BackUpDatabase {
 
     fn evidence(&self, path: &Path, source: &BackupSource) -> String {
         let namespace = &self.namespace;
-        let (schema, socket, port, path) =
-            (self.database.schema(), self.database.socket(), self.database.raft_port(), path.display());
+        let schema = self.database.schema();
+        let socket = self.database.socket();
+        let port = self.database.raft_port();
+        let path = path.display();
         format!(
             "copied from pod {} ({}); to restore it into the running database: kubectl exec -i -n {namespace} POD-OF-THE-LEADER \
              -c {CONTAINER} -- ovsdb-client restore unix:{socket} {schema} < {path}; to create a new database from it: \

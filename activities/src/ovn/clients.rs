@@ -122,7 +122,8 @@ fn clients(
     let mut told = Vec::new();
     for container in template.spec.containers.iter().filter(|one| one.env.iter().any(|variable| variable.name == OVN_DB_IPS)) {
         let read = AddressVariable::read(&template.spec, &container.name, OVN_DB_IPS).map_err(|why| unreadable(name, &why))?;
-        let (name, container) = (name.to_owned(), container.name.clone());
+        let name = name.to_owned();
+        let container = container.name.clone();
         told.push(OvnClient {
             kind,
             name,

@@ -16,23 +16,15 @@ pub(super) const MAX_BEHIND: u64 = 100;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DisruptiveAction {
     /// Permanently removes a member.
-    Kick {
-        address: IpAddr,
-    },
+    Kick { address: IpAddr },
     /// Restarts a member's pod or node; it comes back with its files.
-    RestartOne {
-        address: IpAddr,
-    },
+    RestartOne { address: IpAddr },
     /// A rolling restart that waits for each member to return.
     RestartAll,
     /// Deletes a non-member's pod.
-    Delete {
-        address: IpAddr,
-    },
+    Delete { address: IpAddr },
     /// Moves a non-member's files.
-    MoveDirectory {
-        address: IpAddr,
-    },
+    MoveDirectory { address: IpAddr },
 }
 
 /// Why an action is allowed.

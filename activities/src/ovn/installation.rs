@@ -141,7 +141,8 @@ impl Installation {
     pub(super) fn upgrade_advice(&self, members: &[IpAddr], version: Option<&semver::Version>) -> String {
         let has_count = version.is_some_and(|version| (version.major, version.minor) <= (1, 12));
         let count = if has_count { format!(", replicaCount: {}", members.len()) } else { String::new() };
-        let (members, label) = (list(members), self.placement.switch_to());
+        let members = list(members);
+        let label = self.placement.switch_to();
         let values = if self.installer == Installer::ChartV2 {
             let label = label.map(|label| {
                 format!(

@@ -198,7 +198,8 @@ impl KickServer {
         }
         let same = judge::is_pinned(self, target);
         if !same || target.id.is_some_and(|now| self.id.is_some_and(|pinned| now != pinned)) {
-            let (was, is) = (self.pinned(), target.id.map_or_else(|| target.short.clone(), |id| id.to_string()));
+            let was = self.pinned();
+            let is = target.id.map_or_else(|| target.short.clone(), |id| id.to_string());
             return Err(self.drifted(&format!("the server at {} was {was} and is now {is}", self.address)));
         }
         guard::allow(raft, DisruptiveAction::Kick { address: self.address })?;

@@ -118,7 +118,8 @@ impl MembershipTracker {
             return verdict;
         }
         let since = *self.leaderless_since.get_or_insert(now);
-        let (lost, timer) = (now.since(since), Duration::from_millis(raft.election_timer_ms));
+        let lost = now.since(since);
+        let timer = Duration::from_millis(raft.election_timer_ms);
         match verdict {
             MembershipVerdict::NotYet(ref why) if lost > timer * TIMERS => MembershipVerdict::NotYet(format!(
                 "the {} database has had no leader for {} s, more than {TIMERS} election timers ({} ms): elections fail, or too \
@@ -161,8 +162,8 @@ fn judge(wait: &AwaitMembers, raft: &Raft) -> MembershipVerdict {
     let members: BTreeSet<IpAddr> = wait.members.iter().copied().collect();
     let voters: BTreeSet<IpAddr> = raft.voters().map(|server| server.address).collect();
     let names = |addresses: BTreeSet<&IpAddr>| addresses.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    let (missing, more): (BTreeSet<_>, BTreeSet<_>) =
-        (members.difference(&voters).collect(), voters.difference(&members).collect());
+    let missing: BTreeSet<_> = members.difference(&voters).collect();
+    let more: BTreeSet<_> = voters.difference(&members).collect();
     if !missing.is_empty() {
         why.push(format!("not a member yet: {}", names(missing)));
     }

@@ -52,7 +52,9 @@ impl Activity for MoveMonitor {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MonitorMoved, ActivityError> {
-        let (cluster, namespace, mut moved) = (cx.world(), Some(self.namespace.as_str()), MonitorMoved::default());
+        let cluster = cx.world();
+        let namespace = Some(self.namespace.as_str());
+        let mut moved = MonitorMoved::default();
         let Some(Deployment { spec, .. }) = cluster.get(namespace, MONITOR).await? else { return Ok(moved) };
         let switch = self.switch_to.as_ref().map(|label| switch_patch(&spec.template.spec, label)).unwrap_or_default();
         if !switch.is_empty() {

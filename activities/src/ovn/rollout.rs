@@ -14,7 +14,8 @@ pub(super) enum WorkloadProgress {
 
 /// Evaluates a Deployment's rollout.
 pub(super) fn of_deployment(deployment: &Deployment) -> WorkloadProgress {
-    let (status, wished) = (&deployment.status, deployment.spec.replicas.unwrap_or(1));
+    let status = &deployment.status;
+    let wished = deployment.spec.replicas.unwrap_or(1);
     if deployment.generation() > status.observed_generation {
         return WorkloadProgress::Waiting("its change is not observed yet".to_owned());
     }
@@ -39,7 +40,8 @@ pub(super) fn of_deployment(deployment: &Deployment) -> WorkloadProgress {
 
 /// Evaluates the rollout of a DaemonSet that replaces its own pods.
 pub(super) fn of_daemon_set(set: &DaemonSet) -> WorkloadProgress {
-    let (status, wished) = (&set.status, set.status.desired_number_scheduled);
+    let status = &set.status;
+    let wished = set.status.desired_number_scheduled;
     if !is_observed(set) {
         return WorkloadProgress::Waiting("its change is not observed yet".to_owned());
     }

@@ -153,9 +153,7 @@ pub struct RaftPeer {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum StatusError {
     #[error("{bytes} bytes, above the limit of {MAX_BYTES}")]
-    TooLong {
-        bytes: usize,
-    },
+    TooLong { bytes: usize },
     #[error("line {line} of the raft status is not understood: {text:?}")]
     UnknownLine {
         /// 1-based.

@@ -5,7 +5,8 @@ use std::time::Duration;
 /// Reads a duration: `90m`, `2 h`, `4 hours`, `1d12h`, `1.5h`, `1 h and 30 min`.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let wrong = || format!("{text:?} is not a duration, as in 90m, 2h or 1d12h");
-    let (mut rest, mut seconds) = (text.trim(), 0.0);
+    let mut rest = text.trim();
+    let mut seconds = 0.0;
     while !rest.is_empty() {
         let (number, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len()));
         let (unit, after) = super::word(after.trim_start());

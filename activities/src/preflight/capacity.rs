@@ -22,7 +22,8 @@ pub(super) fn capacity(facts: &Facts, _: &Preflight) -> Check {
             .map(|(pod, _)| format!("{}/{}", pod.namespace_name(), pod.name()))
             .collect();
         if !crowded.is_empty() {
-            let (count, names) = (crowded.len(), named(&crowded));
+            let count = crowded.len();
+            let names = named(&crowded);
             let name = pool.name();
             found.warn([format!(
                 "pool {name}: with {away} of {members} nodes down, these pods have no room on the others \

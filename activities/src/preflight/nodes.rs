@@ -33,7 +33,8 @@ fn pressure(node: &Node) -> Option<String> {
 
 /// Pools stay on their release until the control plane reaches the target.
 fn outdated(node: &Node, plan: &Preflight) -> Option<String> {
-    let (has, to) = (node.kubelet_minor()?, plan.last_hop());
+    let has = node.kubelet_minor()?;
+    let to = plan.last_hop();
     let least = to.oldest_kubelet();
     (has < least).then(|| format!("node {} runs kubelet 1.{has}, but {to} needs at least 1.{least}", node.name()))
 }

@@ -17,7 +17,8 @@ const GONE_PLUGINS: [(&str, Minor); 2] = [("Kuryr", Minor::new(4, 15)), ("OpenSh
 
 /// The procedure fits the cluster: the hops follow its release, it runs its own control plane, and its network plugin stays supported.
 pub(super) fn platform(facts: &Facts, plan: &Preflight) -> Check {
-    let (mut found, ways) = (CheckFindings::default(), plan.ways());
+    let mut found = CheckFindings::default();
+    let ways = plan.ways();
     let here = facts.minor();
     let mut last = here;
     for hop in &ways {

@@ -47,9 +47,11 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> Check {
             found.blocking.push(format!("pool {name}: the machine-config operator has not processed its last change yet"));
         }
         found.blocking.extend(pool_troubles(pool).iter().map(ToString::to_string));
-        let (target, rolled_out) = (&pool.spec.configuration.name, &pool.status.configuration.name);
+        let target = &pool.spec.configuration.name;
+        let rolled_out = &pool.status.configuration.name;
         if !pool.spec.paused && (target != rolled_out || pool.says("Updated") != Status::True) {
-            let (updated, all) = (pool.status.updated_machine_count, pool.status.machine_count);
+            let updated = pool.status.updated_machine_count;
+            let all = pool.status.machine_count;
             found.blocking.push(format!("pool {name} is moving to {target}: {updated} of {all} nodes updated"));
         }
         let nodes = count(usize::try_from(pool.status.machine_count).unwrap_or_default(), "node");
@@ -149,7 +151,8 @@ pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> Check {
     }
     let mut soonest: Option<u64> = None;
     for (name, ends) in facts.signers.iter().filter_map(|secret| Some((secret.name(), secret.not_after()?))) {
-        let (at, date) = (Timestamp::from(ends), ends.format("%Y-%m-%d"));
+        let at = Timestamp::from(ends);
+        let date = ends.format("%Y-%m-%d");
         let days = at.since(facts.now).as_secs() / DAY.as_secs();
         soonest = Some(soonest.map_or(days, |soonest| soonest.min(days)));
         if at <= facts.now {

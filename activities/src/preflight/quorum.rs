@@ -58,7 +58,8 @@ pub(super) fn backup(_: &Facts, _: &Preflight) -> Check {
 pub(super) fn storage(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     for ceph in facts.storage.all() {
-        let (name, health) = (format!("{}/{}", ceph.namespace_name(), ceph.name()), ceph.status.ceph.health.as_str());
+        let name = format!("{}/{}", ceph.namespace_name(), ceph.name());
+        let health = ceph.status.ceph.health.as_str();
         match health {
             "HEALTH_OK" => found.fine(format!("storage cluster {name} is healthy")),
             "HEALTH_WARN" => found.warn([format!("storage cluster {name} reports {health}")]),

@@ -14,7 +14,8 @@ use crate::update::release::Minor;
 /// Updates were retrieved and a channel leads to the target (F21). Without OCPBUGS-42880, a running hop cannot be retargeted while an operator blocks minor updates (F24), so both are checked before the first hop.
 pub(super) fn path(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
-    let (version, last) = (&facts.version, plan.last_hop());
+    let version = &facts.version;
+    let last = plan.last_hop();
     if let Some(refused) = version.condition("RetrievedUpdates").filter(|one| one.status == Status::False) {
         found.warn([format!("updates can't be retrieved ({}): {}", refused.reason, refused.explanation())]);
     }

@@ -30,8 +30,11 @@ impl CheckFindings {
     fn budgets(&mut self, facts: &Facts) {
         let budgets = BudgetIndex::new(&facts.budgets, &facts.pods);
         for budget in &facts.budgets {
-            let (name, status) = (full_name(budget), &budget.status);
-            let (healthy, all, desired) = (status.current_healthy, status.expected_pods, status.desired_healthy);
+            let name = full_name(budget);
+            let status = &budget.status;
+            let healthy = status.current_healthy;
+            let all = status.expected_pods;
+            let desired = status.desired_healthy;
             let counts = format!("{healthy} of {all} pods are healthy and {desired} must stay healthy");
             match budgets.judge(budget) {
                 Allowance::Allowed => {}
@@ -56,7 +59,8 @@ fn full_name(budget: &Budget) -> String {
 /// No API removed in either hop is in use (F19).
 pub(super) fn removed_apis(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
-    let (from, to) = (facts.minor().map_or(0, Minor::kubernetes), plan.last_hop().kubernetes());
+    let from = facts.minor().map_or(0, Minor::kubernetes);
+    let to = plan.last_hop().kubernetes();
     for api in &facts.request_counts {
         let gone = api.removed_in_minor().filter(|minor| *minor > from && *minor <= to);
         let (Some(minor), 1..) = (gone, api.status.request_count) else { continue };

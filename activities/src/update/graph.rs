@@ -73,16 +73,10 @@ pub struct Path {
 pub enum NoPath {
     /// The cluster's release is not in the graph.
     #[error("{from} is not in the channel's update graph; choose a channel that has it, or wait until this one does")]
-    UnknownStart {
-        from: Version,
-    },
+    UnknownStart { from: Version },
     /// No edges lead to the target.
     #[error("there is no update path from {from} to {target}{advice}", advice = advice_text(.advice))]
-    NoEdges {
-        from: Version,
-        target: Minor,
-        advice: Vec<String>,
-    },
+    NoEdges { from: Version, target: Minor, advice: Vec<String> },
 }
 
 fn advice_text(advice: &[String]) -> String {
@@ -101,7 +95,8 @@ impl UpdateGraph {
             return Err(NoPath::NoEdges { from: from.clone(), target, advice: self.advice(start, &minors, allowed) });
         };
         let mut notes = found.first().map(|first| self.passed_over(start, *first, allowed)).unwrap_or_default();
-        let (mut last, mut judged) = (start, allowed.judged);
+        let mut last = start;
+        let mut judged = allowed.judged;
         for next in &found {
             notes.extend(self.overruled(last, *next, judged));
             (last, judged) = (*next, &[]);
@@ -180,7 +175,8 @@ impl UpdateGraph {
 
     /// Newer releases of the first hop that were not chosen because their edges carry risks.
     fn passed_over(&self, from: usize, chosen: usize, allowed: Allowed<'_>) -> Vec<String> {
-        let (minor, chosen) = (self.minor(chosen), &self.nodes[chosen].version);
+        let minor = self.minor(chosen);
+        let chosen = &self.nodes[chosen].version;
         let mut risky: Vec<(&Version, Vec<&str>)> = Vec::new();
         for (end, risks) in self.offers_from(from) {
             let version = &self.nodes[end].version;

@@ -101,7 +101,8 @@ mod tests {
             edit(&mut config);
             vec![config]
         };
-        let (both, building) = ([Some(IMAGE); 2], "the image that is being built for MachineOSConfig layered");
+        let both = [Some(IMAGE); 2];
+        let building = "the image that is being built for MachineOSConfig layered";
         check(Vec::new(), [None; 2], None);
         check(vec![built_for("infra")], [None; 2], None);
         check(vec![built_for("worker")], both, None);

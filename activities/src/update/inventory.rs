@@ -47,7 +47,8 @@ impl Activity for ReadInventory {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Inventory, ActivityError> {
-        let (cluster, all) = (cx.world(), Query::default());
+        let cluster = cx.world();
+        let all = Query::default();
         let version: ClusterVersion = cluster.must_get(None, "version").await?;
         let pools: Vec<MachineConfigPool> = cluster.list(&all).await?;
         let nodes: Vec<Node> = cluster.list(&all).await?;

@@ -334,7 +334,8 @@ mod tests {
             let mut snapshot = snapshot.clone();
             version(&mut snapshot, |version| edit(version));
             let version = snapshot.version().unwrap();
-            let (channel, target) = (channel.into(), "4.18".parse().unwrap());
+            let channel = channel.into();
+            let target = "4.18".parse().unwrap();
             let input = ResolvePath { channel, target, accept_risks: Vec::new(), upstream: None, graphs: Vec::new() };
             input.without_graph(version, present(version).unwrap(), "no route")
         };

@@ -342,7 +342,9 @@ async fn pending_image(cluster: &Cluster, pool: &MachineConfigPool) -> Result<Op
 }
 
 fn returnable(pool: &MachineConfigPool, image: Option<String>) -> PoolReturned {
-    let (name, target, rolled_out) = (pool.name(), target(pool), &pool.status.configuration.name);
+    let name = pool.name();
+    let target = target(pool);
+    let rolled_out = &pool.status.configuration.name;
     let moves = match image {
         _ if !pool.spec.paused => return PoolReturned::AlreadyReturned,
         _ if target != rolled_out => format!("move them from {rolled_out} to {target}"),

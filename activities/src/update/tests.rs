@@ -218,7 +218,8 @@ async fn only_the_runs_own_pause_request_is_removed() {
         let server = server();
         let object = json!({"metadata": {"name": "workers"}, "spec": {"pauseRequests": before}});
         server.put(&serde_json::from_value::<NodeHealthCheck>(object).unwrap());
-        let (pause, resume) = (PauseNodeHealthCheck { name: "workers".into() }, ResumeNodeHealthCheck { name: "workers".into() });
+        let pause = PauseNodeHealthCheck { name: "workers".into() };
+        let resume = ResumeNodeHealthCheck { name: "workers".into() };
         let paused: NodeHealthCheckPaused = declared(pause, &server, Fault::ResetAfter).await;
         assert_eq!(paused.pause_requests.last(), Some(&format!("windlass/{}", run())));
         let resumed = declared(resume, &server, Fault::ResetBefore).await;

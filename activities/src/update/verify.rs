@@ -91,7 +91,8 @@ pub(crate) fn healthy(snapshot: &Snapshot, before_hop: bool) -> Verdict {
         None => reasons.push(Reason::waiting("the cluster", "shows no ClusterVersion")),
     }
     Verdict::from_reasons(reasons, || {
-        let (operators, nodes) = (snapshot.operators.len(), snapshot.nodes.len());
+        let operators = snapshot.operators.len();
+        let nodes = snapshot.nodes.len();
         format!("{operators} operators and {nodes} nodes are healthy")
     })
 }

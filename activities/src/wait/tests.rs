@@ -147,7 +147,8 @@ async fn safety_check_restarts_a_silent_watch() {
 async fn waits_share_four_watches() {
     let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
-    let (first, second) = (attempt(&cluster).0, attempt(&cluster).0);
+    let first = attempt(&cluster).0;
+    let second = attempt(&cluster).0;
     let (one, two) = tokio::join!(
         wait_for(&first, WaitOptions::default(), operators_healthy),
         wait_for(&second, WaitOptions::default(), operators_healthy)

@@ -35,11 +35,7 @@ pub enum CalendarError {
     Empty,
     /// The calendar has too many entries.
     #[error("the calendar has {count} {what}, at most {limit} are allowed; write them as weekly slots or spans of days")]
-    TooMany {
-        what: &'static str,
-        count: usize,
-        limit: usize,
-    },
+    TooMany { what: &'static str, count: usize, limit: usize },
     /// There is no upcoming window.
     #[error("no window opens in the two years from {from}: {why}; add a window")]
     NothingAhead {

@@ -74,7 +74,8 @@ impl RecurringWindow {
 
     /// A window that opens by a cron expression.
     pub(super) fn cron(cron: &str, text: &str) -> Result<Self, String> {
-        let (cron, length) = (Cron::new(cron)?, length(text)?);
+        let cron = Cron::new(cron)?;
+        let length = length(text)?;
         if length > LONGEST_SLOT {
             return Err(format!("{text} is longer than a week; write days, from and until"));
         }

@@ -94,7 +94,8 @@ mod tests {
         );
         let freeze = parse(&["--blackout", "2026-12-24"]).unwrap().unwrap();
         assert_eq!((freeze.zone.as_str(), freeze.blackouts.len()), (local_time::zone_name(), 1));
-        let (none, large) = (file("zone: UTC\n"), file(&"#".repeat(300 * 1024)));
+        let none = file("zone: UTC\n");
+        let large = file(&"#".repeat(300 * 1024));
         let path = |file: &tempfile::NamedTempFile| file.path().to_str().unwrap().to_owned();
         check(
             &["--windows", &path(&none)],

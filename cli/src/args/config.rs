@@ -223,7 +223,8 @@ impl Config {
         }
         let mut root = help::command();
         root.build();
-        let (mut command, mut options) = (&root, matches);
+        let mut command = &root;
+        let mut options = matches;
         while let Some((name, inner)) = options.subcommand()
             && let Some(next) = command.find_subcommand(name)
         {

@@ -66,7 +66,8 @@ fn reordered(words: &[String]) -> Option<Vec<usize>> {
     root.build();
     let mut here = &root;
     let mut order: Vec<usize> = (0..words.len()).collect();
-    let (mut place, mut moved) = (1, false);
+    let mut place = 1;
+    let mut moved = false;
     while place < order.len() {
         let word = &words[order[place]];
         match (option(here, word), here.find_subcommand(word)) {
@@ -133,7 +134,8 @@ fn first_paragraph(error: &clap::Error) -> String {
 
 /// The commands that a command line names, from the program down.
 fn path<'a>(root: &'a Command, words: &[String]) -> Vec<&'a Command> {
-    let (mut path, mut here) = (vec![root], root);
+    let mut path = vec![root];
+    let mut here = root;
     let mut words = words.iter().skip(1);
     while let Some(word) = words.next() {
         if let Some(known) = option(here, word) {
@@ -201,7 +203,8 @@ impl<'a> PartialCommand<'a> {
     }
 
     fn no_option(&self, word: &str, similar: Option<String>) -> Failure {
-        let (here, name) = (self.here(), self.name());
+        let here = self.here();
+        let name = self.name();
         if !word.starts_with('-') {
             return Failure::usage(format!("`{name}` takes no argument {word}"), self.page());
         }

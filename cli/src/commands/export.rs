@@ -89,7 +89,8 @@ struct ExportSource {
 impl ExportSource {
     fn write(&self, redactor: Option<Redactor>, out: &mut dyn Write) -> Result<Exported, ExportError> {
         let sign = |bytes: &[u8]| self.key.sign(bytes);
-        let (build, key) = (env!("CARGO_PKG_VERSION"), self.key.public());
+        let build = env!("CARGO_PKG_VERSION");
+        let key = self.key.public();
         export(&self.reader, Export { run: self.run, build, journal: None, key, sign: &sign, redactor }, out)
     }
 }

@@ -42,7 +42,8 @@ pub(crate) fn run(app: &App, _: &Args) -> Outcome {
 fn forget_taken_over(journal: &JournalView, runs: &mut [OpenRun]) {
     let holders = journal.last_holders(runs);
     for run in runs.iter_mut().filter(|run| run.ended.is_some()) {
-        let (id, cluster) = (run.run, run.cluster.clone());
+        let id = run.run;
+        let cluster = run.cluster.clone();
         run.held.retain(|key, _| holders.get(&(cluster.clone(), key.clone())) == Some(&id));
     }
 }

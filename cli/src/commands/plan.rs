@@ -53,7 +53,8 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let PreparedRun { plan, outline, .. } = &prepared;
     match app.ui.format {
         Format::Table => {
-            let (width, open_run) = (app.ui.out_width(), open.as_ref().map(BlockingRun::id));
+            let width = app.ui.out_width();
+            let open_run = open.as_ref().map(BlockingRun::id);
             let layout = Layout { width, in_full: args.requests || app.ui.verbose(), requests: args.requests, open_run };
             app.ui.data(&render::plan::text(plan, outline, layout))?;
         }

@@ -65,7 +65,8 @@ impl ReplayReport<'_> {
     fn text(&self) -> String {
         let state = &self.view.state;
         let events = usize::try_from(self.archive.events).unwrap_or(usize::MAX);
-        let (mut text, count) = (String::new(), format::count(events, "event"));
+        let mut text = String::new();
+        let count = format::count(events, "event");
         text.line(format!("run {:#} ({}, revision {}), {count}", state.run, state.workflow, state.revision));
         let step = match self.outcome {
             Ok(step) => step,

@@ -24,7 +24,8 @@ pub(crate) struct Args {
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let (duration, named) = args.words.split_last().map_or(("", &[][..]), |(last, named)| (last.as_str(), named));
     let timeout = format::parse_duration(duration).map_err(|e| Failure::usage(e, "windlass set-timeout --help"))?;
-    let (first, second) = (named.first().map_or("", String::as_str), named.get(1).map(String::as_str));
+    let first = named.first().map_or("", String::as_str);
+    let second = named.get(1).map(String::as_str);
     let (run, step) = RequestTarget::step(&app.runner.view()?, first, second)?;
     let done = format!("the timeout of step {step} is now {}", format::duration(timeout));
     let what = Action::SetTimeout { step, seconds: timeout.as_secs() };

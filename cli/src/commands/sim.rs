@@ -151,7 +151,8 @@ fn latency(text: &str) -> Result<Duration, String> {
 async fn until_stopped() -> Outcome {
     let listen =
         |kind| signal(kind).map_err(|e| Failure::new(FailureClass::Failed, format!("can't listen for signals: {e}"), "retry"));
-    let (mut int, mut term) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+    let mut int = listen(SignalKind::interrupt())?;
+    let mut term = listen(SignalKind::terminate())?;
     tokio::select! {
         _ = int.recv() => {}
         _ = term.recv() => {}

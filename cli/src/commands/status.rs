@@ -68,7 +68,8 @@ impl StatusSources {
         let worker = journal.worker().await.filter(|worker| !is_interrupted(&read.view.state, Some(worker)));
         let progress = if worker.is_some() { progress_of(&journal.dir, run).await } else { Vec::new() };
         let planned = journal.plan_of(run).map(|plan| plan.steps).unwrap_or_default();
-        let (registry, replica) = (offline_registry(), ReplicaStatus::read(&journal, read.view.state.cluster.as_deref())?);
+        let registry = offline_registry();
+        let replica = ReplicaStatus::read(&journal, read.view.state.cluster.as_deref())?;
         Ok(Self { read, worker, progress, planned, registry, replica, now: app.clock().now() })
     }
 

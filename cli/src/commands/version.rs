@@ -8,7 +8,8 @@ use crate::output::ui::Format;
 
 pub(crate) fn run(app: &App) -> Outcome {
     let version = env!("CARGO_PKG_VERSION");
-    let (os, arch) = (std::env::consts::OS, std::env::consts::ARCH);
+    let os = std::env::consts::OS;
+    let arch = std::env::consts::ARCH;
     match app.ui.format {
         Format::Table if app.ui.verbose() => app.ui.data(&format!("windlass {version} ({os}, {arch})\n"))?,
         Format::Table => app.ui.data(&format!("windlass {version}\n"))?,

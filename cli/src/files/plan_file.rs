@@ -62,7 +62,8 @@ fn refused(path: &Path, error: &PlanFileError) -> Failure {
     let name = path.display();
     match error {
         PlanFileError::Expired { made_at, expires_at } => {
-            let (made, expired) = (local_time::moment(*made_at), local_time::moment(*expires_at));
+            let made = local_time::moment(*made_at);
+            let expired = local_time::moment(*expires_at);
             Failure::usage(format!("{name}, made at {made}, expired at {expired}"), NEXT)
         }
         PlanFileError::Stranger { by, .. } => {

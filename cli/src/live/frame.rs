@@ -29,7 +29,8 @@ const TABLE: usize = 4;
 pub(crate) fn frame(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<String> {
     let situation = board.at(now);
     let mut lines = header(board, &situation, canvas);
-    let (mut done, mut ahead) = (done(board, canvas), ahead(&situation, canvas));
+    let mut done = done(board, canvas);
+    let mut ahead = ahead(&situation, canvas);
     let under_way = under_way(&situation, canvas);
     // Keep one line for the cursor. When space is short, drop upcoming steps first, then finished steps, then nodes.
     let mut room = canvas.height.saturating_sub(lines.len() + under_way.len() + 1);

@@ -156,7 +156,8 @@ fn stuck_key(run: &str, step: CommandId) -> String {
 /// Notices for anything that needs attention now, and for the run's end.
 fn needs(board: &WatchedRun, now: Timestamp) -> Vec<Need> {
     let state = &board.view.state;
-    let (run, short) = (state.run.to_string(), format!("{:#}", state.run));
+    let run = state.run.to_string();
+    let short = format!("{:#}", state.run);
     let need = |event, key: String, gate: &str, text: &str, next: String| Need {
         key,
         notice: Notice {

@@ -54,7 +54,8 @@ mod tests {
     fn a_problem_is_printed_at_once_and_in_full_and_numbers_once_a_minute() {
         let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
         let printed = |text: &str, seconds: i64| {
-            let (run, command) = (RunId::from_bytes([1; 16]), CommandId(0));
+            let run = RunId::from_bytes([1; 16]);
+            let command = CommandId(0);
             Printed::new(&Progress { run, command, text: text.to_owned(), at: at(seconds), details: None }, at(seconds))
         };
         let known = printed("3 of 900 done", 0);

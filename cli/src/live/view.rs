@@ -292,7 +292,8 @@ impl<'a> LiveView<'a> {
         if !self.prints_log() {
             return;
         }
-        let (key, now) = ((progress.run, progress.command), self.clock.now());
+        let key = (progress.run, progress.command);
+        let now = self.clock.now();
         let new = Printed::new(progress, now);
         if self.printed.get(&key).is_none_or(|known| new.is_news_after(known)) {
             for line in &new.lines {

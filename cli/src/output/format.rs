@@ -40,7 +40,9 @@ pub(crate) fn duration(length: Duration) -> String {
 /// Time since a run began, in a column: `0:42`, `1:02:03`.
 pub(crate) fn elapsed(length: Duration) -> String {
     let seconds = length.as_secs();
-    let (hours, minutes, seconds) = (seconds / 3600, seconds % 3600 / 60, seconds % 60);
+    let hours = seconds / 3600;
+    let minutes = seconds % 3600 / 60;
+    let seconds = seconds % 60;
     if hours == 0 { format!("{minutes}:{seconds:02}") } else { format!("{hours}:{minutes:02}:{seconds:02}") }
 }
 

@@ -60,7 +60,8 @@ impl Ui {
         let colour = colour && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
         let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
         let of = |term: Term| Stream { coloured: colour && !dumb && term.is_term(), term };
-        let (out, err) = (of(Term::stdout()), of(Term::stderr()));
+        let out = of(Term::stdout());
+        let err = of(Term::stderr());
         let attended = err.term.is_term();
         let draws = attended && !dumb && detail > Detail::Quiet;
         Self { format, detail, draws, asks: attended && std::io::stdin().is_terminal(), out, err }

@@ -234,7 +234,8 @@ impl CommonArgs {
     fn migration(&self, settings: OvnSettings, features: Features) -> Result<NetworkMigration, Failure> {
         let cluster_network = self.cluster_network.iter().map(|text| range(text)).collect::<Result<_, _>>()?;
         let windows = self.calendar.calendar()?;
-        let (health_seconds, reboot_by) = (self.health_seconds()?, self.reboot_by()?);
+        let health_seconds = self.health_seconds()?;
+        let reboot_by = self.reboot_by()?;
         Ok(NetworkMigration {
             features,
             settings,
@@ -308,7 +309,8 @@ fn read<T: FromStr>(text: Option<&str>, example: &str) -> Result<Option<T>, Fail
 
 fn range(text: &str) -> Result<ClusterRange, Failure> {
     let parsed = text.trim().rsplit_once(':').and_then(|(cidr, prefix)| {
-        let (cidr, host_prefix) = (cidr.parse::<IpNet>().ok()?, prefix.parse().ok()?);
+        let cidr = cidr.parse::<IpNet>().ok()?;
+        let host_prefix = prefix.parse().ok()?;
         Some(ClusterRange { cidr, host_prefix })
     });
     parsed.ok_or_else(|| {

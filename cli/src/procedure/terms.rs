@@ -140,7 +140,8 @@ impl TermsArgs {
             let most = format::parse_duration(text).map_err(|e| Failure::usage(e, format!("write it as in: --{option} 4h")))?;
             Ok(half_of(most))
         };
-        let (hop, node) = (spread(&self.expect_hop, "expect-hop")?, spread(&self.expect_node, "expect-node")?);
+        let hop = spread(&self.expect_hop, "expect-hop")?;
+        let node = spread(&self.expect_node, "expect-node")?;
         Ok(Some(Estimates { hop, node, source: Vec::new() }))
     }
 }

@@ -82,7 +82,8 @@ pub(crate) fn value(calendar: &Calendar, now: Timestamp, windows: usize, steps: 
         })),
         CalendarRow::Open(_) => None,
     });
-    let (open, closed): (Vec<Value>, Vec<Value>) = (open.collect(), closed.collect());
+    let open: Vec<Value> = open.collect();
+    let closed: Vec<Value> = closed.collect();
     json!({"zone": calendar.zone, "windows": open, "blackouts": closed})
 }
 
@@ -92,7 +93,8 @@ fn planned_value(planned: &Planned) -> Value {
 }
 
 fn rows<'a>(calendar: &'a Calendar, now: Timestamp, windows: usize, steps: &[Planned]) -> Vec<CalendarRow<'a>> {
-    let (mut rows, mut open) = (Vec::new(), 0);
+    let mut rows = Vec::new();
+    let mut open = 0;
     let last = steps.iter().map(|planned| planned.placement.begin_at).max();
     for entry in calendar.agenda(now) {
         match (entry.blackout, rows.last_mut()) {
@@ -126,7 +128,8 @@ fn rows<'a>(calendar: &'a Calendar, now: Timestamp, windows: usize, steps: &[Pla
 fn columns(calendar: &Calendar, now: Timestamp, row: &CalendarRow) -> [String; 4] {
     match row {
         CalendarRow::Open(window) => {
-            let (begins, ends) = (calendar.local(window.begins), calendar.local(window.ends));
+            let begins = calendar.local(window.begins);
+            let ends = calendar.local(window.ends);
             // After six days a weekday name is ambiguous.
             let end = if ends - begins < TimeDelta::days(6) { "%a %H:%M" } else { "%a %Y-%m-%d %H:%M" };
             let local = format!("{} to {}", begins.format("%a %Y-%m-%d %H:%M"), ends.format(end));

@@ -37,7 +37,8 @@ impl ReplayCheck {
     pub(crate) fn of(history: Vec<Record>, registry: &Registry) -> Option<Self> {
         let state = OpenRun::fold(&history)?;
         let build = history.iter().rev().find_map(built_by)?.to_owned();
-        let (events, lacks) = (history.len(), lacks(&state, registry));
+        let events = history.len();
+        let lacks = lacks(&state, registry);
         let message = match replay_with(history, registry, DeterminismCheck::Twice) {
             Err(mismatch) => Some(mismatch.message),
             Ok(_) if lacks.is_empty() => None,

@@ -79,7 +79,9 @@ impl Comparison {
         for (line, name) in rows.iter().zip(&names) {
             let time = |seconds: u64| format::duration(Duration::from_secs(seconds));
             let actual = line.actual_seconds.map_or_else(|| "-".to_owned(), time);
-            let (p50, p90, verdict) = (time(line.p50_seconds), time(line.p90_seconds), line.describe());
+            let p50 = time(line.p50_seconds);
+            let p90 = time(line.p90_seconds);
+            let verdict = line.describe();
             if is_narrow {
                 text.line(format!("  {}", format::one_line(&line.step, columns.saturating_sub(2))));
             }
@@ -137,7 +139,8 @@ fn matched(planned: &[&PlannedStep], started: &[(&str, u64)]) -> Vec<StepCompari
             Some(seconds) if seconds <= step.p90_seconds => TimingVerdict::WithinP90,
             Some(_) => TimingVerdict::Over,
         };
-        let (p50_seconds, p90_seconds) = (step.p50_seconds, step.p90_seconds);
+        let p50_seconds = step.p50_seconds;
+        let p90_seconds = step.p90_seconds;
         lines.push(StepComparison { step: step.summary.clone(), p50_seconds, p90_seconds, actual_seconds, verdict });
     }
     lines

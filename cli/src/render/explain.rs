@@ -64,9 +64,11 @@ pub(crate) fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explana
 }
 
 fn headline(details: &RunDetails<'_>) -> String {
-    let (view, situation) = (details.view, details.situation());
+    let view = details.view;
+    let situation = details.situation();
     if details.worker.is_none() {
-        let (run, last) = (view.state.run, local_time::moment(view.state.last_at));
+        let run = view.state.run;
+        let last = local_time::moment(view.state.last_at);
         return format!("Interrupted: no windlass process drives run {run:#}; its last event was at {last}.");
     }
     if let Some(awaited) = RunSchedule::of(view).awaited() {
@@ -112,7 +114,9 @@ fn suspended(details: &RunDetails<'_>) -> Explanation {
 
 fn at_gates(details: &RunDetails<'_>) -> Explanation {
     let run = details.view.state.run;
-    let (mut evidence, mut options, mut names) = (Vec::new(), Vec::new(), Vec::new());
+    let mut evidence = Vec::new();
+    let mut options = Vec::new();
+    let mut names = Vec::new();
     for gate in details.view.open_gates() {
         names.push(gate.name.clone());
         evidence.push(gate.text.clone());

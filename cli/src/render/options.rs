@@ -79,7 +79,8 @@ fn moving(details: &RunDetails<'_>) -> Option<String> {
 
 /// The overrides valid in a step's current state.
 fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<String> {
-    let (run, number) = (details.view.state.run, step.command.0);
+    let run = details.view.state.run;
+    let number = step.command.0;
     let named = |verb: &str, rest: &str| format!("windlass {verb} {run:#} {number}{rest} --reason '…'");
     let name = || step.command.to_string();
     let mut options = Vec::new();

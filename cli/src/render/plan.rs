@@ -187,7 +187,8 @@ fn draw_steps(text: &mut String, plan: &Plan, outline: &Outline, width: Option<u
         .map(|(place, step)| (place, without_digest(&step.summary), remark(step)))
         .collect();
     let longest = |of: fn(&(usize, String, String)) -> &str| shown.iter().map(|row| of(row).chars().count()).max().unwrap_or(0);
-    let (summaries, remarks) = (longest(|row| &row.1), longest(|row| &row.2));
+    let summaries = longest(|row| &row.1);
+    let remarks = longest(|row| &row.2);
     let room = width.map_or(usize::MAX, |width| width.max(NARROWEST) - indent - remarks - 2);
     let summary_width = summaries.min(room);
     let mut parts = outline.parts.iter().peekable();
@@ -260,7 +261,8 @@ fn without_command(change: &str) -> &str {
 /// Wraps a paragraph after `mark`, with a hanging indent.
 fn add_wrapped(text: &mut String, mark: &str, paragraph: &str, width: usize) {
     let hang = mark.chars().count();
-    let (mut line, mut used) = (mark.to_owned(), hang);
+    let mut line = mark.to_owned();
+    let mut used = hang;
     for word in visible(paragraph).split_whitespace() {
         let length = word.chars().count();
         if used > hang && used + 1 + length > width {
@@ -362,7 +364,8 @@ mod tests {
 
     #[test]
     fn a_plan_shows_what_is_approved() {
-        let (plan, outline) = (plan(), outline());
+        let plan = plan();
+        let outline = outline();
         let narrow = Layout { width: Some(80), ..Layout::default() };
         insta::assert_snapshot!("plan", text(&plan, &outline, narrow));
         let full = Layout { in_full: true, requests: true, ..Layout::default() };

@@ -40,7 +40,8 @@ impl RunSchedule {
     /// One line on the current wait, if any.
     pub(crate) fn awaited(&self) -> Option<String> {
         let (asked, found) = self.awaited.as_ref()?;
-        let (begins, latest) = (asked.calendar.local_text(found.begin_at), asked.calendar.local_text(found.latest_start));
+        let begins = asked.calendar.local_text(found.begin_at);
+        let latest = asked.calendar.local_text(found.latest_start);
         let needs = format::duration(std::time::Duration::from_secs(asked.need_seconds));
         Some(format!("to {} ({needs} at most): continues at {begins}, latest safe start {latest}", asked.step))
     }

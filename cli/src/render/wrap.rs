@@ -11,7 +11,8 @@ pub(crate) fn wrap(text: &str, width: usize, hang: usize) -> Vec<String> {
 pub(crate) fn fit(text: &str, width: usize, hang: usize) -> Vec<String> {
     let broken = |line: String| {
         let mut lines = Vec::new();
-        let (mut part, mut used) = (String::new(), 0);
+        let mut part = String::new();
+        let mut used = 0;
         for letter in line.chars() {
             let wide = console::measure_text_width(letter.encode_utf8(&mut [0; 4]));
             if used + wide > width.max(1) {

@@ -46,7 +46,9 @@ fn overrides_are_recorded_with_a_name_and_a_reason() {
     let cli = cli();
     let set = crate::support::scheduled(4, "set-channel", Effect::Declare, "set the channel to eus-4.18");
     append(&mut open(&cli.journal()), id(8), 1, vec![(30_000, crate::support::started()), (30_001, set)]);
-    let (parked, running, cut_off) = (short(3), short(7), short(8));
+    let parked = short(3);
+    let running = short(7);
+    let cut_off = short(8);
     let result = r#"{"channel":"eus-4.18","before":"stable-4.16"}"#;
     let calls: [&[&str]; 9] = [
         &["note", &parked, "asked the network team"],
@@ -80,7 +82,10 @@ fn chrono_now() -> chrono::DateTime<chrono::Utc> {
 #[test]
 fn invalid_overrides_are_refused_and_not_recorded() {
     let cli = cli();
-    let (waiting, exhausted, ended, running) = (short(2), short(3), short(1), short(7));
+    let waiting = short(2);
+    let exhausted = short(3);
+    let ended = short(1);
+    let running = short(7);
     let calls: [&[&str]; 12] = [
         &["retry", &waiting, "2", "--reason", "r"],
         &["retry", &exhausted, "9", "--reason", "r"],

@@ -100,7 +100,8 @@ fn rehearsal_time_is_subquadratic_in_nodes() {
         let text = String::from_utf8_lossy(&output.stderr).into_owned();
         text.lines().last().and_then(|line| line.trim().parse().ok()).unwrap_or_else(|| panic!("no time in {text}"))
     };
-    let (few, many) = (seconds(30), seconds(120));
+    let few = seconds(30);
+    let many = seconds(120);
     assert!(many < 7.0 * few, "30 workers took {few} s, 120 took {many} s");
 }
 

@@ -32,7 +32,8 @@ fn journal_of(dir: &Path, steps: u32) {
 }
 
 fn step(number: u32) -> [Event; 2] {
-    let (command, summary) = (CommandId(number), format!("step {number} of many, each with a summary of some length"));
+    let command = CommandId(number);
+    let summary = format!("step {number} of many, each with a summary of some length");
     let scheduled = Event::ActivityScheduled {
         command,
         activity: "pause-pool".to_owned(),

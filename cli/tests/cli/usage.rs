@@ -76,7 +76,8 @@ fn a_shell_completes_runs_gates_and_contexts() {
         assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).expect("it is text")
     };
-    let (waiting, ended) = (format!("{:#}", crate::support::id(2)), format!("{:#}", crate::support::id(1)));
+    let waiting = format!("{:#}", crate::support::id(2));
+    let ended = format!("{:#}", crate::support::id(1));
     assert_eq!(complete(&["approve", &waiting[..4]]), waiting);
     assert_eq!(complete(&["approve", &ended[..4]]), "", "it has ended");
     assert_eq!(complete(&["status", &ended[..4]]), ended);
@@ -164,10 +165,12 @@ contexts: [{name: prod, context: {cluster: c, user: u}}, {name: lost, context: {
 #[test]
 fn a_wrong_kubeconfig_is_named() {
     let cli = CliHarness::new();
-    let (good, broken) = (cli.path("kubeconfig"), cli.path("broken"));
+    let good = cli.path("kubeconfig");
+    let broken = cli.path("broken");
     std::fs::write(&good, KUBECONFIG).expect("it can be written");
     std::fs::write(&broken, "clusters: 7").expect("it can be written");
-    let (good, broken) = (good.display().to_string(), broken.display().to_string());
+    let good = good.display().to_string();
+    let broken = broken.display().to_string();
     let missing = cli.path("missing").display().to_string();
     let check = |flags: &[&str], code: i32| {
         let reported = cli.windlass(&[flags, &["start", "eus-update", "--to", "4.18"]].concat());

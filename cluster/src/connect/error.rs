@@ -15,15 +15,10 @@ use crate::error::{CallError, CallFailure};
 pub enum ConnectError {
     /// There is no kubeconfig, or it cannot be read.
     #[error("kubeconfig {} cannot be read: {cause}; name another one with --kubeconfig", path.display())]
-    NoKubeconfig {
-        path: PathBuf,
-        cause: String,
-    },
+    NoKubeconfig { path: PathBuf, cause: String },
     /// The kubeconfig is invalid.
     #[error("the kubeconfig is not usable: {cause}; check it with `oc config view`")]
-    BadKubeconfig {
-        cause: String,
-    },
+    BadKubeconfig { cause: String },
     /// No context was named and none is current.
     #[error("the kubeconfig has no current context; {}", choices(there))]
     NoContext {
@@ -37,46 +32,28 @@ pub enum ConnectError {
         there: Vec<String>,
     },
     #[error("the API server {server} cannot be reached: {cause}; check the address, the network and the proxy, then retry")]
-    Unreachable {
-        server: String,
-        cause: String,
-    },
+    Unreachable { server: String, cause: String },
     /// The server is starting, or its etcd has no quorum.
     #[error("the API server {server} is not ready: {cause}; wait a minute, then retry")]
-    NotReady {
-        server: String,
-        cause: String,
-    },
+    NotReady { server: String, cause: String },
     /// The server's certificate is not trusted.
     #[error("the API server {server} is not trusted: {cause}; {advice}", advice = certificate::advice(cause))]
-    Tls {
-        server: String,
-        cause: String,
-    },
+    Tls { server: String, cause: String },
     /// The kubeconfig's login plugin returned no credentials.
     #[error("{0}; {advice}", advice = .0.advice())]
     NoCredentials(LoginError),
     /// The login is not accepted.
     #[error("the login at {server} has ended; run `oc login {server}`, then retry")]
-    LoginEnded {
-        server: String,
-    },
+    LoginEnded { server: String },
     /// A permission is missing.
     #[error("permission missing at {server}: {permission}; ask for it, then retry")]
-    Forbidden {
-        server: String,
-        permission: String,
-    },
+    Forbidden { server: String, permission: String },
     /// The server has neither a ClusterVersion nor a `kube-system` namespace.
     #[error("{server} has no cluster id: its namespace kube-system is missing; choose another context with --context")]
-    Nameless {
-        server: String,
-    },
+    Nameless { server: String },
     /// The server has no ClusterVersion.
     #[error("{server} is not an OpenShift cluster: it has no ClusterVersion; choose another context with --context")]
-    NotOpenShift {
-        server: String,
-    },
+    NotOpenShift { server: String },
     /// The run belongs to another cluster.
     #[error(
         "this run belongs to cluster {expected}, but the kubeconfig leads to cluster {found}; \
@@ -88,10 +65,7 @@ pub enum ConnectError {
         found: String,
     },
     #[error("the API server {server} gave no usable answer: {cause}; retry")]
-    Server {
-        server: String,
-        cause: String,
-    },
+    Server { server: String, cause: String },
 }
 
 fn choices(there: &[String]) -> String {
@@ -132,10 +106,7 @@ pub enum LoginError {
     Plugin(#[from] PluginError),
     /// The token file can't be read, or is empty.
     #[error("the token file {path} {fault}")]
-    TokenFile {
-        path: String,
-        fault: String,
-    },
+    TokenFile { path: String, fault: String },
     /// The kubeconfig's `auth-provider` failed.
     #[error("the kubeconfig's auth-provider failed: {0}")]
     Provider(String),
@@ -198,10 +169,7 @@ pub enum PluginError {
         hint: Option<String>,
     },
     #[error("the login plugin {program} can't be started: {cause}")]
-    NotStarted {
-        program: String,
-        cause: ErrorKind,
-    },
+    NotStarted { program: String, cause: ErrorKind },
     /// The program exited with an error.
     #[error("the login plugin {program} failed ({status}){}", message.as_ref().map(|text| format!(": {text}")).unwrap_or_default())]
     Failed {
@@ -211,15 +179,10 @@ pub enum PluginError {
         message: Option<String>,
     },
     #[error("the login plugin {program} did not end within {} s", UNATTENDED_LIMIT.as_secs())]
-    TimedOut {
-        program: String,
-    },
+    TimedOut { program: String },
     /// The program succeeded but returned no usable credentials.
     #[error("the login plugin {program} gave no usable credentials: {fault}")]
-    Unusable {
-        program: String,
-        fault: &'static str,
-    },
+    Unusable { program: String, fault: &'static str },
 }
 
 impl PluginError {

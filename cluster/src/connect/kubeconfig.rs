@@ -156,7 +156,9 @@ impl Kubeconfig {
 
     /// Merges files; the first to define a name or the current context wins. Missing files are skipped unless all are missing.
     pub(super) fn merged(paths: &[PathBuf]) -> Result<Self, ConnectError> {
-        let (mut whole, mut missing, mut found) = (Self::default(), None, false);
+        let mut whole = Self::default();
+        let mut missing = None;
+        let mut found = false;
         for path in paths {
             match std::fs::read(path) {
                 Ok(bytes) => {

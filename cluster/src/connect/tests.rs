@@ -124,7 +124,8 @@ async fn cluster_without_cluster_version_is_identified_by_kube_system() {
 async fn only_tokens_of_oc_login_need_pods() {
     let check = async |server: &str, user: &str, expected: bool| {
         let folder = tempfile::tempdir().unwrap();
-        let (text, path) = (KUBECONFIG.replace("http://127.0.0.1:9", server), folder.path().join("config"));
+        let text = KUBECONFIG.replace("http://127.0.0.1:9", server);
+        let path = folder.path().join("config");
         std::fs::write(&path, text.replace("{token: sesame}", user)).unwrap();
         let access = Connection { kubeconfig: Some(path), context: None }.access().unwrap();
         assert_eq!(access.needs_pods().await, expected, "{server} {user}");
@@ -144,7 +145,8 @@ fn written(folder: &Path, name: &str, text: &[u8]) -> PathBuf {
 #[test]
 fn files_are_merged_as_kubectl_merges_them() {
     let folder = tempfile::tempdir().unwrap();
-    let (one, two) = (folder.path().join("one"), folder.path().join("two"));
+    let one = folder.path().join("one");
+    let two = folder.path().join("two");
     for folder in [&one, &two] {
         std::fs::create_dir(folder).unwrap();
     }
@@ -160,7 +162,8 @@ fn files_are_merged_as_kubectl_merges_them() {
           users: [{name: me, user: {token: other, exec: {command: ./plugin}}}, {name: you, user: {exec: {command: ./plugin}}}]\n\
           contexts: [{name: lab, context: {cluster: other, user: you}}, {name: yours, context: {cluster: lab, user: you}}]",
     );
-    let (missing, empty) = (folder.path().join("missing"), written(folder.path(), "empty", b""));
+    let missing = folder.path().join("missing");
+    let empty = written(folder.path(), "empty", b"");
     let merged = Kubeconfig::merged(&[missing.clone(), empty.clone(), first, second]).unwrap();
 
     let lab = merged.target(None).unwrap();
@@ -199,12 +202,14 @@ fn a_servers_certificate_may_be_its_own_authority() {
         params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()
     };
     // `openssl req -x509` creates a CA certificate, which is also used as the server certificate.
-    let (authority, leaf) = (made(IsCa::Ca(BasicConstraints::Unconstrained)), made(IsCa::NoCa));
+    let authority = made(IsCa::Ca(BasicConstraints::Unconstrained));
+    let leaf = made(IsCa::NoCa);
     let check = |trusted: &[u8], shown: &[u8], name: &str, now: UnixTime| {
         let trust = CertificateVerifier::new(&[trusted.to_vec()]).unwrap();
         trust.verify_server_cert(&CertificateDer::from(shown), &[], &ServerName::try_from(name).unwrap(), &[], now).is_ok()
     };
-    let (name, now) = ("api.lab.example", UnixTime::now());
+    let name = "api.lab.example";
+    let now = UnixTime::now();
     assert!(check(&authority, &authority, name, now) && check(&leaf, &leaf, name, now));
     assert!(!check(&authority, &authority, "api.prod.example", now), "another name");
     assert!(!check(&authority, &leaf, name, now) && !check(&leaf, &authority, name, now), "another certificate");
@@ -220,13 +225,15 @@ fn a_refused_certificate_is_explained() {
     let check = |trusted: &[u8], name: &str, now: (i32, u8, u8), expect: &str| {
         let now = Duration::from_secs(rcgen::date_time_ymd(now.0, now.1, now.2).unix_timestamp().cast_unsigned());
         let trust = CertificateVerifier::new(&[trusted.to_vec()]).unwrap();
-        let (name, now) = (ServerName::try_from(name).unwrap(), UnixTime::since_unix_epoch(now));
+        let name = ServerName::try_from(name).unwrap();
+        let now = UnixTime::since_unix_epoch(now);
         let refused = trust.verify_server_cert(&CertificateDer::from(shown.as_slice()), &[], &name, &[], now).unwrap_err();
         // Wrapped as the connection would wrap it.
         let fault = certificate::fault(&std::io::Error::other(refused)).unwrap();
         assert_eq!(format!("{fault}; {}", certificate::advice(&fault)), expect);
     };
-    let (api, june) = ("api.lab.example", (2026, 6, 1));
+    let api = "api.lab.example";
+    let june = (2026, 6, 1);
     let expired = "its certificate expired on 2026-12-20 00:00 UTC; have it renewed, and check this machine's clock";
     check(&shown, api, (2026, 12, 22), expired);
     check(&shown, api, (2025, 1, 1), "its certificate is not valid before 2026-01-01 00:00 UTC; check this machine's clock");
@@ -254,7 +261,8 @@ fn environment_proxy_applies_only_to_remote_hosts() {
         let way = access::proxy(&server.parse().unwrap(), own, variable).unwrap().map(|(_, way)| way.uri().to_string());
         assert_eq!(way.as_deref(), expect, "{server} {own:?} {environment:?}");
     };
-    let (api, proxy) = ("https://api.lab.example:6443", [("HTTPS_PROXY", "http://proxy:3128")]);
+    let api = "https://api.lab.example:6443";
+    let proxy = [("HTTPS_PROXY", "http://proxy:3128")];
     check(api, None, &[], None);
     check(api, None, &proxy, Some("http://proxy:3128/"));
     check(api, None, &[("https_proxy", "proxy:3128")], Some("http://proxy:3128/"));

@@ -42,7 +42,8 @@ impl<'a> Ssh<'a> {
             CommandEffect::Read => "get",
             CommandEffect::Write => "create",
         };
-        let (resource, name) = ("ssh".to_owned(), Some(self.place()));
+        let resource = "ssh".to_owned();
+        let name = Some(self.place());
         let call = ApiCall { verb, group: String::new(), resource, namespace: None, name };
         let operation = async {
             let ended = self.run_unfenced(words).await?;

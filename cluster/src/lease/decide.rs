@@ -86,13 +86,16 @@ mod tests {
     fn held(holder: &str, epoch: u64, renewed_second: i64) -> LeaseRecord {
         let at: DateTime<Utc> = DateTime::from_timestamp(renewed_second, 0).unwrap();
         let owner = LeaseOwner { renewed: Some(at.into()), ..LeaseOwner::default() };
-        let (holder, term) = (holder.to_owned(), TERM);
+        let holder = holder.to_owned();
+        let term = TERM;
         LeaseRecord { version: "1".to_owned(), holder, epoch, term, owner, adopted: std::collections::BTreeMap::default() }
     }
 
     /// Feeds in readings at the given seconds and checks the last decision.
     fn check(readings: &[(u64, Option<LeaseRecord>)], force: bool, expect: LeaseDecision) {
-        let (mut watch, zero, mut last) = (HolderWatch::default(), Instant::now(), LeaseDecision::Watch);
+        let mut watch = HolderWatch::default();
+        let zero = Instant::now();
+        let mut last = LeaseDecision::Watch;
         for (second, current) in readings {
             assert_eq!(last, LeaseDecision::Watch, "more was read than needed: {readings:?}");
             last = watch.judge(current.as_ref(), Some(&us()), force, (zero + Duration::from_secs(*second), TERM));
@@ -102,7 +105,8 @@ mod tests {
 
     #[test]
     fn lease_is_acquired_when_free_ours_or_observed_to_expire() {
-        let (free, other) = (LeaseDecision::Take { from_other: false }, LeaseDecision::Take { from_other: true });
+        let free = LeaseDecision::Take { from_other: false };
+        let other = LeaseDecision::Take { from_other: true };
         check(&[(0, None)], false, free);
         check(&[(0, Some(held("", 3, 0)))], false, free);
         check(&[(0, Some(held(US, 3, 0)))], false, free);
@@ -126,7 +130,8 @@ mod tests {
 
     #[test]
     fn api_outage_does_not_count_against_the_holder() {
-        let (zero, lease) = (Instant::now(), held("laptop-9.z/j9/s1", 3, 0));
+        let zero = Instant::now();
+        let lease = held("laptop-9.z/j9/s1", 3, 0);
         let mut watch = HolderWatch::default();
         let at = |second, watch: &mut HolderWatch| {
             watch.judge(Some(&lease), Some(&us()), false, (zero + Duration::from_secs(second), TERM))

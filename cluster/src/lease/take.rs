@@ -52,9 +52,7 @@ pub enum LeaseError {
     Lost(Lost),
     /// A permission is missing.
     #[error("permission missing: {permission}")]
-    Forbidden {
-        permission: String,
-    },
+    Forbidden { permission: String },
     /// No response, or an unexpected one.
     #[error("the lease of cluster {cluster} can't be taken: {error}")]
     Call {

@@ -66,26 +66,16 @@ impl CloudAccess {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum CloudLogin {
     /// An application credential.
-    Application {
-        id: String,
-        secret: Secret,
-    },
+    Application { id: String, secret: Secret },
     /// A user, in a project.
-    Password {
-        user: KeystoneRef,
-        password: Secret,
-        project: KeystoneRef,
-    },
+    Password { user: KeystoneRef, password: Secret, project: KeystoneRef },
 }
 
 /// A user or project: by id, or by a name in a domain.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KeystoneRef {
     Id(String),
-    Name {
-        name: String,
-        domain: Domain,
-    },
+    Name { name: String, domain: Domain },
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -231,7 +221,8 @@ impl CloudEntry {
             }
             "password" | "v3password" => {
                 let domain = |id: &Option<String>, name: &Option<String>| {
-                    let (id, name) = (id.as_ref().or(auth.domain_id.as_ref()), name.as_ref().or(auth.domain_name.as_ref()));
+                    let id = id.as_ref().or(auth.domain_id.as_ref());
+                    let name = name.as_ref().or(auth.domain_name.as_ref());
                     match (id, name) {
                         (Some(id), _) => Domain::Id(id.clone()),
                         (None, Some(name)) => Domain::Name(name.clone()),

@@ -119,7 +119,8 @@ impl KeystoneSession {
     pub(super) fn place(&self, service: CloudService, access: &CloudAccess) -> Result<(&str, &str), CallFailure> {
         let (server, path) = self.services.get(&service).ok_or_else(|| {
             let region = access.region.as_deref().map(|region| format!(" in region {region}")).unwrap_or_default();
-            let (kind, interface) = (service.kind(), &access.interface);
+            let kind = service.kind();
+            let interface = &access.interface;
             CallFailure::NotSent(format!("the cloud has no {kind} service with {interface} addresses{region}"))
         })?;
         Ok((server, path))

@@ -88,7 +88,8 @@ pub(super) async fn send(client: Client, request: Request<Vec<u8>>) -> Result<Cl
 /// Splits a URL into `https://host:port` and the path without a trailing slash.
 pub(super) fn split(address: &str) -> Option<(String, String)> {
     let uri: Uri = address.parse().ok()?;
-    let (scheme, authority) = (uri.scheme_str()?, uri.authority()?);
+    let scheme = uri.scheme_str()?;
+    let authority = uri.authority()?;
     // A password in an address would end up in messages.
     if authority.as_str().contains('@') || !matches!(scheme, "http" | "https") {
         return None;

@@ -84,7 +84,9 @@ pub(super) struct SecretLocation {
 
 impl SecretLocation {
     pub(super) fn of(secret: &ReplicaSecret) -> Self {
-        let (name, uid, version) = (secret.name(), secret.uid_text(), secret.meta_version());
+        let name = secret.name();
+        let uid = secret.uid_text();
+        let version = secret.meta_version();
         Self { name: name.to_owned(), uid: uid.to_owned(), version: version.to_owned() }
     }
 }

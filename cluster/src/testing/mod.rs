@@ -64,7 +64,8 @@ struct State {
 impl FakeApiServer {
     /// A server with the healthy cluster of the fixtures on it.
     pub fn healthy() -> Self {
-        let (server, cluster) = (Self::default(), healthy());
+        let server = Self::default();
+        let cluster = healthy();
         cluster.versions.values().for_each(|object| server.put(&**object));
         cluster.operators.values().for_each(|object| server.put(&**object));
         cluster.pools.values().for_each(|object| server.put(&**object));

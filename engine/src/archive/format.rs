@@ -207,7 +207,8 @@ fn put_last(line: &mut Vec<u8>, field: &[u8], value: &str) {
 fn take_last(line: &mut Vec<u8>, field: &[u8], chars: usize) -> Option<Vec<u8>> {
     let rest = line.strip_suffix(FIELD_END)?;
     let (rest, value) = rest.split_at_checked(rest.len().checked_sub(chars)?)?;
-    let (body, value) = (rest.strip_suffix(field)?.len(), value.to_vec());
+    let body = rest.strip_suffix(field)?.len();
+    let value = value.to_vec();
     line.truncate(body);
     line.push(b'}');
     Some(value)

@@ -171,7 +171,10 @@ impl LineReader<'_> {
 
 /// How deep the arrays and objects of a JSON text are nested.
 fn depth(text: &[u8]) -> usize {
-    let (mut now, mut max, mut quoted, mut escaped) = (0_usize, 0, false, false);
+    let mut now = 0_usize;
+    let mut max = 0;
+    let mut quoted = false;
+    let mut escaped = false;
     for byte in text {
         match byte {
             _ if escaped => escaped = false,
@@ -266,7 +269,8 @@ impl LinkedExport<'_> {
         let claimed = format::take_link(line);
         let entry: EventLine<'_> = parse(Part::Event(expected), line)?;
         check_place(entry.seq, expected)?;
-        let (seq, part) = (entry.seq, Part::Event(entry.seq));
+        let seq = entry.seq;
+        let part = Part::Event(entry.seq);
         let text = entry.event.get();
         if entry.redacted.is_empty() {
             self.check_content(&entry)?;

@@ -98,7 +98,9 @@ impl Future for TimerCall {
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the machine answers in kind, else with a cancellation")]
     fn poll(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
-        let (due_at, why, is_deadline) = (self.due_at, self.why.clone(), self.is_deadline);
+        let due_at = self.due_at;
+        let why = self.why.clone();
+        let is_deadline = self.is_deadline;
         self.call.poll(|| CommandKind::Timer { due_at, why, is_deadline }).map(|outcome| match outcome {
             CommandOutcome::Fired => Ok(()),
             _ => Err(WorkflowError::Cancelled),

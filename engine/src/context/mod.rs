@@ -174,8 +174,11 @@ impl WorkflowContext {
     where
         F: Future<Output = WorkflowResult<T>>,
     {
-        let (shared, mut timer, mut future) = (self.shared.clone(), self.sleep(limit).deadline(), Box::pin(future));
-        let (mut is_over, mut once) = (false, Vec::new());
+        let shared = self.shared.clone();
+        let mut timer = self.sleep(limit).deadline();
+        let mut future = Box::pin(future);
+        let mut is_over = false;
+        let mut once = Vec::new();
         let limited = std::future::poll_fn(move |cx| {
             let first = shared.lock().next_command;
             if let Poll::Ready(result) = future.as_mut().poll(cx) {

@@ -21,7 +21,9 @@ pub struct DecisionContext<'a> {
 /// # Errors
 /// A [`Refusal`] if the request is invalid in that state.
 pub fn decide(state: Option<&OpenRun>, request: &Request, grounds: &DecisionContext<'_>) -> Result<Vec<Event>, Refusal> {
-    let (run, by, reason) = (request.run, request.by.clone(), request.reason.clone());
+    let run = request.run;
+    let by = request.by.clone();
+    let reason = request.reason.clone();
     if let Some(reason) = &reason {
         overrides::fits("reason", reason)?;
     }
@@ -40,7 +42,9 @@ pub fn decide(state: Option<&OpenRun>, request: &Request, grounds: &DecisionCont
             if !in_advance || seen.is_some() {
                 same_text(open.clone()?, state, gate, seen.as_deref())?;
             }
-            let (in_advance, seen, plan) = (open.is_err(), seen.clone(), plan.clone());
+            let in_advance = open.is_err();
+            let seen = seen.clone();
+            let plan = plan.clone();
             Event::GateApproved { gate: gate.clone(), by, reason, in_advance, seen, plan }
         }
         Action::Reject { gate } => {

@@ -41,7 +41,8 @@ pub(super) fn retry(
 ) -> Result<Event, Refusal> {
     let activity = step.activity("retried")?;
     let began = matches!(activity.phase, Phase::Began) && activity.class != Effect::Observe;
-    let (run, label) = (step.run, step.label());
+    let run = step.run;
+    let label = step.label();
     match (began, (grounds.under_way)(step.command)) {
         (false, _) => Ok(Event::RetryRequested { command: step.command, by, reason }),
         (true, true) => Err(Refusal::UnderWay { run, step: label }),
@@ -123,7 +124,8 @@ impl<'a> OverriddenStep<'a> {
             (None, OpenCommand::Timer { .. } | OpenCommand::Signal { .. } | OpenCommand::Gate { .. }) => false,
         };
         let found: Vec<_> = state.open.iter().filter(meant).collect();
-        let (run, step) = (state.run, text.to_owned());
+        let run = state.run;
+        let step = text.to_owned();
         match found.as_slice() {
             [(command, open)] => Ok(Self { run, command: **command, open }),
             [] => Err(Refusal::NoSuchStep { run, step, open: state.open.iter().map(label).collect() }),
@@ -147,7 +149,9 @@ impl<'a> OverriddenStep<'a> {
 
     /// An overridden step's result: the given one, or the activity's assumed one.
     fn result(&self, activity: &OpenActivity, given: Option<&Json>, grounds: &DecisionContext<'_>) -> Result<Json, Refusal> {
-        let (run, command, step) = (self.run, self.command, self.label());
+        let run = self.run;
+        let command = self.command;
+        let step = self.label();
         if activity.class != Effect::Observe && (grounds.under_way)(command) {
             return Err(Refusal::UnderWay { run, step });
         }

@@ -40,7 +40,8 @@ impl DirectoryClient {
                     Err(error) => EngineError::NoAnswer(error.to_string()),
                 },
                 Err(RemoteError::NoWorker) => {
-                    let (directory, call) = (self.clone(), call.clone());
+                    let directory = self.clone();
+                    let call = call.clone();
                     match blocking(move || directory.call_offline(call)).await {
                         Err(locked @ EngineError::Locked(_)) => locked,
                         answer => return answer,
@@ -63,7 +64,9 @@ impl DirectoryClient {
     pub(super) async fn open(&self, clock: &Arc<dyn Clock>, options: &JournalOptions) -> Result<DiskJournal, EngineError> {
         let mut deadline = LockDeadline::new();
         loop {
-            let (path, clock, options) = (self.path.clone(), clock.clone(), options.clone());
+            let path = self.path.clone();
+            let clock = clock.clone();
+            let options = options.clone();
             match blocking(move || Ok(DiskJournal::open(&path, &clock, options)?)).await {
                 Err(locked @ EngineError::Locked(_)) if !self.has_worker().await => deadline.wait(locked).await?,
                 opened => return opened,
@@ -82,7 +85,8 @@ impl DirectoryClient {
     fn call_offline(self, call: ClientCall) -> CallResult {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let mut opened = with_codec(Box::new(DiskJournal::open(&self.path, &clock, JournalOptions::default())?), self.codec)?;
-        let (journal, now) = (opened.as_mut(), clock.now());
+        let journal = opened.as_mut();
+        let now = clock.now();
         let lineages = Lineages::of(&journal.runs()?);
         let answer = match call {
             ClientCall::Start { run, new, again } => {

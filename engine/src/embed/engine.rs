@@ -183,7 +183,8 @@ impl EngineBuilder {
     }
 
     async fn launch(self, journal: Box<dyn Journal>, listener: Option<Listener>) -> Result<Engine, EngineError> {
-        let (program, cluster) = (self.worker.program().name().into(), self.worker.cluster.clone());
+        let program = self.worker.program().name().into();
+        let cluster = self.worker.cluster.clone();
         let mut worker = Worker::new(with_codec(journal, self.codec)?, self.registry, self.clock.clone(), self.worker);
         if let Some(hook) = self.metrics {
             worker = worker.with_metrics(move |metric| hook(metric));

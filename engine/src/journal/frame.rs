@@ -86,8 +86,12 @@ impl FrameHeader {
     /// Reads the fields at their [`Layout`] offsets; the codec would take as long as the checksum.
     #[inline]
     fn decode(bytes: &[u8]) -> Result<Self, FrameCheck> {
-        let (global, seq, commit) = (le_u64(bytes, 8), le_u64(bytes, 32), le_u64(bytes, 48));
-        let (flags, codec, reserved) = (bytes[60], bytes[61], u16::from_le_bytes(field(bytes, 62)));
+        let global = le_u64(bytes, 8);
+        let seq = le_u64(bytes, 32);
+        let commit = le_u64(bytes, 48);
+        let flags = bytes[60];
+        let codec = bytes[61];
+        let reserved = u16::from_le_bytes(field(bytes, 62));
         let (Some((last_of_commit, ends_run)), CODEC_JSON, 0) = (Self::read_flags(flags), codec, reserved) else {
             return Err(FrameCheck::Newer { global, detail: format!("flags {flags}, codec {codec} and reserved {reserved}") });
         };

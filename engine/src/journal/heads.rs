@@ -65,7 +65,9 @@ impl Heads {
 
     /// Applies an event that was just appended in sequence.
     pub(crate) fn advance(&mut self, event: &NewEvent, global: u64, at: Position) {
-        let (run, seq, ended) = (event.run, event.seq, event.event.ends_run());
+        let run = event.run;
+        let seq = event.seq;
+        let ended = event.event.ends_run();
         let head =
             self.by_run.entry(run).or_insert(Head { run, first: at, first_global: global, first_seq: seq, last_seq: seq, ended });
         head.last_seq = seq;

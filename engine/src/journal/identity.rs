@@ -61,7 +61,8 @@ impl JournalId {
             return Ok(id);
         }
         let id = Self(Uuid::now_v7());
-        let (path, draft) = (dir.join(FILE), dir.join("journal.id.new"));
+        let path = dir.join(FILE);
+        let draft = dir.join("journal.id.new");
         // Write, then rename: an id known to a cluster must not change after a crash.
         write_synced(&draft, &format!("{id}\n"))
             .and_then(|()| fs::rename(&draft, &path))

@@ -174,7 +174,8 @@ impl Log {
         if let Err(error) = self.file.sync_data() {
             return Err(self.poisoned_by(&error));
         }
-        let (first, begin) = (self.next.global, self.end);
+        let first = self.next.global;
+        let begin = self.end;
         self.end.offset += self.buffer.len() as u64;
         self.next = after;
         let places = self.offsets.iter().map(move |offset| Position { offset: begin.offset + *offset as u64, ..begin });
@@ -304,8 +305,10 @@ impl Tail {
         mut check: impl FnMut(&Scanner) -> Result<(), JournalError>,
     ) -> Result<Self, JournalError> {
         let mut scan = Scanner::new(log_dir.clone(), Position { segment, offset: 0 });
-        let (mut heads, mut last) = (Heads::default(), None);
-        let (mut commit, mut unproven_from) = (None, 0);
+        let mut heads = Heads::default();
+        let mut last = None;
+        let mut commit = None;
+        let mut unproven_from = 0;
         while scan.advance()? {
             check(&scan)?;
             if let Some(header) = scan.header() {
@@ -365,7 +368,8 @@ impl Tail {
 
 /// The incarnation of the last record. The last segment may be empty, as may an older-format one before it.
 fn last_incarnation(log_dir: &Path, tail: &Tail) -> Result<u32, JournalError> {
-    let (mut last, mut segment) = (tail.last, tail.scan.position().segment);
+    let mut last = tail.last;
+    let mut segment = tail.scan.position().segment;
     while last.is_none() && segment > 1 {
         segment -= 1;
         last = Tail::read(log_dir.to_owned(), segment)?.last;

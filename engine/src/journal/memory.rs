@@ -189,7 +189,8 @@ impl Journal for MemoryJournal {
             expiry.header(*run, *at, event.ends_run());
             expiry.event(*run, event);
         }
-        let (runs, before) = (expiry.runs(), history.records.len());
+        let runs = expiry.runs();
+        let before = history.records.len();
         history.notes.retain(|run, _| !runs.contains(run));
         history.places.clear();
         let kept = std::mem::take(&mut history.records).into_iter().filter(|record| !runs.contains(&record.run));

@@ -111,7 +111,8 @@ impl Repair {
     }
 
     fn apply_with(self, on: &mut dyn Directories, asked_by: &str, now: Timestamp) -> Result<Repaired, JournalError> {
-        let (log, staged) = (self.dir.join("log"), self.dir.join("log.repaired"));
+        let log = self.dir.join("log");
+        let staged = self.dir.join("log.repaired");
         remove_leftovers(on, &self.dir, &staged)?;
         let moved_to = self.keep_the_rest(on, &log)?;
         let paused = self.stage(on, &log, &staged, &self.pauses(&moved_to, asked_by, now))?;
@@ -201,7 +202,9 @@ impl Repair {
 /// Reads past the damage to find which runs lose events.
 fn survey(log: &Path, damage: Damage, kept: u64, heads: &Heads) -> Result<Loss, JournalError> {
     let mut seen: BTreeMap<RunId, RunLoss> = BTreeMap::new();
-    let (mut readable, mut last_record, mut incarnation) = (0, kept, 0);
+    let mut readable = 0;
+    let mut last_record = kept;
+    let mut incarnation = 0;
     let clean_end = search_behind(log, &damage, kept, &mut |found| {
         let FrameHeader { run, seq, ends_run, global, .. } = found.header;
         let last_good = heads.get(run).map_or(0, |head| head.last_seq);
@@ -219,7 +222,8 @@ fn survey(log: &Path, damage: Damage, kept: u64, heads: &Heads) -> Result<Loss, 
     let accounted = clean_end && lost == Some(last_record - kept) && !is_intact(log, &damage)?;
     let mut runs: Vec<RunLoss> = Vec::new();
     for head in heads.sorted().into_iter().filter(|head| !head.ended) {
-        let (run, last_good) = (head.run, head.last_seq);
+        let run = head.run;
+        let last_good = head.last_seq;
         match seen.remove(&run) {
             Some(lost) => runs.push(lost),
             None if accounted => {}

@@ -279,7 +279,8 @@ impl Scanner {
             return Err(self.damage(format!("the file holds segment {}", header.segment)));
         }
         if header.format < self.format {
-            let (JournalFormat(format), JournalFormat(before)) = (header.format, self.format);
+            let JournalFormat(format) = header.format;
+            let JournalFormat(before) = self.format;
             return Err(self.damage(format!("the segment has format {format}, after one of format {before}")));
         }
         self.format = header.format;
@@ -378,7 +379,8 @@ impl Scanner {
         let length = file.metadata().map_err(|e| JournalError::io("reading", &path, e))?.len();
         let behind = length.saturating_sub(self.at.offset);
         // There can't be more commits than records.
-        let (commit, max) = (self.expect.commit.unwrap_or(0), behind / FRAME_HEADER_BYTES as u64 + 1);
+        let commit = self.expect.commit.unwrap_or(0);
+        let max = behind / FRAME_HEADER_BYTES as u64 + 1;
         let later = |seen: &UncheckedHeader| seen.commit.checked_sub(commit).is_some_and(|ahead| ahead > 0 && ahead <= max);
         let found = SalvageScanner::new(file, self.at.offset + 1).next(later).map(|found| found.is_some());
         if found.map_err(|e| JournalError::io("reading", &path, e))? {

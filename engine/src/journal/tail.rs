@@ -33,7 +33,8 @@ impl LogTail {
     /// The next durable records, limited to `most` and about `bytes`. Does file I/O.
     pub fn next_batch(&mut self, max: usize, bytes: usize) -> Result<Vec<Record>, JournalError> {
         self.scan.extend(self.durable.borrow_and_update().end);
-        let (mut records, mut size) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut size = 0;
         while records.len() < max && size < bytes && self.scan.advance()? {
             size += self.scan.frame().len();
             if let Some(record) = self.scan.record()? {

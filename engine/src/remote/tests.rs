@@ -84,7 +84,8 @@ async fn overrides_go_through_the_socket_and_come_back_refused_in_full() {
     let open = vec!["#0 (gate go)".to_owned()];
     let step = || "await-pool".to_owned();
     assert_eq!(tell(Action::Skip { step: step() }).await, Err(Refusal::NoSuchStep { run, step: step(), open }));
-    let (gate, asked) = ("go".to_owned(), crate::control::text_digest("Shall it?"));
+    let gate = "go".to_owned();
+    let asked = crate::control::text_digest("Shall it?");
     let approve = |seen: &str| Action::Approve { gate: gate.clone(), in_advance: false, seen: Some(seen.to_owned()), plan: None };
     let other = Refusal::OtherText { run, gate: gate.clone(), seen: "0".repeat(16), asked: asked.clone() };
     assert_eq!(tell(approve(&"0".repeat(16))).await, Err(other));

@@ -102,7 +102,8 @@ impl ReplayMachine {
         };
         let Some(entry) = registry.find_workflow(&state.workflow, state.revision) else {
             let known: Vec<_> = registry.workflow_names().collect();
-            let (run, workflow) = (state.run, &state.workflow);
+            let run = state.run;
+            let workflow = &state.workflow;
             let known = known.join(", ");
             let resume = registry.program.resume(run);
             return Err(unsupported(format!(
@@ -153,7 +154,8 @@ impl ReplayMachine {
             return self.cancel(&record);
         }
         self.state.apply(&record);
-        let (seq, at) = (record.seq, record.at);
+        let seq = record.seq;
+        let at = record.at;
         if record.event.ends_run() {
             return self.check_end(&record);
         }
@@ -324,7 +326,8 @@ impl ReplayMachine {
         match violation.or_else(|| self.shared.lock().violation.take()) {
             None => Ok(()),
             Some(violation) => {
-                let (run, workflow) = (self.state.run, &self.state.workflow);
+                let run = self.state.run;
+                let workflow = &self.state.workflow;
                 let resume = self.program.resume(run);
                 let message = format!(
                     "run {run:#} ({workflow}) broke a rule for workflows after event {seq}\n  {violation}\n  next: fix the \

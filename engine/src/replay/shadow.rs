@@ -30,7 +30,8 @@ impl ReplayMachine {
 
     /// Applies one record to both. Earlier commands were already compared.
     pub(super) fn apply_with_shadow(&mut self, mut shadow: Box<Self>, record: Record) -> Result<(), Mismatch> {
-        let (seq, is_command) = (record.seq, record.event.asked().is_some());
+        let seq = record.seq;
+        let is_command = record.event.asked().is_some();
         let known = self.shared.lock().asked.len();
         self.apply_record(record.clone())?;
         shadow.apply_record(record)?;
@@ -43,7 +44,8 @@ impl ReplayMachine {
 
     /// Compares both command queues from index `known`, and both results.
     fn refuse_difference(&self, shadow: &Self, seq: u64, known: usize) -> Result<(), Mismatch> {
-        let (ours, theirs) = (self.shared.lock(), shadow.shared.lock());
+        let ours = self.shared.lock();
+        let theirs = shadow.shared.lock();
         let nondeterministic =
             |first: &str, again: &str, differs: &str| Err(Mismatch::nondeterministic(self, seq, first, again, differs));
         let nothing = |position: String| format!("nothing; {position}");

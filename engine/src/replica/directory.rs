@@ -68,7 +68,10 @@ impl ReplicaTarget for Directory {
     fn open(&mut self, required: bool) -> BoxFuture<'_, Result<ReplicaContents, ReplicaError>> {
         // Release the lock before reacquiring it.
         self.open = None;
-        let (root, journal, media, clock) = (self.root.clone(), self.journal.clone(), self.media.clone(), self.clock.clone());
+        let root = self.root.clone();
+        let journal = self.journal.clone();
+        let media = self.media.clone();
+        let clock = self.clock.clone();
         async move {
             let opened = tokio::task::spawn_blocking(move || open(&root, journal, required, (&media, clock.as_ref())));
             let (open, held) = opened.await.map_err(ReplicaError::trouble)??;
@@ -80,7 +83,8 @@ impl ReplicaTarget for Directory {
 
     fn vouch(&mut self) -> BoxFuture<'_, Result<(), ReplicaError>> {
         let manifest = DirectoryManifest { journal: self.journal.clone(), required: true };
-        let (dir, media) = (self.root.join(&self.journal), self.media.clone());
+        let dir = self.root.join(&self.journal);
+        let media = self.media.clone();
         async move {
             tokio::task::spawn_blocking(move || write_manifest(&dir, &manifest, media.as_ref()))
                 .await

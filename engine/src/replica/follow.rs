@@ -149,7 +149,9 @@ impl Follower {
             )));
         }
         self.rewind();
-        let (mut ours, mut open, mut ended) = (ReplicaContents::default(), BTreeSet::new(), BTreeSet::new());
+        let mut ours = ReplicaContents::default();
+        let mut open = BTreeSet::new();
+        let mut ended = BTreeSet::new();
         loop {
             let records = self.read().await?;
             if records.is_empty() {
@@ -175,7 +177,8 @@ impl Follower {
         ended.retain(|run| !self.unwanted.contains(run));
         let ahead = held.runs.iter().find(|(run, there)| ours.last_seq(**run) < there.last_seq);
         ahead.map_or(Ok(ended), |(run, there)| {
-            let (last, have) = (there.last_seq, ours.last_seq(*run));
+            let last = there.last_seq;
+            let have = ours.last_seq(*run);
             Err(ReplicaError::refused(format!(
                 "it has {last} events of run {run:#}, this journal only {have}: adopt the run from it first"
             )))

@@ -83,7 +83,9 @@ fn latest(one: Adoptable, other: Adoptable) -> Result<Adoptable, ReplicaError> {
     let (less, more) = if rank(&one) <= rank(&other) { (one, other) } else { (other, one) };
     let same = |(a, b): (&Record, &Record)| (a.seq, a.at, &a.event) == (b.seq, b.at, &b.event);
     if adoptions(&less) == adoptions(&more) && !less.records.iter().zip(&more.records).all(same) {
-        let (run, a, b) = (less.run, less.journal, more.journal);
+        let run = less.run;
+        let a = less.journal;
+        let b = more.journal;
         return Err(ReplicaError::refused(format!("run {run:#} continued separately in journals {a} and {b}")));
     }
     Ok(more)

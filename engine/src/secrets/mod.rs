@@ -123,7 +123,8 @@ mod tests {
     fn the_evidence_of_an_outcome_check_is_scrubbed() {
         let each = |text: &str| {
             let happened = OutcomeCheck::Happened { output: Json::of(text).unwrap(), evidence: text.to_owned() };
-            let (not, unknown) = (OutcomeCheck::DidNotHappen(text.to_owned()), OutcomeCheck::CannotTell(text.to_owned()));
+            let not = OutcomeCheck::DidNotHappen(text.to_owned());
+            let unknown = OutcomeCheck::CannotTell(text.to_owned());
             [Ok(happened), Ok(not), Ok(unknown), Err(ActivityError::transient("away", text))]
         };
         assert_eq!(each("password=hunter2").map(Scrub::scrubbed), each("password=REDACTED"));

@@ -126,7 +126,9 @@ impl OpenRun {
     fn asked(&mut self, record: &Record) {
         match &record.event {
             Event::ActivityScheduled { command, activity, class, input, summary, approval, .. } => {
-                let (name, summary, approval) = (activity.clone(), summary.clone(), approval.clone());
+                let name = activity.clone();
+                let summary = summary.clone();
+                let approval = approval.clone();
                 let activity = OpenActivity::scheduled(name, *class, input.clone(), summary, approval, record.at);
                 self.open.insert(*command, OpenCommand::Activity(activity));
             }

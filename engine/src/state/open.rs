@@ -187,7 +187,8 @@ impl OpenRun {
 
     /// Whether only a user or an external signal can advance this run. A timer alongside a gate is its deadline; any other timer advances the run by itself.
     pub fn needs_input(&self) -> bool {
-        let (mut gates, mut timers) = (false, false);
+        let mut gates = false;
+        let mut timers = false;
         for open in self.open.values() {
             match open {
                 OpenCommand::Activity(_) => return self.ended.is_some() || self.is_suspended(),

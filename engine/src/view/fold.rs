@@ -71,7 +71,9 @@ impl RunView {
             Event::RunParked { why } => self.parked(why, record.at),
             Event::RunUnparked { .. } => self.parked_at = None,
             Event::RunResumed { incarnation, build, host, pid, .. } => {
-                let (incarnation, pid, at) = (*incarnation, *pid, record.at);
+                let incarnation = *incarnation;
+                let pid = *pid;
+                let at = record.at;
                 self.resumes.push(ResumeView { incarnation, build: build.clone(), host: host.clone(), pid, at });
             }
             Event::RunCompleted { .. } | Event::RunFailed { .. } | Event::RunCancelled { .. } => {
@@ -219,7 +221,8 @@ impl RunView {
     }
 
     fn decided(&mut self, gate: &str, decision: Decision) {
-        let (approved, at) = (decision.approved, decision.at);
+        let approved = decision.approved;
+        let at = decision.at;
         self.gate(gate).decision = Some(decision);
         self.close_answered(if approved { StepState::Done } else { StepState::Failed }, at);
     }

@@ -126,7 +126,8 @@ fn step_state_tracks_its_progress() {
     check(vec![asked(), doubt(), checked(OutcomeVerdict::DidNotHappen), next()], StepState::Running, 2);
     check(vec![asked(), retry(0)], StepState::RetryDue { due_at: Timestamp::from_micros(5) }, 1);
     check(vec![asked(), retry(0), next(), completed(0)], StepState::Done, 2);
-    let (by, reason) = (|| "bo".to_owned(), || "why".to_owned());
+    let by = || "bo".to_owned();
+    let reason = || "why".to_owned();
     let again = || E::RetryRequested { command: CommandId(0), by: by(), reason: reason() };
     check(vec![asked(), retry(0), again()], StepState::RetryDue { due_at: Timestamp::from_micros(4_000_000) }, 1);
     check(vec![asked(), parked(0), again()], StepState::RetryDue { due_at: Timestamp::from_micros(4_000_000) }, 1);

@@ -26,7 +26,9 @@ impl Worker {
         self.forget_progress(run, command);
         let span = self.span(&info, false);
         let setting = self.setting(info.attempt);
-        let (sender, number, hook) = (self.sender.clone(), info.attempt.number, self.options.hook.clone());
+        let sender = self.sender.clone();
+        let number = info.attempt.number;
+        let hook = self.options.hook.clone();
         let attempt = async move {
             let make = || (entry.run)(&input, setting.clone());
             let before = hook.as_ref().map_or(Before::Proceed, |hook| hook.before(&info));
@@ -60,7 +62,8 @@ impl Worker {
         }
         let span = self.span(&info, true);
         let setting = self.setting(info.attempt);
-        let (sender, number) = (self.sender.clone(), info.attempt.number);
+        let sender = self.sender.clone();
+        let number = info.attempt.number;
         let outcome_check = async move {
             let result = guarded(|| (entry.outcome_check)(&input, setting)).await;
             let _ = sender.send(Message::OutcomeCheckEnded { run, command, number, result });
@@ -73,7 +76,8 @@ impl Worker {
         let activity = self.runs.get(&run)?.state()?.activity(command)?;
         let attempt = Attempt { run, command, number: activity.attempt };
         let info = AttemptInfo { attempt, activity: activity.name.clone(), class: activity.class };
-        let (name, input) = (activity.name.clone(), activity.input.clone());
+        let name = activity.name.clone();
+        let input = activity.input.clone();
         if oversize::is_placeholder(&input) {
             self.fail(run, command, attempt.number, oversize::error("the input"));
             return None;
@@ -94,7 +98,8 @@ impl Worker {
 
     fn setting(&self, attempt: Attempt) -> AttemptSetting {
         let sender: mpsc::UnboundedSender<Message> = self.sender.clone();
-        let (run, command) = (attempt.run, attempt.command);
+        let run = attempt.run;
+        let command = attempt.command;
         let progress = Arc::new(move |text: String, details: Option<Json>| {
             let _ = sender.send(Message::Progress { run, command, text, details });
         });
@@ -109,7 +114,8 @@ impl Worker {
         checking_outcome: bool,
         task: tokio::task::AbortHandle,
     ) {
-        let (now, speed) = (self.now, self.clock.speed());
+        let now = self.now;
+        let speed = self.clock.speed();
         let Some(driven) = self.runs.get_mut(&run) else { return };
         let options = driven.options(command, checking_outcome);
         let timeout_at = Some(now.plus(options.timeout.mul_f64(speed)));
@@ -172,7 +178,8 @@ impl Worker {
 
     /// Extends an attempt's heartbeat deadline.
     pub(super) fn extend_heartbeat(&mut self, run: RunId, command: CommandId) {
-        let (now, speed) = (self.now, self.clock.speed());
+        let now = self.now;
+        let speed = self.clock.speed();
         let Some(driven) = self.runs.get_mut(&run) else { return };
         let Some(limit) = driven.policy(command).limits.heartbeat else { return };
         let Some(running) = driven.attempts.get_mut(&command) else { return };

@@ -63,7 +63,8 @@ impl Worker {
 
     /// Starts a thread that reports workflows that never yield. It ends with the worker.
     pub(crate) fn start_watchdog(&self) -> std::io::Result<()> {
-        let (busy, logs) = (Arc::downgrade(&self.busy), tracing::dispatcher::get_default(Clone::clone));
+        let busy = Arc::downgrade(&self.busy);
+        let logs = tracing::dispatcher::get_default(Clone::clone);
         let patrol = move || {
             while let Some(busy) = busy.upgrade() {
                 std::thread::sleep(WATCHDOG_INTERVAL);

@@ -118,9 +118,12 @@ impl Worker {
         let signals = std::mem::take(&mut machine.shared.lock().early_signals);
         let revision = self.registry.revision(workflow).unwrap_or(machine.state.revision);
         let new = NewRun { workflow: workflow.to_owned(), revision, input, origin: driven.origin.clone() };
-        let (next, sender, is_cancelled) = (successor(run), format!("run {run}"), machine.state.cancelling);
+        let next = successor(run);
+        let sender = format!("run {run}");
+        let is_cancelled = machine.state.cancelling;
 
-        let (mut exists, mut carried) = (false, 0);
+        let mut exists = false;
+        let mut carried = 0;
         let read = self.journal.replay(next, &mut |record| {
             exists = true;
             carried += usize::from(matches!(&record.event, Event::SignalReceived { by, .. } if *by == sender));

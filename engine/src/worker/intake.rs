@@ -28,7 +28,8 @@ impl Worker {
 
     /// A run that is not in memory may be in the journal: it has ended, or is another worker's.
     pub(super) fn apply_request(&mut self, request: &Request) -> Result<Result<(), Refusal>, JournalError> {
-        let (run, is_start) = (request.run, matches!(request.what, Action::Start { .. }));
+        let run = request.run;
+        let is_start = matches!(request.what, Action::Start { .. });
         self.awaits_first_run &= !is_start;
         let stored = if self.runs.contains_key(&run) { None } else { StoredRun::read(self.journal.as_mut(), run)? };
         Ok(match stored {
@@ -173,7 +174,8 @@ impl Worker {
             let progress = driven.progress.iter();
             progress
                 .map(|(command, reported)| {
-                    let (text, details) = (reported.text.clone(), reported.details.clone());
+                    let text = reported.text.clone();
+                    let details = reported.details.clone();
                     Progress { run: *run, command: *command, text, at: reported.since, details }
                 })
                 .collect()

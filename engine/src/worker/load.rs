@@ -41,7 +41,9 @@ impl Worker {
     }
 
     fn load_run(&mut self, head: RunHead) -> Result<(), WorkerError> {
-        let (run, registry, options) = (head.run, self.registry.clone(), self.options.clone());
+        let run = head.run;
+        let registry = self.registry.clone();
+        let options = self.options.clone();
         let mut origin = Origin::default();
         let loaded = self.with_history(head, |history| {
             origin = history.first(|first| Origin::of(&first.event))?;

@@ -107,7 +107,8 @@ impl Worker {
             return;
         }
         let Some(running) = self.untrack_attempt(run, command) else { return };
-        let (lost_reply, failures) = (running.lost_reply, running.check_failures);
+        let lost_reply = running.lost_reply;
+        let failures = running.check_failures;
         drop(running);
         match result {
             Ok(OutcomeCheck::Happened { output, evidence }) => {

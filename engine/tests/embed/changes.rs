@@ -33,7 +33,8 @@ async fn run_uses_its_own_revision_and_messages_name_the_program() {
 
 #[tokio::test(start_paused = true)]
 async fn mistakes_in_the_registry_are_refused_at_the_start() {
-    let (harness, world) = (EngineHarness::new(), Arc::new(()));
+    let harness = EngineHarness::new();
+    let world = Arc::new(());
     let registry = Registry::new().define(&FLOW, old).define(&FLOW, new).step(&ECHO_STEP, &world, async |_, _| Ok(()));
     let registry = registry.outcome_check(&ECHO_STEP, &world, async |_, _| Ok(OutcomeCheck::CannotTell(String::new())));
     let error = harness.builder(registry).open_with(harness.journal.clone()).await.unwrap_err().to_string();

@@ -36,7 +36,8 @@ async fn every_card_is_charged_once_through_sixty_kills() {
             order::approve(dir.path()).await.unwrap();
         }
     }
-    let (mut shop, started) = (open_shop(dir.path()), Instant::now());
+    let mut shop = open_shop(dir.path());
+    let started = Instant::now();
     while shop.try_wait().unwrap().is_none() && started.elapsed().as_secs() < 60 {
         order::approve(dir.path()).await.unwrap();
         tokio::time::sleep(Duration::from_millis(50)).await;

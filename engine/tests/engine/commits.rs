@@ -97,7 +97,8 @@ async fn concurrent_runs_share_a_sync() {
 
 #[tokio::test]
 async fn a_request_that_waits_shares_the_sync_of_the_resume() {
-    let (dir, media) = (tempfile::tempdir().unwrap(), Counting::default());
+    let dir = tempfile::tempdir().unwrap();
+    let media = Counting::default();
     let signal = Request { what: Action::Signal { signal: "go".to_owned(), payload: Json::null() }, ..start(0, 0) };
     for (request, ends) in [(start(0, 0), false), (signal, true)] {
         let options = JournalOptions { media: Arc::new(media.clone()), ..JournalOptions::default() };

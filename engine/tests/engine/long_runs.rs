@@ -45,7 +45,9 @@ struct Watched {
 
 impl Journal for Watched {
     fn replay(&mut self, run: RunId, each: &mut dyn FnMut(Record) -> ControlFlow<()>) -> Result<(), JournalError> {
-        let (replayed, most, unreadable) = (&self.replayed, &self.most_ahead, self.unreadable);
+        let replayed = &self.replayed;
+        let most = &self.most_ahead;
+        let unreadable = self.unreadable;
         let mut stopped = None;
         self.journal.replay(run, &mut |record| {
             if unreadable == Some(record.seq) {
@@ -138,7 +140,9 @@ struct Outcome {
 
 /// Resumes the recorded run and drives it as far as possible.
 async fn resume(journal: &MemoryJournal, unreadable: Option<u64>) -> Outcome {
-    let (replayed, most_ahead, looks) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)), Arc::default());
+    let replayed = Arc::new(AtomicU64::new(0));
+    let most_ahead = Arc::new(AtomicU64::new(0));
+    let looks = Arc::default();
     let progress = replayed.clone();
     let long = move |ctx: WorkflowContext, (): ()| {
         let progress = progress.clone();

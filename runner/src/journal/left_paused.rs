@@ -11,7 +11,8 @@ use super::view::JournalView;
 pub(crate) fn left_paused(dir: &Path, cluster: &ClusterId) -> Vec<PoolName> {
     // No journal means no leftovers. Damage is reported when it is opened for writing.
     let Ok(journal) = JournalView::open(dir) else { return Vec::new() };
-    let (runs, cluster) = (journal.runs().runs, cluster.to_string());
+    let runs = journal.runs().runs;
+    let cluster = cluster.to_string();
     let has_left = |run: &&windlass_engine::OpenRun| {
         run.ended.is_some() && run.cluster.as_ref() == Some(&cluster) && run.held.keys().any(|key| paused_pool(key).is_some())
     };

@@ -98,7 +98,8 @@ impl JournalView {
             None => BTreeSet::new(),
         };
         let records_after = self.reader.records().map_while(Result::ok).filter(|record| record.global > global);
-        let (mut count, mut since) = (0, None);
+        let mut count = 0;
+        let mut since = None;
         for record in records_after.filter(|record| !others.contains(&record.run)) {
             count += 1;
             since.get_or_insert(record.at);

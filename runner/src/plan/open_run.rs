@@ -77,7 +77,8 @@ fn title(run: &OpenRun) -> String {
 
 impl BlockingRun {
     fn of(run: &OpenRun, worker: Option<&LockOwner>) -> Self {
-        let (id, title) = (run.run, title(run));
+        let id = run.run;
+        let title = title(run);
         let last_active = local_time::moment(run.last_at);
         let (kind, summary, next) = match (worker, &run.paused) {
             (Some(owner), None) if run.parked.is_none() => {

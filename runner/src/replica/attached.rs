@@ -104,7 +104,8 @@ impl AttachedReplica {
         if self.watch.is_attached() {
             return Ok(());
         }
-        let (state, target) = (self.watch.state(), &self.saved.target);
+        let state = self.watch.state();
+        let target = &self.saved.target;
         let why = state.error.unwrap_or_else(|| "it does not answer".to_owned());
         let message = format!("mirror {target}: {why}");
         if state.refused {

@@ -80,7 +80,8 @@ impl SavedReplica {
     }
 
     pub(super) fn save(&self, dir: &Path) -> io::Result<()> {
-        let (path, new) = (dir.join(FILE), dir.join("mirror.json.new"));
+        let path = dir.join(FILE);
+        let new = dir.join("mirror.json.new");
         let mut file = private::create(&new)?;
         file.write_all(&serde_json::to_vec(self)?)?;
         file.sync_all()?;

@@ -111,7 +111,8 @@ const INTERCEPTOR: &str = "virt-launcher-eviction-interceptor.kubevirt.io";
 
 /// Evicts the pod that the path names, if its budget allows. The caller lets one eviction run at a time.
 pub(super) fn evict(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {
-    let (ns, name) = (request.target.ns(), request.target.name()?);
+    let ns = request.target.ns();
+    let name = request.target.name()?;
     let eviction = request.json()?;
     // The path implies the kind, so the body may omit it.
     let kind = eviction["kind"].as_str().unwrap_or("Eviction");

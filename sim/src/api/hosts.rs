@@ -66,7 +66,8 @@ impl ApiService {
             return self.audit().read(ReadKey { verb, resource: HOSTS.to_owned(), unpaged: false });
         }
         let body = serde_json::from_slice(body).unwrap_or(Value::Null);
-        let (at, who) = (self.store().clock().now(), format!("{} {}", review::USER, incoming.agent));
+        let at = self.store().clock().now();
+        let who = format!("{} {}", review::USER, incoming.agent);
         self.audit().wrote(AuditRecord { at, who, verb: incoming.verb.to_string(), path: incoming.path.clone(), body, code });
     }
 }

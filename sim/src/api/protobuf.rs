@@ -88,7 +88,9 @@ const KINDS: &[(&str, &[ProtoField])] = &[
 pub(super) fn decode(body: &[u8]) -> Result<Value, ApiError> {
     let broken = || ApiError::bad_request("the protobuf body is malformed");
     let envelope = body.strip_prefix(MAGIC).ok_or_else(broken)?;
-    let (mut kind, mut version, mut raw) = (String::new(), String::new(), &[][..]);
+    let mut kind = String::new();
+    let mut version = String::new();
+    let mut raw = &[][..];
     for (number, value) in wire(envelope).ok_or_else(broken)? {
         match (number, value) {
             (1, WireValue::Bytes(meta)) => {
@@ -192,7 +194,8 @@ fn push(list: &mut Value, item: Value) {
 }
 
 fn map_entry(entry: &[u8]) -> Option<(&str, &[u8])> {
-    let (mut key, mut value) = ("", &[][..]);
+    let mut key = "";
+    let mut value = &[][..];
     for (number, part) in wire(entry)? {
         match (number, part) {
             (1, WireValue::Bytes(text)) => key = std::str::from_utf8(text).ok()?,

@@ -13,7 +13,8 @@ use super::table::{metadata_only, render_one, table};
 use crate::store::{ApiError, Store};
 
 pub(super) fn get(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {
-    let (target, r) = (&request.target, request.target.resource);
+    let target = &request.target;
+    let r = request.target.resource;
     let name = target.name()?;
     let object = store.get(r, target.ns(), name).ok_or_else(|| ApiError::not_found(r, name))?;
     match target.subresource.as_deref() {
@@ -33,7 +34,8 @@ pub(super) fn not_simulated(subresource: &str) -> ApiError {
 }
 
 pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {
-    let (target, r) = (&request.target, request.target.resource);
+    let target = &request.target;
+    let r = request.target.resource;
     let page = PageCursor::parse(request)?;
     let selector = selector(request)?;
     refuse_the_future(store, page.at_least)?;
@@ -59,7 +61,8 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
         Accept::Table(rows) => reply::json(200, &table(r, rows, &selected, &meta, now)),
         Accept::Metadata => {
             let items: Vec<Value> = selected.iter().map(|o| metadata_only(o)).collect();
-            let (kind, version) = ("PartialObjectMetadataList", "meta.k8s.io/v1");
+            let kind = "PartialObjectMetadataList";
+            let version = "meta.k8s.io/v1";
             reply::json(200, &json!({ "kind": kind, "apiVersion": version, "metadata": meta, "items": items }))
         }
         // Shared objects are written out as they are, never copied.

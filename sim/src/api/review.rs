@@ -45,7 +45,9 @@ pub(super) fn answer(
 fn access(spec: &Value, faults: &FaultInjector, agent: &str) -> Value {
     let asked = &spec["resourceAttributes"];
     let text = |key: &str| asked[key].as_str().unwrap_or_default();
-    let (plural, group, sub) = (text("resource"), text("group"), text("subresource"));
+    let plural = text("resource");
+    let group = text("group");
+    let sub = text("subresource");
     let mut resource = if group.is_empty() { plural.to_owned() } else { format!("{plural}.{group}") };
     if !sub.is_empty() {
         resource = format!("{resource}/{sub}");

@@ -345,7 +345,8 @@ impl ApiService {
 
     fn record(&self, parts: &Parts, body: &Bytes, incoming: &IncomingRequest, code: u16) {
         if let Some(target) = &incoming.target {
-            let (namespace, name) = (target.namespace.clone(), target.name.clone());
+            let namespace = target.namespace.clone();
+            let name = target.name.clone();
             self.inner.audit.accessed(AuditedAccess {
                 verb: incoming.verb.to_string(),
                 resource: target.label(),
@@ -443,7 +444,8 @@ impl ApiService {
     fn version(&self) -> Value {
         let version = self.inner.version.read().unwrap_or_else(PoisonError::into_inner);
         let mut numbers = version.trim_start_matches('v').split('.');
-        let (major, minor) = (numbers.next().unwrap_or("1"), numbers.next().unwrap_or("29"));
+        let major = numbers.next().unwrap_or("1");
+        let minor = numbers.next().unwrap_or("29");
         json!({
             "major": major, "minor": minor, "gitVersion": *version, "gitCommit": "", "gitTreeState": "clean",
             "buildDate": "1970-01-01T00:00:00Z", "goVersion": "", "compiler": "", "platform": "linux/amd64",
@@ -511,7 +513,8 @@ fn forbidden(incoming: &IncomingRequest) -> ApiError {
             format!("forbidden: User \"{}\" cannot {} path \"{}\"", review::USER, subject.verb, incoming.path),
         );
     };
-    let (r, name) = (target.resource, subject.name);
+    let r = target.resource;
+    let name = subject.name;
     let plural = target.subresource.as_ref().map_or_else(|| r.plural.to_owned(), |s| format!("{}/{s}", r.plural));
     let scope = match target.ns() {
         Some(ns) => format!("in the namespace \"{ns}\""),

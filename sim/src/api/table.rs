@@ -72,7 +72,9 @@ fn age(value: &Value, now: DateTime<Utc>) -> Value {
 
 /// A duration in at most two units, fewer the longer it is: `45s`, `5m3s`, `47h`, `3d4h`, `2y10d`.
 fn human_duration(d: TimeDelta) -> String {
-    let (seconds, minutes, hours) = (d.num_seconds(), d.num_minutes(), d.num_hours());
+    let seconds = d.num_seconds();
+    let minutes = d.num_minutes();
+    let hours = d.num_hours();
     let two = |big: i64, unit: char, small: i64, small_unit: char| {
         if small == 0 { format!("{big}{unit}") } else { format!("{big}{unit}{small}{small_unit}") }
     };

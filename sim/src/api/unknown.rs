@@ -13,10 +13,12 @@ const WARNING: HeaderName = HeaderName::from_static("warning");
 
 /// Rejects unknown fields if the client requests it; server-side apply always does.
 pub(super) fn evaluate(request: &ApiRequest, object: &Value, unknown: &[String]) -> Result<(), ApiError> {
-    let (r, is_apply) = (request.target.resource, request.content_type == patch::APPLY);
+    let r = request.target.resource;
+    let is_apply = request.content_type == patch::APPLY;
     let Some(first) = unknown.first() else { return Ok(()) };
     if is_apply && request.verb == Verb::Patch {
-        let (name, version) = (object["metadata"]["name"].as_str().unwrap_or_default(), r.api_version());
+        let name = object["metadata"]["name"].as_str().unwrap_or_default();
+        let version = r.api_version();
         let message = format!(
             "failed to create typed patch object (/{name}; {version}, Kind={}): .{first}: field not declared in schema",
             r.kind

@@ -16,7 +16,8 @@ pub(super) fn is_of(r: &ResourceType, object: &Value) -> Result<(), ApiError> {
     }
     let wrong = |key: &str, want: &str| object.get(key).is_some_and(|have| have != want);
     if wrong("kind", r.kind) || wrong("apiVersion", &r.api_version()) {
-        let (version, kind) = (object["apiVersion"].as_str().unwrap_or_default(), object["kind"].as_str().unwrap_or_default());
+        let version = object["apiVersion"].as_str().unwrap_or_default();
+        let kind = object["kind"].as_str().unwrap_or_default();
         let want = format!("{}, Kind={}", r.api_version(), r.kind);
         return Err(ApiError::bad_request(format!(
             "{kind} in version {version:?} cannot be handled as a {}: the path serves {want}",

@@ -13,7 +13,8 @@ use crate::store::{
 };
 
 pub(super) fn create(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {
-    let (target, r) = (&request.target, request.target.resource);
+    let target = &request.target;
+    let r = request.target.resource;
     let mut object = request.json()?;
     validate::is_of(r, &object)?;
     if r.namespaced {
@@ -136,7 +137,8 @@ fn write(
     request: &ApiRequest,
     change: impl FnOnce(Option<&Value>) -> Result<Value, ApiError>,
 ) -> Result<Reply, ApiError> {
-    let (target, r) = (&request.target, request.target.resource);
+    let target = &request.target;
+    let r = request.target.resource;
     let name = target.name()?;
     let scope = match target.subresource.as_deref() {
         Some("status" | "approval") => Scope::Status,
@@ -170,7 +172,8 @@ fn write(
 }
 
 pub(super) fn delete(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {
-    let (target, r) = (&request.target, request.target.resource);
+    let target = &request.target;
+    let r = request.target.resource;
     let name = target.name()?;
     let how = removal(request, request.optional_json()?.as_ref())?;
     if *r == resources::NAMESPACES && !how.dry_run {
@@ -184,7 +187,8 @@ pub(super) fn delete(store: &Store, request: &ApiRequest) -> Result<Reply, ApiEr
 }
 
 pub(super) fn delete_collection(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {
-    let (target, r) = (&request.target, request.target.resource);
+    let target = &request.target;
+    let r = request.target.resource;
     let how = removal(request, request.optional_json()?.as_ref())?;
     let selector = read::selector(request)?;
     let (_, objects) = store.snapshot(r, target.ns(), None)?;

@@ -82,7 +82,8 @@ impl CloudBaseline {
         }
         let rest = |trunk| without(trunk, &["sub_ports", "updated_at", "revision_number", "status"]);
         let subs = |trunk: &Value| trunk["sub_ports"].as_array().cloned().unwrap_or_default();
-        let (before, after) = (subs(&then.object), subs(&now.object));
+        let before = subs(&then.object);
+        let after = subs(&now.object);
         let is_kuryrs = |sub: &Value| self.is_new_or_kuryrs(text(sub, "/port_id"));
         let lost_only_kuryrs = before.iter().filter(|sub| !after.contains(sub)).all(is_kuryrs);
         rest(&then.object) == rest(&now.object)

@@ -15,7 +15,8 @@ const REBOOTS: usize = 2;
 impl ClusterBaseline {
     /// Checks all invariants of a migration to this plugin.
     pub fn check_migration(&self, sim: &Sim, to: CniPlugin) -> Vec<Violation> {
-        let (store, ledger) = (sim.store(), sim.ledger());
+        let store = sim.store();
+        let ledger = sim.ledger();
         let mut found = vec![];
         let config = store.get(&NETWORKS_CONFIG, None, CLUSTER).map_or(Value::Null, |config| (*config).clone());
         for at in ["/spec/networkType", "/status/networkType"] {

@@ -92,7 +92,8 @@ fn pod(node: &str, version: &str, now: DateTime<Utc>) -> Value {
 /// Completes the pod, which remains, and reports the backup's location.
 fn finish(cx: &ReconcileContext<'_>, pod: &Value) -> ConditionValue {
     cx.modify(&PODS, Some(NAMESPACE), POD, |p| p["status"]["phase"] = json!("Succeeded"));
-    let (node, directory) = (text(pod, "/spec/nodeName"), text(pod, "/spec/containers/0/env/0/value"));
+    let node = text(pod, "/spec/nodeName");
+    let directory = text(pod, "/spec/containers/0/env/0/value");
     let version =
         directory.trim_start_matches(DIRECTORY).trim_start_matches("/upgrade-backup-").split('-').next().unwrap_or_default();
     let message = format!("UpgradeBackup for {version} is located at path {directory} on node {node:?}");

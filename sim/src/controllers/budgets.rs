@@ -48,7 +48,8 @@ impl Controller for BudgetController {
                 .filter(|p| selects(selector, &p.object["metadata"]["labels"]))
                 .collect();
             let healthy = pods.iter().filter(|p| p.ready && !p.terminating).count();
-            let (expected, now) = (expected(cx, ns, &budget["spec"], &pods), cx.now);
+            let expected = expected(cx, ns, &budget["spec"], &pods);
+            let now = cx.now;
             cx.modify(&PDBS, Some(ns), name(budget), |b| match &expected {
                 Ok(expected) => apply(b, *expected, healthy, now),
                 Err(why) => fail(b, why, now),

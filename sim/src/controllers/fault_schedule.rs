@@ -71,7 +71,8 @@ impl FaultSchedule {
 
     /// The slowdown of an operator update that starts now.
     pub(super) fn slowness(&mut self, operator: &str) -> (f64, TimeDelta) {
-        let (mut factor, mut extra) = (1.0, TimeDelta::zero());
+        let mut factor = 1.0;
+        let mut extra = TimeDelta::zero();
         for (fault, state) in self.active() {
             if let WorldFault::EtcdSlow { factor: slow, .. } = fault {
                 factor *= slow.max(1.0);

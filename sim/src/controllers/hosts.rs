@@ -222,7 +222,8 @@ impl Kubelets {
             show_ready(cx, node);
             return SimHost::Up;
         };
-        let (boot_id, now) = (self.rng.uuid().to_string(), cx.now);
+        let boot_id = self.rng.uuid().to_string();
+        let now = cx.now;
         let fresh = cx.modify(&NODES, None, node, |n| {
             n["status"]["nodeInfo"]["bootID"] = json!(boot_id);
             install(n, release);

@@ -51,7 +51,8 @@ impl Controller for Images {
                 }
                 Some(object) if self.running.get(&build).is_some_and(|at| *at <= cx.now) => {
                     self.running.remove(&build);
-                    let (mut config, mut done) = ((**config).clone(), (*object).clone());
+                    let mut config = (**config).clone();
+                    let mut done = (*object).clone();
                     succeed(&mut config, &mut done, &rfc3339(cx.now));
                     cx.modify(&MACHINEOSBUILDS, None, &build, |build| *build = done);
                     cx.modify(&MACHINEOSCONFIGS, None, name(&config), |stored| {

@@ -115,7 +115,8 @@ pub(super) fn may_interfere(cx: &ReconcileContext<'_>, fault: &WorldFault) -> bo
     }
     let WorldFault::NodeUncordoned { node, .. } = fault else { return false };
     let Some(object) = cx.informer.nodes.get(&node_name(node)) else { return false };
-    let (desired, applied) = (annotation(object, &mco("desiredDrain")), annotation(object, &mco("lastAppliedDrain")));
+    let desired = annotation(object, &mco("desiredDrain"));
+    let applied = annotation(object, &mco("lastAppliedDrain"));
     cordoned(object) && desired.starts_with("drain-") && desired != applied
 }
 

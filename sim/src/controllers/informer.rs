@@ -202,7 +202,8 @@ impl Informer {
     }
 
     fn put_pod(&mut self, object: &Arc<Value>, change_set: &mut ChangeSet) {
-        let (key, pod) = (key(object), CachedPod::read(object));
+        let key = key(object);
+        let pod = CachedPod::read(object);
         self.by_node.entry(pod.node.clone()).or_default().insert(key.clone());
         self.loads.entry(pod.node.clone()).or_default().add(pod.requests);
         if let Some((_, owner)) = &pod.owner {

@@ -71,7 +71,8 @@ impl Kuryr {
     }
 
     fn connect(&self, cx: &ReconcileContext<'_>, key: &PodKey, pod: &Value, node: &str) {
-        let (ns, pod_name) = (key.0.as_str(), key.1.as_str());
+        let ns = key.0.as_str();
+        let pod_name = key.1.as_str();
         let Some(network) = cx.store.get(&KURYRNETWORKS, Some(ns), ns) else { return };
         let ports = cx.store.list(&KURYRPORTS);
         let has: Vec<&str> = ports.iter().filter(|port| namespace(port) == ns).map(|port| name(port)).collect();

@@ -182,7 +182,9 @@ impl MachineController {
             let index = number - number % 3 + position;
             let node = format!("{pool}-{number}");
             let shape = &cx.shared.shape;
-            let (config, release, now) = (config.as_str(), &release, cx.now);
+            let config = config.as_str();
+            let release = &release;
+            let now = cx.now;
             let plan = NodePlan { name: &node, pool: &pool, index, machine: &machine, config, release, now, shape };
             cx.create(&NODES, node_object(&plan, &mut self.rng));
             for (set, mut pod) in daemon_pods(&node, Network::read(cx.store).running) {
@@ -227,7 +229,8 @@ fn max_unhealthy(check: &Value, machines: usize) -> usize {
 
 /// Parses a Go duration: `300s`, `10m`, `1h30m`.
 pub(super) fn duration(text: &str) -> TimeDelta {
-    let (mut total, mut number) = (0.0, String::new());
+    let mut total = 0.0;
+    let mut number = String::new();
     for c in text.chars() {
         if c.is_ascii_digit() || c == '.' {
             number.push(c);

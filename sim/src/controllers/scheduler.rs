@@ -129,7 +129,8 @@ fn takes(
         &mut refused.not_ready
     } else {
         let room = &node["status"]["allocatable"];
-        let (needed, has) = (load.requested.plus(pod.requests), Amount::read(room));
+        let needed = load.requested.plus(pod.requests);
+        let has = Amount::read(room);
         if needed.cpu_millis > has.cpu_millis {
             &mut refused.cpu
         } else if needed.memory_mib > has.memory_mib {

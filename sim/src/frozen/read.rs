@@ -109,7 +109,8 @@ fn entries(document: usize, mut content: Value) -> Result<Vec<(DocumentPosition,
         let objects = content.get_mut("objects").and_then(Value::as_array_mut).map(std::mem::take);
         return objects.map(listed).ok_or_else(|| DocumentError::at(whole, "the snapshot has no objects", WRITE_IT));
     }
-    let (kind, version) = (text(&content, "/kind").to_owned(), content["apiVersion"].clone());
+    let kind = text(&content, "/kind").to_owned();
+    let version = content["apiVersion"].clone();
     match (kind.strip_suffix("List"), content.get_mut("items").map(Value::take)) {
         (Some(kind), Some(Value::Array(mut items))) => {
             // Items of a typed list omit the type fields.
@@ -154,7 +155,9 @@ fn type_name(object: &Value) -> String {
 }
 
 fn named(object: &Value) -> String {
-    let (kind, ns, name) = (text(object, "/kind"), namespace(object), name(object));
+    let kind = text(object, "/kind");
+    let ns = namespace(object);
+    let name = name(object);
     let parts = [ns, name].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("/");
     format!("{kind} {parts}").trim_end().to_owned()
 }

@@ -32,7 +32,9 @@ pub(super) const ALL: &[Hazard] = &[
         title: "the release is not accepted because it can't be fetched",
         apply: as_usual,
         scenario: || {
-            let (when, reason, version) = (When::default(), PayloadFailure::RetrievePayload, None);
+            let when = When::default();
+            let reason = PayloadFailure::RetrievePayload;
+            let version = None;
             of(23, vec![WorldFault::UpdateRefused { when, reason, version, minutes: Some(45.0) }])
         },
     },

@@ -56,7 +56,9 @@ impl KubeOvn {
 
     async fn database_violations(&self, database: OvnDb, wanted: &BTreeSet<String>) -> Vec<String> {
         let mut broken = Vec::new();
-        let (mut leaders, mut clusters, mut answered) = (0, BTreeSet::new(), BTreeMap::new());
+        let mut leaders = 0;
+        let mut clusters = BTreeSet::new();
+        let mut answered = BTreeMap::new();
         for node in self.central_nodes() {
             let Some(status) = self.status(&node, database).await else {
                 broken.push(format!("{} on {node} does not answer", database.schema()));

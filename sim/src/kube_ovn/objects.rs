@@ -59,7 +59,8 @@ pub(crate) fn drafts(plan: &mut BuildContext<'_>, kube_ovn: &KubeOvnShape) -> Ve
     for (index, (node, address)) in nodes.iter().enumerate() {
         let joined = i64::try_from(index).unwrap_or(0) * 7;
         let mut object = node_object(plan, node, *address);
-        let ((key, value), labels) = (kube_ovn.label_parts(), &mut object["metadata"]["labels"]);
+        let (key, value) = kube_ovn.label_parts();
+        let labels = &mut object["metadata"]["labels"];
         if index < members.len() || labels.get(key).is_some() {
             labels[key] = json!(value);
         }
@@ -148,7 +149,8 @@ fn apart(template: &mut Value, app: &str) {
 
 /// Confines a template to the nodes with the members' label.
 fn confine(template: &mut Value, kube_ovn: &KubeOvnShape) {
-    let ((key, value), selection) = (kube_ovn.label_parts(), kube_ovn.effective_selection());
+    let (key, value) = kube_ovn.label_parts();
+    let selection = kube_ovn.effective_selection();
     if selection != MemberSelection::Affinity {
         template["spec"]["nodeSelector"][key] = json!(value);
     }

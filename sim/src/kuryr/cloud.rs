@@ -66,7 +66,8 @@ fn open_machines(tenant: &mut Tenant<'_>, machine_network: &MachineNetwork) {
 
 /// Creates a namespace's network, with the old names if no `uid` is given.
 pub(crate) fn namespace(tenant: &mut Tenant<'_>, base: &Base, name: &str, uid: Option<&str>, index: usize) -> NamespaceNetwork {
-    let (second, third) = (128 + index / 128, (index % 128) * 2);
+    let second = 128 + index / 128;
+    let third = (index % 128) * 2;
     let cidr = format!("10.{second}.{third}.0/23");
     let gateway = format!("10.{second}.{third}.1");
     let names = ["net", "subnet"].map(|kind| uid.map_or_else(|| format!("ns/{name}-{kind}"), |uid| format!("{uid}/{name}")));
@@ -86,7 +87,8 @@ pub(crate) fn namespace(tenant: &mut Tenant<'_>, base: &Base, name: &str, uid: O
 
 /// The nth address for pods in a namespace's network.
 pub(crate) fn address(network: &NamespaceNetwork, nth: usize) -> String {
-    let (second, third) = (128 + network.index / 128, (network.index % 128) * 2);
+    let second = 128 + network.index / 128;
+    let third = (network.index % 128) * 2;
     let nth = nth + 2;
     format!("10.{second}.{}.{}", third + nth / 256, nth % 256)
 }
@@ -110,6 +112,7 @@ pub(crate) fn policy_group(tenant: &mut Tenant<'_>, name: &str) -> String {
 /// The index of the namespace with this CIDR.
 pub(crate) fn index_of(cidr: &str) -> usize {
     let mut parts = cidr.split('.').skip(1).map(|part| part.parse::<usize>().unwrap_or(0));
-    let (second, third) = (parts.next().unwrap_or(128), parts.next().unwrap_or(0));
+    let second = parts.next().unwrap_or(128);
+    let third = parts.next().unwrap_or(0);
     second.saturating_sub(128) * 128 + third / 2
 }

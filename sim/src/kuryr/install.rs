@@ -112,7 +112,8 @@ impl KuryrInstaller<'_> {
             let Some(trunk) = self.machine_network.trunks.get(node) else { continue };
             let address = cloud::address(&network, nth + 1);
             let port = cloud::pod_port(&mut self.tenant, &network, (name(pod), &address), trunk, &groups);
-            let (uid, address) = (text(pod, "/metadata/uid"), address.as_str());
+            let uid = text(pod, "/metadata/uid");
+            let address = address.as_str();
             let of = PodPort { ns, pod: name(pod), uid, node, project: &project, port: &port, address };
             self.create(&KURYRPORTS, objects::port(&of, &network))?;
             self.keep(&PODS, ns, name(pod), POD_FINALIZER)?;
@@ -154,7 +155,9 @@ impl KuryrInstaller<'_> {
         let mut object = service_object(ns, service, kind, address);
         object["spec"]["selector"] = json!({ "app": service });
         let project = self.tenant.state.project().to_owned();
-        let (balancer, port, subnet) = (balancer.as_str(), port.as_str(), base.service_subnet.as_str());
+        let balancer = balancer.as_str();
+        let port = port.as_str();
+        let subnet = base.service_subnet.as_str();
         let of = ServiceBalancer { ns, service, kind, project: &project, balancer, port, subnet, address };
         let mut record = objects::balancer(&of);
         let floating = match exposure {
@@ -179,7 +182,8 @@ impl KuryrInstaller<'_> {
     fn create(&self, r: &ResourceType, object: Value) -> Result<(), ApiError> {
         let ns = namespace(&object).to_owned();
         if self.store.get(&NAMESPACES, None, &ns).is_none() {
-            let (meta, status) = (json!({ "name": ns }), json!({ "phase": "Active" }));
+            let meta = json!({ "name": ns });
+            let status = json!({ "phase": "Active" });
             self.store
                 .create(&NAMESPACES, json!({ "metadata": meta, "spec": { "finalizers": ["kubernetes"] }, "status": status }))?;
         }

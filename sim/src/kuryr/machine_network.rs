@@ -36,7 +36,8 @@ pub(crate) fn provision(tenant: &mut Tenant<'_>, nodes: &[(String, String)], sha
         tenant.let_in(&group, MACHINE_RANGE, "udp", [6081, 6081]);
         group
     });
-    let (mut trunks, mut servers) = (BTreeMap::new(), BTreeMap::new());
+    let mut trunks = BTreeMap::new();
+    let mut servers = BTreeMap::new();
     for (node, address) in nodes {
         let server = tenant.server(node, &infra, address);
         let device = Device { id: &server, owner: "compute:nova" };

@@ -35,7 +35,8 @@ impl Tenant<'_> {
     }
 
     fn make(&mut self, kind: CloudKind, name: &str, description: &str, form: impl FnOnce(&Common<'_>) -> Value) -> String {
-        let (id, project) = (self.state.id(), self.state.project().to_owned());
+        let id = self.state.id();
+        let project = self.state.project().to_owned();
         let tags: Vec<&str> = self.tags.iter().map(String::as_str).collect();
         let common = Common { id: &id, name, project: &project, description, tags: &tags, at: self.at };
         self.state.put(kind, Some(&self.owner), form(&common))
@@ -121,14 +122,16 @@ impl Tenant<'_> {
 
     /// Creates a server, which belongs to `cluster` unless that is empty.
     pub(crate) fn server(&mut self, name: &str, cluster: &str, address: &str) -> String {
-        let (id, project) = (self.state.id(), self.state.project().to_owned());
+        let id = self.state.id();
+        let project = self.state.project().to_owned();
         let object = crate::openstack::server((&id, name, cluster), &project, address, self.at);
         self.state.put(CloudKind::Server, Some(&self.owner), object)
     }
 
     /// Creates a load balancer and its VIP port; returns both ids.
     pub(crate) fn balancer(&mut self, name: &str, (network, subnet, address): (&str, &str, &str)) -> (String, String) {
-        let (id, project) = (self.state.id(), self.state.project().to_owned());
+        let id = self.state.id();
+        let project = self.state.project().to_owned();
         let device = Device { id: &format!("lb-{id}"), owner: "Octavia" };
         let port = self.port(&format!("octavia-lb-{id}"), (network, subnet, address), &device, &[]);
         let tags: Vec<&str> = self.tags.iter().map(String::as_str).collect();

@@ -20,7 +20,8 @@ pub(super) fn catalog(account: &SimAccount, base: &str) -> Value {
             json!({ "id": id, "interface": interface, "region": account.region, "region_id": account.region,
                 "url": format!("{base}/{path}") })
         };
-        let (id, endpoints) = (&blake3::hash(name.as_bytes()).to_hex()[..32], ["public", "internal", "admin"].map(endpoint));
+        let id = &blake3::hash(name.as_bytes()).to_hex()[..32];
+        let endpoints = ["public", "internal", "admin"].map(endpoint);
         json!({ "id": id, "name": name, "type": kind, "endpoints": endpoints })
     };
     json!(CloudApi::ALL.map(entry))

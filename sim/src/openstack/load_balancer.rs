@@ -91,7 +91,9 @@ fn list(state: &CloudState, request: &ServiceRequest<'_>) -> Result<ServiceRespo
         return Err(ServiceError::new(400, "Client", "One or more arguments are either duplicate or invalid"));
     }
     let tags = |key: &'static str| request.values(key).flat_map(|tags| tags.split(',')).collect::<Vec<_>>();
-    let (all, any, not) = (tags("tags"), tags("tags-any"), tags("not-tags-any"));
+    let all = tags("tags");
+    let any = tags("tags-any");
+    let not = tags("not-tags-any");
     let fits = |balancer: &&Value| {
         let has = |tag: &&str| balancer["tags"].as_array().is_some_and(|known| known.iter().any(|known| known == *tag));
         all.iter().all(has)
@@ -123,7 +125,9 @@ fn create(state: &mut CloudState, request: &ServiceRequest<'_>) -> Result<Servic
         let message = "Validation failure: VIP must contain one of: vip_port_id, vip_network_id, vip_subnet_id.";
         return Err(ServiceError::new(400, "Client", message));
     }
-    let (id, port, project) = (state.id(), state.id(), state.project().to_owned());
+    let id = state.id();
+    let port = state.id();
+    let project = state.project().to_owned();
     let network = state.get(CloudKind::Subnet, subnet).map_or("", |subnet| text(subnet, "/network_id")).to_owned();
     let tags: Vec<&str> = asked["tags"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     let vip = [network.as_str(), subnet, port.as_str(), ""];

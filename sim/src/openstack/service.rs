@@ -70,7 +70,9 @@ impl OpenStack {
         let query = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes()).into_owned().collect::<Vec<_>>();
         let base = base(parts);
         let now = self.clock.now();
-        let (method, path, query) = (&parts.method, segments.as_slice(), query.as_slice());
+        let method = &parts.method;
+        let path = segments.as_slice();
+        let query = query.as_slice();
         let request = ServiceRequest { method, path, query, body, base: &base, whole_path, request_id, now };
         let answered = if let Some(versions) = catalog::versions(service, &request) {
             Ok(versions)

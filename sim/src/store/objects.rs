@@ -449,9 +449,11 @@ fn key_of(object: &Value) -> Key {
 }
 
 fn refuse_strangers(r: &ResourceType, name: &str, old: &Value, new: &Value) -> Result<(), ApiError> {
-    let (old, new) = (&old["metadata"], &new["metadata"]);
+    let old = &old["metadata"];
+    let new = &new["metadata"];
     if new["uid"].is_string() && new["uid"] != old["uid"] {
-        let (want, have) = (new["uid"].as_str().unwrap_or_default(), old["uid"].as_str().unwrap_or_default());
+        let want = new["uid"].as_str().unwrap_or_default();
+        let have = old["uid"].as_str().unwrap_or_default();
         let why = format!("Precondition failed: UID in precondition: {want}, UID in object meta: {have}");
         return Err(ApiError::conflict(r, name, &why));
     }

@@ -120,7 +120,9 @@ fn cordoned_at(node: &Value) -> Option<DateTime<Utc>> {
 
 fn of_budget(budget: &Value) -> Option<SimAlert> {
     let count = |key: &str| budget["status"][key].as_u64().unwrap_or(0);
-    let (expected, healthy, desired) = (count("expectedPods"), count("currentHealthy"), count("desiredHealthy"));
+    let expected = count("expectedPods");
+    let healthy = count("currentHealthy");
+    let desired = count("desiredHealthy");
     let since = holds(budget, "DisruptionAllowed", "False").filter(|_| expected > 0)?;
     let (alert, severity, minutes, what) = if healthy < desired {
         ("PodDisruptionBudgetLimit", "critical", 15, "below the minimum that its disruption budget allows")

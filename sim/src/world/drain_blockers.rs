@@ -59,7 +59,9 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>, nodes: &[&String]) -> Vec<Obje
 }
 
 fn one_replica(ns: &str, name: &str, budget: Option<Value>) -> SimWorkload {
-    let (namespace, name, role) = (ns.to_owned(), name.to_owned(), "worker".to_owned());
+    let namespace = ns.to_owned();
+    let name = name.to_owned();
+    let role = "worker".to_owned();
     SimWorkload { namespace, name, replicas: 1, role, grace: 20, requests: PodRequests::default(), budget }
 }
 
@@ -71,7 +73,8 @@ fn bare_pod(plan: &BuildContext<'_>, index: usize, node: &str) -> ObjectDraft {
 
 /// A job's pod under a budget that needs its owner's scale, which a job lacks.
 fn unsynced(plan: &BuildContext<'_>, index: usize, node: &str) -> [ObjectDraft; 2] {
-    let (name, labels) = (format!("nightly-{index}"), json!({ "app": format!("nightly-{index}") }));
+    let name = format!("nightly-{index}");
+    let labels = json!({ "app": format!("nightly-{index}") });
     let mut pod = pod_object(UNSYNCED, &format!("{name}-4xk2p"), &labels, "nightly", 30);
     pod["metadata"]["ownerReferences"] =
         json!([{ "apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": plan.infra, "controller": true }]);

@@ -177,7 +177,8 @@ impl SimGraph {
     /// A realistic graph around `from`: several patch releases of each minor up to the next EUS release, a dead-end newest release of the next minor, and conditional edges whose risk applies, does not, or cannot be evaluated.
     pub fn eus(from: &str) -> Self {
         let v = parse(from);
-        let (first, z) = (ordinal(&v), v.patch);
+        let first = ordinal(&v);
+        let z = v.patch;
         let next_extended = (first + 1..=first + 3).find(|minor| is_extended(*minor)).unwrap_or(first);
         let last = if is_extended(first) { next_extended } else { first + 2 };
         let mut releases = vec![];
@@ -397,7 +398,8 @@ mod tests {
     fn multi_arch_payload_differs_from_amd64() {
         let amd64 = SimGraph::eus("4.20.21");
         let multi = amd64.clone().for_payload(true);
-        let (one, other) = (&amd64.releases[0], &multi.releases[0]);
+        let one = &amd64.releases[0];
+        let other = &multi.releases[0];
         assert!(one.version == other.version && one.image() != other.image());
         assert!(other.reported_by(20)["architecture"].is_null() && one.reported_by(21)["architecture"].is_null());
         assert_eq!(other.reported_by(21)["architecture"], "Multi");

@@ -180,7 +180,8 @@ fn write(store: &Store, draft: ObjectDraft, uids: &mut BTreeMap<Owner, Value>, n
         object["metadata"]["ownerReferences"] = json!([owner_reference(&owner, &uid)]);
     }
     let stored = store.create(&resource, object)?;
-    let (namespace, name) = (json::namespace(&stored).to_owned(), json::name(&stored).to_owned());
+    let namespace = json::namespace(&stored).to_owned();
+    let name = json::name(&stored).to_owned();
     store.modify(&resource, Some(&namespace).filter(|ns| !ns.is_empty()).map(String::as_str), &name, |o| {
         o["metadata"]["creationTimestamp"] = json!(rfc3339(now - age));
     })?;

@@ -8,7 +8,8 @@ use crate::store::{ApiError, ResourceType, Store};
 
 /// Merges an object into the stored one of the same kind and name (RFC 7386), or creates it along with its namespace.
 pub(super) fn apply(store: &Store, object: &Value) -> Result<(), ApiError> {
-    let (version, kind) = (text(object, "/apiVersion"), text(object, "/kind"));
+    let version = text(object, "/apiVersion");
+    let kind = text(object, "/kind");
     let resource = served_as(version, kind).ok_or_else(|| {
         ApiError::bad_request(format!(
             "the object {kind} {}: the simulated cluster has no such kind in apiVersion {version:?}",

@@ -17,7 +17,8 @@ pub(crate) fn selects_node(spec: &Value, node: &Value) -> bool {
 
 /// An empty term matches no node.
 fn term_holds(term: &Value, node: &Value) -> bool {
-    let (labels, fields) = (items(&term["matchExpressions"]), items(&term["matchFields"]));
+    let labels = items(&term["matchExpressions"]);
+    let fields = items(&term["matchFields"]);
     !(labels.is_empty() && fields.is_empty())
         && labels.iter().all(|requirement| label_holds(requirement, &node["metadata"]["labels"]))
         && fields.iter().all(|requirement| field_holds(requirement, node))

@@ -252,7 +252,9 @@ impl PoolShape {
 impl AdminGate {
     /// The gate of a release after which Kubernetes drops APIs.
     pub fn api_removals(minor: u64) -> Self {
-        let (kube, release, next) = (kubernetes(minor + 1), name_of(minor), name_of(minor + 1));
+        let kube = kubernetes(minor + 1);
+        let release = name_of(minor);
+        let next = name_of(minor + 1);
         Self {
             minor,
             key: format!("ack-{release}-kube-1.{kube}-api-removals-in-{next}"),
@@ -357,7 +359,8 @@ impl ClusterShape {
         for part in text.split(',') {
             let bad = || ShapeError::Pools(text.into());
             let (name, nodes) = part.split_once('=').ok_or_else(bad)?;
-            let (name, nodes) = (name.trim(), nodes.trim().parse().map_err(|_| bad())?);
+            let name = name.trim();
+            let nodes = nodes.trim().parse().map_err(|_| bad())?;
             let well_formed = !name.is_empty() && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
             if !well_formed {
                 return Err(bad());

@@ -126,7 +126,8 @@ impl ClientCa {
     /// The bundle of a cluster installed at `installed`. Its API server signer expires in `signer_days`.
     pub(crate) fn grown(installed: DateTime<Utc>, signer_days: i64, ordinal: u64, now: DateTime<Utc>) -> Self {
         // Certificates have one-second precision.
-        let (installed, now) = (installed.trunc_subsecs(0), now.trunc_subsecs(0));
+        let installed = installed.trunc_subsecs(0);
+        let now = now.trunc_subsecs(0);
         let mut bundle = Self::default();
         for (index, signer) in SIGNERS.iter().enumerate() {
             let starts = if index == TO_KUBELET { now + TimeDelta::days(signer_days - signer.first_days) } else { installed };

@@ -63,7 +63,9 @@ fn cluster_version(plan: &mut BuildContext<'_>) -> Value {
 
 /// The message of ReleaseAccepted once a release is loaded.
 pub(crate) fn payload_loaded(release: &SimRelease) -> String {
-    let (version, image, architecture) = (&release.version, release.image(), release.architecture());
+    let version = &release.version;
+    let image = release.image();
+    let architecture = release.architecture();
     format!("Payload loaded version=\"{version}\" image=\"{image}\" architecture=\"{architecture}\"")
 }
 

@@ -76,7 +76,8 @@ pub(crate) fn refuse_eviction(store: &Store, pod: &Value, dry_run: bool) -> Opti
     if pod["metadata"]["labels"]["kubevirt.io"] != "virt-launcher" || over {
         return None;
     }
-    let (ns, machine) = (namespace_of(pod), pod["metadata"]["annotations"][DOMAIN].as_str()?);
+    let ns = namespace_of(pod);
+    let machine = pod["metadata"]["annotations"][DOMAIN].as_str()?;
     let object = store.get(&VIRTUALMACHINEINSTANCES, Some(ns), machine)?;
     let strategy = text(&object, "/spec/evictionStrategy");
     let migratable = condition_is(&object, "LiveMigratable", "True");

@@ -104,7 +104,8 @@ async fn ovn_central_restarts_one_pod_at_a_time() {
 async fn vendor_steps_replace_a_member() {
     let sim = start("4+0", KubeOvnShape { members: Some(3), ..KubeOvnShape::default() });
     settle(&sim, 1).await;
-    let (gone, new) = (NODES[2], "control-plane-3");
+    let gone = NODES[2];
+    let new = "control-plane-3";
     let mut clusters = vec![];
     for database in OvnDb::BOTH {
         let id = id_of(&sim, gone, database).await;
@@ -241,7 +242,9 @@ async fn each_installers_selection_keeps_pods_on_the_members() {
         (InstallerShape::Chart, "1.16.2", None, (false, true)),
         (InstallerShape::ChartV2, "1.16.2", Some(MemberSelection::Both), (true, true)),
     ] {
-        let (version, label, namespace) = (version.into(), "example.com/ovn=db".into(), "kube-ovn".into());
+        let version = version.into();
+        let label = "example.com/ovn=db".into();
+        let namespace = "kube-ovn".into();
         let sim = start("3+2", KubeOvnShape { version, installer, selection, label, namespace, ..KubeOvnShape::talos() });
         for name in ["ovn-central", "kube-ovn-monitor"] {
             let spec = &deployment(&sim, name)["spec"];

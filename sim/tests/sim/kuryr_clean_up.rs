@@ -74,7 +74,8 @@ async fn take_networks(cloud: &CloudClient, router: &str) {
 
 async fn assert_clean_up_succeeds(kuryr: KuryrShape) {
     let sim = start(ClusterShape { network: CniPlugin::Kuryr, kuryr, ..ClusterShape::default() }, vec![]);
-    let (cloud, openstack) = (CloudClient::of(&sim).await, sim.openstack().expect("a cloud").clone());
+    let cloud = CloudClient::of(&sim).await;
+    let openstack = sim.openstack().expect("a cloud").clone();
     let before = CloudBaseline::of(&openstack);
     let routers = cloud.get(&format!("{NETWORK}/routers?{}", tagged(&cloud))).await.body["routers"].clone();
     let routers = routers.as_array().expect("a list").clone();

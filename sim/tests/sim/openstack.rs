@@ -60,7 +60,8 @@ async fn every_namespace_with_pods_has_a_network_and_every_pod_a_port_on_its_nod
     let ports = sim.store().list(&KURYRPORTS);
     assert!(ports.len() >= networks.len());
     for port in ports {
-        let (ns, name) = (port["metadata"]["namespace"].as_str(), port["metadata"]["name"].as_str().expect("a name"));
+        let ns = port["metadata"]["namespace"].as_str();
+        let name = port["metadata"]["name"].as_str().expect("a name");
         let pod = get(&sim, &PODS, ns, name);
         assert_eq!(pod["metadata"]["finalizers"], json!(["kuryr.openstack.org/pod-finalizer"]));
         let id = port["status"]["vifs"]["eth0"]["vif"]["versioned_object.data"]["id"].as_str().expect("an id");
@@ -114,7 +115,8 @@ async fn a_deleted_pod_loses_its_port_and_its_successor_gets_one() {
 #[tokio::test(start_paused = true)]
 async fn load_balancer_deletion_is_async_and_removes_its_address() {
     let sim = kuryr();
-    let (cloud, openstack) = (CloudClient::of(&sim).await, sim.openstack().expect("a cloud"));
+    let cloud = CloudClient::of(&sim).await;
+    let openstack = sim.openstack().expect("a cloud");
     let path = "/load-balancer/v2.0/lbaas/loadbalancers";
     let tag = cloud.tag.replace('=', "%3D");
     let all = cloud.get(&format!("{path}?tags={tag}")).await.body["loadbalancers"].as_array().expect("a list").clone();
@@ -146,7 +148,8 @@ async fn load_balancer_deletion_is_async_and_removes_its_address() {
 #[tokio::test(start_paused = true)]
 async fn scripted_lost_replies_and_outages_apply_and_are_audited() {
     let sim = kuryr();
-    let (cloud, openstack) = (CloudClient::of(&sim).await, sim.openstack().expect("a cloud"));
+    let cloud = CloudClient::of(&sim).await;
+    let openstack = sim.openstack().expect("a cloud");
     openstack.lose_reply(2);
     let make = || json!({ "network": { "name": "mine" } });
     assert_eq!(cloud.post("/network/v2.0/networks", make()).await.code, 201);

@@ -16,7 +16,8 @@ const NOTHING: &str = "00000000-1111-4222-8333-444444444444";
 #[tokio::test(start_paused = true)]
 async fn the_simulated_cloud_answers_as_the_real_one_does() {
     let sim = kuryr();
-    let (cloud, stranger) = (CloudClient::of(&sim).await, CloudClient::anonymous(&sim));
+    let cloud = CloudClient::of(&sim).await;
+    let stranger = CloudClient::anonymous(&sim);
     let rows: Vec<Value> = serde_json::from_str(TABLE).expect("a table");
     let mut kept = BTreeMap::from([("nothing".to_owned(), NOTHING.to_owned())]);
     let mut wrong = vec![];

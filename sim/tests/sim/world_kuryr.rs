@@ -111,7 +111,8 @@ async fn services_get_new_addresses_and_a_fixed_one_waits_for_kuryrs_balancer() 
     let before = CloudBaseline::of(openstack);
     let text = |value: &Value| value.as_str().expect("text").to_owned();
     let address = |name| text(&get(&sim, &SERVICES, Some("shop-0"), name)["status"]["loadBalancer"]["ingress"][0]["ip"]);
-    let (web, fixed) = (address("web"), address("fixed"));
+    let web = address("web");
+    let fixed = address("fixed");
     migrate(&sim).await;
     assert_ne!(address("web"), web);
     let cloud = CloudClient::of(&sim).await;

@@ -172,7 +172,8 @@ fn expiry_of(sim: &windlass_sim::Sim, signer: &str) -> Vec<String> {
 async fn client_signers_rotate_without_a_rollout() {
     let sim = calm();
     let target = |sim: &windlass_sim::Sim| pool(sim, "worker")["spec"]["configuration"]["name"].clone();
-    let (first, rendered) = (expiry_of(&sim, "kube-csr-signer_@"), target(&sim));
+    let first = expiry_of(&sim, "kube-csr-signer_@");
+    let rendered = target(&sim);
     assert_eq!(first.len(), 2, "the present one and the one before: {first:?}");
     advance_minutes(&sim, 16 * 24 * 60).await;
     let later = expiry_of(&sim, "kube-csr-signer_@");
@@ -194,7 +195,8 @@ async fn scripted_pool_faults_begin_and_end() {
     ];
     let sim = start(ClusterShape::default(), faults);
     let seen = |sim: &windlass_sim::Sim| {
-        let (infra, worker) = (pool(sim, "infra"), pool(sim, "worker"));
+        let infra = pool(sim, "infra");
+        let worker = pool(sim, "worker");
         (
             condition_status(&infra, "Degraded"),
             condition(&infra, "NodeDegraded").2.contains(reason),
@@ -202,7 +204,8 @@ async fn scripted_pool_faults_begin_and_end() {
         )
     };
     advance_minutes(&sim, 5).await;
-    let (calm, harsh) = (("False".to_owned(), false, false), ("True".to_owned(), true, true));
+    let calm = ("False".to_owned(), false, false);
+    let harsh = ("True".to_owned(), true, true);
     assert_eq!(seen(&sim), calm);
     advance_minutes(&sim, 10).await;
     assert_eq!(seen(&sim), harsh);

@@ -67,7 +67,8 @@ async fn empty_pool_renders_the_worker_config_and_is_updated() {
     let sim = calm();
     create_pool(&sim, "canary").await;
     until(&sim, 2, "the render", |sim| settled(sim, "canary")).await;
-    let (canary, worker) = (target(&sim, "canary"), target(&sim, "worker"));
+    let canary = target(&sim, "canary");
+    let worker = target(&sim, "worker");
     assert!(canary.starts_with("rendered-canary-") && suffix(&canary) == suffix(&worker), "{canary} and {worker}");
     let status = pool(&sim, "canary")["status"].clone();
     for key in ["machineCount", "updatedMachineCount", "readyMachineCount", "unavailableMachineCount", "degradedMachineCount"] {

@@ -14,7 +14,8 @@ use crate::world_support::{
 
 /// Requests `to`, and checks that it is refused with this reason and message and the old release stays.
 async fn check_refused(shape: ClusterShape, faults: Vec<WorldFault>, to: &str, reason: &str, words: &str) {
-    let (from, image) = (shape.version.clone(), shape.update_graph().release(to).expect("a release of the graph").image());
+    let from = shape.version.clone();
+    let image = shape.update_graph().release(to).expect("a release of the graph").image();
     let sim = start(shape, faults);
     set_channel(&sim, "eus-4.18").await;
     advance_minutes(&sim, 1).await;

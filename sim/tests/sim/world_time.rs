@@ -28,7 +28,8 @@ async fn the_same_seed_and_the_same_requests_give_the_same_history() {
 async fn an_idle_month_costs_next_to_nothing() {
     let sim = calm();
     advance_minutes(&sim, 10).await;
-    let (changes, started) = (sim.ledger().changes, Instant::now());
+    let changes = sim.ledger().changes;
+    let started = Instant::now();
     advance_minutes(&sim, 30 * 24 * 60).await;
     let made = sim.ledger().changes - changes;
     // Four signers' certificates are replaced or dropped, each shown by a Secret and all pools.

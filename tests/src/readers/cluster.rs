@@ -22,7 +22,8 @@ pub fn snapshots() -> Vec<Vec<u8>> {
     let (json, yaml, small) = TIME.with(|time| {
         let _inside = time.enter();
         let snapshot = snapshot();
-        let (mut small, mut kinds) = (snapshot.clone(), BTreeSet::new());
+        let mut small = snapshot.clone();
+        let mut kinds = BTreeSet::new();
         small.objects.retain(|object| object["kind"] == "MachineConfigPool" || kinds.insert(object["kind"].to_string()));
         (serde_json::to_vec(&snapshot).unwrap(), serde_saphyr::to_string(&snapshot).unwrap(), serde_json::to_vec(&small).unwrap())
     });

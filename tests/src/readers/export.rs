@@ -28,7 +28,8 @@ fn public() -> String {
 /// A history, unmodified and redacted.
 pub fn seeds() -> Vec<Vec<u8>> {
     let journal = JournalReader::open(&corpus("eus-update-r2-rejected")).unwrap();
-    let (run, key) = (journal.runs().runs[0].run, key());
+    let run = journal.runs().runs[0].run;
+    let key = key();
     let sign = |bytes: &[u8]| BASE64.encode(key.sign(bytes).as_ref());
     let written = |redactor: Option<Redactor>| {
         let mut text = Vec::new();

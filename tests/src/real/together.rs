@@ -19,7 +19,8 @@ pub type Case = (&'static str, fn() -> LocalBoxFuture<'static, Result<()>>);
 pub fn try_all(cases: &[Case]) -> Result<()> {
     let wanted = std::env::var("WINDLASS_CASE").ok();
     let mut chosen = cases.iter().filter(|(name, _)| wanted.as_ref().is_none_or(|wanted| name.contains(wanted.as_str())));
-    let (next, failed) = (Mutex::new(&mut chosen), Mutex::new(Vec::new()));
+    let next = Mutex::new(&mut chosen);
+    let failed = Mutex::new(Vec::new());
     thread::scope(|scope| {
         for _ in 0..AT_ONCE {
             scope.spawn(|| {

@@ -238,7 +238,8 @@ async fn one_that_left_by_itself_is_out(harness: &Harness) -> Result<()> {
 
 /// The leader dies after "started removal", before any follower responds. The removal is lost, or completed by the next leader if its socket had the entry. Either way the outcome check reports the actual state.
 async fn a_removal_whose_leader_ends_is_told_by_what_is_so(harness: &Harness) -> Result<()> {
-    let (leads, kube_ovn) = (harness.leads(Database::Northbound).await?, harness.kube_ovn()?);
+    let leads = harness.leads(Database::Northbound).await?;
+    let kube_ovn = harness.kube_ovn()?;
     let others: Vec<u8> = (0..3).filter(|at| *at != leads).collect();
     let kick = harness.kick(Database::Northbound, others[0]).await?;
     for other in &others {

@@ -121,8 +121,10 @@ async fn exchange_with_fault(moment: Moment, blow: MemberFault, node: &'static s
     let Some(real) = RealOvnHarness::start_with(LeavingMember::Follower, DEAD_FOR).await.context("the cluster")? else {
         return Ok(());
     };
-    let (kube_ovn, clock) = (real.kube_ovn().clone(), real.stage.sim.clock().clone());
-    let (struck, at) = (AtomicBool::new(false), Mutex::default());
+    let kube_ovn = real.kube_ovn().clone();
+    let clock = real.stage.sim.clock().clone();
+    let struck = AtomicBool::new(false);
+    let at = Mutex::default();
     let strike = Arc::new(InjectFault { moment, blow, node, kube_ovn, clock, struck, at });
     let watched = watch(&real, &strike, words);
     let (driven, watched) = tokio::join!(real.drive(real.stage.journal.reopen(), Some(strike.clone())), watched);

@@ -139,7 +139,8 @@ impl Harness {
         assert!(violations.is_empty(), "seed {seed}: {violations:?}");
         let ours = records(&self.path("b"));
         let events = |records: &[Record]| -> Vec<Event> { records.iter().map(|record| record.event.clone()).collect() };
-        let (ours, known) = (events(&ours), events(&mirrored.records));
+        let ours = events(&ours);
+        let known = events(&mirrored.records);
         assert!(ours.starts_with(&known), "seed {seed}: the history goes on from what the mirror had");
         let adoptions = ours.iter().filter(|event| matches!(event, Event::RunAdopted { .. })).count();
         assert!(adoptions == 1 && matches!(ours[known.len()], Event::RunAdopted { .. }), "seed {seed}: {:?}", ours[known.len()]);
@@ -251,7 +252,8 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
     for mirror in [ReplicaLocation::Share, ReplicaLocation::Cluster] {
         let harness = Harness::new(1, mirror).await;
         let run = harness.first_laptop(&["--mirror-required"]).await;
-        let (id, done) = (run.run.to_string(), harness.writes());
+        let id = run.run.to_string();
+        let done = harness.writes();
         damage(&harness.path("a"));
         let repaired = harness.run("a", &["repair", "--yes"]).await;
         assert!(repaired.status.success(), "{}", output_text(&repaired));

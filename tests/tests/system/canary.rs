@@ -130,9 +130,11 @@ async fn waves_are_formed_and_dissolved_without_a_reboot_and_in_the_safe_order()
     let cluster = driven(three_waves(), shape(5)).await;
     assert_eq!(cluster.ending(), RunOutcome::Completed);
     assert_eq!(cluster.sim.reboots().len(), 0);
-    let (canary, second) = ("node-role.kubernetes.io/workerpool-canary", "node-role.kubernetes.io/workerpool-second");
+    let canary = "node-role.kubernetes.io/workerpool-canary";
+    let second = "node-role.kubernetes.io/workerpool-second";
     let set = |node: &str, label: &str, value: &Value| format!("patch {node} {}", json!({label: value}));
-    let (on, off) = (json!(""), Value::Null);
+    let on = json!("");
+    let off = Value::Null;
     let expect = [
         "create machineconfigpools".to_owned(),
         "create machineconfigpools".to_owned(),

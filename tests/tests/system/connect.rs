@@ -95,7 +95,8 @@ async fn failing_plugin_shows_only_its_last_message_and_only_at_startup() -> Res
 async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
     let harness = Harness::new().await?;
     let own = fs::read_to_string(harness.server.kubeconfig())?;
-    let (server, token) = (harness.server.address(), harness.token()?);
+    let server = harness.server.address();
+    let token = harness.token()?;
     let field =
         |name: &str| own.lines().find_map(|line| Some(line.trim().strip_prefix(name)?.trim().to_owned())).context("a field");
     let authority = field("certificate-authority-data:")?;

@@ -88,7 +88,8 @@ fn check(baseline: &[String], what: &str, lossy: bool, damage: impl FnOnce(&Path
         let journal = open(&cluster, dir.path()).unwrap();
         let output = journal.recovery().to_vec();
         cluster.drive(Box::new(journal), None, None).await.unwrap();
-        let (effects, last) = (cluster.effects(), records(&cluster, dir.path()).pop().unwrap());
+        let effects = cluster.effects();
+        let last = records(&cluster, dir.path()).pop().unwrap();
         match last.event {
             Event::RunCompleted { .. } => assert_eq!(effects, baseline, "{what}: the cluster saw other writes"),
             // Lost acknowledged events can't always be reconstructed. The run then parks, and repeats nothing.

@@ -50,7 +50,9 @@ impl Containers for Shell {
 const HELLO: [&str; 2] = ["hello", "a b;c&d=é"];
 
 fn exec<'a>(words: &'a [&'a str]) -> Exec<'a> {
-    let (namespace, pod, container) = ("default", "one", "main");
+    let namespace = "default";
+    let pod = "one";
+    let container = "main";
     Exec { namespace, pod, container, words, effect: CommandEffect::Write, limit: Duration::from_secs(5), max_bytes: 1 << 20 }
 }
 

@@ -42,7 +42,8 @@ impl Harness {
     }
 
     fn context(&self) -> ActivityContext<Cluster> {
-        let (reported, clock) = (self.reported.clone(), self.clock.clone());
+        let reported = self.reported.clone();
+        let clock = self.clock.clone();
         let note = move |text: String| reported.lock().unwrap().push((clock.now().to_datetime(), text));
         let attempt = Attempt { run: RunId::from_bytes([7; 16]), command: CommandId(0), number: 1 };
         ActivityContext::new(self.cluster.clone(), attempt, self.clock.clone(), Arc::new(note))

@@ -209,7 +209,8 @@ impl Harness {
         };
         tokio::pin!(glances);
         let deadline = self.clock.now().plus(LONG_ENOUGH);
-        let (mut output, mut shown) = (String::new(), None);
+        let mut output = String::new();
+        let mut shown = None;
         loop {
             let stands = parts.iter().all(|part| output.contains(part));
             if let (Some(shown), true) = (shown, stands) {

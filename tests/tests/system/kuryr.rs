@@ -241,8 +241,8 @@ fn networks_are_deleted_even_if_no_longer_referenced() {
         }
         let store = cluster.sim.store();
         for network in store.list(&KURYRNETWORKS) {
-            let (namespace, name) =
-                (network["metadata"]["namespace"].as_str(), network["metadata"]["name"].as_str().expect("a name"));
+            let namespace = network["metadata"]["namespace"].as_str();
+            let name = network["metadata"]["name"].as_str().expect("a name");
             let strip = |object: &mut serde_json::Value| object["metadata"]["finalizers"] = json!([]);
             store.modify(&KURYRNETWORKS, namespace, name, strip).expect("it is there");
             store.delete(&KURYRNETWORKS, namespace, name, &Preconditions::default()).expect("it is there");
@@ -301,8 +301,8 @@ fn deleted_router_does_not_count_as_a_second_router() {
         let cluster = TestCluster::new(workflow, shape, Scenario::default());
         let store = cluster.sim.store();
         let network = store.list(&KURYRNETWORKS).first().expect("a namespace has one").clone();
-        let (namespace, name) =
-            (network["metadata"]["namespace"].as_str(), network["metadata"]["name"].as_str().expect("a name"));
+        let namespace = network["metadata"]["namespace"].as_str();
+        let name = network["metadata"]["name"].as_str().expect("a name");
         let rename =
             |object: &mut serde_json::Value| object["status"]["routerId"] = json!("00000000-1111-4222-8333-444444444444");
         store.modify(&KURYRNETWORKS, namespace, name, rename).expect("it is there");
@@ -409,7 +409,8 @@ fn the_plan_says_that_it_is_a_technology_preview() {
 fn addresses_of_services_are_in_the_plan_at_the_gate_and_at_the_end() {
     on_paused_time(async {
         let cluster = cluster_with(|shape| shape.kuryr.fixed_address = true);
-        let (web, fixed) = (address(&cluster, "web"), address(&cluster, "fixed"));
+        let web = address(&cluster, "web");
+        let fixed = address(&cluster, "fixed");
         let waits = format!("shop-0/fixed ({fixed}) keeps its address, but is unreachable from the switch until the clean-up");
         let planned = warnings(&cluster).await;
         assert_contains(&planned, &format!("shop-0/web ({web}) will get a new address"));
@@ -453,7 +454,8 @@ fn a_service_that_gets_no_address_is_named_at_the_end() {
 
 /// The commands name exactly Kuryr's floating IPs and rules: not another cluster's, and not the rules that etcd depends on.
 fn assert_names_remaining(cluster: &TestCluster) {
-    let (end, ip) = (follow_up(cluster), ours(cluster, CloudKind::FloatingIp));
+    let end = follow_up(cluster);
+    let ip = ours(cluster, CloudKind::FloatingIp);
     assert_contains(&end, &format!("openstack --os-cloud openstack floating ip delete {}", ip.id));
     assert_contains(&end, "openstack --os-cloud openstack security group rule delete ");
     for one in cloud(cluster).objects() {
@@ -471,7 +473,8 @@ fn assert_names_remaining(cluster: &TestCluster) {
 #[test]
 fn floating_ips_and_rules_that_stay_are_named_with_their_commands() {
     on_paused_time(async {
-        let (cluster, Proof { mut input, approvals, .. }) = (cluster_with(|_| {}), from_kuryr());
+        let cluster = cluster_with(|_| {});
+        let Proof { mut input, approvals, .. } = from_kuryr();
         input["migration"]["cluster_network"] = json!([{"cidr": "10.200.0.0/14", "hostPrefix": 23}]);
         cluster.start(&input, &approvals, None, None).await.expect("the stage works");
         assert_names_remaining(&cluster);

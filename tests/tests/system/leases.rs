@@ -49,10 +49,15 @@ struct Laptop {
 
 impl Laptop {
     async fn new(sim: &Sim, who: &str, skew_hours: i64) -> Self {
-        let (offline, surprise) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(None::<Interference>)));
-        let (switch, hook, service) = (offline.clone(), surprise.clone(), sim.service());
+        let offline = Arc::new(AtomicBool::new(false));
+        let surprise = Arc::new(Mutex::new(None::<Interference>));
+        let switch = offline.clone();
+        let hook = surprise.clone();
+        let service = sim.service();
         let network = tower::service_fn(move |request: http::Request<kube::client::Body>| {
-            let (switch, hook, service) = (switch.clone(), hook.clone(), service.clone());
+            let switch = switch.clone();
+            let hook = hook.clone();
+            let service = service.clone();
             async move {
                 if switch.load(Ordering::Acquire) {
                     return Err(std::io::Error::from(std::io::ErrorKind::ConnectionRefused));
@@ -141,7 +146,8 @@ async fn second_worker_is_refused_only_while_the_first_is_alive() {
     for (of_ana, of_bo) in [(0, 0), (-2, 0), (2, 0), (0, -2), (0, 2), (-2, 2), (2, -2)] {
         let what = format!("clocks {of_ana} h and {of_bo} h off");
         let sim = healthy_sim();
-        let (ana, bo) = (Laptop::new(&sim, "ana@laptop-1", of_ana).await, Laptop::new(&sim, "bo@laptop-2", of_bo).await);
+        let ana = Laptop::new(&sim, "ana@laptop-1", of_ana).await;
+        let bo = Laptop::new(&sim, "bo@laptop-2", of_bo).await;
         let held = ana.start().await.expect("it is free");
         assert_eq!(held.epoch(), 1);
         sleep(100).await;
@@ -170,7 +176,8 @@ async fn second_worker_is_refused_only_while_the_first_is_alive() {
 #[tokio::test(start_paused = true)]
 async fn worker_that_lost_the_lease_cannot_write() {
     let sim = healthy_sim();
-    let (ana, bo) = (Laptop::new(&sim, "ana@laptop-1", 0).await, Laptop::new(&sim, "bo@laptop-2", 0).await);
+    let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
+    let bo = Laptop::new(&sim, "bo@laptop-2", 0).await;
     let of_ana = ana.start().await.expect("it is free");
     ana.write("before").await.expect("it is ana's");
     seize(sim.store(), "laptop-2.1/journal-of-bo/s0");
@@ -190,7 +197,8 @@ async fn worker_that_lost_the_lease_cannot_write() {
 #[tokio::test(start_paused = true)]
 async fn an_older_epoch_of_the_same_holder_is_refused() {
     let sim = healthy_sim();
-    let (first, second) = (Laptop::new(&sim, "ana@laptop-1", 0).await, Laptop::new(&sim, "ana@laptop-1", 0).await);
+    let first = Laptop::new(&sim, "ana@laptop-1", 0).await;
+    let second = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let of_first = first.start().await.expect("it is free");
     let of_second = second.start().await.expect("it is the same journal");
     assert_eq!((of_first.epoch(), of_second.epoch()), (1, 2));
@@ -203,7 +211,8 @@ async fn an_older_epoch_of_the_same_holder_is_refused() {
 #[tokio::test(start_paused = true)]
 async fn a_takeover_waits_until_the_last_write_of_the_other_has_landed() {
     let sim = healthy_sim();
-    let (ana, bo) = (Laptop::new(&sim, "ana@laptop-1", 0).await, Laptop::new(&sim, "bo@laptop-2", 0).await);
+    let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
+    let bo = Laptop::new(&sim, "bo@laptop-2", 0).await;
     let held = ana.start().await.expect("it is free");
     let slow = Match { resource: Some(MACHINECONFIGPOOLS.qualified()), ..Match::default() };
     let once = FaultTrigger { times: Some(1), ..FaultTrigger::default() };
@@ -224,7 +233,8 @@ async fn a_takeover_waits_until_the_last_write_of_the_other_has_landed() {
 #[tokio::test(start_paused = true)]
 async fn exactly_one_worker_continues_after_a_shared_outage() {
     let sim = healthy_sim();
-    let (ana, bo) = (Laptop::new(&sim, "ana@laptop-1", 0).await, Laptop::new(&sim, "bo@laptop-2", 0).await);
+    let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
+    let bo = Laptop::new(&sim, "bo@laptop-2", 0).await;
     let held = ana.start().await.expect("it is free");
     sleep(16).await;
     let cluster = (bo.cluster.clone(), bo.claim.clone());
@@ -274,7 +284,8 @@ async fn lease_is_rechecked_after_a_sleep_between_check_and_write() {
         let sim = healthy_sim();
         let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
         let held = ana.start().await.expect("it is free");
-        let (store, clock) = (sim.store().clone(), sim.clock().clone());
+        let store = sim.store().clone();
+        let clock = sim.clock().clone();
         ana.surprise(move || {
             // The lid closes with the response in flight; it is read an hour later.
             clock.jump(3_600_000);
@@ -293,7 +304,9 @@ async fn lease_is_rechecked_after_a_sleep_between_check_and_write() {
 async fn run_adopted_elsewhere_cannot_be_resumed() {
     let sim = healthy_sim();
     let [ana, bo, eve] = ["ana@laptop-1", "bo@laptop-2", "eve@laptop-3"];
-    let (ana, bo, eve) = (Laptop::new(&sim, ana, 0).await, Laptop::new(&sim, bo, 0).await, Laptop::new(&sim, eve, 0).await);
+    let ana = Laptop::new(&sim, ana, 0).await;
+    let bo = Laptop::new(&sim, bo, 0).await;
+    let eve = Laptop::new(&sim, eve, 0).await;
     drop(ana.start().await.expect("it is free"));
     let of_bo = bo.adopt(true, &[run(1)]).await.expect("by force");
     assert!(of_bo.adopted_elsewhere(run(1)).is_none(), "it is bo's own now");
@@ -316,7 +329,8 @@ async fn run_adopted_elsewhere_cannot_be_resumed() {
 #[tokio::test(start_paused = true)]
 async fn same_journal_reacquires_immediately_but_a_copy_does_not() {
     let sim = healthy_sim();
-    let (ana, mut again) = (Laptop::new(&sim, "ana@laptop-1", 0).await, Laptop::new(&sim, "ana@laptop-1", 0).await);
+    let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
+    let mut again = Laptop::new(&sim, "ana@laptop-1", 0).await;
     drop(ana.start().await.expect("it is free"));
     again.claim.holder.start = "s2".to_owned();
     let began = Instant::now();
@@ -396,11 +410,13 @@ async fn fenced_worker_stops_and_its_successor_finishes() {
     for seed in seeds(1) {
         let after = Rng::new(seed).range(1..expect.len() as u64);
         let test_cluster = TestCluster::new("eus-update", shape.clone(), Scenario::calm());
-        let (ana, bo) =
-            (Laptop::new(&test_cluster.sim, "ana@laptop-1", 0).await, Laptop::new(&test_cluster.sim, "bo@laptop-2", 0).await);
+        let ana = Laptop::new(&test_cluster.sim, "ana@laptop-1", 0).await;
+        let bo = Laptop::new(&test_cluster.sim, "bo@laptop-2", 0).await;
         let of_ana = ana.start().await.expect("it is free");
-        let (adopting, run) = (Arc::new(bo), test_cluster.run_id());
-        let (bo, service) = (adopting.clone(), test_cluster.sim.service());
+        let adopting = Arc::new(bo);
+        let run = test_cluster.run_id();
+        let bo = adopting.clone();
+        let service = test_cluster.sim.service();
         let taking = tokio::spawn(async move {
             let mut reading = service.audit().reading();
             let written =

@@ -217,7 +217,8 @@ async fn in_cluster_replica_without_permission_is_refused_or_lags() {
 async fn journal_restored_from_backup_catches_up_from_its_replica() {
     for place in ["one", "cluster"] {
         let harness = Harness::new(&["--mirror", place]).await;
-        let (journal, old) = (harness.path("journal"), harness.path("old"));
+        let journal = harness.path("journal");
+        let old = harness.path("old");
         let copied = std::process::Command::new("cp").arg("-r").args([&journal, &old]).status().expect("cp runs");
         assert!(copied.success());
         harness.expect(0, &["note", "latest", "this is not in the copy"]).await;

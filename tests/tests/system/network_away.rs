@@ -157,7 +157,8 @@ fn away(append: u64, minutes: u64, worker: Worker) {
 
 /// Takes the API down at an append, and restores it later.
 fn cut(cluster: &TestCluster, append: u64, stretch: Duration) -> Listener {
-    let (service, runtime) = (cluster.sim.service(), Handle::current());
+    let service = cluster.sim.service();
+    let runtime = Handle::current();
     Arc::new(move |number, _| {
         if number != append {
             return;

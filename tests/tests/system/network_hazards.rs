@@ -80,7 +80,8 @@ async fn deviations(number: u8, comes: &Expected) -> Option<String> {
     if let AsksLate(gate, parts) = comes {
         return asks_late(number, &cluster, gate, parts).await;
     }
-    let (ending, output) = (cluster.ending(), cluster.progress_log().join("\n"));
+    let ending = cluster.ending();
+    let output = cluster.progress_log().join("\n");
     let right = match comes {
         Refused(part) => {
             let refused = matches!(&ending, RunOutcome::Failed(error) if error.contains(part));

@@ -112,7 +112,8 @@ fn nodes_are_prepared_and_the_network_is_switched_in_a_window() {
         assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
         let records = cluster.sim.audit().records();
         let at = |part: &str| records.iter().find(|record| record.path.contains(part)).expect("it was written").at;
-        let (prepared, switched) = (at("operator.openshift.io/v1/networks"), at("config.openshift.io/v1/networks"));
+        let prepared = at("operator.openshift.io/v1/networks");
+        let switched = at("config.openshift.io/v1/networks");
         let opens = prepared.date_naive().weekday() == Weekday::Sat && prepared.hour() >= 21;
         assert!(opens && prepared < switched, "prepared at {prepared}, switched at {switched}");
         // 22:00 in Berlin is 21:00 UTC in winter; the outage's P90 is 90 minutes.

@@ -36,7 +36,8 @@ fn ovn(cluster: &TestCluster) -> &KubeOvn {
 
 /// By hand, in one database only.
 fn kick_from_one(cluster: &TestCluster) {
-    let (ovn, clock) = (ovn(cluster).clone(), cluster.sim.clock().clone());
+    let ovn = ovn(cluster).clone();
+    let clock = cluster.sim.clock().clone();
     tokio::spawn(async move {
         let status = ovn.status("control-plane-2", OvnDb::Northbound).await.expect("an answer");
         let line = status.lines().find_map(|line| line.strip_prefix("Server ID: ")).expect("an id");
@@ -72,7 +73,8 @@ fn suspend(cluster: &TestCluster, nodes: &[&str]) {
 }
 
 fn all() -> Vec<BadInput> {
-    let (out, new) = ("control-plane-2", "worker-0");
+    let out = "control-plane-2";
+    let new = "worker-0";
     vec![
         remove("a node that is no member", new, |_| ()),
         remove("a node that does not exist", "control-plane-9", |_| ()),
@@ -112,7 +114,8 @@ async fn refusals_of(bad: &BadInput) -> String {
     (bad.spoil)(&cluster);
     // Wait for any resulting restarts.
     cluster.sim.clock().sleep(Duration::from_secs(600)).await;
-    let (kicks, changes) = (ovn(&cluster).kicks().len(), cluster.changes().len());
+    let kicks = ovn(&cluster).kicks().len();
+    let changes = cluster.changes().len();
     let blockers = cluster.blockers(&bad.input).await.expect("a plan").join("\n");
     let gate = format!("kick-{}", bad.input["node"].as_str().unwrap_or_default());
     cluster.start(&bad.input, &[gate], None, None).await.expect("the stage works");

@@ -20,7 +20,8 @@ fn tool(words: &[&str]) -> Result<String> {
 /// The contents of a new database created from a backup.
 fn founded_of(copy: &str, folder: &Path) -> Result<String> {
     let file = |name: &str| folder.join(name).to_str().map(str::to_owned).context("a path");
-    let (member, alone) = (file("member.db")?, file("alone.db")?);
+    let member = file("member.db")?;
+    let alone = file("alone.db")?;
     tool(&["create-cluster", &member, copy, "tcp:[127.0.0.9]:6643"])?;
     tool(&["cluster-to-standalone", &alone, &member])?;
     Ok(std::fs::read_to_string(alone)?)

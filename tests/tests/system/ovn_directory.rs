@@ -170,7 +170,8 @@ async fn pod_left_by_a_crash_is_deleted() -> Result<()> {
     assert!(crashed.is_err());
     let left = host_pods(&harness);
     assert_eq!(left.len(), 1);
-    let (uid, name) = (left[0]["metadata"]["uid"].clone(), left[0]["metadata"]["name"].as_str().context("a name")?.to_owned());
+    let uid = left[0]["metadata"]["uid"].clone();
+    let name = left[0]["metadata"]["name"].as_str().context("a name")?.to_owned();
     harness.attempt(1, &look("worker-0", 6)).await?;
     assert_eq!(ours(&harness), ["create", "delete", "create", "delete"]);
     assert_eq!(host_pods(&harness), Vec::<Value>::new());

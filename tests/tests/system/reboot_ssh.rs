@@ -85,7 +85,8 @@ async fn attempt<A: Activity<World = Cluster>>(
 #[tokio::test]
 async fn a_host_is_armed_once_and_reboots_once() -> Result<()> {
     let Some(harness) = Harness::begin(false).await? else { return Ok(()) };
-    let (boot, at) = (&harness.boots[0], address(&harness.boots[0]));
+    let boot = &harness.boots[0];
+    let at = address(&harness.boots[0]);
     assert_eq!(harness.arm(boot).await?, RebootArmed::Armed);
     assert_eq!(harness.arm(boot).await?, RebootArmed::AlreadyArmed);
     assert_eq!((harness.sshd.units(&at)?, harness.waiting()?), (vec![UNIT.to_owned()], 1));
@@ -115,7 +116,8 @@ async fn a_host_is_armed_once_and_reboots_once() -> Result<()> {
 #[tokio::test]
 async fn an_answer_that_is_lost_arms_nothing_twice() -> Result<()> {
     let Some(harness) = Harness::begin(false).await? else { return Ok(()) };
-    let (boot, at) = (&harness.boots[1], address(&harness.boots[1]));
+    let boot = &harness.boots[1];
+    let at = address(&harness.boots[1]);
     // First lose the response to the read-only boot id query, then to the reboot request.
     harness.sshd.inject_fault(&at, HostFault::HangsUp)?;
     let asked = harness.arm(boot).await.unwrap_err();
@@ -132,7 +134,8 @@ async fn an_answer_that_is_lost_arms_nothing_twice() -> Result<()> {
 #[tokio::test]
 async fn another_host_behind_the_address_is_left_alone() -> Result<()> {
     let Some(harness) = Harness::begin(false).await? else { return Ok(()) };
-    let (first, second) = (&harness.boots[3], &harness.boots[4]);
+    let first = &harness.boots[3];
+    let second = &harness.boots[4];
     harness.sshd.set_boot(&address(first), &second.boot_id)?;
     harness.sshd.set_boot(&address(second), &first.boot_id)?;
     let refused = harness.arm(first).await.unwrap_err();

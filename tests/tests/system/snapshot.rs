@@ -63,10 +63,12 @@ impl Harness {
 
 /// Puts the secret wherever careless people put theirs.
 fn plant(store: &Store) -> Result<()> {
-    let (ns, signer) = ("openshift-kube-apiserver-operator", "kube-apiserver-to-kubelet-signer");
+    let ns = "openshift-kube-apiserver-operator";
+    let signer = "kube-apiserver-to-kubelet-signer";
     store.modify(&SECRETS, Some(ns), signer, |s| s["data"]["tls.key"] = json!(SECRET))?;
     for pod in store.list(&PODS) {
-        let (ns, name) = (text(&pod, "/metadata/namespace").to_owned(), text(&pod, "/metadata/name").to_owned());
+        let ns = text(&pod, "/metadata/namespace").to_owned();
+        let name = text(&pod, "/metadata/name").to_owned();
         store.modify(&PODS, Some(&ns), &name, |pod| {
             pod["spec"]["containers"][0]["env"] = json!([{ "name": "PASSWORD", "value": SECRET }]);
             pod["spec"]["containers"][0]["args"] = json!([format!("--password={SECRET}")]);
@@ -118,7 +120,8 @@ async fn cluster_round_trips_through_its_snapshot() -> Result<()> {
 
     let copy = Harness::start(SnapshotFile::load(&path)?.shape(99)).await?;
     let same = |resource: &ResourceType, paths: &[&str]| {
-        let (one, other) = (fields(real.sim.store(), resource, paths), fields(copy.sim.store(), resource, paths));
+        let one = fields(real.sim.store(), resource, paths);
+        let other = fields(copy.sim.store(), resource, paths);
         assert_eq!(one, other, "{}", resource.plural);
         assert!(!one.is_empty(), "{}", resource.plural);
     };
@@ -133,7 +136,8 @@ async fn cluster_round_trips_through_its_snapshot() -> Result<()> {
     same(&PODS, &["/metadata/namespace", "/metadata/name", "/spec/nodeName", "/metadata/ownerReferences/0/kind"]);
     same(&PDBS, &["/metadata/namespace", "/metadata/name", "/spec", "/status/disruptionsAllowed"]);
     same(&MACHINEHEALTHCHECKS, &["/metadata/name", "/spec"]);
-    let (one, other) = (real.plan().await?, copy.plan().await?);
+    let one = real.plan().await?;
+    let other = copy.plan().await?;
     assert_eq!(one["cluster"], other["cluster"]);
     assert_eq!(steps_from_the_first(&one), steps_from_the_first(&other));
     Ok(())
@@ -157,7 +161,8 @@ async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
 
 /// Updates a cluster with a different seed and a paused pool until a node drains.
 async fn in_the_middle_of_an_update() -> Result<Harness> {
-    let (version, channel) = ("4.16.21-rc.1".to_owned(), "eus-4.18".to_owned());
+    let version = "4.16.21-rc.1".to_owned();
+    let channel = "eus-4.18".to_owned();
     let mut shape = ClusterShape { seed: 2, version, channel, ..ClusterShape::default() };
     shape.timing.operators_minutes = 5.0;
     shape.pools[1].paused = true;
@@ -211,7 +216,8 @@ async fn a_snapshot_taken_during_an_update_starts_with_the_update_completed() ->
     let settled = |name: &str| pool(name)["status"]["configuration"]["name"] == pool(name)["spec"]["configuration"]["name"];
     assert!(settled("worker") && !settled("infra"), "the paused pool keeps its release");
     for node in sim.store().list(&NODES) {
-        let (name, kubelet) = (text(&node, "/metadata/name"), text(&node, "/status/nodeInfo/kubeletVersion"));
+        let name = text(&node, "/metadata/name");
+        let kubelet = text(&node, "/status/nodeInfo/kubeletVersion");
         assert!(node["spec"]["unschedulable"].is_null(), "{name} is cordoned");
         assert_eq!(kubelet.starts_with("v1.29."), name.starts_with("infra-"), "{name} runs {kubelet}");
     }

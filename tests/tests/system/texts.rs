@@ -103,7 +103,9 @@ fn words(text: &str) -> Vec<String> {
 fn literals(source: &str) -> Vec<Text> {
     let source = source.split("\n#[cfg(test)]\nmod ").next().unwrap_or_default();
     let letters: Vec<char> = source.chars().collect();
-    let (mut found, mut at, mut line) = (Vec::new(), 0, 1);
+    let mut found = Vec::new();
+    let mut at = 0;
+    let mut line = 1;
     while at < letters.len() {
         let rest = &letters[at..];
         let length = match rest {
@@ -132,7 +134,8 @@ fn literals(source: &str) -> Vec<Text> {
 
 /// Parses the literal starting here and returns it with its length. A trailing backslash continues at the next word.
 fn quoted(letters: &[char]) -> (String, usize) {
-    let (mut text, mut at) = (String::new(), 1);
+    let mut text = String::new();
+    let mut at = 1;
     while at < letters.len() && letters[at] != '"' {
         match (letters[at], letters.get(at + 1)) {
             ('\\', Some('\n')) => {
@@ -161,7 +164,9 @@ fn raw(letters: &[char]) -> Option<(String, usize)> {
 /// The comments that clap prints as help: on and inside items that derive its traits.
 fn help(source: &str) -> Vec<Text> {
     const TRAITS: [&str; 5] = ["Args", "Parser", "Subcommand", "ValueEnum", "clap::"];
-    let (mut found, mut above, mut inside) = (Vec::new(), Vec::new(), false);
+    let mut found = Vec::new();
+    let mut above = Vec::new();
+    let mut inside = false;
     for (number, line) in source.lines().enumerate() {
         if let Some(comment) = line.trim_start().strip_prefix("///") {
             let text = Text { line: number + 1, text: comment.trim().to_owned() };

@@ -53,7 +53,8 @@ impl Harness {
     async fn resolve(&self) -> Result<UpdatePath, ActivityError> {
         let attempt = Attempt { run: RunId::from_bytes([7; 16]), command: CommandId(0), number: 1 };
         let cx = ActivityContext::new(self.cluster.clone(), attempt, Arc::new(SystemClock), Arc::new(|_| {}));
-        let (channel, target) = ("eus-4.18".into(), "4.18".parse().expect("a minor release"));
+        let channel = "eus-4.18".into();
+        let target = "4.18".parse().expect("a minor release");
         ResolvePath { channel, target, accept_risks: Vec::new(), upstream: None, graphs: Vec::new() }.run(cx).await
     }
 
@@ -95,7 +96,8 @@ async fn service(document: Value) -> (u16, String) {
         .expect("a usable certificate");
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback can be listened on");
     let port = listener.local_addr().expect("an address").port();
-    let (tls, body) = (TlsAcceptor::from(Arc::new(config)), document.to_string());
+    let tls = TlsAcceptor::from(Arc::new(config));
+    let body = document.to_string();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             // A client that does not trust the certificate hangs up.

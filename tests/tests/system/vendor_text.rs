@@ -16,7 +16,8 @@ use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 fn row_000_missing_comma_and_a_prefix_in_quotes() {
     assert!(serde_json::from_value::<ClusterRange>(json!({"cidr": "10.132.0.0/14", "hostPrefix": "23"})).is_err());
     let range = ClusterRange { cidr: "10.132.0.0/14".parse().expect("a range"), host_prefix: 23 };
-    let (from, to) = (NetworkPlugin::OpenShiftSdn, NetworkPlugin::OvnKubernetes);
+    let from = NetworkPlugin::OpenShiftSdn;
+    let to = NetworkPlugin::OvnKubernetes;
     let request = SwitchPlugin { from, to, cluster_network: vec![range] }.requests().remove(0);
     let body: Value = serde_json::from_str(&request[request.find('[').expect("a patch")..]).expect("it is JSON");
     let network =
@@ -98,7 +99,8 @@ fn row_001_three_waits_in_sequence() {
 #[test]
 fn row_001_title_with_the_wrong_direction() {
     let say = |from, to| SwitchPlugin { from, to, cluster_network: Vec::new() }.summary();
-    let (sdn, ovn) = (NetworkPlugin::OpenShiftSdn, NetworkPlugin::OvnKubernetes);
+    let sdn = NetworkPlugin::OpenShiftSdn;
+    let ovn = NetworkPlugin::OvnKubernetes;
     assert!(say(sdn, ovn).starts_with("switch the network from OpenShift SDN to OVN-Kubernetes"));
     assert!(say(ovn, sdn).starts_with("switch the network from OVN-Kubernetes to OpenShift SDN"));
 }

@@ -51,7 +51,8 @@ fn done(spec: &CredentialsSpec, answers: &[(&'static str, Vec<Value>)]) -> (Vec<
     let foresight =
         futures::executor::block_on(dry_run(&registry, "prepare", &input, Timestamp::default(), &mut oracle)).unwrap();
     foresight.end.unwrap();
-    let (mut steps, mut gates) = (Vec::new(), Vec::new());
+    let mut steps = Vec::new();
+    let mut gates = Vec::new();
     for deed in foresight.deeds {
         match deed.what {
             DryRunStep::Activity { asked, .. } => steps.push(asked.activity),

@@ -41,7 +41,8 @@ impl MigrationRun<'_> {
     }
 
     pub(super) async fn check(&mut self) -> WorkflowResult<MigrationReport> {
-        let (ctx, input) = (self.ctx, self.input);
+        let ctx = self.ctx;
+        let input = self.input;
         ctx.status("checking the cluster before anything is changed");
         let check = CheckMigration {
             from: self.from,
@@ -117,7 +118,8 @@ impl MigrationRun<'_> {
         if policies.is_empty() {
             return Ok(());
         }
-        let (ctx, folder) = (self.ctx, self.ctx.run_id().to_string());
+        let ctx = self.ctx;
+        let folder = self.ctx.run_id().to_string();
         let back_up = BackUpHostPolicies { folder, policies: policies.clone() };
         let copy = retry_or_ask(ctx, "policies-backup", |_| ctx.run(back_up.clone())).await?;
         let each: Vec<String> = policies.iter().map(|policy| format!("{}: {}", policy.name, policy.why)).collect();

@@ -73,8 +73,8 @@ impl MigrationRun<'_> {
         let read = ReadServers { cloud: cloud.to_owned(), boots: boots.clone() };
         let servers =
             retry_or_ask(ctx, "servers", |_| ctx.run(read.clone()).timeout(SERVERS_LIMIT).retry(THROUGH_OUTAGE)).await?;
-        let (workers, control_plane) =
-            (servers.workers.chunks(SERVERS_AT_A_TIME), servers.control_plane.chunks(SERVERS_AT_A_TIME));
+        let workers = servers.workers.chunks(SERVERS_AT_A_TIME);
+        let control_plane = servers.control_plane.chunks(SERVERS_AT_A_TIME);
         for few in workers.chain(control_plane) {
             let reboots = few.iter().map(|host| self.reboot_server(host, cloud));
             ctx.all(reboots).await.into_iter().collect::<WorkflowResult<Vec<()>>>()?;
@@ -137,7 +137,8 @@ impl MigrationRun<'_> {
     }
 
     fn still_out(&self) -> String {
-        let (from, to) = (self.from, self.to);
+        let from = self.from;
+        let to = self.to;
         let state = if self.input.live {
             format!("The network operator continues the live migration to {to} without this run")
         } else {

@@ -34,7 +34,8 @@ impl MembershipChange<'_> {
     }
 
     async fn update_client(&self, name: &str, client: &OvnClient) -> WorkflowResult<()> {
-        let (ctx, addresses) = (self.ctx, self.node_ips.clone());
+        let ctx = self.ctx;
+        let addresses = self.node_ips.clone();
         let set = SetDatabaseAddresses { client: client.clone(), addresses: addresses.clone() };
         retry_or_ask(ctx, &format!("tell-{}-{name}", client.name), |_| ctx.run(set.clone())).await?;
         let wait = AwaitClient { client: client.clone(), addresses: addresses.clone() };

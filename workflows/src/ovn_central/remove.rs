@@ -67,7 +67,8 @@ impl MembershipChange<'_> {
 
     /// Removes a member from both databases, the Deployment, the clients' addresses and its disk, in that order.
     pub(super) async fn remove_member(&mut self, leaving: &Leaving) -> WorkflowResult<()> {
-        let (node, address) = (&leaving.node, leaving.address);
+        let node = &leaving.node;
+        let address = leaving.address;
         let before = self.node_ips.clone();
         let rest: Vec<IpAddr> = before.iter().copied().filter(|member| *member != address).collect();
         // A member whose node is gone may have been removed from NODE_IPS manually.
@@ -112,7 +113,8 @@ impl MembershipChange<'_> {
     pub(super) async fn move_directory_aside(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<()> {
         self.ctx.status(format!("moving the databases on {node} aside"));
         self.reach_disks()?;
-        let (access, marker) = (self.access.clone(), self.ctx.run_id().to_string());
+        let access = self.access.clone();
+        let marker = self.ctx.run_id().to_string();
         let aside = MoveDirectoryAside {
             node: node.clone(),
             address,

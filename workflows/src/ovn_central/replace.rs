@@ -50,7 +50,8 @@ async fn replace(
     report: &CentralReport,
     check: CheckCentral,
 ) -> WorkflowResult<CentralChanged> {
-    let (old, address) = (leaving(report.leaving.as_ref())?, joining(report.joining)?);
+    let old = leaving(report.leaving.as_ref())?;
+    let address = joining(report.joining)?;
     let stale = !input.is_same() && change.clear(&input.with, address).await?;
     change.approve_removal(old).await?;
     change.ready(check, &format!("replace {} with {} in ovn-central", input.node, input.with), report.nodes).await?;

@@ -72,10 +72,7 @@ pub enum PlanFileError {
     #[error("does not match its own digest, {0}")]
     OtherDigest(String),
     #[error("was made at {made_at} and expired at {expires_at}")]
-    Expired {
-        made_at: Timestamp,
-        expires_at: Timestamp,
-    },
+    Expired { made_at: Timestamp, expires_at: Timestamp },
 }
 
 impl PlanFile {

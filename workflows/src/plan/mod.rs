@@ -151,7 +151,8 @@ impl PlannedStep {
 
 /// Removed and added lines, as in a diff.
 fn changed(before: &[String], now: &[String]) -> Vec<String> {
-    let (old, new): (BTreeSet<_>, BTreeSet<_>) = (before.iter().collect(), now.iter().collect());
+    let old: BTreeSet<_> = before.iter().collect();
+    let new: BTreeSet<_> = now.iter().collect();
     let gone = before.iter().filter(|line| !new.contains(line)).map(|line| format!("- {line}"));
     let added = now.iter().filter(|line| !old.contains(line)).map(|line| format!("+ {line}"));
     gone.chain(added).collect()
@@ -194,7 +195,8 @@ mod tests {
     #[test]
     fn drift_is_reported_and_changes_the_digest() {
         let check = |edit: &dyn Fn(&mut Plan), expect: &[&str]| {
-            let (before, mut now) = (plan(), plan());
+            let before = plan();
+            let mut now = plan();
             edit(&mut now);
             now.digest = now.digest_of_content();
             assert_eq!(before.drift(&now), expect);
@@ -215,7 +217,8 @@ mod tests {
 
     #[test]
     fn approval_excludes_estimates_and_warnings() {
-        let (before, mut now) = (plan(), plan());
+        let before = plan();
+        let mut now = plan();
         now.steps[0].expected_at = Some(Timestamp::from_micros(5));
         now.steps[0].p90_seconds = 7;
         now.warnings.push("node worker-1 has DiskPressure".to_owned());

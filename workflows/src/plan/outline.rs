@@ -151,7 +151,8 @@ fn facts(sources: &PlanSources<'_>, path: Option<&UpdatePath>, target: Option<&U
     facts.extend(migrated.or_else(listed).iter().flatten().map(|pool| ("pools", of_pool(pool))));
     facts.extend(methods::reboots_per_node(sources).map(|times| ("reboots", format!("{times} per node"))));
     facts.extend(outage(sources).map(|(p50, p90)| {
-        let (p50, p90) = (p50.div_ceil(60), p90.div_ceil(60));
+        let p50 = p50.div_ceil(60);
+        let p90 = p90.div_ceil(60);
         let text = format!(
             "no pod-to-pod traffic from the switch until all nodes have rebooted: about {p50} min (P90 {p90} min); the API is \
              unavailable for part of it"

@@ -52,7 +52,8 @@ pub(super) fn outage(sources: &PlanSources<'_>) -> Option<(u64, u64)> {
         let is = |deed: &DryRunStep| matches!(deed, DryRunStep::Activity { asked, .. } if asked.activity == name);
         deeds.iter().position(|deed| is(&deed.what))
     };
-    let (from, to) = (at(SwitchPlugin::NAME.as_str())?, at(AwaitReboots::NAME.as_str())?);
+    let from = at(SwitchPlugin::NAME.as_str())?;
+    let to = at(AwaitReboots::NAME.as_str())?;
     let within = sources.draft.spreads.get(from..=to)?;
     Some((within.iter().map(|spread| spread.p50_seconds).sum(), within.iter().map(|spread| spread.p90_seconds).sum()))
 }

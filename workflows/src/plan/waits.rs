@@ -13,7 +13,8 @@ use crate::window::reason_to_wait;
 
 /// The plan step that waits for a window. Always present for a step bound to windows, so the plan is the same when one is open.
 pub(super) fn wait_for_window(now: Timestamp, asked: &ActivityRequest, output: &Json) -> Option<PlannedStep> {
-    let (find, placement) = (asked.input.to::<FindWindow>().ok()?, output.to::<Placement>().ok()?);
+    let find = asked.input.to::<FindWindow>().ok()?;
+    let placement = output.to::<Placement>().ok()?;
     let wait = placement.begin_at.since(now).as_secs();
     Some(PlannedStep {
         summary: format!("wait for {}", reason_to_wait(&find.step)),

@@ -55,7 +55,8 @@ pub(super) async fn hop(
         Some(_) | None => prepare(ctx, update, name, hop, agreed.as_ref()).await?,
     };
     let updated = retry_or_ask(ctx, name, |tries| {
-        let (release, seen) = (release.clone(), seen.clone());
+        let release = release.clone();
+        let seen = seen.clone();
         let accepted_risks = update.terms.accepted_risks.clone();
         async move {
             let seen = if tries == 0 { seen } else { ctx.run(ReadUpdateState {}).await? };

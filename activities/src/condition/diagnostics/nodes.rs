@@ -186,7 +186,8 @@ mod tests {
 
     /// Feeds in the snapshots in order; returns the findings for the last.
     fn told(snapshots: &[Picture<'_>]) -> Vec<String> {
-        let (mut nodes, mut last) = (NodeDiagnostics::default(), Vec::new());
+        let mut nodes = NodeDiagnostics::default();
+        let mut last = Vec::new();
         let mut snapshot = healthy();
         for (minute, edit) in snapshots {
             snapshot.now = at(*minute);
@@ -225,7 +226,8 @@ mod tests {
     #[test]
     fn a_second_boot_is_noted() {
         let boot = |id: &'static str| on("master-0", move |node| node.status.node_info.boot_id = id.to_owned());
-        let (first, second) = (boot("b1"), boot("b2"));
+        let first = boot("b1");
+        let second = boot("b2");
         assert_eq!(told(&[(0, &|_| {}), (1, &first)]), [""; 0]);
         assert_eq!(
             told(&[(0, &|_| {}), (1, &first), (2, &second)]),
@@ -258,7 +260,8 @@ mod tests {
                 annotate(node, "desiredDrain", "drain-r1");
             })
         };
-        let (cordoned, free) = (draining(true), draining(false));
+        let cordoned = draining(true);
+        let free = draining(false);
         let note = "note: node worker-0 was uncordoned during its drain; pods may come back until the operator cordons it again";
         assert_eq!(told(&[(0, &free)]), [""; 0]);
         assert_eq!(told(&[(0, &free), (1, &cordoned), (2, &free)]), [note]);

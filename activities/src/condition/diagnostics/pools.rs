@@ -75,7 +75,9 @@ mod tests {
     #[test]
     fn a_target_that_moves_a_second_time_is_noted_with_what_was_added() {
         let check = |targets: &[(&str, &[&str])], expect: &[&str]| {
-            let (mut pools, mut snapshot, mut last) = (PoolDiagnostics::default(), healthy(), Vec::new());
+            let mut pools = PoolDiagnostics::default();
+            let mut snapshot = healthy();
+            let mut last = Vec::new();
             for (target, sources) in targets {
                 pool(&mut snapshot, "master", |master| {
                     let source = sources.iter().map(|&name| ConfigurationSource { name: name.to_owned() }).collect();
@@ -87,7 +89,8 @@ mod tests {
             }
             assert_eq!(last.iter().map(ToString::to_string).collect::<Vec<_>>(), expect);
         };
-        let (old, new): (&[&str], &[&str]) = (&["00-master"], &["00-master", "99-chrony"]);
+        let old: &[&str] = &["00-master"];
+        let new: &[&str] = &["00-master", "99-chrony"];
         check(&[("r0", old)], &[]);
         check(&[("r0", old), ("r1", new)], &[]);
         let again = "note: pool master has changed its target again, from r1 to r2";

@@ -43,7 +43,8 @@ fn fingerprint(version: &ClusterVersion, snapshot: &Snapshot) -> String {
     parts.extend(snapshot.operators.values().map(|operator| operator.rolled_out().unwrap_or_default().to_owned()));
     let masters = snapshot.nodes.values().filter(|node| node.is_control_plane());
     parts.extend(masters.map(|node| {
-        let (info, ready) = (&node.status.node_info, node.says("Ready"));
+        let info = &node.status.node_info;
+        let ready = node.says("Ready");
         format!("{} {} {} {} {ready:?}", node.name(), node.current_config(), node.config_state(), info.boot_id)
     }));
     parts.join("\n")

@@ -109,7 +109,8 @@ fn row_000_security_groups_by_description_alone() {
 #[test]
 fn row_000_router_id_of_the_first_line() {
     let check = |edit: &dyn Fn(&mut InCluster, &mut InCloud), expect: Result<Option<Option<&str>>, &str>| {
-        let (mut named, mut found) = (in_cluster(), in_cloud());
+        let mut named = in_cluster();
+        let mut found = in_cloud();
         edit(&mut named, &mut found);
         let router = judge(&named, &found).map(|inventory| inventory.router.map(|router| router.stays));
         match (router, expect) {

@@ -76,7 +76,8 @@ impl NetworkFacts {
 
     /// Reads resources that the roles of earlier versions do not cover.
     pub(super) async fn read_optional(&mut self, cluster: &Cluster, from: NetworkPlugin) -> Result<(), CallError> {
-        let (all, unchecked) = (Query::default(), &mut self.unchecked);
+        let all = Query::default();
+        let unchecked = &mut self.unchecked;
         let objects = |api_version: &'static str, plural: &'static str| async move {
             let mut objects = Vec::new();
             cluster.each_object(ApiResource { api_version, plural }, None, |object| objects.push(object)).await.map(|()| objects)

@@ -24,7 +24,8 @@ fn is_in_progress(facts: &NetworkFacts) -> bool {
 
 /// The target of a live migration that is requested and not finished.
 pub(super) fn requested(facts: &NetworkFacts) -> Option<&str> {
-    let (migration, network) = (&facts.operator.spec.migration, &facts.network);
+    let migration = &facts.operator.spec.migration;
+    let network = &facts.network;
     if migration.mode == "Live" {
         return Some(&migration.network_type);
     }
@@ -34,7 +35,8 @@ pub(super) fn requested(facts: &NetworkFacts) -> Option<&str> {
 
 /// Whether the operator has started or finished a live migration to this plugin.
 pub(super) fn is_accepted(facts: &NetworkFacts, to: NetworkPlugin) -> bool {
-    let (migration, network) = (&facts.operator.spec.migration, &facts.network);
+    let migration = &facts.operator.spec.migration;
+    let network = &facts.network;
     if migration.network_type.is_empty() {
         return network.spec.network_type == to.name() && (network.status.network_type == to.name() || is_in_progress(facts));
     }

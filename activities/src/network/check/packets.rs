@@ -84,7 +84,8 @@ impl Sizes {
         if self.now == 0 {
             return;
         }
-        let (needed, equivalent) = (mtu + self.overhead, self.equivalent());
+        let needed = mtu + self.overhead;
+        let equivalent = self.equivalent();
         let known = self.on_the_wire.max(facts.probed_mtu.unwrap_or_default());
         if self.hosts.smallest().is_none() && needed > known {
             found.both.warnings.push(format!(
@@ -103,7 +104,8 @@ impl Sizes {
 
     /// The operator derives the MTU from one host and ignores the old plugin's.
     fn left_to_operator(&self, facts: &NetworkFacts, found: &mut ByMode) {
-        let (now, equivalent) = (self.now, self.equivalent());
+        let now = self.now;
+        let equivalent = self.equivalent();
         let is_usual = USUAL.contains(&self.on_the_wire)
             || (facts.platform() == "OpenStack" && USUAL_ON_OPENSTACK.contains(&self.on_the_wire));
         let remedy = format!("--mtu {equivalent} keeps packets between hosts at today's size");

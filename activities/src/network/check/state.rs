@@ -38,7 +38,8 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
 
 fn plugin(asked: &CheckMigration, facts: &NetworkFacts) -> Vec<String> {
     let mut found = Vec::new();
-    let (desired, applied) = (&facts.network.spec.network_type, &facts.network.status.network_type);
+    let desired = &facts.network.spec.network_type;
+    let applied = &facts.network.status.network_type;
     if applied != asked.from.name() {
         found.push(format!("the cluster's network is {applied}, not {}", asked.from.name()));
     } else if desired != applied && live::requested(facts).is_none() {

@@ -112,7 +112,8 @@ struct InternalSubnet {
 }
 
 fn internal_subnets(family: Family, asked: &CheckMigration, facts: &NetworkFacts) -> Result<[InternalSubnet; 3], String> {
-    let (ovn, settings) = (facts.ovn(), &asked.settings);
+    let ovn = facts.ovn();
+    let settings = &asked.settings;
     let (option, legacy, own, gateway) = match family {
         Family::V4 => (settings.v4_internal_subnet.map(IpNet::V4), ovn.v4_internal_subnet, ovn.ipv4, ovn.gateway_config.ipv4),
         Family::V6 => (settings.v6_internal_subnet.map(IpNet::V6), ovn.v6_internal_subnet, ovn.ipv6, ovn.gateway_config.ipv6),
@@ -122,7 +123,8 @@ fn internal_subnets(family: Family, asked: &CheckMigration, facts: &NetworkFacts
         Family::V6 => ["fd98::/64", "fd97::/64", "fd69::/125"],
     };
     let set = |text: String| Some(text).filter(|text| !text.is_empty());
-    let (v, ip) = (family.name(), &format!("ip{}", family.name()));
+    let v = family.name();
+    let ip = &format!("ip{}", family.name());
     let configurable = facts.is_at_least(14);
     let move_it = |fields| {
         let when = if configurable { "" } else { "update to 4.14 before you migrate, then " };

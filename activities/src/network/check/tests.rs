@@ -283,7 +283,8 @@ fn live_migration_has_its_own_preconditions() {
 
 #[test]
 fn a_live_migration_is_adopted_only_as_such() {
-    let (adopt, mut facts) = (forward(json!({"live": true, "adopt": true})), on_sdn());
+    let adopt = forward(json!({"live": true, "adopt": true}));
+    let mut facts = on_sdn();
     expect(&adopt, &facts, &["`windlass start sdn-to-ovn --live`"], &[]);
     facts.operator.spec.migration = of(json!({"networkType": "OpenShiftSDN"}));
     expect(&live(), &facts, &[], &["without reboots"]);
@@ -304,7 +305,8 @@ fn a_live_migration_is_adopted_only_as_such() {
 
 #[tokio::test(start_paused = true)]
 async fn a_forbidden_read_is_a_warning_and_an_outage_is_an_error() {
-    let (server, mut facts) = (FakeApiServer::healthy(), on_sdn());
+    let server = FakeApiServer::healthy();
+    let mut facts = on_sdn();
     let cluster = server.cluster().await;
     server.fail_next(&http::Method::GET, Fault::Code(403));
     facts.read_optional(&cluster, NetworkPlugin::OpenShiftSdn).await.unwrap();

@@ -93,7 +93,8 @@ fn closed_to_routers(policies: &[Value]) -> Vec<&str> {
     let admits = |rule: &Value| items(&rule["from"]).is_empty() || items(&rule["from"]).iter().any(is_router);
     let mut open: BTreeMap<&str, bool> = BTreeMap::new();
     for policy in policies {
-        let (namespace, types) = (text(&policy["metadata"]["namespace"]), items(&policy["spec"]["policyTypes"]));
+        let namespace = text(&policy["metadata"]["namespace"]);
+        let types = items(&policy["spec"]["policyTypes"]);
         if !is_platform(namespace) && (types.is_empty() || types.iter().any(|kind| kind == "Ingress")) {
             *open.entry(namespace).or_default() |= items(&policy["spec"]["ingress"]).iter().any(admits);
         }

@@ -219,7 +219,8 @@ impl Egress {
 }
 
 fn ip_mismatches(namespace: &str, was: &[String], now: &[String]) -> Option<String> {
-    let (mut before, mut after) = (was.to_vec(), now.to_vec());
+    let mut before = was.to_vec();
+    let mut after = now.to_vec();
     before.sort();
     after.sort();
     if before == after {

@@ -158,7 +158,8 @@ fn rules_beyond_the_limit_are_still_compared() {
         let rules: Vec<Value> = names.map(|name| json!({"type": "Allow", "to": {"dnsName": name}})).collect();
         serde_json::from_value(json!({ "egress": rules })).unwrap()
     };
-    let (one, other) = (describe(&rules("a")), describe(&rules("b")));
+    let one = describe(&rules("a"));
+    let other = describe(&rules("b"));
     assert_eq!((one.len(), one[..MAX_RULES] == other[..MAX_RULES]), (MAX_RULES + 1, true));
     assert!(one[MAX_RULES].starts_with("and 2 more (sha256 ") && one != other, "{}", one[MAX_RULES]);
 }
@@ -167,7 +168,8 @@ fn rules_beyond_the_limit_are_still_compared() {
 #[test]
 fn egress_ips_are_lost_exactly_where_only_the_new_plugin_has_them() {
     let moved = ovn(json!([]), json!([{"spec": {"egressIPs": ["10.0.0.7"]}}]), json!([]));
-    let (has, none) = (json!([{"egressIPs": ["10.0.0.7"]}]), json!([]));
+    let has = json!([{"egressIPs": ["10.0.0.7"]}]);
+    let none = json!([]);
     let old = |namespaces: &Value, hosts: &Value| sdn(namespaces.clone(), hosts.clone(), json!([]));
     assert!(old(&none, &has).egress_ips_lost(&moved).is_some_and(|why| why.contains("(10.0.0.7)")));
     assert!(old(&has, &none).egress_ips_lost(&moved).is_some());

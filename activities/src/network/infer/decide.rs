@@ -76,7 +76,8 @@ fn has_rebooted(picture: &MigrationSnapshot, node: &MigratingNode) -> Result<boo
     };
     // The operator never deletes a namespace, so that of OpenShift SDN is often as old as the cluster.
     let namespace = if is_way_back { daemons } else { namespace };
-    let (first, last) = (namespace.min(daemons), namespace.max(daemons));
+    let first = namespace.min(daemons);
+    let last = namespace.max(daemons);
     if booted >= last.plus(SKEW) {
         Ok(true)
     } else if booted.plus(SKEW) <= first {
@@ -93,7 +94,8 @@ fn between(first: Timestamp, last: Timestamp) -> String {
 /// The step, or why it is unsafe to continue.
 fn standing(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Result<MigrationStep, Vec<String>> {
     let one = |line: String| Err(vec![line]);
-    let (from, to) = (picture.from.name(), picture.to.name());
+    let from = picture.from.name();
+    let to = picture.to.name();
     match picture.otherwise {
         Some(OtherNetworkChange::Live) => {
             let workflow = picture.from.workflow();
@@ -126,9 +128,11 @@ fn standing(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Result<M
 
 fn before_the_switch(picture: &MigrationSnapshot) -> Result<MigrationStep, Vec<String>> {
     let one = |line: String| Err(vec![line]);
-    let (from, to) = (picture.from.name(), picture.to.name());
+    let from = picture.from.name();
+    let to = picture.to.name();
     if picture.new_daemons.is_some() {
-        let (namespace, daemons) = (picture.to.namespace(), picture.to.daemons());
+        let namespace = picture.to.namespace();
+        let daemons = picture.to.daemons();
         return one(format!(
             "{from} is applied, but {namespace} has the daemons of {to}: check `oc get clusteroperator network` and `oc -n \
              {namespace} get daemonset {daemons}`, and find out who created them"
@@ -272,7 +276,8 @@ fn evidence(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Vec<Stri
     let state = if going { "there, being deleted" } else { there(namespace.is_some()) };
     lines.push(format!("namespace {}: {state}, its daemons {}", picture.from.namespace(), there(picture.old_daemons)));
     let since = |at: Option<Timestamp>| at.map_or_else(|| "not there".to_owned(), |at| format!("since {at}"));
-    let (namespace, daemons) = (since(picture.new_namespace), since(picture.new_daemons));
+    let namespace = since(picture.new_namespace);
+    let daemons = since(picture.new_daemons);
     lines.push(format!("namespace {}: {namespace}, its daemons {daemons}", picture.to.namespace()));
     if picture.applied == picture.to.name() {
         let since = |node: &MigratingNode| node.booted.as_ref().map_or_else(Clone::clone, ToString::to_string);
@@ -286,7 +291,9 @@ fn evidence(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Vec<Stri
 
 /// Describes the completed steps, which are not repeated, and the next ones.
 fn describe(picture: &MigrationSnapshot, fates: &RebootProgress<'_>, step: MigrationStep) -> (Vec<String>, Vec<String>) {
-    let (from, to, count) = (picture.from, picture.to, picture.nodes.len());
+    let from = picture.from;
+    let to = picture.to;
+    let count = picture.nodes.len();
     let asked = format!("asking for the migration to {to}");
     let prepared = if to.is_prepared_after_switch() {
         "pausing the pools".to_owned()

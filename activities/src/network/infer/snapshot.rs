@@ -89,7 +89,8 @@ pub(super) async fn take(
     let new_namespace: Option<Namespace> = cluster.get(None, to.namespace()).await?;
     let old_daemons: Option<DaemonSet> = cluster.get(Some(from.namespace()), from.daemons()).await?;
     let new_daemons: Option<DaemonSet> = cluster.get(Some(to.namespace()), to.daemons()).await?;
-    let (migration, default) = (&operator.spec.migration, &operator.spec.default_network);
+    let migration = &operator.spec.migration;
+    let default = &operator.spec.default_network;
     let mut picture = MigrationSnapshot {
         from,
         to,
@@ -136,7 +137,8 @@ async fn pools(cluster: &Cluster, to: NetworkPlugin) -> Result<(Vec<(PoolState, 
     let mut found: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
     found.retain(|pool| pool.status.machine_count > 0);
     found.sort_by(|a, b| a.name().cmp(b.name()));
-    let (mut pools, mut configs) = (Vec::new(), Configs::new());
+    let mut pools = Vec::new();
+    let mut configs = Configs::new();
     for pool in &found {
         let state = PoolState::of(pool);
         let target = state.target.as_str().to_owned();

@@ -79,7 +79,8 @@ mod tests {
     /// upstream: live-phases
     #[test]
     fn a_phase_stays_reached_when_its_condition_turns_false_again() {
-        let (sdn, ovn) = (NetworkPlugin::OpenShiftSdn, NetworkPlugin::OvnKubernetes);
+        let sdn = NetworkPlugin::OpenShiftSdn;
+        let ovn = NetworkPlugin::OvnKubernetes;
         let check = |to: NetworkPlugin, applied: NetworkPlugin, migration: &Value, holding: &[&str], expect| {
             let conditions: Vec<Value> =
                 holding.iter().map(|name| json!({"type": format!("NetworkTypeMigration{name}"), "status": "True"})).collect();

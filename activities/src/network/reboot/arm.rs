@@ -59,7 +59,8 @@ impl Activity for ArmReboot {
     }
 
     fn requests(&self) -> Vec<String> {
-        let (node, address) = (&self.boot.node, self.boot.addresses.first());
+        let node = &self.boot.node;
+        let address = self.boot.addresses.first();
         vec![match &self.way {
             HostAccess::Daemon | HostAccess::Pod { .. } => {
                 format!("EXEC {NAMESPACE}/{DAEMON} on {node}: systemd-run … systemctl reboot")

@@ -43,7 +43,9 @@ impl<'a> Daemon<'a> {
         effect: CommandEffect,
     ) -> Result<CommandOutput, ActivityError> {
         let words = [&["chroot", "/rootfs"], words].concat();
-        let (namespace, pod, container) = (NAMESPACE, self.pod.as_str(), DAEMON);
+        let namespace = NAMESPACE;
+        let pod = self.pod.as_str();
+        let container = DAEMON;
         let exec = Exec { namespace, pod, container, words: &words, effect, limit: LIMIT, max_bytes: MAX_BYTES };
         Ok(self.cluster.exec(&exec).await?)
     }

@@ -69,7 +69,8 @@ impl Activity for RebootServer {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ServerRebooted, ActivityError> {
-        let (cluster, id) = (cx.world(), &self.host.id);
+        let cluster = cx.world();
+        let id = &self.host.id;
         match self.look(cluster).await? {
             RebootState::Requested(evidence) => return Ok(ServerRebooted { evidence }),
             RebootState::Idle(_) => {}
@@ -148,13 +149,15 @@ impl RebootServer {
             return Err(ActivityError::permanent("no-server", message));
         };
         if let Some(reboot) = seen.reboots.iter().find(|reboot| !reboots.contains(&reboot.request_id)) {
-            let (request, at) = (&reboot.request_id, &reboot.start_time);
+            let request = &reboot.request_id;
+            let at = &reboot.start_time;
             return Ok(RebootState::Requested(format!(
                 "cloud {} has been rebooting server {id} since {at}, by request {request}",
                 self.cloud
             )));
         }
-        let (status, task) = (&seen.server.status, &seen.server.task_state);
+        let status = &seen.server.status;
+        let task = &seen.server.task_state;
         let words = format!("cloud {} has no record of a new reboot of {node}, whose server {id} is {status}", self.cloud);
         Ok(match task.as_str() {
             "" if status == "ACTIVE" => RebootState::Idle(words),

@@ -122,7 +122,8 @@ fn describe(looks: &[HostReachability<'_>]) -> String {
         return format!("none of {} hosts answers: they are rebooting, or unreachable from here (is the VPN up?)", looks.len());
     }
     let ssh = looks.iter().filter(|look| look.ssh).count();
-    let (all, api) = (looks.iter().filter(|look| look.api.is_some()).count(), looks.iter().filter(|look| look.api == Some(true)));
+    let all = looks.iter().filter(|look| look.api.is_some()).count();
+    let api = looks.iter().filter(|look| look.api == Some(true));
     let control_plane = if all > 0 { format!(", {} of {all} on {API}", api.count()) } else { String::new() };
     let words = format!("{ssh} of {} hosts answer on port {SSH}{control_plane}", looks.len());
     if silent.is_empty() {
@@ -170,7 +171,8 @@ mod tests {
             .collect();
         let check = |statuses: &[&str], expect: &str| {
             let servers = statuses.iter().enumerate().map(|(at, status)| {
-                let (id, status) = (format!("s{at}"), (*status).to_owned());
+                let id = format!("s{at}");
+                let status = (*status).to_owned();
                 Server { id, status, ..Server::default() }
             });
             assert_eq!(of_servers(&boots, &servers.collect::<Vec<_>>()), expect);

@@ -137,8 +137,10 @@ impl Reader {
 
     /// Reads `length` bytes; returns their SHA-1 and up to `keep` of them.
     fn record(&mut self, length: u64, keep: u64) -> std::io::Result<(String, Vec<u8>)> {
-        let (mut sha1, mut kept) = (Context::new(&SHA1_FOR_LEGACY_USE_ONLY), Vec::new());
-        let (mut left, mut piece) = (length, vec![0; PIECE]);
+        let mut sha1 = Context::new(&SHA1_FOR_LEGACY_USE_ONLY);
+        let mut kept = Vec::new();
+        let mut left = length;
+        let mut piece = vec![0; PIECE];
         while left > 0 {
             let wanted = usize::try_from(left).unwrap_or(PIECE).min(PIECE);
             self.file.read_exact(&mut piece[..wanted])?;

@@ -94,7 +94,8 @@ impl ClusterActivity for SetCentralMembers {
 impl SetCentralMembers {
     /// The patch operations; `None` if already applied. The error explains a refusal.
     fn decide(&self, deployment: &Deployment, told: &AddressVariable) -> Result<Option<Vec<Value>>, String> {
-        let (was, goal) = (count(&self.was), count(&self.node_ips));
+        let was = count(&self.was);
+        let goal = count(&self.node_ips);
         let replicas = deployment.spec.replicas.unwrap_or(1);
         let switch = self.switch_to.as_ref().map(|label| switch_patch(&deployment.spec.template.spec, label)).unwrap_or_default();
         if told.addresses == self.node_ips && replicas == goal && switch.is_empty() {
@@ -133,7 +134,8 @@ impl SetCentralMembers {
         let stay: Vec<_> = self.was.iter().filter(|address| self.node_ips.contains(address)).collect();
         let begins_so = self.node_ips.iter().zip(&stay).all(|(wished, stays)| wished == *stays);
         if stay.is_empty() || !begins_so {
-            let (was, wished) = (list(&self.was), list(&self.node_ips));
+            let was = list(&self.was);
+            let wished = list(&self.node_ips);
             return Err(format!("{wished} does not start with the members of {was} that stay, in their order; plan again"));
         }
         Ok(())

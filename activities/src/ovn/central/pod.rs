@@ -91,7 +91,9 @@ fn host(pod: &Pod) -> Option<IpAddr> {
 impl RemoveCentralPod {
     fn is_where_it_should_be(&self, pod: &Pod) -> Result<(), ActivityError> {
         let Some(host) = host(pod).filter(|host| *host != self.address) else { return Ok(()) };
-        let (name, node, address) = (pod.name(), &self.node, self.address);
+        let name = pod.name();
+        let node = &self.node;
+        let address = self.address;
         let message = format!("pod {name} on {node} has the address {host}, not {address}: nothing was deleted; plan again");
         Err(ActivityError::permanent("wrong-host", message))
     }

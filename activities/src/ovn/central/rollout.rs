@@ -146,7 +146,8 @@ mod tests {
             let judged = wait.judge(&serde_json::from_value(deployment).unwrap(), pods).map_err(|held| held.why);
             assert_eq!(judged, expect.map(str::to_owned).map_err(str::to_owned));
         };
-        let (nothing, ending) = (json!({}), json!({"metadata": {"deletionTimestamp": "2026-03-01T12:00:00Z"}}));
+        let nothing = json!({});
+        let ending = json!({"metadata": {"deletionTimestamp": "2026-03-01T12:00:00Z"}});
         let good = pod("c-1", "10.0.0.1", &nothing);
         check(1, std::slice::from_ref(&good), Ok("ready with NODE_IPS 10.0.0.1: c-1 on a"));
         check(1, &[good.clone(), pod("c-0", "10.0.0.9", &ending)], Ok("ready with NODE_IPS 10.0.0.1: c-1 on a"));

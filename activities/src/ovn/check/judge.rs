@@ -63,7 +63,8 @@ fn node_named<'a>(name: &NodeName, look: &'a CentralObservation) -> Option<&'a N
 fn stages(check: &CheckCentral, look: &CentralObservation) -> Vec<Vec<IpAddr>> {
     let now = &look.central.node_ips;
     let address = |name| node_named(name, look).and_then(|node| address_of(node, now)).or_else(|| gone(name, look));
-    let (leaving, joining) = (check.remove.as_ref().and_then(address), check.add.as_ref().and_then(address));
+    let leaving = check.remove.as_ref().and_then(address);
+    let joining = check.add.as_ref().and_then(address);
     let rest = || now.iter().copied().filter(|member| Some(*member) != leaving);
     let between = if check.add_first { now.iter().copied().chain(joining).collect() } else { rest().collect() };
     leaving.and(joining).map(|_| between).into_iter().chain([rest().chain(joining).collect()]).collect()
@@ -92,7 +93,8 @@ impl CentralReport {
             addresses.retain(|address| Some(*address) != gone);
             addresses
         };
-        let (given, labelled) = (set(&central.node_ips), staying(labelled(central)));
+        let given = set(&central.node_ips);
+        let labelled = staying(labelled(central));
         let twice = given.len() != central.node_ips.len();
         let given = staying(given);
         for raft in central.databases.iter().filter(|raft| !is_known(raft)) {
@@ -109,7 +111,8 @@ impl CentralReport {
             self.blockers.push(format!("the lists of members do not match; fix that first{help}:\n{sets}"));
         }
         if usize::try_from(central.replicas).ok() != Some(central.node_ips.len()) {
-            let (replicas, given) = (central.replicas, central.node_ips.len());
+            let replicas = central.replicas;
+            let given = central.node_ips.len();
             self.blockers
                 .push(format!("ovn-central has {replicas} replicas but {given} addresses in NODE_IPS; make them match first"));
         }
@@ -199,7 +202,9 @@ impl CentralReport {
 
     /// Checks the removal. That covers the restart of the remaining servers, since the guard allows no removal while another is unhealthy.
     fn leaves(&mut self, raft: &Raft, server: &RaftMember) {
-        let (database, address, left) = (raft.database, server.address, raft.voters().count().saturating_sub(1));
+        let database = raft.database;
+        let address = server.address;
+        let left = raft.voters().count().saturating_sub(1);
         if let Err(refusal) = guard::allow(raft, DisruptiveAction::Kick { address }) {
             self.blockers.push(refusal.to_string());
         } else if left <= 2 {
@@ -305,7 +310,8 @@ impl CentralReport {
     }
 
     fn order(&mut self, check: &CheckCentral) {
-        let (remove, add) = (check.remove.is_some(), check.add.is_some());
+        let remove = check.remove.is_some();
+        let add = check.add.is_some();
         if remove && add && check.add_first {
             self.warnings.push(
                 "the new member joins before the old one is removed: the cluster never has fewer members than today, but this \
@@ -388,7 +394,8 @@ fn by_address(look: &CentralObservation) -> Option<String> {
     let members: BTreeSet<IpAddr> = look.central.databases.iter().flat_map(voters).collect();
     let lost: Vec<IpAddr> = members.into_iter().filter(|member| named(*member, look).is_none()).collect();
     let first = lost.first()?;
-    let (verb, names) = (if lost.len() == 1 { "has" } else { "have" }, list(&lost));
+    let verb = if lost.len() == 1 { "has" } else { "have" };
+    let names = list(&lost);
     Some(format!("{names} {verb} no node any more: `windlass start ovn-central-remove --node {first}` removes such a member"))
 }
 

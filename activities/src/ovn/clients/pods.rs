@@ -173,7 +173,9 @@ impl RestartOvsPod {
 
     async fn wait(&self, cx: &ActivityContext<Cluster>, until: Timestamp, why: String) -> Result<(), ActivityError> {
         if cx.now() >= until {
-            let (name, node, minutes) = (&self.client.name, &self.pod.node, LIMIT.as_secs() / 60);
+            let name = &self.client.name;
+            let node = &self.pod.node;
+            let minutes = LIMIT.as_secs() / 60;
             let message = format!(
                 "the restart of {name} on {node} has been waiting for {minutes} min: {why}; check its pods, \
                                    then retry"

@@ -55,7 +55,8 @@ impl Activity for AwaitClient {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ClientRolledOut, ActivityError> {
         let mut still = RolloutStall::default();
-        let (client, until) = (&self.client, cx.now().plus(LIMIT));
+        let client = &self.client;
+        let until = cx.now().plus(LIMIT);
         loop {
             let found = ClientWorkload::read(cx.world(), client).await?;
             let told = AddressVariable::read(&found.template().spec, &client.container, OVN_DB_IPS);

@@ -148,7 +148,8 @@ impl MoveDirectoryAside {
         }
         self.is_its_own(host, directory).await?;
         self.is_free(cx).await?;
-        let (from, target) = (host.path(directory.name()), host.path(&self.target(directory.name())));
+        let from = host.path(directory.name());
+        let target = host.path(&self.target(directory.name()));
         let ended = host.command(&["mv", "-T", "-n", &from, &target], CommandEffect::Write).await?;
         // A no-clobber `mv` may report success without moving anything.
         if self.judge(directory.name(), &host.names("").await?) == MoveDecision::Moved {

@@ -81,8 +81,10 @@ impl<'a> HostPod<'a> {
     }
 
     pub(super) async fn command(&self, words: &[&str], effect: CommandEffect) -> Result<CommandOutput, ActivityError> {
-        let (namespace, container) = (self.place.namespace.as_str(), CONTAINER);
-        let (limit, max_bytes) = (COMMAND_LIMIT, MAX_BYTES);
+        let namespace = self.place.namespace.as_str();
+        let container = CONTAINER;
+        let limit = COMMAND_LIMIT;
+        let max_bytes = MAX_BYTES;
         let exec = Exec { namespace, pod: &self.name, container, words, effect, limit, max_bytes };
         Ok(self.cx.world().exec(&exec).await?)
     }

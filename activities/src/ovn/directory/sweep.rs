@@ -50,13 +50,15 @@ impl Activity for SweepHostPods {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<HostPodsSwept, ActivityError> {
-        let (run, until) = (cx.attempt().run.to_string(), cx.now().plus(LIMIT));
+        let run = cx.attempt().run.to_string();
+        let until = cx.now().plus(LIMIT);
         let query = Query {
             namespace: Some(self.namespace.to_string()),
             labels: Some(format!("{}={}", OURS.0, OURS.1)),
             ..Query::default()
         };
-        let (mut deleted, mut clear) = (Vec::new(), 0);
+        let mut deleted = Vec::new();
+        let mut clear = 0;
         loop {
             let mut pods: Vec<Pod> = cx.world().list(&query).await?;
             pods.retain(|pod| pod.annotation(RUN) == Some(run.as_str()));

@@ -42,7 +42,8 @@ fn cases(members: usize) -> Vec<Vec<MemberFixture>> {
 }
 
 fn every_act(states: &[MemberFixture], raft: &Raft) -> u32 {
-    let (members, leader) = (states.len(), states.iter().position(|is| *is == MemberFixture::Leading));
+    let members = states.len();
+    let leader = states.iter().position(|is| *is == MemberFixture::Leading);
     let alive = |at: usize| leader.is_some() && (leader == Some(at) || states[at] == MemberFixture::Following);
     // A lagging member still supports its leader, but is not counted on afterwards.
     let following =
@@ -111,7 +112,8 @@ fn necessary_actions_are_allowed() {
 #[test]
 fn unknown_state_is_refused() {
     let whole = raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]);
-    let (member, other) = (address(3), address(9));
+    let member = address(3);
+    let other = address(9);
     for act in [
         DisruptiveAction::Kick { address: member },
         DisruptiveAction::RestartOne { address: member },

@@ -19,7 +19,8 @@ const UNREACHED: i32 = 1;
 const ANSWERED_ERROR: i32 = 2;
 
 pub(super) fn read(ended: &CommandOutput) -> KickReply {
-    let (stdout, stderr) = (String::from_utf8_lossy(&ended.stdout), String::from_utf8_lossy(&ended.stderr));
+    let stdout = String::from_utf8_lossy(&ended.stdout);
+    let stderr = String::from_utf8_lossy(&ended.stderr);
     let said = ended.describe();
     // ovn-appctl appends a line to the server's message.
     let (first, rest) = stderr.split_once('\n').unwrap_or((&stderr, ""));

@@ -203,12 +203,10 @@ fn kick_outcome_considers_every_server() {
 /// Catches: one sample suffices to conclude nothing happened; samples from before an election are counted.
 #[test]
 fn still_a_member_needs_several_samples_in_one_term() {
-    let (kick, still, out, unclear) = (
-        kick(3, 3),
-        raft(&WHOLE),
-        look(&after(3)),
-        raft(&[MemberFixture::Leading, MemberFixture::Silent, MemberFixture::Following]),
-    );
+    let kick = kick(3, 3);
+    let still = raft(&WHOLE);
+    let out = look(&after(3));
+    let unclear = raft(&[MemberFixture::Leading, MemberFixture::Silent, MemberFixture::Following]);
     let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
     let mut settling = KickTracker::begun(at(0));
     assert_eq!(settling.take(&kick, &still, at(0)), None);

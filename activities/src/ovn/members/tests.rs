@@ -62,10 +62,8 @@ fn reports_why_members_do_not_agree() {
 /// Catches: one sample suffices; leaderless time is measured from the first sample.
 #[test]
 fn verdict_needs_consecutive_samples() {
-    let (whole, leaderless) = (
-        raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]),
-        raft(&[MemberFixture::Following, MemberFixture::Following, MemberFixture::Following]),
-    );
+    let whole = raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]);
+    let leaderless = raft(&[MemberFixture::Following, MemberFixture::Following, MemberFixture::Following]);
     let mut watch = MembershipTracker::default();
     let says = |verdict: MembershipVerdict| {
         let MembershipVerdict::NotYet(text) = verdict else { panic!("{verdict:?}") };

@@ -40,7 +40,8 @@ impl<'a> RaftViews<'a> {
     /// Why a member is not responding.
     fn absence(&self, listed: &status::RaftPeer, address: IpAddr) -> RaftMemberState {
         if let Some(other) = self.own.iter().chain(&self.foreign).find(|view| view.address == address) {
-            let (id, pod) = (other.status.server, other.pod);
+            let id = other.status.server;
+            let pod = other.pod;
             return RaftMemberState::Silent { why: format!("pod {pod} answers at its address as another server, {id}") };
         }
         let there = self.mute.iter().filter(|(answer, _)| answer.address == Some(address));

@@ -27,7 +27,8 @@ impl<'a> RaftViews<'a> {
     }
 
     fn clusters(&self, raft: &mut Raft) {
-        let (database, cluster) = (raft.database, raft.cluster);
+        let database = raft.database;
+        let cluster = raft.cluster;
         if cluster.is_none() {
             let ids: BTreeSet<_> = self.foreign.iter().filter_map(|view| view.status.cluster).collect();
             let text = match ids.len() {
@@ -47,7 +48,8 @@ impl<'a> RaftViews<'a> {
         let mut claims = false;
         for view in self.claimants().filter(|view| leader.is_none_or(|leader| leader.status.server != view.status.server)) {
             claims = true;
-            let (of, followed) = (view.status.servers.len(), self.followers(view));
+            let of = view.status.servers.len();
+            let followed = self.followers(view);
             let text = format!(
                 "{} claims to lead in term {}, but only {followed} of {of} members follow it",
                 view.address, view.status.term
@@ -196,7 +198,8 @@ fn voters(raft: &mut Raft) {
 }
 
 fn work(leader: &RaftView<'_>, raft: &mut Raft) {
-    let (committed, applied) = (leader.status.not_committed, leader.status.not_applied);
+    let committed = leader.status.not_committed;
+    let applied = leader.status.not_applied;
     if committed > 0 || applied > 0 {
         let text =
             format!("the leader has {committed} entries that a majority does not have yet, and {applied} that are not applied");

@@ -111,7 +111,8 @@ impl RaftStatusLine<'_> {
     /// `->d64b`, `<-4984`, `(->0000)`
     pub(super) fn connection(&self, value: &str) -> Parsed<RaftConnection> {
         let inner = value.strip_prefix('(').and_then(|v| v.strip_suffix(')'));
-        let (arrow, up) = (inner.unwrap_or(value), inner.is_none());
+        let arrow = inner.unwrap_or(value);
+        let up = inner.is_none();
         for (sign, outgoing) in [("->", true), ("<-", false)] {
             if let Some(server) = arrow.strip_prefix(sign) {
                 return Ok(RaftConnection { server: self.short_id(server)?.to_owned(), outgoing, up });

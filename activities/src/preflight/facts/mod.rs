@@ -143,7 +143,8 @@ impl Facts {
         cx: &ActivityContext<Cluster>,
         report_progress: impl Fn(&str),
     ) -> Result<(), ActivityError> {
-        let (cluster, all) = (cx.world(), Query::default());
+        let cluster = cx.world();
+        let all = Query::default();
         let checks = patiently!(cx, health_checks(cluster));
         self.health_checks = self.kept(&["health-checks"], checks)?;
         let requests = patiently!(cx, cluster.list(&all));

@@ -142,7 +142,8 @@ async fn replicas(cx: &ActivityContext<Cluster>) -> Result<Vec<ComponentReplicas
 
 /// Checks the signature and mirrors of every pinned release.
 async fn signed(cx: &ActivityContext<Cluster>, plan: &Preflight) -> Result<OptionalRead<Vec<SignatureStatus>>, ActivityError> {
-    let (cluster, all) = (cx.world(), Query::default());
+    let cluster = cx.world();
+    let all = Query::default();
     let mirrored = || async {
         Ok::<bool, CallError>(
             !cluster.list_if_served::<DigestMirrorSet>(&all).await?.is_empty()

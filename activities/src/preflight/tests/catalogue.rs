@@ -7,7 +7,8 @@ use crate::update::pool::PausePool;
 
 /// Changes a healthy cluster or the plan and compares one check: verdict, then evidence.
 pub(super) fn look(id: &str, edit: impl FnOnce(&mut Facts, &mut Preflight), expect: &str) {
-    let (mut facts, mut plan) = (facts(), Preflight::new("4.18".parse().unwrap(), 14));
+    let mut facts = facts();
+    let mut plan = Preflight::new("4.18".parse().unwrap(), 14);
     edit(&mut facts, &mut plan);
     let report = judge(&facts, &plan);
     let check = report.checks.iter().find(|check| check.id == id).unwrap();

@@ -130,7 +130,9 @@ fn p23_p27_p29_other_actors_and_leftovers() {
     let ours = |facts: &mut Facts, _: &mut Preflight| {
         let holder = "laptop-1.a/j1/s1";
         facts.lock = seen(json!({"spec": {"holderIdentity": holder, "renewTime": "2026-03-01T11:59:30Z"}}));
-        let (home, journal, start) = ("laptop-1.a".to_owned(), "j1".to_owned(), "s2".to_owned());
+        let home = "laptop-1.a".to_owned();
+        let journal = "j1".to_owned();
+        let start = "s2".to_owned();
         facts.us = Some(windlass_cluster::lease::Holder { home, journal, start });
     };
     look("lock", ours, "pass: no other worker holds the cluster's lease");

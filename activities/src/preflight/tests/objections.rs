@@ -12,7 +12,8 @@ fn objection(reason: &str) -> Condition {
 
 /// Sets the blocker on the ClusterVersion and the named operators.
 fn objecting(sum: &str, operators: &[(&str, &str)]) -> impl Fn(&mut Facts) {
-    let (sum, operators) = (objection(sum), operators.iter().map(|(name, reason)| ((*name).to_owned(), objection(reason))));
+    let sum = objection(sum);
+    let operators = operators.iter().map(|(name, reason)| ((*name).to_owned(), objection(reason)));
     let operators: Vec<(String, Condition)> = operators.collect();
     move |facts| {
         facts.version.status.conditions.push(sum.clone());

@@ -92,7 +92,8 @@ mod tests {
 
     #[test]
     fn detects_wave_that_leaves_no_room_for_its_pods() {
-        let (two, three) = (["worker-0", "worker-1"], ["worker-0", "worker-1", "worker-2"]);
+        let two = ["worker-0", "worker-1"];
+        let three = ["worker-0", "worker-1", "worker-2"];
         check("2", OnFailure::Hold, &two, None, None);
         check("2", OnFailure::Drain, &two, None, None);
         check("2", OnFailure::Hold, &three, None, None);

@@ -84,7 +84,8 @@ fn rendered(snapshot: &Snapshot, wave: &Wave) -> Verdict {
 
 /// Whether nodes move between two pools without a reboot.
 pub(super) fn check_same(pool: &MachineConfigPool, source: &MachineConfigPool) -> Result<String, String> {
-    let (ours, theirs) = (&pool.spec.configuration.name, &source.spec.configuration.name);
+    let ours = &pool.spec.configuration.name;
+    let theirs = &source.spec.configuration.name;
     if suffix(ours, pool.name()) == suffix(theirs, source.name()) {
         return Ok(format!("{ours} has the same contents as {theirs}"));
     }
@@ -255,7 +256,8 @@ fn formed(snapshot: &Snapshot, wave: &Wave) -> Verdict {
 
 /// Why a node is not settled in a pool yet.
 pub(super) fn not_moved(snapshot: &Snapshot, name: &NodeName, pool: &PoolName) -> Option<Reason> {
-    let (node, pool) = (snapshot.nodes.get(name.as_str())?, snapshot.pool(pool)?);
+    let node = snapshot.nodes.get(name.as_str())?;
+    let pool = snapshot.pool(pool)?;
     let subject = format!("node {name}");
     let is_in = membership(node, snapshot.pools.values().map(AsRef::as_ref));
     if is_in.is_none_or(|is_in| is_in.name() != pool.name()) {

@@ -46,7 +46,8 @@ fn source_problems(spec: &CanarySpec, pools: &[MachineConfigPool]) -> Vec<String
     if pool.spec.paused {
         problems.push(format!("pool {name} is paused, so its nodes can't change pools; update without canary waves"));
     }
-    let (target, rolled_out) = (&pool.spec.configuration.name, &pool.status.configuration.name);
+    let target = &pool.spec.configuration.name;
+    let rolled_out = &pool.status.configuration.name;
     if target != rolled_out {
         problems.push(format!("pool {name} is moving from {rolled_out} to {target}; wait until it is updated"));
     }
@@ -54,7 +55,8 @@ fn source_problems(spec: &CanarySpec, pools: &[MachineConfigPool]) -> Vec<String
 }
 
 fn name_problems(wave: &WaveSpec, pools: &[MachineConfigPool], nodes: &[Node]) -> Vec<String> {
-    let (pool, label) = (wave.pool(), Wave::label_of(&wave.pool()));
+    let pool = wave.pool();
+    let label = Wave::label_of(&wave.pool());
     let taken = pools.iter().filter(|there| there.name() == pool.as_str());
     let taken = taken.map(|_| format!("pool {pool} exists already; give wave {} another name, or delete the pool", wave.name));
     let labelled = nodes.iter().filter(|node| node.has_label(&label));
@@ -212,7 +214,8 @@ fn label<'a>(node: &'a Node, key: &str) -> &'a str {
 /// Picks `count` nodes, each from the zone and machine type least used so far. Ties break by name.
 fn spread<'a>(nodes: &[&'a Node], count: usize) -> Vec<&'a Node> {
     let mut left: Vec<&'a Node> = nodes.to_vec();
-    let (mut zones, mut types): (BTreeMap<&str, usize>, BTreeMap<&str, usize>) = (BTreeMap::new(), BTreeMap::new());
+    let mut zones: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut types: BTreeMap<&str, usize> = BTreeMap::new();
     let mut chosen = Vec::new();
     while chosen.len() < count {
         let rank = |node: &Node| {

@@ -86,10 +86,7 @@ pub enum SpecError {
     File(String),
     /// The flag is malformed.
     #[error("{item:?} is not a canary wave: {cause}")]
-    Flag {
-        item: String,
-        cause: String,
-    },
+    Flag { item: String, cause: String },
     /// Well-formed but invalid.
     #[error("the canary waves can't be formed: {}{}", .0, advice(.0))]
     Wrong(String),

@@ -126,10 +126,8 @@ fn request_ignored_for_five_minutes_fails() {
         });
         snapshot
     };
-    let (away, backup) = (
-        refused("RetrievePayload", "deadline exceeded"),
-        "Precondition \"EtcdRecentBackup\" failed because of \"UpgradeBackupInProgress\": running",
-    );
+    let away = refused("RetrievePayload", "deadline exceeded");
+    let backup = "Precondition \"EtcdRecentBackup\" failed because of \"UpgradeBackupInProgress\": running";
     check(14, &away, None);
     check(
         15,

@@ -71,7 +71,8 @@ impl ClusterActivity for ExtractRequests {
 
 impl ExtractRequests {
     fn arguments(&self) -> Vec<String> {
-        let (cloud, to) = (format!("--cloud={}", self.cloud), format!("--to={}", self.dir));
+        let cloud = format!("--cloud={}", self.cloud);
+        let to = format!("--to={}", self.dir);
         ["adm", "release", "extract", "--credentials-requests", &cloud, &to, &self.release.image].map(str::to_owned).to_vec()
     }
 

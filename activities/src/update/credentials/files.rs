@@ -135,7 +135,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn reports_new_requests_and_missing_secrets() {
         let folder = tempfile::tempdir().unwrap();
-        let (requests, manifests) = (folder.path().join("requests"), folder.path().join("manifests"));
+        let requests = folder.path().join("requests");
+        let manifests = folder.path().join("manifests");
         let check = async |required: bool| {
             let cluster = server().cluster().await;
             let check = CheckCredentialFiles {

@@ -20,7 +20,8 @@ pub(super) async fn look(cluster: &Cluster, probe: &HttpProbe) -> ProbeFinding {
 }
 
 fn judge(who: String, probe: &HttpProbe, answer: &HttpResponse) -> ProbeFinding {
-    let (code, body) = (answer.status.as_u16(), String::from_utf8_lossy(&answer.body));
+    let code = answer.status.as_u16();
+    let body = String::from_utf8_lossy(&answer.body);
     // Error pages echo the requested path.
     let shown = if probe.url_file.is_some() { String::new() } else { format!(": {}", trimmed(&body)) };
     if code != probe.expect_status {

@@ -119,8 +119,8 @@ mod tests {
             let expect = expect.map(|lines| lines.iter().map(ToString::to_string).collect());
             assert_eq!(outcome, expect.map_err(|(kind, text)| (kind, text.to_owned())));
         };
-        let (healthy, unhealthy) =
-            (ProbeFinding::healthy("http shop", "answered 200"), ProbeFinding::unhealthy("command check", "ended with 1"));
+        let healthy = ProbeFinding::healthy("http shop", "answered 200");
+        let unhealthy = ProbeFinding::unhealthy("command check", "ended with 1");
         let unknown = ProbeFinding::unknown("alerts", "no token");
         check(&[], Ok(&["no probes are configured"]));
         check(std::slice::from_ref(&healthy), Ok(&["http shop: answered 200"]));

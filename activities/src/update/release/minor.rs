@@ -41,7 +41,8 @@ impl Minor {
 
     /// The hop count to a later minor; `None` if it is not later or its major is unknown.
     pub fn hops_to(self, later: Self) -> Option<u64> {
-        let (here, there) = (self.normalized(), later.normalized());
+        let here = self.normalized();
+        let there = later.normalized();
         match (here.major, there.major) {
             (4, 5) => Some(CALLED_5_0 - here.minor + there.minor),
             (from, to) if from == to => there.minor.checked_sub(here.minor).filter(|hops| *hops > 0),

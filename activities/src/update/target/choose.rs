@@ -121,7 +121,8 @@ fn settle(from: &Release, offer: Offer, accepted: &[String]) -> Result<Choice, A
         return Err(ActivityError::permanent("risk-not-accepted", message));
     }
     let mut notes = Vec::new();
-    let (here, there) = (Minor::of(&from.version), Minor::of(&release.version));
+    let here = Minor::of(&from.version);
+    let there = Minor::of(&release.version);
     if here != there {
         notes.push(format!("this is a minor update, {here} to {there}: it can't be rolled back"));
     }
@@ -131,7 +132,8 @@ fn settle(from: &Release, offer: Offer, accepted: &[String]) -> Result<Choice, A
 }
 
 fn refuse_direction(from: &Release, to: &Version) -> Result<(), ActivityError> {
-    let (here, there) = (Minor::of(&from.version), Minor::of(to));
+    let here = Minor::of(&from.version);
+    let there = Minor::of(to);
     if *to == from.version {
         return Err(already_there(from));
     }

@@ -9,7 +9,8 @@ const NOW: Timestamp = Timestamp::from_micros(1_700_000_000_000_000);
 fn plan_file_is_owner_only_and_round_trips() {
     use std::os::unix::fs::PermissionsExt as _;
     let home = tempfile::tempdir().unwrap();
-    let (path, key) = (home.path().join("plan.json"), SigningKey::of(home.path()).unwrap());
+    let path = home.path().join("plan.json");
+    let key = SigningKey::of(home.path()).unwrap();
     let mut plan = Plan { workflow: "eus-update".to_owned(), ..Plan::default() };
     plan.digest = plan.digest_of_content();
     let file = PlanFile::new(plan.clone(), &Json::null(), "ana@bastion".to_owned(), NOW, std::time::Duration::from_secs(1));

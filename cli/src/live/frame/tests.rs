@@ -54,7 +54,8 @@ fn done(command: u32) -> Event {
 }
 
 fn gate(name: &str) -> Event {
-    let (gate, text) = (name.to_owned(), "shall it?".to_owned());
+    let gate = name.to_owned();
+    let text = "shall it?".to_owned();
     Event::GateOpened { command: CommandId(0), gate, text, site: "eus.rs:2".to_owned() }
 }
 

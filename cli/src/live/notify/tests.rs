@@ -129,7 +129,9 @@ async fn a_stuck_drain_notifies_once() {
         let since = Some(Timestamp::from_micros(0));
         let finding = Finding { severity, text: text.to_owned(), since, look: None, remedy: None };
         let details = Json::of(&WaitReport { findings: vec![finding], ..WaitReport::default() }).unwrap();
-        let (run, command, at) = (RunId::from_bytes(RUN), CommandId(0), Timestamp::from_micros(0));
+        let run = RunId::from_bytes(RUN);
+        let command = CommandId(0);
+        let at = Timestamp::from_micros(0);
         scene.board.on_progress(&Progress { run, command, text: text.to_owned(), at, details: Some(details) });
     };
     says(&mut scene, Severity::Waiting, "node worker-1 drains");

@@ -40,7 +40,8 @@ fn existing_directory_keeps_its_mode() {
 fn no_link_in_a_journal_is_followed() {
     for name in ["worker.lock", "incarnation", "journal.id", "log", "log/00000001.seg", "store", "store/mark"] {
         let cli = with_journal();
-        let (link, mine) = (cli.journal().join(name), cli.path("mine"));
+        let link = cli.journal().join(name);
+        let mine = cli.path("mine");
         fs::rename(&link, &mine).unwrap();
         symlink(&mine, &link).unwrap();
         let before = stored(&mine);

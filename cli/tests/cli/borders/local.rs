@@ -48,7 +48,8 @@ fn colleagues_plan_needs_consent_for_local_effects() {
     let planned = cluster.run(&format!("--journal theirs plan {UPDATE} --out plan.json --valid 60d"));
     expect_listed(&planned, 0);
     let key = planned.err.split("your key ").nth(1).and_then(|rest| rest.lines().next()).unwrap();
-    let (kubeconfig, plan) = (cluster.server.kubeconfig().to_str().unwrap(), cluster.cli.path("plan.json"));
+    let kubeconfig = cluster.server.kubeconfig().to_str().unwrap();
+    let plan = cluster.cli.path("plan.json");
     let start = ["--kubeconfig", kubeconfig, "start", "--plan", plan.to_str().unwrap(), "--signer", key];
     let refused = cluster.cli.on_terminal(&start, "n\n");
     expect(&refused, 3, "Allow this on your machine? [y/N]");

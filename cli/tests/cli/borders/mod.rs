@@ -36,7 +36,8 @@ impl TestCluster {
     }
 
     fn of(shape: ClusterShape, scenario: Scenario) -> Self {
-        let (cli, runtime) = (CliHarness::new(), Runtime::new().expect("a runtime"));
+        let cli = CliHarness::new();
+        let runtime = Runtime::new().expect("a runtime");
         let (sim, server) = runtime.block_on(async {
             let sim = Sim::start(shape, scenario, SimClock::new(chrono::Utc::now(), 1500.0)).expect("a cluster");
             let server = windlass_tests::serve(&sim, &cli.path("sim")).await;

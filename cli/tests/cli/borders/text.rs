@@ -81,7 +81,8 @@ fn every_object_field_is_escaped_and_stored_without_secrets() {
 
 #[test]
 fn every_event_field_is_escaped_and_json_stays_exact() {
-    let (clean, cli) = (CliHarness::new(), CliHarness::new());
+    let clean = CliHarness::new();
+    let cli = CliHarness::new();
     crafted(&clean.journal());
     for command in ["note 2222 x", "pause 7777 --reason x", "cancel 4444 --reason x", "set-timeout 3333 1 2h --reason x"] {
         expect(&run(&clean, command), 0, "");

@@ -28,7 +28,8 @@ const NOTES_AT_ONCE: usize = 512;
 
 impl DiskJournal {
     pub(super) fn delete_ended(&mut self, before: Timestamp) -> Result<Pruned, JournalError> {
-        let (dir, media) = (self.log_dir.parent().map_or(Path::new("."), within).to_owned(), self.log.media());
+        let dir = self.log_dir.parent().map_or(Path::new("."), within).to_owned();
+        let media = self.log.media();
         self.log.check_poison()?;
         self.refuse_followers(&dir)?;
         remove_staged(&dir, &*media).map_err(not_fatal)?;

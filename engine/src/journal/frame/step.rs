@@ -63,7 +63,8 @@ mod tests {
     #[test]
     fn fast_path_round_trips_and_agrees_with_serde() {
         for value in ["7", "null", r#""a\"}}""#, r#"{"a":[1,{"summary":-2e3}]}"#] {
-            let (command, input) = (CommandId(10), serde_json::from_str::<Json>(value).unwrap());
+            let command = CommandId(10);
+            let input = serde_json::from_str::<Json>(value).unwrap();
             let completed = Event::ActivityCompleted { command, attempt: 2, output: input.clone(), evidence: None };
             let [activity, summary, site] = ["pay", "a \"b\"\n", "a.rs:1"].map(str::to_owned);
             let scheduled =

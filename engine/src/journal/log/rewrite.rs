@@ -28,7 +28,8 @@ impl Log {
         self.media.create_dir(to).map_err(|e| JournalError::refused("creating", to, e))?;
         let mut copy = Self::create(to.to_owned(), self.media(), self.segment_bytes)?.log;
         let mut scan = Scanner::new(self.dir.clone(), Position::START).checking_chain().until(self.end);
-        let (mut all, mut kept) = (Heads::default(), Heads::default());
+        let mut all = Heads::default();
+        let mut kept = Heads::default();
         while check_next(&mut scan, &mut all)? {
             let Some(header) = scan.header().filter(|header| !runs.contains(&header.run)) else { continue };
             if scan.format() != JournalFormat::CURRENT {

@@ -141,7 +141,8 @@ fn an_append_costs_one_sync_and_a_new_segment_two_more() {
 
 #[test]
 fn a_log_cut_at_any_length_opens_with_all_records_before_the_cut() {
-    let (origin, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let origin = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     fill(&mut open(origin.path(), 800).unwrap().log, 9);
     let ends = boundaries(origin.path());
     assert!(ends.len() > 2, "{ends:?}");
@@ -174,7 +175,8 @@ fn a_log_cut_at_any_length_opens_with_all_records_before_the_cut() {
 
 #[test]
 fn a_flip_in_the_last_commit_is_cut_and_one_before_it_is_damage() {
-    let (origin, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let origin = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     fill(&mut open(origin.path(), BIG).unwrap().log, 6);
     let ends = boundaries(origin.path());
     let last_commit = ends[..ends.len() - 1].iter().rfind(|(_, last)| *last).unwrap().0;

@@ -65,7 +65,8 @@ impl FaultyDirectories {
 
     fn rename_what_is_remembered(&mut self, one: &Path, other: &Path) {
         let renamed = |path: &mut PathBuf| {
-            let (inside_one, inside_other) = (path.strip_prefix(one).ok(), path.strip_prefix(other).ok());
+            let inside_one = path.strip_prefix(one).ok();
+            let inside_other = path.strip_prefix(other).ok();
             let new = inside_one.map(|rest| other.join(rest)).or(inside_other.map(|rest| one.join(rest)));
             *path = new.unwrap_or(path.clone());
         };
@@ -208,7 +209,8 @@ fn interrupted_repair_leaves_the_old_log_or_the_new_one() {
         let mut ended = (0, 0);
         for (power, exchanged) in [(false, false), (true, false), (true, true)] {
             for changes in 0.. {
-                let (dir, graves) = (tempfile::tempdir().unwrap(), tempfile::tempdir_in(origin.path()).unwrap());
+                let dir = tempfile::tempdir().unwrap();
+                let graves = tempfile::tempdir_in(origin.path()).unwrap();
                 copied(origin.path(), dir.path());
                 let path = dir.path().join("log").join(&segment);
                 let mut bytes = fs::read(&path).unwrap();

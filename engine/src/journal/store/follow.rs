@@ -71,9 +71,12 @@ impl StoreFollower {
         let _ = report.send(self.open());
         self.serve(first);
         let mut hurry = false;
-        let (mut seen, mut changed, mut since) = (0, Instant::now(), Instant::now());
+        let mut seen = 0;
+        let mut changed = Instant::now();
+        let mut since = Instant::now();
         loop {
-            let (durable, now) = (self.shared.durable().global, Instant::now());
+            let durable = self.shared.durable().global;
+            let now = Instant::now();
             if !self.behind() {
                 (hurry, since) = (false, now);
             }
@@ -105,7 +108,8 @@ impl StoreFollower {
     fn until_needed(&self, requests: &Receiver<StoreRequest>) -> Option<StoreRequest> {
         let path = self.path();
         loop {
-            let (request, durable) = (requests.recv().ok()?, self.shared.durable());
+            let request = requests.recv().ok()?;
+            let durable = self.shared.durable();
             let marked = matches!(request, StoreRequest::Wake)
                 && mark::is_alone(&path)
                 && mark::check(&path, &self.log_dir, durable).is_ok()
@@ -150,7 +154,8 @@ impl StoreFollower {
 
     fn add_note(&mut self, note: &OperationalNote) {
         let Ok(text) = serde_json::to_vec(note) else { return };
-        let (run, max) = (note.run, self.limits.notes_per_run);
+        let run = note.run;
+        let max = self.limits.notes_per_run;
         let next = match self.next_note.get(&run) {
             Some(next) => Some(*next),
             None => self.attempt(|db| db.next_note(run)),
@@ -238,7 +243,8 @@ impl StoreFollower {
             runs.insert(header.run);
             frame.clear();
             frame.extend_from_slice(self.scan.frame());
-            let (begins, ends) = (self.scan.begins(), self.scan.position());
+            let begins = self.scan.begins();
+            let ends = self.scan.position();
             last = Some(Checkpoint { global: header.global, hash: [0; 32], begins, ends });
         }
         let Some(mut last) = last else { return Ok(None) };
@@ -350,7 +356,8 @@ enum Stopped {
 
 /// Keeps the last two for diagnosis; more would only fill the disk.
 fn move_aside(dir: &Path, store: &Path) -> std::io::Result<PathBuf> {
-    let (newest, older) = (dir.join("store.damaged-1"), dir.join("store.damaged-2"));
+    let newest = dir.join("store.damaged-1");
+    let older = dir.join("store.damaged-2");
     if newest.exists() {
         match fs::symlink_metadata(&older) {
             Ok(meta) if meta.is_dir() => fs::remove_dir_all(&older)?,

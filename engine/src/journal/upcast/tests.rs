@@ -37,8 +37,9 @@ pub(super) fn from_format_0(event: &mut Value) -> Result<(), String> {
         }
         "TimerFired" => *event = json!({"TimerFired": {"command": take("timer")?}}),
         "GateDecided" => {
-            let (kind, gate, by) =
-                (if take("yes")? == true { "GateApproved" } else { "GateRejected" }, take("gate")?, take("by")?);
+            let kind = if take("yes")? == true { "GateApproved" } else { "GateRejected" };
+            let gate = take("gate")?;
+            let by = take("by")?;
             *event = json!({kind: {"gate": gate, "by": by}});
         }
         _ => {}
@@ -49,7 +50,8 @@ pub(super) fn from_format_0(event: &mut Value) -> Result<(), String> {
 /// Events in format 0 and in the current format.
 fn known() -> [(&'static str, Event); 4] {
     let gate = || ("go".to_owned(), "ada".to_owned());
-    let ((gate, by), (gate_2, by_2)) = (gate(), gate());
+    let (gate_2, by_2) = gate();
+    let (gate, by) = gate();
     [
         (
             r#"{"TimeoutChanged":{"command":3,"seconds":2,"by":"ada","reason":"a slow disk"}}"#,
@@ -72,7 +74,8 @@ fn today() -> Vec<Event> {
 fn lay_down(dir: &Path, segments: &[(u32, &[&str])]) {
     let log = dir.join("log");
     fs::create_dir_all(&log).unwrap();
-    let (mut global, mut prev) = (1, [0; 32]);
+    let mut global = 1;
+    let mut prev = [0; 32];
     for (segment, (format, payloads)) in (1..).zip(segments) {
         let header = SegmentHeader { format: JournalFormat(*format), segment, first_global: global, commit: global, prev };
         let mut bytes = header.encode().unwrap().to_vec();
@@ -260,7 +263,8 @@ fn formats_do_not_go_back() {
 #[tokio::test]
 async fn old_replica_continues_in_a_current_format_segment() {
     let root = tempfile::tempdir().unwrap();
-    let (dir, texts) = (root.path().join("old"), known().map(|(text, _)| text));
+    let dir = root.path().join("old");
+    let texts = known().map(|(text, _)| text);
     lay_down(&dir, &[(0, &texts)]);
     let before = segments(&dir);
     let mut mirror = Directory::new(root.path(), "old", Arc::new(SystemClock));

@@ -31,7 +31,8 @@ fn leaky() -> Vec<Event> {
     let input = json!({"customer": named, "deep": [{"note": format!("ask {password} for it"), "list": [robot, 17]}]});
     let pem = format!("-----BEGIN EC PRIVATE KEY-----\n{pem}\n-----END EC PRIVATE KEY-----\n");
     let by_key = json!({"auths": {"quay.io": {"auth": auth}}, "dbPassword": "swordfish99", "keyed": {named: 1, robot: 2}});
-    let (signal, gate) = ("told".to_owned(), "go".to_owned());
+    let signal = "told".to_owned();
+    let gate = "go".to_owned();
     vec![
         started(&input),
         scheduled(0, &json!({"url": format!("https://robot:{robot}@git.example.com/x"), "pem": pem}), &format!("call {named}")),

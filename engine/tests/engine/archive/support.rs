@@ -54,7 +54,8 @@ pub(crate) fn done(command: u32, output: &serde_json::Value) -> Event {
 }
 
 pub(crate) fn failed(command: u32, message: &str) -> Event {
-    let (error, due_at) = (ActivityError::transient("refused", message), Timestamp::from_micros(1_700_000_009_000_000));
+    let error = ActivityError::transient("refused", message);
+    let due_at = Timestamp::from_micros(1_700_000_009_000_000);
     Event::ActivityRetryScheduled { command: CommandId(command), attempt: 1, error, due_at }
 }
 

@@ -113,8 +113,10 @@ fn every_line_that_is_dropped_doubled_moved_or_added_is_named() {
 #[test]
 fn two_exports_do_not_splice() {
     let dir = journal(ordinary());
-    let (one, other) = (exported(dir.path()), try_export(dir.path(), "other", None).unwrap().0);
-    let (one, other): (Vec<&str>, Vec<&str>) = (one.lines().collect(), other.lines().collect());
+    let one = exported(dir.path());
+    let other = try_export(dir.path(), "other", None).unwrap().0;
+    let one: Vec<&str> = one.lines().collect();
+    let other: Vec<&str> = other.lines().collect();
     for at in 1..one.len() {
         let spliced = [&one[..at], &other[at..]].concat();
         let expect = if at == 8 { "the trailer was changed".to_owned() } else { format!("event {at} was changed") };
@@ -192,7 +194,8 @@ fn changes_cannot_be_relinked_without_the_key() {
 fn adjacent_record_carries_its_predecessors_hash() {
     let [text, redacted] = both();
     let hash = |text: &str, seq: usize| serde_json::from_str::<Value>(text.lines().nth(seq).unwrap()).unwrap()["hash"].clone();
-    let (right, wrong) = (hash(&redacted, 1), hash(&text, 5));
+    let right = hash(&redacted, 1);
+    let wrong = hash(&text, 5);
     let mut changed = bodies(&redacted);
     changed[1] = changed[1].replace(right.as_str().unwrap(), wrong.as_str().unwrap());
     let error = expect_error(relinked(&changed, 1).as_bytes(), "another hash").to_string();

@@ -93,7 +93,8 @@ fn hash_chain_detects_removed_or_moved_records() {
     let file = dir.path().join("log/00000001.seg");
     let mut bytes = fs::read(&file).unwrap();
     // A forged record with a valid checksum: only the next record's hash reveals it.
-    let (begins, ends) = (records[4].0, records[5].0);
+    let begins = records[4].0;
+    let ends = records[5].0;
     let at = begins + 40;
     bytes[at] ^= 1;
     let crc = crc32c::crc32c_append(crc32c::crc32c(&bytes[begins..begins + 4]), &bytes[begins + 8..ends]);
@@ -106,7 +107,8 @@ fn hash_chain_detects_removed_or_moved_records() {
 
 #[test]
 fn worker_reports_a_torn_log_and_refuses_a_damaged_one() {
-    let (origin, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let origin = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     fill(&mut open(origin.path()), 6);
     let records = segments(origin.path()).remove(0).1;
     let file = dir.path().join("log/00000001.seg");

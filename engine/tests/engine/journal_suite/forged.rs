@@ -34,7 +34,8 @@ fn place(damage: Option<&Damage>) -> String {
 /// Catches: only the very next segment is looked for, silently skipping those after a gap; the number in a segment's header is not compared.
 #[test]
 fn segments_that_are_missing_doubled_or_swapped_are_found() {
-    let (origin, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let origin = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     fill(&mut try_open(origin.path(), small_segments()).unwrap(), 12);
     let layout = segments(origin.path());
     let last = layout.len();
@@ -64,7 +65,8 @@ fn segments_that_are_missing_doubled_or_swapped_are_found() {
     check("a second copy at the end", end, &expect, &|dir| copy_file(&path(dir, 2), &path(dir, last + 1)));
     let expect = format!("record {} at 00000002.seg:0: the file holds segment 3", first_of(2));
     check("swapped", first_of(2), &expect, &|dir| {
-        let (two, three) = (fs::read(path(dir, 2)).unwrap(), fs::read(path(dir, 3)).unwrap());
+        let two = fs::read(path(dir, 2)).unwrap();
+        let three = fs::read(path(dir, 3)).unwrap();
         fs::write(path(dir, 2), three).unwrap();
         fs::write(path(dir, 3), two).unwrap();
     });
@@ -100,7 +102,8 @@ fn nonexistent_old_format_is_damage() {
 
 /// The records of a segment, one by one.
 fn frames(bytes: &[u8]) -> Vec<Vec<u8>> {
-    let (mut at, mut frames) = (HEADER, Vec::new());
+    let mut at = HEADER;
+    let mut frames = Vec::new();
     while at < bytes.len() {
         let end = at + 96 + u32::from_le_bytes(bytes[at..at + 4].try_into().unwrap()) as usize;
         frames.push(bytes[at..end].to_vec());
@@ -128,7 +131,8 @@ fn lower(frame: &mut [u8], field: usize) {
 /// Catches: the hash chain, the checksum or record positions are not checked.
 #[test]
 fn swapped_dropped_or_forged_records_are_detected() {
-    let (origin, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let origin = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let mut journal = open(origin.path());
     for seq in 1..=9 {
         journal.append(&[event(run(1), seq)]).unwrap();
@@ -193,7 +197,8 @@ fn swapped_dropped_or_forged_records_are_detected() {
 /// The chain can't reveal a forged end, but the store or an earlier head from `verify` can.
 #[test]
 fn forged_end_is_detected_by_the_store_and_the_head() {
-    let (origin, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let origin = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     fill(&mut open(origin.path()), 5);
     drop(open(origin.path()));
     let sound = verify(origin.path()).unwrap();

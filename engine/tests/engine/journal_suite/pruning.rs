@@ -24,7 +24,8 @@ fn holding(dir: &Path, text: &str) -> usize {
 
 #[test]
 fn prunes_only_expired_runs_without_pending_reverts() {
-    let (dir, command) = (tempfile::tempdir().unwrap(), CommandId(1));
+    let dir = tempfile::tempdir().unwrap();
+    let command = CommandId(1);
     let held = Event::ChangeHeld { command, key: "pool".to_owned(), text: String::new(), prior: Json::null() };
     for journal in [&mut MemoryJournal::new() as &mut dyn Journal, &mut open_on_store(dir.path())] {
         fill(journal, 9);
@@ -89,7 +90,8 @@ fn a_forged_record_is_not_given_a_new_chain() {
         let mut journal = open(dir.path());
         fill(&mut journal, 2);
         journal.append(&[ending(run(1), 3)]).unwrap();
-        let (path, records) = (dir.path().join("log/00000001.seg"), segments(dir.path()).remove(0).1);
+        let path = dir.path().join("log/00000001.seg");
+        let records = segments(dir.path()).remove(0).1;
         let mut bytes = fs::read(&path).unwrap();
         let end = records.get(forged + 1).map_or(bytes.len(), |next| next.0);
         let frame = &mut bytes[records[forged].0..end];

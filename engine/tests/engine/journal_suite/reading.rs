@@ -16,7 +16,8 @@ fn a_reader_sees_what_the_worker_wrote_and_reads_on() {
     let reader = JournalReader::open(dir.path()).unwrap();
     let mut follow = reader.records();
     assert_eq!(follow.by_ref().count(), 20);
-    let (mut of_one, position) = (reader.records_of(run(2)), follow.position());
+    let mut of_one = reader.records_of(run(2));
+    let position = follow.position();
     assert_eq!(of_one.by_ref().map(Result::unwrap).collect::<Vec<_>>(), history(&mut journal, run(2)));
     // New records and new segments appear in the same iterators.
     for seq in 11..=30 {

@@ -105,7 +105,8 @@ fn deferred_store_is_not_reported_missing_and_is_kept_current() {
 
 #[test]
 fn a_mark_that_contradicts_the_log_is_not_written_over() {
-    let (mine, other) = (foreign_journal(), tempfile::tempdir().unwrap());
+    let mine = foreign_journal();
+    let other = tempfile::tempdir().unwrap();
     open(other.path()).append(&[event(run(9), 1)]).unwrap();
     copy(&other.path().join("store"), &mine.path().join("store"));
     let mut journal = open(mine.path());
@@ -115,7 +116,8 @@ fn a_mark_that_contradicts_the_log_is_not_written_over() {
 
 #[test]
 fn a_store_with_any_file_missing_cut_or_flipped_harms_nothing() {
-    let (origin, dir) = (origin(), tempfile::tempdir().unwrap());
+    let origin = origin();
+    let dir = tempfile::tempdir().unwrap();
     let mut reported = 0;
     let mut check = |what: &str, corrupt: &dyn Fn(&Path)| {
         copy(origin.path(), dir.path());
@@ -141,7 +143,8 @@ fn a_store_with_any_file_missing_cut_or_flipped_harms_nothing() {
 
 #[test]
 fn another_journals_store_is_not_trusted() {
-    let (mine, other) = (origin(), foreign_journal());
+    let mine = origin();
+    let other = foreign_journal();
     open(other.path()).recovery();
     copy(&other.path().join("store"), &mine.path().join("store"));
     assert_eq!(assert_history_survives(mine.path(), "another's").as_deref(), Some("it belongs to another log"));
@@ -149,7 +152,8 @@ fn another_journals_store_is_not_trusted() {
 
 #[test]
 fn a_store_that_is_behind_is_caught_up() {
-    let (dir, old) = (origin(), tempfile::tempdir().unwrap());
+    let dir = origin();
+    let old = tempfile::tempdir().unwrap();
     copy(&dir.path().join("store"), old.path());
     let mut journal = open(dir.path());
     let more: Vec<_> = (1..=9).map(|seq| event(run(7), seq)).collect();
@@ -164,7 +168,8 @@ fn a_store_that_is_behind_is_caught_up() {
 
 #[test]
 fn two_damaged_stores_are_kept_and_no_more() {
-    let (dir, other) = (origin(), foreign_journal());
+    let dir = origin();
+    let other = foreign_journal();
     for _ in 0..4 {
         copy(&other.path().join("store"), &dir.path().join("store"));
         let journal = open(dir.path());

@@ -70,7 +70,8 @@ fn corrupt(file: &Path, rng: &mut Rng) -> String {
 /// Catches: sled's lingering lock is not awaited, so a healthy store is rebuilt.
 #[test]
 fn whatever_is_done_to_its_files_the_history_is_the_same() {
-    let (origin, dir) = (origin(), tempfile::tempdir().unwrap());
+    let origin = origin();
+    let dir = tempfile::tempdir().unwrap();
     let names: Vec<PathBuf> = files(&origin.path().join("store"));
     let mut reported = 0;
     for seed in seeds(CASES) {
@@ -94,7 +95,8 @@ fn whatever_is_done_to_its_files_the_history_is_the_same() {
 /// Catches: sled's lingering lock is not awaited, so a healthy store is rebuilt.
 #[test]
 fn a_changed_log_without_a_snapshot_is_survived() {
-    let (origin, dir) = (origin(), tempfile::tempdir().unwrap());
+    let origin = origin();
+    let dir = tempfile::tempdir().unwrap();
     let written = fs::read(origin.path().join("store/db")).unwrap().iter().rposition(|byte| *byte != 0).unwrap();
     for at in (0..48).chain((48..written).step_by(written / 24)) {
         copy(origin.path(), dir.path());

@@ -105,7 +105,8 @@ pub(crate) fn copy(from: &Path, to: &Path) {
     let _ = fs::remove_dir_all(to);
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
-        let (path, target) = (entry.as_ref().unwrap().path(), to.join(entry.unwrap().file_name()));
+        let path = entry.as_ref().unwrap().path();
+        let target = to.join(entry.unwrap().file_name());
         if path.is_dir() {
             copy(&path, &target);
         } else {
@@ -131,7 +132,8 @@ pub(crate) fn segments(dir: &Path) -> Vec<(String, Vec<(usize, u64)>)> {
     names.sort();
     for name in names {
         let bytes = fs::read(dir.join("log").join(&name)).unwrap();
-        let (mut at, mut records) = (HEADER, vec![(0, next)]);
+        let mut at = HEADER;
+        let mut records = vec![(0, next)];
         while at < bytes.len() {
             records.push((at, next));
             next += 1;

@@ -48,7 +48,9 @@ fn stored_form_of_overrides_is_stable() {
         assert_eq!(serde_json::to_string(&event).unwrap(), stored);
         assert_eq!(serde_json::from_str::<Event>(stored).unwrap(), event);
     };
-    let (command, by, reason) = (CommandId(7), || "ann".to_owned(), || "why".to_owned());
+    let command = CommandId(7);
+    let by = || "ann".to_owned();
+    let reason = || "why".to_owned();
     let output = || Json::of(&7).unwrap();
     check(Event::RunPaused { by: by(), reason: reason() }, r#"{"RunPaused":{"by":"ann","reason":"why"}}"#);
     check(Event::RunUnpaused { by: by(), reason: None }, r#"{"RunUnpaused":{"by":"ann"}}"#);

@@ -17,7 +17,8 @@ use crate::power::seeds::{Rng, each_seed};
 #[test]
 fn acknowledged_records_survive_repeated_crashes() {
     each_seed(500, |seed| {
-        let (root, mut rng) = (scratch(), Rng::of(seed));
+        let root = scratch();
+        let mut rng = Rng::of(seed);
         let disk = Disk::below(root.path(), rng.next());
         let mut harness = JournalHarness::new(&disk, root.path(), 1_000 + rng.next() % 6_000);
         for _ in 0..2 + rng.below(4) {
@@ -41,7 +42,8 @@ fn survives_a_power_cut_at_every_call() {
     each_seed(3, |seed| {
         let mut place = 0;
         loop {
-            let (root, mut rng) = (scratch(), Rng::of(seed));
+            let root = scratch();
+            let mut rng = Rng::of(seed);
             let disk = Disk::below(root.path(), seed + place as u64);
             let mut harness = JournalHarness::new(&disk, root.path(), 1_500);
             disk.trouble(FaultKind::Freeze, place, true);
@@ -68,7 +70,8 @@ fn survives_a_power_cut_at_every_call() {
 #[test]
 fn loss_from_faked_syncs_is_detected() {
     each_seed(60, |seed| {
-        let (root, mut rng) = (scratch(), Rng::of(seed));
+        let root = scratch();
+        let mut rng = Rng::of(seed);
         let disk = Disk::below(root.path(), rng.next());
         let mut harness = JournalHarness::new(&disk, root.path(), 1 << 20);
         let mut journal = harness.open().unwrap();

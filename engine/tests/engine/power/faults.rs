@@ -39,7 +39,8 @@ fn every_fault_at_every_call_loses_nothing() {
 
 /// Whether the faulty call was reached.
 fn check_fault_at(seed: u64, what: FaultKind, place: usize, lasting: bool) -> bool {
-    let (root, mut rng) = (scratch(), Rng::of(seed));
+    let root = scratch();
+    let mut rng = Rng::of(seed);
     let disk = Disk::below(root.path(), seed + place as u64);
     let mut harness = JournalHarness::new(&disk, root.path(), 1_500);
     disk.trouble(what, place, lasting);
@@ -108,14 +109,16 @@ pub(crate) fn assert_no_call_on_what_failed_to_sync(calls: &[Call], case: &str) 
 #[test]
 fn faults_among_crashes_lose_nothing() {
     each_seed(300, |seed| {
-        let (root, mut rng) = (scratch(), Rng::of(seed));
+        let root = scratch();
+        let mut rng = Rng::of(seed);
         let disk = Disk::below(root.path(), rng.next());
         let mut harness = JournalHarness::new(&disk, root.path(), 1_000 + rng.next() % 6_000);
         for _ in 0..3 + rng.below(4) {
             let what = if rng.once_in(3) { FaultKind::Freeze } else { FAULTS[rng.below(FAULTS.len())] };
             disk.trouble(what, rng.below(20), what == FaultKind::Freeze || rng.once_in(2));
             if let Ok(mut journal) = harness.open() {
-                let (mut refusals, most) = (0, rng.below(4));
+                let mut refusals = 0;
+                let most = rng.below(4);
                 for _ in 0..12 {
                     match harness.append_commit(&mut journal, &mut rng) {
                         Ok(()) => {}
@@ -143,7 +146,8 @@ fn faults_among_crashes_lose_nothing() {
 #[test]
 fn a_segment_that_was_refused_does_not_come_back() {
     each_seed(250, |seed| {
-        let (root, mut rng) = (scratch(), Rng::of(seed));
+        let root = scratch();
+        let mut rng = Rng::of(seed);
         let disk = Disk::below(root.path(), rng.next());
         let mut harness = JournalHarness::new(&disk, root.path(), 1_500);
         let mut journal = harness.open().unwrap();

@@ -37,7 +37,8 @@ pub(crate) struct JournalHarness {
 impl JournalHarness {
     pub(crate) fn new(disk: &Disk, root: &Path, segment_bytes: u64) -> Self {
         let dir = root.join("state/windlass");
-        let (acknowledged, started) = (Vec::new(), Vec::new());
+        let acknowledged = Vec::new();
+        let started = Vec::new();
         Self { disk: disk.clone(), dir, acknowledged, started, recorded: 0, segment_bytes, generated: 0 }
     }
 

@@ -55,8 +55,10 @@ fn nothing_to_prune_writes_nothing() {
 
 /// Whether the faulty call was reached.
 fn check_fault_at(seed: u64, what: FaultKind, place: usize, then: AfterFault) -> bool {
-    let (root, case) = (scratch(), format!("{what:?} at call {place}, then {then:?}"));
-    let (dir, disk) = (root.path(), Disk::below(root.path(), seed.wrapping_mul(101).wrapping_add(place as u64)));
+    let root = scratch();
+    let case = format!("{what:?} at call {place}, then {then:?}");
+    let dir = root.path();
+    let disk = Disk::below(root.path(), seed.wrapping_mul(101).wrapping_add(place as u64));
     let mut journal = filled(&disk, dir);
     disk.trouble(what, place, true);
     let pruned = journal.prune(Timestamp::from_micros(1));

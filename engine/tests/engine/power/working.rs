@@ -56,7 +56,8 @@ impl Harness {
         let hook: Arc<DurabilityCheck> = Arc::clone(&self.durability);
         let options = WorkerOptions { until: Until::Settled, hook: Some(hook), ..WorkerOptions::default() };
         let worker = Worker::new(Box::new(journal), registry(&self.world), Arc::new(self.wall.clone()), options);
-        let (handle, mut updates) = (worker.handle(), worker.handle().watch());
+        let handle = worker.handle();
+        let mut updates = worker.handle().watch();
         let report =
             if found.is_empty() { futures::future::join(handle.send(start()), worker.run()).await.1 } else { worker.run().await };
         while let Ok(update) = updates.try_recv() {
@@ -136,19 +137,22 @@ async fn a_slow_disk_costs_time_and_nothing_else() {
 /// Catches: timers fire an hour early; the next worker retries at once.
 #[test]
 fn timers_and_retries_keep_to_a_clock_that_jumps() {
-    let (tried, went_back) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let tried = AtomicUsize::new(0);
+    let went_back = AtomicUsize::new(0);
     each_seed(40, |seed| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         went_back.fetch_add(usize::from(runtime.block_on(jumps(seed))), Ordering::Relaxed);
         tried.fetch_add(1, Ordering::Relaxed);
     });
-    let (tried, went_back) = (tried.into_inner(), went_back.into_inner());
+    let tried = tried.into_inner();
+    let went_back = went_back.into_inner();
     assert!(tried == 1 || went_back * 2 > tried, "time went back in {went_back} of {tried} histories");
 }
 
 /// Whether any record's time precedes its predecessor's. Sequence numbers define the order.
 async fn jumps(seed: u64) -> bool {
-    let (mut site, mut rng) = (Harness::new(seed), Rng::of(seed));
+    let mut site = Harness::new(seed);
+    let mut rng = Rng::of(seed);
     for _ in 0..3 {
         let wall = site.wall.clone();
         let death = Duration::from_secs(1 + rng.next() % 3_000);

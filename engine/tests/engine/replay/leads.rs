@@ -115,7 +115,8 @@ fn replay_yields_the_next_commands() {
 #[test]
 fn race_cancels_the_loser_in_either_order() {
     let started = || History::of("first-of-two").asked(0, "a").asked(1, "b");
-    let (second, first) = (outcome(started().answered(1, "B")), outcome(started().answered(0, "A")));
+    let second = outcome(started().answered(1, "B"));
+    let first = outcome(started().answered(0, "A"));
     assert_eq!((first.as_str(), second.as_str()), (r#"completed "first A""#, r#"completed "second B""#));
     let step = replay(started().answered(1, "B").0, &registry()).unwrap();
     assert_eq!(step.asked.iter().map(in_short).collect::<Vec<_>>(), ["#2 cancel #0"]);

@@ -186,7 +186,9 @@ impl Driver<'_> {
     }
 
     fn drive(mut self, program: &Node, mut choices: Choices) -> Result<Driven, String> {
-        let (workflow, build, by) = ("walk".to_owned(), "test".to_owned(), "tester".to_owned());
+        let workflow = "walk".to_owned();
+        let build = "test".to_owned();
+        let by = "tester".to_owned();
         let input = Json::of(program).unwrap();
         self.record(Event::RunStarted { workflow, revision: 1, build, input, cluster: None, by });
         while self.history.len() < MAX_EVENTS {
@@ -216,7 +218,8 @@ impl Driver<'_> {
 
     /// Injects an external event that the workflow may not be waiting for.
     fn send(&mut self, choices: &mut Choices) {
-        let (name, by) = (choices.below(3), "tester".to_owned());
+        let name = choices.below(3);
+        let by = "tester".to_owned();
         let event = match choices.below(5) {
             0 => Event::SignalReceived { signal: format!("signal-{name}"), payload: Json::of(&7_u64).unwrap(), by },
             1 => approved(format!("gate-{name}")),
@@ -236,7 +239,8 @@ impl Driver<'_> {
         let Some((command, open)) = open.iter().nth(number) else {
             return Err(format!("nothing is open, and it does not end: {:?}", self.history.last()));
         };
-        let (command, by) = (*command, "tester".to_owned());
+        let command = *command;
+        let by = "tester".to_owned();
         let event = match open {
             OpenCommand::Activity(activity) => self.attempt(command, activity.attempt, choices),
             OpenCommand::Timer { due_at } => {
@@ -259,7 +263,9 @@ impl Driver<'_> {
             1 => Event::ActivityFailed { command, attempt, error: error() },
             2 => Event::ActivityRetryScheduled { command, attempt, error: error(), due_at: self.now },
             3 => {
-                let (output, by, reason) = (Json::of("skipped").unwrap(), "tester".to_owned(), "because".to_owned());
+                let output = Json::of("skipped").unwrap();
+                let by = "tester".to_owned();
+                let reason = "because".to_owned();
                 Event::StepSkipped { command, output, by, reason }
             }
             _ => Event::ActivityCompleted { command, attempt, output: Json::of("said").unwrap(), evidence: None },

@@ -35,7 +35,9 @@ pub struct History(pub Vec<Record>);
 impl History {
     pub fn of(workflow: &str) -> Self {
         let input = Json::null();
-        let (workflow, build, by) = (workflow.to_owned(), "test".to_owned(), "tester".to_owned());
+        let workflow = workflow.to_owned();
+        let build = "test".to_owned();
+        let by = "tester".to_owned();
         Self(Vec::new()).then(Event::RunStarted { workflow, revision: 1, build, input, cluster: None, by })
     }
 

@@ -24,7 +24,8 @@ struct BarrierHarness {
 
 impl BarrierHarness {
     fn new() -> Self {
-        let (harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
+        let harness = ReplicaHarness::new();
+        let replica = MemoryReplica::default();
         Self { harness, fixture: WorkerHarness::new(|r| r.workflow("procedure", 1, procedure)), replica }
     }
 
@@ -155,7 +156,8 @@ async fn optional_replica_blocks_nothing() {
     let (_watch, following) = barrier_harness.harness.follow(barrier_harness.replica.clone());
     let options = WorkerOptions::default();
     let worker = barrier_harness.fixture.worker_on(Box::new(barrier_harness.harness.journal.take().unwrap()), options);
-    let (handle, request) = (worker.handle(), barrier_harness.fixture.start_request("procedure", 1));
+    let handle = worker.handle();
+    let request = barrier_harness.fixture.start_request("procedure", 1);
     futures::future::join(handle.send(request), worker.run()).await.1.unwrap();
     assert_eq!(barrier_harness.fixture.touched(), ["kick", "after"]);
     following.abort();

@@ -42,7 +42,8 @@ fn put(chunks: &mut Vec<Chunk>, records: &[Record]) {
 fn records_round_trip_in_order_within_the_chunk_limit() {
     for seed in seeds(50) {
         let mut rng = Rng::new(seed);
-        let (mut chunks, mut all) = (Vec::new(), vec![record(event(1, 1))]);
+        let mut chunks = Vec::new();
+        let mut all = vec![record(event(1, 1))];
         put(&mut chunks, &all);
         while all.len() < 40 {
             let count = 1 + rng.below(5);

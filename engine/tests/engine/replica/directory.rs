@@ -108,7 +108,9 @@ async fn stop(following: tokio::task::JoinHandle<()>) {
 #[tokio::test(start_paused = true)]
 async fn acknowledged_records_survive_a_power_cut() {
     for seed in seeds(6) {
-        let (mut harness, disk, mut rng) = (ReplicaHarness::new(), Disk::default(), Rng::new(seed));
+        let mut harness = ReplicaHarness::new();
+        let disk = Disk::default();
+        let mut rng = Rng::new(seed);
         let mut seqs = [0_u64; 3];
         for _ in 0..5 {
             let (watch, following) = harness.follow(directory(&harness, &disk));
@@ -147,7 +149,8 @@ async fn acknowledged_records_survive_a_power_cut() {
 
 #[tokio::test(start_paused = true)]
 async fn replica_is_a_readable_journal_with_metadata() {
-    let (mut harness, disk) = (ReplicaHarness::new(), Disk::default());
+    let mut harness = ReplicaHarness::new();
+    let disk = Disk::default();
     harness.append(&[event(1, 1), event(2, 1), event(1, 2)]);
     harness.append(&[NewEvent { event: ended(), ..event(2, 2) }]);
     let follower =
@@ -173,7 +176,8 @@ async fn replica_is_a_readable_journal_with_metadata() {
 /// Catches: a required replica gives its guarantee on opening.
 #[tokio::test(start_paused = true)]
 async fn guarantee_lasts_from_request_until_reopened_as_optional() {
-    let (harness, disk) = (ReplicaHarness::new(), Disk::default());
+    let harness = ReplicaHarness::new();
+    let disk = Disk::default();
     let mut share = directory(&harness, &disk);
     let vouches = || read_directory(&harness.path("share")).unwrap()[0].required;
     for (required, reported, expect) in
@@ -193,7 +197,8 @@ fn ended() -> windlass_engine::Event {
 
 #[tokio::test(start_paused = true)]
 async fn damaged_replica_is_refused_by_follower_and_adopter() {
-    let (mut harness, disk) = (ReplicaHarness::new(), Disk::default());
+    let mut harness = ReplicaHarness::new();
+    let disk = Disk::default();
     for seq in 1..=5 {
         harness.append(&[event(1, seq)]);
     }

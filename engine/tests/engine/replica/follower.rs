@@ -10,7 +10,8 @@ use crate::support::seeds::seeds;
 
 #[tokio::test(start_paused = true)]
 async fn existing_and_new_records_are_replicated_in_order() {
-    let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
+    let mut harness = ReplicaHarness::new();
+    let replica = MemoryReplica::default();
     harness.append(&[event(1, 1), event(2, 1), event(1, 2)]);
     let (watch, following) = harness.follow(replica.clone());
     until_held(&watch, 3).await;
@@ -33,7 +34,9 @@ async fn faults_cause_no_duplicates_loss_or_early_acknowledgement() {
 }
 
 async fn storm(seed: u64) {
-    let (mut harness, replica, mut rng) = (ReplicaHarness::new(), MemoryReplica::default(), Rng::new(seed));
+    let mut harness = ReplicaHarness::new();
+    let replica = MemoryReplica::default();
+    let mut rng = Rng::new(seed);
     let mut seqs = [0_u64; 4];
     let mut known = ReplicaState::default();
     let mut following: Option<tokio::task::JoinHandle<()>> = None;
@@ -70,7 +73,8 @@ async fn storm(seed: u64) {
         let standing = watch.as_ref().unwrap();
         known = standing.state();
         assert!(!known.refused, "seed {seed}: {known:?}");
-        let (there, ours) = (replica.runs(), by_run(&harness.records()));
+        let there = replica.runs();
+        let ours = by_run(&harness.records());
         for (run, records) in &there {
             assert!(ours[run].starts_with(records), "seed {seed}: run {run}");
         }
@@ -125,7 +129,8 @@ async fn replica_that_is_ahead_is_refused_until_adopted() {
 /// Catches: an emptied replica is treated as new.
 #[tokio::test(start_paused = true)]
 async fn emptied_replica_is_refused() {
-    let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
+    let mut harness = ReplicaHarness::new();
+    let replica = MemoryReplica::default();
     harness.append(&[event(1, 1)]);
     let (watch, following) = harness.follow(replica.clone());
     until_held(&watch, 1).await;
@@ -141,7 +146,8 @@ async fn emptied_replica_is_refused() {
 
 #[tokio::test(start_paused = true)]
 async fn hung_replica_is_reported_without_blocking_or_duplicates() {
-    let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
+    let mut harness = ReplicaHarness::new();
+    let replica = MemoryReplica::default();
     replica.plan(&[Fault::None, Fault::Hang]);
     let (watch, _following) = harness.follow(replica.clone());
     harness.append(&[event(1, 1)]);
@@ -160,14 +166,16 @@ async fn hung_replica_is_reported_without_blocking_or_duplicates() {
 
 #[tokio::test(start_paused = true)]
 async fn full_replica_is_retried_with_backoff() {
-    let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
+    let mut harness = ReplicaHarness::new();
+    let replica = MemoryReplica::default();
     let (watch, _following) = harness.follow(replica.clone());
     until_attached(&watch).await;
     replica.plan(&[Fault::Before; 40]);
     let started = harness.clock.now();
     harness.append(&[event(1, 1)]);
     tokio::time::sleep(Duration::from_secs(600)).await;
-    let (state, calls) = (watch.state(), replica.calls());
+    let state = watch.state();
+    let calls = replica.calls();
     assert_eq!(state.since, Some(started));
     assert!(state.error.is_some() && (10..=20).contains(&calls), "{calls} calls, {state:?}");
     until_held(&watch, 1).await;
@@ -183,10 +191,12 @@ async fn until_attached(watch: &windlass_engine::replica::ReplicaWatch) {
 
 #[tokio::test(start_paused = true)]
 async fn cluster_replica_gets_its_own_and_unbound_runs() {
-    let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
+    let mut harness = ReplicaHarness::new();
+    let replica = MemoryReplica::default();
     let unbound = NewEvent { event: unbound(), ..event(3, 1) };
     harness.append(&[event(1, 1), event(2, 1), unbound, event(1, 2), event(2, 2), event(2, 3)]);
-    let (tail, clock) = (harness.journal().tail(), harness.clock.clone());
+    let tail = harness.journal().tail();
+    let clock = harness.clock.clone();
     let ours = Selection::OfCluster("cluster-1".to_owned());
     let follower = Follower::new(tail, Box::new(replica.clone()), ours, &ReplicaState::default(), clock).required(true);
     let watch = follower.watch();
@@ -209,7 +219,8 @@ fn unbound() -> Event {
 /// Records from before the replica was required may have been acted on, so it must not look complete if the laptop dies now. Catches: the guarantee is given on opening.
 #[tokio::test(start_paused = true)]
 async fn replica_gives_its_guarantee_only_once_caught_up() {
-    let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default());
+    let mut harness = ReplicaHarness::new();
+    let replica = MemoryReplica::default();
     harness.append(&[event(1, 1), event(1, 2)]);
     replica.plan(&[Fault::None, Fault::Hang]);
     let follower = |harness: &mut ReplicaHarness| harness.follower(replica.clone(), &ReplicaState::default());
@@ -239,13 +250,16 @@ fn ended(number: u8, seq: u64) -> NewEvent {
 /// Catches: ended runs are not reported to the replica, so they are copied in full; other clusters' runs are reported too.
 #[tokio::test(start_paused = true)]
 async fn size_limited_replica_drops_ended_runs_permanently() {
-    let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default().releasing_ended(&[]));
+    let mut harness = ReplicaHarness::new();
+    let replica = MemoryReplica::default().releasing_ended(&[]);
     harness.append(&[event(1, 1), event(2, 1), ended(1, 2), event(3, 1), ended(3, 2)]);
     for _ in 0..2 {
-        let (tail, clock) = (harness.journal().tail(), harness.clock.clone());
+        let tail = harness.journal().tail();
+        let clock = harness.clock.clone();
         let ours = Selection::OfCluster("cluster-1".to_owned());
         let follower = Follower::new(tail, Box::new(replica.clone()), ours, &ReplicaState::default(), clock);
-        let (watch, following) = (follower.watch(), tokio::spawn(follower.run()));
+        let watch = follower.watch();
+        let following = tokio::spawn(follower.run());
         until_held(&watch, 5).await;
         assert_eq!((replica.gone(), replica.records().len()), (vec![run(1)], 0));
         assert_eq!(watch.state().runs, 1, "a mirror that knows of an ended run is not empty");
@@ -257,7 +271,8 @@ async fn size_limited_replica_drops_ended_runs_permanently() {
 /// A journal restored from an old copy must not resume ended runs. Catches: that comparison is missing.
 #[tokio::test(start_paused = true)]
 async fn replica_with_a_run_end_unknown_to_the_journal_is_refused() {
-    let (mut harness, replica) = (ReplicaHarness::new(), MemoryReplica::default().releasing_ended(&[run(1)]));
+    let mut harness = ReplicaHarness::new();
+    let replica = MemoryReplica::default().releasing_ended(&[run(1)]);
     harness.append(&[event(1, 1), event(2, 1), ended(2, 2)]);
     let (watch, following) = harness.follow(replica.clone());
     ends(following).await;

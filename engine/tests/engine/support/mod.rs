@@ -257,7 +257,8 @@ impl WorkerHarness {
     /// Starts a run and drives it until it ends, parks, or waits for a person. A crash of the journal ends it too.
     pub async fn start(&self, workflow: &str) -> RunId {
         let request = self.start_request(workflow, u8::try_from(self.journal.appends() % 200).unwrap());
-        let (run, worker) = (request.run, self.worker(Until::Settled));
+        let run = request.run;
+        let worker = self.worker(Until::Settled);
         let handle = worker.handle();
         let _ = futures::future::join(handle.send(request), worker.run()).await;
         run
@@ -266,7 +267,8 @@ impl WorkerHarness {
     /// Starts a run and sends more requests in the same worker turn.
     pub async fn start_and_send(&self, workflow: &str, more: Vec<Action>) -> RunId {
         let request = self.start_request(workflow, 6);
-        let (run, worker) = (request.run, self.worker(Until::Settled));
+        let run = request.run;
+        let worker = self.worker(Until::Settled);
         let handle = worker.handle();
         let requests = std::iter::once(request).chain(more.into_iter().map(|what| signed(run, what)));
         let tells = futures::future::join_all(requests.map(|request| handle.send(request)));
@@ -284,7 +286,8 @@ impl WorkerHarness {
     /// Starts a run and stops the worker a second later, like Ctrl-C.
     pub async fn start_and_stop(&self, workflow: &str) -> RunId {
         let request = self.start_request(workflow, 8);
-        let (run, worker) = (request.run, self.worker(Until::Stopped));
+        let run = request.run;
+        let worker = self.worker(Until::Stopped);
         let handle = worker.handle();
         let stopped = async {
             handle.send(request).await.unwrap().unwrap();
@@ -298,7 +301,8 @@ impl WorkerHarness {
     /// Starts a run and drops the worker ten seconds later, as a crash does.
     pub async fn start_and_kill(&self, workflow: &str) -> RunId {
         let request = self.start_request(workflow, 7);
-        let (run, worker) = (request.run, self.worker(Until::Stopped));
+        let run = request.run;
+        let worker = self.worker(Until::Stopped);
         let handle = worker.handle();
         let driving = tokio::spawn(worker.run());
         handle.send(request).await.unwrap().unwrap();
@@ -338,7 +342,8 @@ impl WorkerHarness {
         act: impl FnOnce(WorkerHandle, RunId) -> Fut,
     ) -> T {
         let request = self.start_request(workflow, 9);
-        let (run, worker) = (request.run, self.worker(Until::Stopped));
+        let run = request.run;
+        let worker = self.worker(Until::Stopped);
         let handle = worker.handle();
         let acting = async {
             handle.send(request).await.unwrap().unwrap();

@@ -102,7 +102,8 @@ pub(in super::super) fn note_update(r: &ResourceType, old: &Value, new: &mut Val
     if old["metadata"]["managedFields"].as_array().is_none_or(Vec::is_empty) {
         return;
     }
-    let (before, after) = (fields::stated(r, old), fields::stated(r, new));
+    let before = fields::stated(r, old);
+    let after = fields::stated(r, new);
     let changed: Fields =
         after.iter().filter(|p| !before.contains(*p) || fields::get(old, p) != fields::get(new, p)).cloned().collect();
     let gone: Fields = before.difference(&after).cloned().collect();
@@ -168,7 +169,8 @@ fn refusal(r: &ResourceType, conflicts: &[(String, fields::Path)]) -> ApiError {
     let list: Vec<String> =
         conflicts.iter().map(|(owner, path)| format!("conflict with {owner} using {version}: {}", fields::show(path))).collect();
     // The details name neither the kind nor the object.
-    let (n, s) = (conflicts.len(), if conflicts.len() == 1 { "" } else { "s" });
+    let n = conflicts.len();
+    let s = if conflicts.len() == 1 { "" } else { "s" };
     let causes: Vec<StatusCause> = conflicts.iter().map(cause).collect();
     ApiError::new(409, "Conflict", format!("Apply failed with {n} conflict{s}: {}", list.join(", "))).because(&causes)
 }

@@ -74,7 +74,8 @@ pub(super) fn change(previous: &Spec, next: &Spec, status: &Value, minor: u64) -
         CniPlugin::Sdn => ("openshift-sdn", "mtu", &["mode", "vxlanPort"]),
         CniPlugin::Kuryr => return errors,
     };
-    let (old, new) = (previous.settings(plugin), next.settings(plugin));
+    let old = previous.settings(plugin);
+    let new = next.settings(plugin);
     let changed = |key: &str| !old[key].is_null() && old[key] != new[key];
     errors.extend(fixed.iter().filter(|key| changed(key)).map(|key| format!("cannot change {name} {key}")));
     let migrates_mtu = [previous, next].iter().any(|spec| !spec.0["migration"]["mtu"].is_null());

@@ -369,7 +369,8 @@ fn verify_release(
     }
     let unmet = check(version, &release.version, cx.store.get(&CLUSTEROPERATORS, None, "etcd").as_deref());
     let blocks = unmet.iter().any(|unmet| unmet.blocks);
-    let (version, described) = (&release.version, summary(&unmet));
+    let version = &release.version;
+    let described = summary(&unmet);
     match (blocks, request.force) {
         _ if unmet.is_empty() => Ok((release.clone(), None)),
         (true, false) => Err((

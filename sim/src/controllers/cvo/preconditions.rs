@@ -61,7 +61,8 @@ pub(super) fn summary(unmet: &[PreconditionFailure]) -> String {
 
 /// The preconditions that `target` fails, given the ClusterVersion and the etcd ClusterOperator.
 pub(super) fn check(version: &Value, target: &str, etcd: Option<&Value>) -> Vec<PreconditionFailure> {
-    let (now, to) = (parse(text(version, "/status/desired/version")), parse(target));
+    let now = parse(text(version, "/status/desired/version"));
+    let to = parse(target);
     let running = ordinal(&now);
     let checks = [
         (running >= ROLLBACK_SINCE).then(|| rollback(version, &now, &to)).flatten(),
@@ -175,7 +176,9 @@ fn recommended(version: &Value, target: &str) -> Option<PreconditionFailure> {
     }
     let conditional = status["conditionalUpdates"].as_array().into_iter().flatten().find(|u| u["release"]["version"] == target);
     if let Some(verdict) = conditional.and_then(|u| u["conditions"].get(0)) {
-        let (reported, reason, message) = (text(verdict, "/status"), text(verdict, "/reason"), text(verdict, "/message"));
+        let reported = text(verdict, "/status");
+        let reason = text(verdict, "/reason");
+        let message = text(verdict, "/message");
         return match reported {
             "True" => None,
             "False" => warn(reason, format!("Update from {from} to {target} is not recommended:\n\n{message}")),

@@ -173,7 +173,8 @@ mod tests {
             let mut v = version("stable-4.16");
             v["spec"]["upstream"] = json!(upstream);
             retrieve(&mut v, &graph, disconnected, DateTime::UNIX_EPOCH);
-            let (status, reason) = (text(&v, "/status/conditions/0/status"), text(&v, "/status/conditions/0/reason"));
+            let status = text(&v, "/status/conditions/0/status");
+            let reason = text(&v, "/status/conditions/0/reason");
             assert_eq!((status == "True", reason), (expected.is_empty(), expected), "{upstream:?}");
             assert_eq!(v["status"]["availableUpdates"].is_null(), !expected.is_empty(), "{upstream:?}");
         }

@@ -161,7 +161,9 @@ fn operators(objecting: &[BlockingOperator]) -> Option<UpgradeBlocker> {
         ),
         many => {
             let sentence = |o: &BlockingOperator| {
-                let (operator, reason, message) = (&o.operator, &o.reason, &o.message);
+                let operator = &o.operator;
+                let reason = &o.reason;
+                let message = &o.message;
                 format!("Cluster operator {operator} should not be upgraded between minor versions: {reason}: {message}")
             };
             let all: Vec<String> = many.iter().map(sentence).collect();

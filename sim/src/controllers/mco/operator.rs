@@ -102,7 +102,8 @@ impl Obstacle {
 /// Why a pool blocks the operator: it is degraded, or it is required and not yet on the release.
 fn obstacle(cx: &ReconcileContext<'_>, pool: &Value, release: &SimRelease) -> Option<Obstacle> {
     let wait = |message| Some(Obstacle { message, is_final: false });
-    let (pool_name, counts) = (name(pool), counts(pool));
+    let pool_name = name(pool);
+    let counts = counts(pool);
     if condition_is(pool, "Degraded", "True") {
         return wait(format!(
             "error MachineConfigPool {pool_name} is not ready, retrying. Status: (pool degraded: true {counts})"
@@ -113,7 +114,8 @@ fn obstacle(cx: &ReconcileContext<'_>, pool: &Value, release: &SimRelease) -> Op
     }
     let current = text(pool, "/status/configuration/name");
     let rendered = cx.store.get(&MACHINECONFIGS, None, current);
-    let (expected, has) = (controller_version(release), rendered.as_ref().map_or("", |mc| made_by(mc)).to_owned());
+    let expected = controller_version(release);
+    let has = rendered.as_ref().map_or("", |mc| made_by(mc)).to_owned();
     if rendered.is_none_or(|mc| mc["metadata"]["annotations"][RELEASE] != release.version.as_str()) {
         return wait(format!(
             "MachineConfigPool {pool_name} has not progressed to latest configuration: controller version mismatch for {current} \
@@ -189,7 +191,9 @@ fn upgradeable(cx: &ReconcileContext<'_>, pools: &[&Value], running: u64) -> Con
 /// A pool's entry in `status.extension`.
 fn summary(pool: &Value) -> String {
     let count = |key: &str| pool["status"][key].as_u64().unwrap_or(0);
-    let (total, updated, ready) = (count("machineCount"), count("updatedMachineCount"), count("readyMachineCount"));
+    let total = count("machineCount");
+    let updated = count("updatedMachineCount");
+    let ready = count("readyMachineCount");
     let target = text(pool, "/spec/configuration/name");
     let failing = |kind, what| {
         let reported = condition(pool, kind).filter(|c| c["status"] == "True")?;

@@ -189,7 +189,8 @@ mod tests {
 
     #[test]
     fn a_paused_pool_is_neither_updated_nor_updating() {
-        let (old, new) = (node("a", "1", "r0", true, false), node("b", "1", "r1", true, false));
+        let old = node("a", "1", "r0", true, false);
+        let new = node("b", "1", "r1", true, false);
         let mut pool = json!({ "metadata": { "generation": 3 }, "spec": { "paused": true, "configuration": { "name": "r1" } },
             "status": { "configuration": { "name": "r0" } } });
         write_status(&mut pool, &[&old, &new], &Image::Plain, DateTime::UNIX_EPOCH);

@@ -134,7 +134,8 @@ fn lead(pod: &str, leader: &mut ModelServer, servers: &mut Servers, net: &mut Ne
             leading.matched.insert(id, has);
         }
     }
-    let (now, timer) = (net.now, leader.disk.timer());
+    let now = net.now;
+    let timer = leader.disk.timer();
     let fresh = leader.election.as_ref().and_then(|e| e.won).is_some_and(|won| now - won < timer);
     let last_contact = |id: &Uuid| *id == leader.id() || leader.last_contact.get(id).is_some_and(|at| now - *at < timer);
     if !fresh && config.keys().filter(|id| last_contact(id)).count() <= config.len() / 2 {
@@ -149,7 +150,8 @@ fn lead(pod: &str, leader: &mut ModelServer, servers: &mut Servers, net: &mut Ne
 
 /// Commits the entries that a majority has.
 fn agree(leader: &mut ModelServer) {
-    let (config, own) = (leader.disk.config(), leader.disk.log.len());
+    let config = leader.disk.config();
+    let own = leader.disk.log.len();
     let Some(leading) = leader.leading() else { return };
     let mut has: Vec<usize> =
         config.keys().map(|id| if *id == leader.id() { own } else { leading.matched.get(id).copied().unwrap_or(0) }).collect();
@@ -165,7 +167,8 @@ fn agree(leader: &mut ModelServer) {
 fn reconfigure(leader: &mut ModelServer, servers: &mut Servers, net: &Net<'_>, pod: &str) -> Vec<Uuid> {
     let now = net.now;
     let changing = leader.is_changing();
-    let (own, length) = (leader.id(), leader.disk.log.len());
+    let own = leader.id();
+    let length = leader.disk.log.len();
     let Some(leading) = leader.leading_mut() else { return vec![] };
     for (id, adding) in &mut leading.adding {
         adding.caught_up = now - adding.since >= CATCHES_UP_IN && leading.matched.get(id) == Some(&length);
@@ -223,7 +226,8 @@ fn request_join(pod: &str, server: &mut ModelServer, servers: &mut Servers, net:
         return;
     }
     server.disk.cluster = leader.disk.cluster;
-    let (id, now) = (server.id(), net.now);
+    let id = server.id();
+    let now = net.now;
     if leader.disk.config().contains_key(&id) {
         if leader.leading().is_some_and(|leading| !leading.committing.contains(&id)) {
             server.disk.remotes.clear();
@@ -241,7 +245,8 @@ fn request_leave(pod: &str, server: &mut ModelServer, servers: &mut Servers, net
         return;
     }
     server.due = net.now + REQUEST_INTERVAL;
-    let (id, cluster) = (server.id(), server.disk.cluster);
+    let id = server.id();
+    let cluster = server.disk.cluster;
     let found = servers.iter_mut().find(|(at, s)| net.reach(pod, at) && s.leading().is_some() && s.disk.cluster == cluster);
     let Some((_, leader)) = found else { return };
     if leader.disk.config().contains_key(&id) {
@@ -253,7 +258,8 @@ fn request_leave(pod: &str, server: &mut ModelServer, servers: &mut Servers, net
 
 /// Starts removing the next marked member, unless another change is uncommitted.
 pub(super) fn begin_removal(leader: &mut ModelServer) {
-    let (changing, mut config) = (leader.is_changing(), leader.disk.config());
+    let changing = leader.is_changing();
+    let mut config = leader.disk.config();
     let Some(leading) = leader.leading_mut() else { return };
     if changing || leading.removing.is_some() || !leading.committing.is_empty() {
         return;

@@ -124,7 +124,8 @@ impl RaftModel {
             tracing::warn!(%error, "failed to write stale files");
         }
         for database in OvnDb::BOTH {
-            let (id, cluster) = (self.rng.uuid(), self.rng.uuid());
+            let id = self.rng.uuid();
+            let cluster = self.rng.uuid();
             let mut disk = Disk::founded(id, cluster, &database.raft_address(address), self.now);
             disk.left = true;
             files::save(&directory.join(database.file()), database, &disk);
@@ -179,7 +180,8 @@ impl RaftModel {
             }
             return;
         };
-        let (fewest, wanted) = (north.min(south), member.node_ips.len());
+        let fewest = north.min(south);
+        let wanted = member.node_ips.len();
         watch.max = watch.max.max(fewest);
         if DELETE_FILES.contains(&member.version.as_str()) && watch.max >= wanted && fewest < wanted {
             let directory = member.directory.clone();
@@ -246,7 +248,9 @@ impl RaftModel {
         let hopeless = |disk: &Disk| !disk.remotes.is_empty() && now - disk.since >= JOINS_WITHIN;
         let found = files::load(&path, database)?.filter(|disk| !hopeless(disk));
         let disk = found.unwrap_or_else(|| {
-            let (id, cluster, own) = (self.rng.uuid(), self.rng.uuid(), database.raft_address(member.address));
+            let id = self.rng.uuid();
+            let cluster = self.rng.uuid();
+            let own = database.raft_address(member.address);
             match join {
                 Some(remote) => Disk::joining(id, &own, vec![database.raft_address(remote)], now),
                 None => Disk::founded(id, cluster, &own, now),

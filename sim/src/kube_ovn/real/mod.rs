@@ -142,7 +142,8 @@ impl Backend for RealRaft {
     }
 
     fn exec(&self, pod: &str, words: Vec<String>) -> BoxFuture<'static, Option<Output>> {
-        let (place, limit) = (self.pods().get(pod).and_then(RealPod::place), self.settings.command_limit);
+        let place = self.pods().get(pod).and_then(RealPod::place);
+        let limit = self.settings.command_limit;
         async move {
             let place = place?;
             // A blocking task keeps a paused clock from advancing, so callers don't time out while a real command runs.

@@ -200,7 +200,9 @@ impl ServerMonitor {
             self.note(Some("its servers do not answer".to_owned()));
             return POLL_INTERVAL;
         }
-        let (mut words, mut pause, mut members) = (Vec::new(), POLL_INTERVAL, Some(usize::MAX));
+        let mut words = Vec::new();
+        let mut pause = POLL_INTERVAL;
+        let mut members = Some(usize::MAX);
         let mut dead = false;
         for server in servers {
             let condition = server.condition();

@@ -45,7 +45,8 @@ impl OvsdbProcess {
     /// Starts a server on its file, which must exist.
     pub(super) fn start(database: OvnDb, address: Ipv4Addr, place: &ContainerEnv) -> io::Result<Self> {
         let named = |ending: &str| place.run.join(format!("{}.{ending}", database.stem()));
-        let (control, reported) = (named("ctl"), named("out"));
+        let control = named("ctl");
+        let reported = named("out");
         let mut command = tools::tethered("ovsdb-server")?;
         command.args(["-vconsole:emer", "-vsyslog:off", "-vfile:info"]);
         command.arg(option("--log-file", &named("log").display()));

@@ -62,14 +62,16 @@ pub(super) fn tethered(program: &str) -> io::Result<Command> {
 /// If it can't be started or was killed.
 pub(super) fn run(mut command: Command, limit: Duration) -> io::Result<Output> {
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-    let (stdout, stderr) = (reader(child.stdout.take()), reader(child.stderr.take()));
+    let stdout = reader(child.stdout.take());
+    let stderr = reader(child.stderr.take());
     let status = wait(&mut child, limit);
     if !matches!(status, Ok(Some(_))) {
         let _ = child.kill();
         child.wait()?;
     }
     let whole = |reader: thread::JoinHandle<Vec<u8>>| reader.join().unwrap_or_default();
-    let (stdout, stderr) = (whole(stdout), whole(stderr));
+    let stdout = whole(stdout);
+    let stderr = whole(stderr);
     match status? {
         // Killed by a signal: use the shell's convention.
         Some(status) => Ok(Output { stdout, stderr, code: status.code().unwrap_or(128 + status.signal().unwrap_or(0)) }),

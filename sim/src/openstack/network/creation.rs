@@ -37,7 +37,8 @@ pub(super) fn create(
         let message = format!("Unable to find '{}' in request body", kind.one());
         return Err(ServiceError::new(400, "HTTPBadRequest", message));
     }
-    let (id, project) = (state.id(), state.project().to_owned());
+    let id = state.id();
+    let project = state.project().to_owned();
     let common = Common {
         id: &id,
         name: text(asked, "/name"),

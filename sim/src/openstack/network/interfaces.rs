@@ -23,12 +23,14 @@ pub(super) fn add(state: &mut CloudState, router: &str, request: &ServiceRequest
         return Ok(shown(state, router, &port, &subnet));
     }
     let subnet = known(state, CloudKind::Subnet, &subnet_id)?;
-    let (network, gateway) = (text(subnet, "/network_id").to_owned(), text(subnet, "/gateway_ip").to_owned());
+    let network = text(subnet, "/network_id").to_owned();
+    let gateway = text(subnet, "/gateway_ip").to_owned();
     if state.all(CloudKind::Port).any(|port| port["device_id"] == router && is_on(port, &subnet_id)) {
         let message = format!("Bad router request: Router already has a port on subnet {subnet_id}.");
         return Err(ServiceError::new(400, "BadRequest", message));
     }
-    let (id, project) = (state.id(), state.project().to_owned());
+    let id = state.id();
+    let project = state.project().to_owned();
     let common = Common { id: &id, name: "", project: &project, description: "", tags: &[], at: request.now };
     let device = Device { id: router, owner: ROUTER_PORTS[0] };
     state.put(CloudKind::Port, None, port(&common, &network, (&subnet_id, &gateway), &device, &[]));

@@ -96,7 +96,8 @@ impl SnapshotFile {
             for (index, node) in nodes.iter().enumerate() {
                 let Some(real) = by_name.get(node.as_str()) else { continue };
                 let machine = annotation(real, "machine.openshift.io/machine").rsplit('/').next().unwrap_or_default();
-                let (release, now) = (&plan.release, plan.now);
+                let release = &plan.release;
+                let now = plan.now;
                 let made = NodePlan { name: node, pool: &pool, index, machine, config: &config, release, now, shape: plan.shape };
                 let mut object = node_object(&made, &mut plan.rng);
                 resemble(&mut object, real);

@@ -239,7 +239,8 @@ pub const KINDS: [CapturedKind; 24] = [
 impl CapturedKind {
     /// The kind of an object.
     pub fn of(object: &Value) -> Option<&'static Self> {
-        let (version, kind) = (text(object, "/apiVersion"), text(object, "/kind"));
+        let version = text(object, "/apiVersion");
+        let kind = text(object, "/kind");
         KINDS.iter().find(|kept| kept.api_version == version && kept.kind == kind)
     }
 

@@ -70,9 +70,7 @@ pub enum SnapshotError {
     },
     /// The file is too large.
     #[error("read the snapshot {}: it has more than {MAX_BYTES} bytes; remove the pods of idle namespaces", path.display())]
-    TooLarge {
-        path: PathBuf,
-    },
+    TooLarge { path: PathBuf },
     /// The file is not YAML, or not a snapshot.
     #[error("read the snapshot {}: not a snapshot, or edited by hand: {message}; `windlass snapshot > FILE` writes one", path.display())]
     Parse {
@@ -92,7 +90,8 @@ pub enum SnapshotError {
 impl SnapshotFile {
     /// An empty snapshot of this moment.
     pub fn new(build: &str, taken: DateTime<Utc>) -> Self {
-        let (windlass, build) = (MARK.to_owned(), build.to_owned());
+        let windlass = MARK.to_owned();
+        let build = build.to_owned();
         Self { windlass, format: FORMAT, build, taken, unread: vec![], graph: None, objects: vec![] }
     }
 
@@ -245,7 +244,8 @@ fn pool_of<'a>(pools: &[&'a Value], node: &Value) -> Option<&'a str> {
 
 /// An object's kind and name, for messages.
 fn describe(object: &Value) -> String {
-    let (kind, ns) = (text(object, "/kind"), namespace(object));
+    let kind = text(object, "/kind");
+    let ns = namespace(object);
     if ns.is_empty() { format!("{kind} {}", name(object)) } else { format!("{kind} {ns}/{}", name(object)) }
 }
 

@@ -50,8 +50,8 @@ impl SnapshotFile {
     fn operators(&self) -> Vec<String> {
         let here: BTreeSet<&str> = self.of("ClusterOperator").map(name).collect();
         let known: BTreeSet<&str> = OPERATORS.iter().map(|operator| operator.name).collect();
-        let (more, fewer): (Vec<&str>, Vec<&str>) =
-            (here.difference(&known).copied().collect(), known.difference(&here).copied().collect());
+        let more: Vec<&str> = here.difference(&known).copied().collect();
+        let fewer: Vec<&str> = known.difference(&here).copied().collect();
         let mut notes = vec![];
         if !more.is_empty() {
             notes.push(format!("cluster operators that are not simulated are left out: {}", more.join(", ")));
@@ -66,7 +66,8 @@ impl SnapshotFile {
         let mut notes = vec![];
         for pool in self.of("MachineConfigPool") {
             let pool_name = name(pool);
-            let (wanted, has) = (text(pool, "/spec/configuration/name"), text(pool, "/status/configuration/name"));
+            let wanted = text(pool, "/spec/configuration/name");
+            let has = text(pool, "/status/configuration/name");
             if wanted != has && pool["spec"]["paused"] != true {
                 notes.push(format!("pool {pool_name} was being updated; the rehearsal starts with the pool up to date"));
             }
@@ -109,7 +110,8 @@ impl SnapshotFile {
             ));
         }
         let real: BTreeSet<&str> = self.of("Node").map(name).collect();
-        let (mut lost, mut strange) = (vec![], BTreeMap::<&str, usize>::new());
+        let mut lost = vec![];
+        let mut strange = BTreeMap::<&str, usize>::new();
         for pod in self.of("Pod") {
             if !real.contains(text(pod, "/spec/nodeName")) {
                 lost.push(describe(pod));

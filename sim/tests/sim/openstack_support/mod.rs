@@ -99,7 +99,9 @@ impl CloudClient {
             .expect("a request");
         let reply = self.service.handle(request).await.ok()?;
         let header = |name: &str| reply.headers().get(name).and_then(|v| v.to_str().ok()).unwrap_or_default().to_owned();
-        let (code, token, request_id) = (reply.status().as_u16(), header("x-subject-token"), header("x-openstack-request-id"));
+        let code = reply.status().as_u16();
+        let token = header("x-subject-token");
+        let request_id = header("x-openstack-request-id");
         let bytes = reply.into_body().collect().await.expect("a body").to_bytes();
         Some(CloudResponse { code, body: serde_json::from_slice(&bytes).unwrap_or(Value::Null), token, request_id })
     }

@@ -66,7 +66,8 @@ async fn manually_changed_secret_is_named_in_the_error() {
         (|harness| harness.edit(ABOUT, |s| s["data"]["about"] = json!("e30K")), ABOUT.to_owned()),
         (
             |harness| {
-                let (one, other) = (harness.secrets()[&chunk(1, 1)].clone(), harness.secrets()[&chunk(1, 2)].clone());
+                let one = harness.secrets()[&chunk(1, 1)].clone();
+                let other = harness.secrets()[&chunk(1, 2)].clone();
                 for (name, from) in [(chunk(1, 1), other), (chunk(1, 2), one)] {
                     harness.edit(&name, |s| {
                         s["data"] = from["data"].clone();
@@ -135,7 +136,8 @@ async fn replica_reports_full_until_a_run_ends() {
 #[tokio::test(start_paused = true)]
 async fn concurrent_writer_is_refused_and_rereads() {
     let harness = Harness::new().await;
-    let (mut one, mut other) = (harness.opened().await, harness.mirror());
+    let mut one = harness.opened().await;
+    let mut other = harness.mirror();
     one.put(numbered(1, 1..=2, 10)).await.expect("it takes them");
     let mut same = harness.opened().await;
     other.open(true).await.expect("it opens");

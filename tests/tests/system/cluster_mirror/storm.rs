@@ -22,7 +22,9 @@ async fn conflicts_and_lost_answers_neither_double_nor_lose_a_record() {
 }
 
 async fn storm(seed: u64) {
-    let (harness, dir, mut rng) = (Harness::new().await, tempfile::tempdir().expect("a folder"), Rng::new(seed));
+    let harness = Harness::new().await;
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut rng = Rng::new(seed);
     let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from_micros(1_800_000_000_000_000)));
     let mut journal = DiskJournal::open(dir.path(), &clock, JournalOptions::default()).expect("it opens");
     let effects = [
@@ -41,7 +43,8 @@ async fn storm(seed: u64) {
     let ours = Selection::OfCluster(harness.cluster.id().to_string());
     let follower =
         Follower::new(journal.tail(), Box::new(harness.mirror()), ours, &ReplicaState::default(), clock).required(true);
-    let (mut watch, following) = (follower.watch(), tokio::spawn(follower.run()));
+    let mut watch = follower.watch();
+    let following = tokio::spawn(follower.run());
     let mut seqs = [0_u64; 3];
     for _ in 0..40 {
         let count = rng.range(1..6);

@@ -151,7 +151,8 @@ async fn a_hung_member_is_replaced_where_spare_nodes_are_eligible() {
 /// upstream: central-directory
 #[tokio::test(start_paused = true)]
 async fn namespace_and_directory_are_those_of_the_deployment() {
-    let (namespace, version) = ("fabric".to_owned(), "1.11.0".to_owned());
+    let namespace = "fabric".to_owned();
+    let version = "1.11.0".to_owned();
     let test_cluster = cluster(REPLACE, KubeOvnShape { namespace, version, stale_files: true, ..KubeOvnShape::talos() }).await;
     let mut input = exchange(false);
     input["terms"] = json!({"move_stale": true});

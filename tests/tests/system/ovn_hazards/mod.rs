@@ -39,7 +39,8 @@ impl AttemptHook for InjectFault {
             what(&self.ovn, node, true);
         }
         if let Some(minutes) = minutes {
-            let (ovn, clock) = (self.ovn.clone(), self.clock.clone());
+            let ovn = self.ovn.clone();
+            let clock = self.clock.clone();
             tokio::spawn(async move {
                 clock.sleep(Duration::from_secs(60 * minutes)).await;
                 for node in nodes {
@@ -84,7 +85,8 @@ impl<'a> Harness<'a> {
         let hook = match self.case.shows {
             AfterMinutes(_) => None,
             Right(activity, nth, trouble) => {
-                let (ovn, clock) = (self.ovn().clone(), self.cluster.sim.clock().clone());
+                let ovn = self.ovn().clone();
+                let clock = self.cluster.sim.clock().clone();
                 let upset = InjectFault { activity, left: AtomicUsize::new(nth), trouble, ovn, clock };
                 Some(Arc::new(upset) as Arc<dyn AttemptHook>)
             }
@@ -95,7 +97,8 @@ impl<'a> Harness<'a> {
             self.advance_minutes(1).await;
             self.cluster.approve(&self.case.change.approvals()[0]).await.expect("an open gate");
         } else {
-            let (input, approvals) = (self.case.change.input(), self.case.change.approvals());
+            let input = self.case.change.input();
+            let approvals = self.case.change.approvals();
             self.cluster.start(&input, &approvals, None, hook).await.expect("the stage works");
         }
         self.cluster.ending()
@@ -159,8 +162,11 @@ impl<'a> Harness<'a> {
 
     /// Peak number of nodes with ovs-ovn unready, sampled every second.
     fn watch_ovs(&self) -> Arc<AtomicUsize> {
-        let (most, sim) = (Arc::new(AtomicUsize::new(0)), &self.cluster.sim);
-        let (store, clock, seen) = (sim.store().clone(), sim.clock().clone(), Arc::clone(&most));
+        let most = Arc::new(AtomicUsize::new(0));
+        let sim = &self.cluster.sim;
+        let store = sim.store().clone();
+        let clock = sim.clock().clone();
+        let seen = Arc::clone(&most);
         let serves = |pod: &Value| {
             let ready = |condition: &Value| condition["type"] == "Ready" && condition["status"] == "True";
             pod["metadata"]["labels"]["app"] == "ovs"

@@ -28,7 +28,8 @@ fn every_change_of_many_runs_is_seen() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_change_of_an_update_is_seen() {
     let harness = CliHarness::new(1, SPEED).await;
-    let (shim, mut disk) = (Shim::build(&harness.beside("")), Disk::load(&harness.disk()));
+    let shim = Shim::build(&harness.beside(""));
+    let mut disk = Disk::load(&harness.disk());
     let mut command = harness.command();
     shim.watch(command.as_std_mut(), &harness.disk(), &harness.beside("trace"));
     let output = command.output().await.unwrap();

@@ -33,8 +33,10 @@ async fn an_update_survives_power_cuts_and_kills_at_any_call() {
 }
 
 async fn crash_in_a_row(seed: u64) {
-    let (harness, mut rng) = (CliHarness::new(seed, SPEED).await, Rng::new(seed));
-    let (shim, mut disk) = (Shim::build(&harness.beside("")), Disk::load(&harness.disk()));
+    let harness = CliHarness::new(seed, SPEED).await;
+    let mut rng = Rng::new(seed);
+    let shim = Shim::build(&harness.beside(""));
+    let mut disk = Disk::load(&harness.disk());
     let mut what = format!("WINDLASS_SEED={seed}");
     for _ in 0..=rng.range(0..MAX_CRASHES) {
         let kill = if rng.chance(0.5) { FaultKind::KillBefore } else { FaultKind::KillAfter };

@@ -41,7 +41,8 @@ fn scene(states: &[MemberFixture]) -> CentralObservation {
         databases: Database::BOTH.map(raft).to_vec(),
     };
     let deployment = json!({"spec": {"template": {"spec": {"nodeSelector": {"kube-ovn/role": "master"}}}}});
-    let (namespace, deployment) = (OvnNamespace::default(), serde_json::from_value(deployment).unwrap());
+    let namespace = OvnNamespace::default();
+    let deployment = serde_json::from_value(deployment).unwrap();
     CentralObservation {
         central,
         namespace,
@@ -145,7 +146,9 @@ fn everything_that_forbids_a_change_is_named() {
         look
     };
     let whole = scene(&WHOLE);
-    let (sets, remove_3, add_4) = ("the lists of members do not match", remove("node-3"), add("node-4"));
+    let sets = "the lists of members do not match";
+    let remove_3 = remove("node-3");
+    let add_4 = add("node-4");
     check(
         &remove("node-4"),
         &whole,

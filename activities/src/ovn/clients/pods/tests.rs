@@ -43,7 +43,8 @@ fn set() -> OvnClient {
 }
 
 fn restart(node: &str) -> RestartOvsPod {
-    let (name, uid) = (format!("ovs-{node}-old"), format!("{node}-old"));
+    let name = format!("ovs-{node}-old");
+    let uid = format!("{node}-old");
     RestartOvsPod { client: set(), pod: OvsPod { name, uid, node: node.into() } }
 }
 

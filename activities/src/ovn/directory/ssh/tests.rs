@@ -13,7 +13,8 @@ async fn opened(body: &str, address: &str, user: &str) -> Result<(), ActivityErr
     let folder = tempfile::tempdir().unwrap();
     let program = script(folder.path(), "ssh", &format!("for last; do :; done\n{body}"));
     let cluster = FakeApiServer::healthy().cluster_by_ssh(program).await;
-    let (node, address) = (NodeName::new("node-b"), address.parse().unwrap());
+    let node = NodeName::new("node-b");
+    let address = address.parse().unwrap();
     check(
         &Ssh::new(&cluster, address, user)?,
         DiskLocation { node: &node, address, namespace: &OvnNamespace::default(), directory: &DatabaseDirectory::default() },
@@ -41,7 +42,8 @@ async fn wrong_host_is_refused() {
 #[test]
 fn a_plan_shows_what_is_done_over_ssh() {
     let access = HostAccess::Ssh { user: "root".to_owned() };
-    let (namespace, directory) = (&OvnNamespace::default(), &DatabaseDirectory::default());
+    let namespace = &OvnNamespace::default();
+    let directory = &DatabaseDirectory::default();
     let place = DiskLocation { node: &"a".into(), address: "10.0.0.1".parse().unwrap(), namespace, directory };
     let lines = place.requests(&access, &["mv", "-T", "-n", "x", "y"]);
     assert_eq!(lines, ["ssh root@10.0.0.1 mv -T -n x y"]);

@@ -84,7 +84,8 @@ fn a_wave_is_formed_when_its_nodes_took_its_configuration_without_a_reboot() {
         assert_eq!(shown(&formed(&snapshot, &wave())), expect);
     };
     check(&|_| {}, "met: wave canary: 1 node in pool workerpool-canary, without a reboot");
-    let (from, to) = ("rendered-worker-r0", "rendered-workerpool-canary-r0");
+    let from = "rendered-worker-r0";
+    let to = "rendered-workerpool-canary-r0";
     check(&|snapshot| configure(snapshot, from, to, "Working"), &{
         let moving = "node worker-0 is moving to rendered-workerpool-canary-r0 (working)";
         format!("not yet: {moving}; {moving}")

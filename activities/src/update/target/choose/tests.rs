@@ -4,7 +4,8 @@ use super::*;
 use crate::testing::release;
 
 fn risk(name: &str, state: Status) -> Risk {
-    let (message, url) = (format!("{name} happens."), "https://kb.example.com/1".to_owned());
+    let message = format!("{name} happens.");
+    let url = "https://kb.example.com/1".to_owned();
     Risk { name: name.to_owned(), message, url, state, accepted: false }
 }
 

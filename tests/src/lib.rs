@@ -10,7 +10,6 @@ mod proof;
 pub mod raft;
 pub mod readers;
 pub mod real;
-#[path = "../../engine/tests/engine/support/seeds.rs"]
 mod seeds;
 pub mod shim;
 pub mod sshd;

@@ -57,3 +57,7 @@ mod update_service;
 mod upstream;
 mod vendor_text;
 mod weekends;
+
+/// The same as in the binary: the simulator allocates many small JSON values.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

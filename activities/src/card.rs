@@ -1,4 +1,5 @@
-//! What registration, roles and plans need to know about an activity. Each activity states it in its own file.
+//! What registration, roles and plans need to know about an activity. Each activity states it in
+//! its own file.
 
 use std::sync::Arc;
 
@@ -25,7 +26,8 @@ pub trait ClusterActivity: Activity<World = Cluster> {
 
 /// Implements [`ClusterActivity::card`].
 ///
-/// A default method would be generic, so every change to a workflow would compile all activities again.
+/// A default method would be generic, so every change to a workflow would compile all activities
+/// again.
 macro_rules! card {
     () => {
         #[inline(never)]
@@ -42,9 +44,11 @@ pub enum Planning<A: Activity> {
     Assume,
     /// Runs it against the cluster. For reads that return at once.
     Run,
-    /// Runs it, moves these blockers to the report of the network migration, and continues past them.
+    /// Runs it, moves these blockers to the report of the network migration, and continues past
+    /// them.
     Check(fn(&mut A::Output) -> &mut Vec<String>),
-    /// Computes it, because earlier steps will have changed the cluster. Runs it if the function returns `None`.
+    /// Computes it, because earlier steps will have changed the cluster. Runs it if the function
+    /// returns `None`.
     Predict(fn(A, &PlanState) -> Option<A::Output>),
 }
 
@@ -82,7 +86,10 @@ impl Card {
     pub(crate) fn of<A: ClusterActivity>() -> Self {
         const {
             let only_reads = matches!(A::EFFECT, Effect::Observe);
-            assert!(only_reads || matches!(A::PLANNING, Planning::Assume), "a plan must not write: use Planning::Assume");
+            assert!(
+                only_reads || matches!(A::PLANNING, Planning::Assume),
+                "a plan must not write: use Planning::Assume"
+            );
         }
         Self {
             name: A::NAME.as_str(),
@@ -106,7 +113,11 @@ impl Card {
     }
 
     /// Where a plan gets the result for this input, and the expected duration.
-    pub fn plan(&self, input: &Json, state: &PlanState) -> serde_json::Result<(PlannedResult, Spread)> {
+    pub fn plan(
+        &self,
+        input: &Json,
+        state: &PlanState,
+    ) -> serde_json::Result<(PlannedResult, Spread)> {
         (self.plan)(input, state)
     }
 
@@ -116,7 +127,10 @@ impl Card {
     }
 }
 
-fn plan<A: ClusterActivity>(input: &Json, state: &PlanState) -> serde_json::Result<(PlannedResult, Spread)> {
+fn plan<A: ClusterActivity>(
+    input: &Json,
+    state: &PlanState,
+) -> serde_json::Result<(PlannedResult, Spread)> {
     let activity: A = input.to()?;
     let duration = activity.duration(state);
     let result = match A::PLANNING {
@@ -131,7 +145,9 @@ fn plan<A: ClusterActivity>(input: &Json, state: &PlanState) -> serde_json::Resu
 }
 
 fn take_blockers<A: ClusterActivity>(output: &mut Json) -> serde_json::Result<Vec<String>> {
-    let Planning::Check(blockers_of) = A::PLANNING else { return Ok(Vec::new()) };
+    let Planning::Check(blockers_of) = A::PLANNING else {
+        return Ok(Vec::new());
+    };
     let mut typed: A::Output = output.to()?;
     let blockers = std::mem::take(blockers_of(&mut typed));
     *output = Json::of(&typed)?;

@@ -26,7 +26,10 @@ impl Permission {
     /// For one object only.
     #[must_use]
     pub const fn named(self, name: &'static str) -> Self {
-        Self { name: Some(name), ..self }
+        Self {
+            name: Some(name),
+            ..self
+        }
     }
 
     /// Whether it allows everything that the other does.
@@ -36,7 +39,8 @@ impl Permission {
             && (self.name.is_none() || self.name == other.name)
     }
 
-    /// Whether it gives access to Secrets. RBAC can't limit that to their metadata, so no activity depends on one.
+    /// Whether it gives access to Secrets. RBAC can't limit that to their metadata, so no activity
+    /// depends on one.
     pub fn is_on_secrets(&self) -> bool {
         self.resource == "secrets"
     }
@@ -46,13 +50,21 @@ impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let dot = if self.group.is_empty() { "" } else { "." };
         write!(f, "{} {}{dot}{}", self.verb, self.resource, self.group)?;
-        self.namespace.iter().try_for_each(|namespace| write!(f, " in namespace {namespace}"))
+        self.namespace
+            .iter()
+            .try_for_each(|namespace| write!(f, " in namespace {namespace}"))
     }
 }
 
 /// A cluster-wide permission.
 pub const fn on(verb: &'static str, group: &'static str, resource: &'static str) -> Permission {
-    Permission { verb, group, resource, namespace: None, name: None }
+    Permission {
+        verb,
+        group,
+        resource,
+        namespace: None,
+        name: None,
+    }
 }
 
 pub(crate) const fn within(
@@ -61,7 +73,13 @@ pub(crate) const fn within(
     group: &'static str,
     resource: &'static str,
 ) -> Permission {
-    Permission { verb, group, resource, namespace: Some(namespace), name: None }
+    Permission {
+        verb,
+        group,
+        resource,
+        namespace: Some(namespace),
+        name: None,
+    }
 }
 
 /// For holding the lease. The namespace is created with the roles.
@@ -84,13 +102,15 @@ pub(crate) const MACHINE_CONFIG: &str = "machineconfiguration.openshift.io";
 pub(crate) const MACHINE: &str = "machine.openshift.io";
 pub(crate) const MACHINES: &str = "openshift-machine-api";
 pub(crate) const READ_VERSION: Permission = on("get", CONFIG, "clusterversions").named("version");
-pub(crate) const PATCH_VERSION: Permission = on("patch", CONFIG, "clusterversions").named("version");
+pub(crate) const PATCH_VERSION: Permission =
+    on("patch", CONFIG, "clusterversions").named("version");
 pub(crate) const LIST_POOLS: Permission = on("list", MACHINE_CONFIG, "machineconfigpools");
 
 /// Most clusters have none of these, and older roles do not cover them.
 pub(crate) const LIST_OS_CONFIGS: Permission = on("list", MACHINE_CONFIG, "machineosconfigs");
 
-pub(crate) const LIST_HEALTH_CHECKS: Permission = within(MACHINES, "list", MACHINE, "machinehealthchecks");
+pub(crate) const LIST_HEALTH_CHECKS: Permission =
+    within(MACHINES, "list", MACHINE, "machinehealthchecks");
 
 pub(crate) const READ_GATES: &[Permission] = &[
     within("openshift-config-managed", "get", "", "configmaps").named("admin-gates"),
@@ -113,7 +133,8 @@ pub(crate) const WAIT: &[Permission] = &[
     within(MACHINES, "list", MACHINE, "machines"),
 ];
 
-/// The update service may be behind the cluster's proxy, with a certificate that only the cluster trusts.
+/// The update service may be behind the cluster's proxy, with a certificate that only the cluster
+/// trusts.
 pub(crate) const READ_GRAPH: &[Permission] = &[
     READ_VERSION,
     on("list", "", "nodes"),
@@ -123,7 +144,15 @@ pub(crate) const READ_GRAPH: &[Permission] = &[
 ];
 
 pub(crate) const OPERATOR_GROUP: &str = "operator.openshift.io";
-pub(crate) const LIST_CREDENTIALS_REQUESTS: Permission = on("list", "cloudcredential.openshift.io", "credentialsrequests");
-pub(crate) const READ_WAVES: &[Permission] =
-    &[on("list", MACHINE_CONFIG, "machineconfigpools"), on("list", "", "nodes"), on("list", "", "pods"), LIST_OS_CONFIGS];
+pub(crate) const LIST_CREDENTIALS_REQUESTS: Permission = on(
+    "list",
+    "cloudcredential.openshift.io",
+    "credentialsrequests",
+);
+pub(crate) const READ_WAVES: &[Permission] = &[
+    on("list", MACHINE_CONFIG, "machineconfigpools"),
+    on("list", "", "nodes"),
+    on("list", "", "pods"),
+    LIST_OS_CONFIGS,
+];
 pub(crate) const EDIT_NODE: &[Permission] = &[on("get", "", "nodes"), on("patch", "", "nodes")];

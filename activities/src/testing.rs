@@ -7,12 +7,20 @@ use windlass_cluster::views::PublishedRelease;
 use crate::update::release::Release;
 
 pub(crate) fn release(version: &str) -> Release {
-    Release { version: version.parse().unwrap(), image: format!("registry.example.com/release@sha256:{version}") }
+    Release {
+        version: version.parse().unwrap(),
+        image: format!("registry.example.com/release@sha256:{version}"),
+    }
 }
 
 pub(crate) fn offer(version: &str, channels: &[&str]) -> PublishedRelease {
     let channels = channels.iter().map(|&name| name.to_owned()).collect();
-    PublishedRelease { version: version.to_owned(), image: release(version).image, channels, architecture: None }
+    PublishedRelease {
+        version: version.to_owned(),
+        image: release(version).image,
+        channels,
+        architecture: None,
+    }
 }
 
 /// Completes a control-plane update that started an hour ago.
@@ -24,7 +32,11 @@ pub(crate) fn updated_to(snapshot: &mut Snapshot, release: &Release) {
             image: release.image.clone(),
             ..Default::default()
         });
-        version.status.desired = PublishedRelease { version: text.clone(), image: release.image.clone(), ..Default::default() };
+        version.status.desired = PublishedRelease {
+            version: text.clone(),
+            image: release.image.clone(),
+            ..Default::default()
+        };
         let mut entry = version.status.history[0].clone();
         entry.started_time = Some(at(-60).to_datetime());
         entry.completion_time = Some(at(-1).to_datetime());
@@ -32,6 +44,8 @@ pub(crate) fn updated_to(snapshot: &mut Snapshot, release: &Release) {
         version.status.history.insert(0, entry);
     });
     for name in snapshot.operators.keys().cloned().collect::<Vec<_>>() {
-        operator(snapshot, &name, |operator| operator.status.versions[0].version.clone_from(&text));
+        operator(snapshot, &name, |operator| {
+            operator.status.versions[0].version.clone_from(&text)
+        });
     }
 }

@@ -28,7 +28,10 @@ impl App {
 
     /// The cluster that the global options name.
     pub(crate) fn cluster_access(&self) -> ClusterAccess {
-        let connection = Connection { kubeconfig: self.global.kubeconfig.clone(), context: self.global.context.clone() };
+        let connection = Connection {
+            kubeconfig: self.global.kubeconfig.clone(),
+            context: self.global.context.clone(),
+        };
         ClusterAccess {
             settings: clock::settings(&connection),
             endpoint: ClusterEndpoint::Kubeconfig(connection),

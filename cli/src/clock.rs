@@ -1,6 +1,8 @@
-//! A command's clock: the system's, or the accelerated one that a simulated cluster declares in its kubeconfig.
+//! A command's clock: the system's, or the accelerated one that a simulated cluster declares in its
+//! kubeconfig.
 //!
-//! When hours pass in seconds, a worker sleeping 30 real seconds between polls would miss everything.
+//! When hours pass in seconds, a worker sleeping 30 real seconds between polls would miss
+//! everything.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -37,10 +39,17 @@ struct AcceleratedClock {
 }
 
 impl Clock for AcceleratedClock {
-    #[expect(clippy::cast_possible_truncation, reason = "a simulation covers years, not aeons")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "a simulation covers years, not aeons"
+    )]
     fn now(&self) -> Timestamp {
-        let passed = SystemClock.now().since(Timestamp::from_micros(self.began_micros));
-        Timestamp::from_micros(self.showed_micros + (passed.as_secs_f64() * self.speed * 1e6) as i64)
+        let passed = SystemClock
+            .now()
+            .since(Timestamp::from_micros(self.began_micros));
+        Timestamp::from_micros(
+            self.showed_micros + (passed.as_secs_f64() * self.speed * 1e6) as i64,
+        )
     }
 
     fn sleep_until(&self, at: Timestamp) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
@@ -50,7 +59,9 @@ impl Clock for AcceleratedClock {
                 if left.is_zero() {
                     return;
                 }
-                SystemClock.sleep_until(SystemClock.now().plus(left.div_f64(self.speed))).await;
+                SystemClock
+                    .sleep_until(SystemClock.now().plus(left.div_f64(self.speed)))
+                    .await;
             }
         })
     }
@@ -67,9 +78,15 @@ mod tests {
     #[test]
     fn a_stretched_clock_runs_faster_from_where_it_began() {
         let began = SystemClock.now();
-        let clock = AcceleratedClock { began_micros: began.as_micros(), showed_micros: 0, speed: 1e6 };
+        let clock = AcceleratedClock {
+            began_micros: began.as_micros(),
+            showed_micros: 0,
+            speed: 1e6,
+        };
         let shown = clock.now();
         let passed = SystemClock.now().since(began);
-        assert!(shown.as_micros() > 0 && shown.since(Timestamp::from_micros(0)) <= passed.mul_f64(1e6));
+        assert!(
+            shown.as_micros() > 0 && shown.since(Timestamp::from_micros(0)) <= passed.mul_f64(1e6)
+        );
     }
 }

@@ -29,7 +29,12 @@ pub(crate) fn main() -> ExitCode {
     log_to_stderr(cli.global.verbose);
     let ui = cli.global.ui();
     let runner = new_runner(&ui, journal_dir(cli.global.journal.clone()));
-    let app = App { ui, runner, global: cli.global, notify };
+    let app = App {
+        ui,
+        runner,
+        global: cli.global,
+        notify,
+    };
     let code = match block_on(cli.command.run(&app)) {
         Ok(exit) => exit.code(),
         Err(failure) => {
@@ -60,20 +65,50 @@ fn parse(words: &[OsString]) -> Result<(Cli, Channels), ExitCode> {
         }
     };
     let journal = journal_dir(cli.global.journal.clone());
-    let added = config.applicable(&matches, || journal.as_deref().is_some_and(has_replica_or_worker));
-    let is_typed = !added.iter().any(|entry| entry.setting.key == config::NOTIFY_COMMAND);
+    let added = config.applicable(&matches, || {
+        journal.as_deref().is_some_and(has_replica_or_worker)
+    });
+    let is_typed = !added
+        .iter()
+        .any(|entry| entry.setting.key == config::NOTIFY_COMMAND);
     let (cli, matches) = if added.is_empty() {
         (cli, matches)
     } else {
-        let words: Vec<OsString> = words.iter().cloned().chain(config.options(&added)).collect();
+        let words: Vec<OsString> = words
+            .iter()
+            .cloned()
+            .chain(config.options(&added))
+            .collect();
         let matches = usage::parse(&words).map_err(|error| refuse(&error, &words))?;
-        (Cli::from_arg_matches(&matches).map_err(|error| refuse(&error, &words))?, matches)
+        (
+            Cli::from_arg_matches(&matches).map_err(|error| refuse(&error, &words))?,
+            matches,
+        )
     };
-    for entry in added.iter().filter(|entry| entry.setting.is_about_the_run()) {
-        ui.info(&format!("{}: {} (from {})", entry.setting.key, entry.values.join("; "), config.place()));
+    for entry in added
+        .iter()
+        .filter(|entry| entry.setting.is_about_the_run())
+    {
+        ui.info(&format!(
+            "{}: {} (from {})",
+            entry.setting.key,
+            entry.values.join("; "),
+            config.place()
+        ));
     }
-    let command = config::innermost(&matches).try_get_one::<String>(notify::OPTION).ok().flatten().cloned();
-    Ok((cli, Channels { command, is_typed, bell: config.bell() }))
+    let command = config::innermost(&matches)
+        .try_get_one::<String>(notify::OPTION)
+        .ok()
+        .flatten()
+        .cloned();
+    Ok((
+        cli,
+        Channels {
+            command,
+            is_typed,
+            bell: config.bell(),
+        },
+    ))
 }
 
 /// Whether a journal has a replica, or a worker that would have to be notified of one.
@@ -81,9 +116,12 @@ fn has_replica_or_worker(dir: &Path) -> bool {
     has_replica(dir) || block_on(async { Ok(find_worker(dir).await.is_some()) }).unwrap_or(false)
 }
 
-/// One thread: the engine syncs on the thread of its loop, and a paused clock must not run ahead of that.
+/// One thread: the engine syncs on the thread of its loop, and a paused clock must not run ahead of
+/// that.
 fn block_on<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
     let runtime = runtime.map_err(|e| {
         Failure::new(
             FailureClass::Failed,
@@ -102,7 +140,9 @@ const ADDRESSES_OFF: &str = "kube_client::client::builder=off";
 
 /// Diagnostics are opt-in: the journal is the record, not the log.
 fn log_to_stderr(verbose: u8) {
-    let named = std::env::var("WINDLASS_LOG").or_else(|_| std::env::var("RUST_LOG")).ok();
+    let named = std::env::var("WINDLASS_LOG")
+        .or_else(|_| std::env::var("RUST_LOG"))
+        .ok();
     let asked = (verbose > 1).then(|| "debug".to_owned());
     if let Some(filter) = named.or(asked) {
         let filter = tracing_subscriber::EnvFilter::new(format!("{filter},{ADDRESSES_OFF}"));
@@ -116,7 +156,10 @@ fn log_to_stderr(verbose: u8) {
 
 /// Help and version go to stdout; errors are one line plus a suggestion.
 fn refuse(error: &clap::Error, words: &[OsString]) -> ExitCode {
-    if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
+    if matches!(
+        error.kind(),
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion
+    ) {
         // With stdout closed, there is nowhere to report this.
         let _ = error.print();
         return ExitCode::SUCCESS;
@@ -125,7 +168,10 @@ fn refuse(error: &clap::Error, words: &[OsString]) -> ExitCode {
         let _ = error.print();
         return ExitCode::from(exit_code(FailureClass::Usage));
     }
-    let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
+    let words: Vec<String> = words
+        .iter()
+        .map(|word| word.to_string_lossy().into_owned())
+        .collect();
     let colour = !words.iter().any(|word| word == "--no-color");
     let failure = usage::failure(error, &words);
     Ui::new(Format::Table, Detail::Normal, colour).fail(&failure);

@@ -10,7 +10,8 @@ pub(crate) enum Exit {
     Done,
     /// The run failed or was cancelled; its error has been printed.
     RunFailed,
-    /// The run is parked, waits at a gate, or was left resumable; the next command has been printed.
+    /// The run is parked, waits at a gate, or was left resumable; the next command has been
+    /// printed.
     NeedsPerson,
 }
 

@@ -45,7 +45,8 @@ pub(crate) struct ShapeArgs {
     /// Pod network plugin
     #[arg(long, value_name = "PLUGIN", value_parser = network, conflicts_with = "kube_ovn", global = true, help_heading = CLUSTER)]
     network: Option<CniPlugin>,
-    /// What else the cluster has: windows, image-mode, virtual-machines, databases, node-health-checks, aro, multi-arch
+    /// What else the cluster has: windows, image-mode, virtual-machines, databases,
+    /// node-health-checks, aro, multi-arch
     #[arg(long, value_name = "NAME,…", conflicts_with_all = ["kube_ovn", "from"], global = true, help_heading = CLUSTER)]
     with: Option<String>,
     /// Simulate this snapshot of a real cluster
@@ -54,7 +55,8 @@ pub(crate) struct ShapeArgs {
     /// Random seed [default: 1; `windlass sim` also gives each cluster a new id]
     #[arg(long, value_name = "NUMBER", global = true, help_heading = CLUSTER)]
     seed: Option<u64>,
-    /// Faults to inject, separated by commas: numbers (F1,F7), built-in scenarios (harsh) and scenario files; `help` lists them
+    /// Faults to inject, separated by commas: numbers (F1,F7), built-in scenarios (harsh) and
+    /// scenario files; `help` lists them
     #[arg(long, value_name = "NAME|FILE,…", global = true, help_heading = CLUSTER)]
     faults: Option<String>,
 }
@@ -73,24 +75,41 @@ impl ShapeArgs {
 
     /// The help text, if `--faults help` was given.
     pub(crate) fn faults_help(&self) -> Option<String> {
-        matches!(self.faults.as_deref().map(str::trim), Some("help" | "list" | "?")).then(faults_help)
+        matches!(
+            self.faults.as_deref().map(str::trim),
+            Some("help" | "list" | "?")
+        )
+        .then(faults_help)
     }
 
-    /// Like `plan`, for a served cluster. It gets a unique id, like a real one, unless a seed is given.
+    /// Like `plan`, for a served cluster. It gets a unique id, like a real one, unless a seed is
+    /// given.
     pub(crate) fn plan_served(&self) -> Result<PlannedSim, Failure> {
         let mut planned = self.plan(|_| {})?;
         if self.seed.is_none() && planned.shape.copied.is_none() {
-            let id = random_id()
-                .map_err(|e| Failure::new(FailureClass::Failed, format!("can't create a random id: {e}"), "add --seed 1"))?;
+            let id = random_id().map_err(|e| {
+                Failure::new(
+                    FailureClass::Failed,
+                    format!("can't create a random id: {e}"),
+                    "add --seed 1",
+                )
+            })?;
             planned.shape.cluster_id = Some(id.to_string());
         }
         Ok(planned)
     }
 
-    /// The requested cluster, with its initial and later faults. `suit` adapts it to a workflow, overriding the options.
+    /// The requested cluster, with its initial and later faults. `suit` adapts it to a workflow,
+    /// overriding the options.
     pub(crate) fn plan(&self, suit: impl Fn(&mut ClusterShape)) -> Result<PlannedSim, Failure> {
-        let faults = Faults::read(self.faults.as_deref().unwrap_or_default()).map_err(|e| instructed(&e.to_string()))?;
-        let copied = self.from.as_deref().map(SnapshotFile::load).transpose().map_err(|e| instructed(&e.to_string()))?;
+        let faults = Faults::read(self.faults.as_deref().unwrap_or_default())
+            .map_err(|e| instructed(&e.to_string()))?;
+        let copied = self
+            .from
+            .as_deref()
+            .map(SnapshotFile::load)
+            .transpose()
+            .map_err(|e| instructed(&e.to_string()))?;
         let epoch = copied.as_ref().map_or_else(epoch, |copied| copied.taken);
         let notes = copied.as_ref().map(SnapshotFile::notes).unwrap_or_default();
         let mut shape = match copied {
@@ -99,17 +118,33 @@ impl ShapeArgs {
         };
         suit(&mut shape);
         faults.apply(&mut shape);
-        let scenario = faults.scenario(&shape).map_err(|e| instructed(&e.to_string()))?;
-        Ok(PlannedSim { shape, scenario, epoch, notes, is_troubled: !faults.is_empty() })
+        let scenario = faults
+            .scenario(&shape)
+            .map_err(|e| instructed(&e.to_string()))?;
+        Ok(PlannedSim {
+            shape,
+            scenario,
+            epoch,
+            notes,
+            is_troubled: !faults.is_empty(),
+        })
     }
 
     fn shape(&self) -> Result<ClusterShape, Failure> {
-        let mut shape = ClusterShape { seed: self.seed(), ..ClusterShape::default() };
+        let mut shape = ClusterShape {
+            seed: self.seed(),
+            ..ClusterShape::default()
+        };
         if let Some(version) = &self.version {
-            shape = shape.clone().with_version(&whole_version(version, &shape.version)?);
+            shape = shape
+                .clone()
+                .with_version(&whole_version(version, &shape.version)?);
         }
         if let Some(version) = &self.kube_ovn {
-            shape.kube_ovn = Some(KubeOvnShape { version: version.clone(), ..KubeOvnShape::default() });
+            shape.kube_ovn = Some(KubeOvnShape {
+                version: version.clone(),
+                ..KubeOvnShape::default()
+            });
         }
         if let Some(plugin) = self.network {
             shape.network = plugin;
@@ -120,17 +155,23 @@ impl ShapeArgs {
             shape.suit_kuryr();
         }
         if let Some(pools) = &self.pools {
-            shape = shape.with_pools(pools).map_err(|e| instructed(&e.to_string()))?;
+            shape = shape
+                .with_pools(pools)
+                .map_err(|e| instructed(&e.to_string()))?;
         }
         if let Some(nodes) = &self.nodes {
             let pools = shape.pools.clone();
-            shape = shape.with_nodes(nodes).map_err(|e| instructed(&e.to_string()))?;
+            shape = shape
+                .with_nodes(nodes)
+                .map_err(|e| instructed(&e.to_string()))?;
             if let Some(named) = &self.pools {
                 refuse_other_sizes(nodes, named, &pools, &shape.pools)?;
             }
         }
         if let Some(names) = &self.with {
-            shape = shape.with_add_ons(names).map_err(|e| instructed(&e.to_string()))?;
+            shape = shape
+                .with_add_ons(names)
+                .map_err(|e| instructed(&e.to_string()))?;
         }
         Ok(shape)
     }
@@ -142,7 +183,10 @@ fn faults_help() -> String {
         text.line(format!("  {name:<10} {what}"));
     }
     let groups = [
-        ("OpenShift updates and reboots", hazards::all().collect::<Vec<_>>()),
+        (
+            "OpenShift updates and reboots",
+            hazards::all().collect::<Vec<_>>(),
+        ),
         ("Network migrations", hazards::NETWORK.iter().collect()),
         ("Kube-OVN", hazards::KUBE_OVN.iter().collect()),
     ];
@@ -154,19 +198,35 @@ fn faults_help() -> String {
         }
     }
     text.push('\n');
-    text.line("Join several with commas: --faults F1,F7,harsh. docs/hazards.md has the format of scenario files.");
+    text.line(
+        "Join several with commas: --faults F1,F7,harsh. docs/hazards.md has the format of \
+         scenario files.",
+    );
     text
 }
 
 /// Refuses a node count that contradicts the pool sizes. An empty pool takes the remainder.
-fn refuse_other_sizes(nodes: &str, named: &str, before: &[PoolShape], after: &[PoolShape]) -> Result<(), Failure> {
-    let kept = |pool: &PoolShape| pool.nodes == 0 || after.iter().any(|now| now.name == pool.name && now.nodes == pool.nodes);
+fn refuse_other_sizes(
+    nodes: &str,
+    named: &str,
+    before: &[PoolShape],
+    after: &[PoolShape],
+) -> Result<(), Failure> {
+    let kept = |pool: &PoolShape| {
+        pool.nodes == 0
+            || after
+                .iter()
+                .any(|now| now.name == pool.name && now.nodes == pool.nodes)
+    };
     if before.iter().all(kept) {
         return Ok(());
     }
     let workers: usize = before.iter().map(|pool| pool.nodes).sum();
     Err(Failure::usage(
-        format!("--nodes {nodes} and --pools {named} contradict each other: the pools have {workers} workers"),
+        format!(
+            "--nodes {nodes} and --pools {named} contradict each other: the pools have {workers} \
+             workers"
+        ),
         "leave out one of them",
     ))
 }
@@ -188,7 +248,10 @@ impl PlannedSim {
     /// Builds the cluster and starts its controllers.
     pub(crate) fn start(self, clock: SimClock) -> Result<Sim, Failure> {
         Sim::start(self.shape, self.scenario, clock).map_err(|e| {
-            Failure::usage(format!("the simulated cluster can't be built: {e}"), "change its nodes, pools or snapshot")
+            Failure::usage(
+                format!("the simulated cluster can't be built: {e}"),
+                "change its nodes, pools or snapshot",
+            )
         })
     }
 
@@ -198,11 +261,19 @@ impl PlannedSim {
             return Err(Failure::usage("--raft needs Kube-OVN", "add --kube-ovn"));
         };
         let raft = RealRaft::new(RealSettings::default()).map_err(|e| {
-            Failure::new(FailureClass::Failed, format!("can't run real raft servers here: {e}"), "leave out --raft real")
+            Failure::new(
+                FailureClass::Failed,
+                format!("can't run real raft servers here: {e}"),
+                "leave out --raft real",
+            )
         })?;
         kube_ovn.address_base = raft.address(1);
-        let unbuildable =
-            |e| Failure::usage(format!("the simulated cluster can't be built: {e}"), "change its nodes, pools or snapshot");
+        let unbuildable = |e| {
+            Failure::usage(
+                format!("the simulated cluster can't be built: {e}"),
+                "change its nodes, pools or snapshot",
+            )
+        };
         Sim::start_with(self.shape, self.scenario, clock, Arc::new(raft)).map_err(unbuildable)
     }
 
@@ -231,19 +302,28 @@ fn whole_version(text: &str, usual: &str) -> Result<String, Failure> {
         let patch = usual.rsplit('.').next().unwrap_or("0");
         return Ok(format!("{minor}.{patch}"));
     }
-    parse::version(text).map(|version| version.to_string()).map_err(wrong)
+    parse::version(text)
+        .map(|version| version.to_string())
+        .map_err(wrong)
 }
 
 /// Parses a Kube-OVN version. Any other word after the option was not meant as its value.
 fn kube_ovn_version(text: &str) -> Result<String, String> {
     let version = text.trim_start_matches('v');
-    let said = |_| format!("{text:?} is not a version; write it as in --kube-ovn=1.13.2, or put --kube-ovn last");
-    semver::Version::parse(version).map(|version| version.to_string()).map_err(said)
+    let said = |_| {
+        format!(
+            "{text:?} is not a version; write it as in --kube-ovn=1.13.2, or put --kube-ovn last"
+        )
+    };
+    semver::Version::parse(version)
+        .map(|version| version.to_string())
+        .map_err(said)
 }
 
 fn network(text: &str) -> Result<CniPlugin, String> {
     let known = CniPlugin::ALL.map(CniPlugin::name).join(", ");
-    CniPlugin::named(text).ok_or_else(|| format!("{text:?} is not a simulated network plugin; use one of: {known}"))
+    CniPlugin::named(text)
+        .ok_or_else(|| format!("{text:?} is not a simulated network plugin; use one of: {known}"))
 }
 
 /// Simulator errors have the form `problem: advice`.
@@ -254,7 +334,8 @@ fn instructed(text: &str) -> Failure {
     }
 }
 
-/// Simulated time starts on this Monday morning, so rehearsals with the same seed match to the second.
+/// Simulated time starts on this Monday morning, so rehearsals with the same seed match to the
+/// second.
 const EPOCH_SECONDS: i64 = 1_762_156_800;
 
 /// Where simulated time begins, unless it is a real cluster's.
@@ -265,7 +346,9 @@ fn epoch() -> DateTime<Utc> {
 /// Parses a factor: `600`, `600x`.
 pub(crate) fn speed(text: &str) -> Result<f64, String> {
     let factor = text.trim().trim_end_matches(['x', 'X', ' ']);
-    factor.parse().map_err(|_| format!("{text:?} is not a factor, as in 600"))
+    factor
+        .parse()
+        .map_err(|_| format!("{text:?} is not a factor, as in 600"))
 }
 
 /// Refuses speeds at which nothing would happen.
@@ -273,7 +356,11 @@ pub(crate) fn checked_speed(speed: f64) -> Result<f64, Failure> {
     if speed.is_finite() && speed > 0.0 {
         return Ok(speed);
     }
-    Err(Failure::new(FailureClass::Usage, format!("{speed} is not a valid speed"), "write it as in: --speed 600"))
+    Err(Failure::new(
+        FailureClass::Usage,
+        format!("{speed} is not a valid speed"),
+        "write it as in: --speed 600",
+    ))
 }
 
 /// The simulated cluster's time, as the engine's clock.
@@ -295,5 +382,9 @@ pub(crate) fn cloud_access(sim: &Sim) -> Option<CloudAccess> {
     let account = sim.openstack()?.account();
     let url = format!("http://openstack.sim{}", account.auth_path);
     let secret = Secret::new(account.application_credential_secret);
-    Some(CloudAccess::application(&url, &account.application_credential_id, secret))
+    Some(CloudAccess::application(
+        &url,
+        &account.application_credential_id,
+        secret,
+    ))
 }

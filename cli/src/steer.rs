@@ -8,10 +8,19 @@ use crate::app::App;
 use crate::exit::{Exit, Outcome};
 
 /// Sends a request and prints a confirmation.
-pub(crate) async fn send(app: &App, run: RunId, reason: Option<String>, what: Action, done: &str) -> Outcome {
+pub(crate) async fn send(
+    app: &App,
+    run: RunId,
+    reason: Option<String>,
+    what: Action,
+    done: &str,
+) -> Outcome {
     // Neither advances a run, so there is no next command.
     let moves = !matches!(what, Action::Pause | Action::Note { .. });
-    let delivery = app.runner.send(user_request(run, reason, what), &app.clock()).await?;
+    let delivery = app
+        .runner
+        .send(user_request(run, reason, what), &app.clock())
+        .await?;
     app.ui.info(&format!("run {run:#}: {done}"));
     if moves {
         print_next(app, run, delivery);

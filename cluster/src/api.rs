@@ -65,20 +65,39 @@ type PageHandler<'a> = dyn FnMut(&ApiResponse) -> Result<Option<String>, CallErr
 
 impl Cluster {
     /// Reads one object; `None` if it does not exist.
-    pub async fn get<K: View>(&self, namespace: Option<&str>, name: &str) -> Result<Option<K>, CallError> {
-        let response = self.send_get(K::RESOURCE, namespace, name, Projection::Full).await?;
+    pub async fn get<K: View>(
+        &self,
+        namespace: Option<&str>,
+        name: &str,
+    ) -> Result<Option<K>, CallError> {
+        let response = self
+            .send_get(K::RESOURCE, namespace, name, Projection::Full)
+            .await?;
         response.map(|response| self.observe(&response)).transpose()
     }
 
     /// Fetches only an object's metadata; the rest never leaves the server.
-    pub async fn get_metadata<K: View>(&self, namespace: Option<&str>, name: &str) -> Result<Option<K>, CallError> {
-        let response = self.send_get(K::RESOURCE, namespace, name, Projection::Metadata).await?;
+    pub async fn get_metadata<K: View>(
+        &self,
+        namespace: Option<&str>,
+        name: &str,
+    ) -> Result<Option<K>, CallError> {
+        let response = self
+            .send_get(K::RESOURCE, namespace, name, Projection::Metadata)
+            .await?;
         response.map(|response| self.observe(&response)).transpose()
     }
 
     /// Reads an object that must exist.
-    pub async fn must_get<K: View>(&self, namespace: Option<&str>, name: &str) -> Result<K, ActivityError> {
-        match self.send_get(K::RESOURCE, namespace, name, Projection::Full).await? {
+    pub async fn must_get<K: View>(
+        &self,
+        namespace: Option<&str>,
+        name: &str,
+    ) -> Result<K, ActivityError> {
+        match self
+            .send_get(K::RESOURCE, namespace, name, Projection::Full)
+            .await?
+        {
             Some(response) => Ok(self.observe(&response)?),
             None => Err(not_found(K::RESOURCE.plural, name)),
         }
@@ -87,14 +106,20 @@ impl Cluster {
     /// Lists objects, page by page.
     pub async fn list<K: View>(&self, query: &Query) -> Result<Vec<K>, CallError> {
         let mut objects = Vec::new();
-        self.send_list(K::RESOURCE, query, Projection::Full, &mut |page| append(&mut objects, page)).await?;
+        self.send_list(K::RESOURCE, query, Projection::Full, &mut |page| {
+            append(&mut objects, page)
+        })
+        .await?;
         Ok(objects)
     }
 
     /// Lists the metadata of objects, page by page.
     pub async fn list_metadata<K: View>(&self, query: &Query) -> Result<Vec<K>, CallError> {
         let mut objects = Vec::new();
-        self.send_list(K::RESOURCE, query, Projection::Metadata, &mut |page| append(&mut objects, page)).await?;
+        self.send_list(K::RESOURCE, query, Projection::Metadata, &mut |page| {
+            append(&mut objects, page)
+        })
+        .await?;
         Ok(objects)
     }
 
@@ -107,8 +132,17 @@ impl Cluster {
     }
 
     /// Patches an object and returns the result.
-    pub async fn patch<K: View>(&self, namespace: Option<&str>, name: &str, patch: &Patch) -> Result<K, CallError> {
-        self.observe(&self.send_patch(K::RESOURCE, namespace, name, patch, Fencing::Enforced).await?)
+    pub async fn patch<K: View>(
+        &self,
+        namespace: Option<&str>,
+        name: &str,
+        patch: &Patch,
+    ) -> Result<K, CallError> {
+        self.observe(
+            &self
+                .send_patch(K::RESOURCE, namespace, name, patch, Fencing::Enforced)
+                .await?,
+        )
     }
 
     /// Like [`Cluster::patch`], but bypasses the fence. For the lease itself.
@@ -118,28 +152,51 @@ impl Cluster {
         name: &str,
         patch: &Patch,
     ) -> Result<K, CallError> {
-        self.send_patch(K::RESOURCE, namespace, name, patch, Fencing::Exempt).await?.parse(K::from_json)
+        self.send_patch(K::RESOURCE, namespace, name, patch, Fencing::Exempt)
+            .await?
+            .parse(K::from_json)
     }
 
     /// Creates an object from its manifest and returns it.
-    pub async fn create<K: View>(&self, namespace: Option<&str>, object: &Value) -> Result<K, CallError> {
-        self.send_create(K::RESOURCE, namespace, object, Fencing::Enforced).await?.parse(K::from_json)
+    pub async fn create<K: View>(
+        &self,
+        namespace: Option<&str>,
+        object: &Value,
+    ) -> Result<K, CallError> {
+        self.send_create(K::RESOURCE, namespace, object, Fencing::Enforced)
+            .await?
+            .parse(K::from_json)
     }
 
     /// Like [`Cluster::create`], but bypasses the fence. For the lease itself.
-    pub(crate) async fn create_unfenced<K: View>(&self, namespace: Option<&str>, object: &Value) -> Result<K, CallError> {
-        self.send_create(K::RESOURCE, namespace, object, Fencing::Exempt).await?.parse(K::from_json)
+    pub(crate) async fn create_unfenced<K: View>(
+        &self,
+        namespace: Option<&str>,
+        object: &Value,
+    ) -> Result<K, CallError> {
+        self.send_create(K::RESOURCE, namespace, object, Fencing::Exempt)
+            .await?
+            .parse(K::from_json)
     }
 
     /// Deletes the object only if its UID matches.
-    pub async fn delete<K: View>(&self, namespace: Option<&str>, name: &str, uid: &str) -> Result<(), CallError> {
-        self.send_delete(K::RESOURCE, namespace, name, uid).await?.parse(ignore)
+    pub async fn delete<K: View>(
+        &self,
+        namespace: Option<&str>,
+        name: &str,
+        uid: &str,
+    ) -> Result<(), CallError> {
+        self.send_delete(K::RESOURCE, namespace, name, uid)
+            .await?
+            .parse(ignore)
     }
 
     /// Evicts the pod if its UID matches and its PDBs allow.
     pub async fn evict(&self, namespace: &str, name: &str, uid: &str) -> Result<(), CallError> {
         let eviction = json!({
-            "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"namespace": namespace, "name": name},
+            "apiVersion": "policy/v1",
+            "kind": "Eviction",
+            "metadata": {"namespace": namespace, "name": name},
             "deleteOptions": {"preconditions": {"uid": uid}},
         });
         let url = format!("{}/{name}/eviction", Pod::RESOURCE.path(Some(namespace)));
@@ -151,18 +208,24 @@ impl Cluster {
 
     /// Posts a `SelfSubjectRulesReview`. It changes nothing, so it needs no lease.
     pub async fn review_rules<T: DeserializeOwned>(&self, spec: &Value) -> Result<T, CallError> {
-        self.send_review("SelfSubjectRulesReview", spec).await?.parse(|text| serde_json::from_str(text))
+        self.send_review("SelfSubjectRulesReview", spec)
+            .await?
+            .parse(|text| serde_json::from_str(text))
     }
 
     /// Posts a `SelfSubjectAccessReview`. It changes nothing, so it needs no lease.
     pub async fn review_access<T: DeserializeOwned>(&self, spec: &Value) -> Result<T, CallError> {
-        self.send_review("SelfSubjectAccessReview", spec).await?.parse(|text| serde_json::from_str(text))
+        self.send_review("SelfSubjectAccessReview", spec)
+            .await?
+            .parse(|text| serde_json::from_str(text))
     }
 
     /// Parses an object and records its generation, so that waits ignore older snapshots.
     fn observe<K: View>(&self, response: &ApiResponse) -> Result<K, CallError> {
         let object = response.parse(K::from_json)?;
-        self.transport.read_your_writes.note(K::RESOURCE.plural, object.meta());
+        self.transport
+            .read_your_writes
+            .note(K::RESOURCE.plural, object.meta());
         Ok(object)
     }
 
@@ -208,7 +271,9 @@ impl Cluster {
                     Projection::Full => base.list(&params),
                     Projection::Metadata => base.list_metadata(&params),
                 };
-                let page = self.send(resource.call("list", namespace, None), request).await?;
+                let page = self
+                    .send(resource.call("list", namespace, None), request)
+                    .await?;
                 params.continue_token = on_page(&page)?.filter(|token| !token.is_empty());
                 if params.continue_token.is_none() {
                     return Ok(());
@@ -229,9 +294,16 @@ impl Cluster {
             Patch::Merge(body) => ("application/merge-patch+json", body),
             Patch::Json(body) => ("application/json-patch+json", body),
         };
-        let url = format!("{}/{name}?fieldManager={FIELD_MANAGER}", resource.path(namespace));
+        let url = format!(
+            "{}/{name}?fieldManager={FIELD_MANAGER}",
+            resource.path(namespace)
+        );
         let request = with_body(Request::patch(url), content_type, body);
-        self.send_with(resource.call("patch", namespace, Some(name)), request, fencing)
+        self.send_with(
+            resource.call("patch", namespace, Some(name)),
+            request,
+            fencing,
+        )
     }
 
     fn send_create(
@@ -242,7 +314,11 @@ impl Cluster {
         fencing: Fencing,
     ) -> CallFuture<'_, ApiResponse> {
         let url = format!("{}?fieldManager={FIELD_MANAGER}", resource.path(namespace));
-        self.send_with(resource.call("create", namespace, None), with_body(Request::post(url), JSON, object), fencing)
+        self.send_with(
+            resource.call("create", namespace, None),
+            with_body(Request::post(url), JSON, object),
+            fencing,
+        )
     }
 
     fn send_delete(
@@ -252,19 +328,33 @@ impl Cluster {
         name: &str,
         uid: &str,
     ) -> CallFuture<'_, ApiResponse> {
-        let options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": uid}});
+        let options =
+            json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": uid}});
         let url = format!("{}/{name}", resource.path(namespace));
-        self.send(resource.call("delete", namespace, Some(name)), with_body(Request::delete(url), JSON, &options))
+        self.send(
+            resource.call("delete", namespace, Some(name)),
+            with_body(Request::delete(url), JSON, &options),
+        )
     }
 
     fn send_review(&self, kind: &str, spec: &Value) -> CallFuture<'_, ApiResponse> {
         let plural = format!("{}s", kind.to_lowercase());
-        let resource = ApiResource { api_version: "authorization.k8s.io/v1", plural: &plural };
+        let resource = ApiResource {
+            api_version: "authorization.k8s.io/v1",
+            plural: &plural,
+        };
         let review = json!({"apiVersion": resource.api_version, "kind": kind, "spec": spec});
-        self.send(resource.call("create", None, None), with_body(Request::post(resource.path(None)), JSON, &review))
+        self.send(
+            resource.call("create", None, None),
+            with_body(Request::post(resource.path(None)), JSON, &review),
+        )
     }
 
-    fn send(&self, call: ApiCall, request: Result<Request<Vec<u8>>, impl Error>) -> CallFuture<'_, ApiResponse> {
+    fn send(
+        &self,
+        call: ApiCall,
+        request: Result<Request<Vec<u8>>, impl Error>,
+    ) -> CallFuture<'_, ApiResponse> {
         self.send_with(call, request, Fencing::Enforced)
     }
 
@@ -278,7 +368,11 @@ impl Cluster {
         Box::pin(async move {
             let body = match fencing {
                 Fencing::Enforced => self.transport.exchange(call.clone(), request?).await,
-                Fencing::Exempt => self.transport.exchange_unfenced(None, call.clone(), request?).await,
+                Fencing::Exempt => {
+                    self.transport
+                        .exchange_unfenced(None, call.clone(), request?)
+                        .await
+                }
             };
             if body.as_ref().is_err_and(CallError::is_unauthorized) {
                 self.renew_login().await;
@@ -288,11 +382,20 @@ impl Cluster {
     }
 }
 
-fn with_body(request: http::request::Builder, content_type: &str, body: &Value) -> http::Result<Request<Vec<u8>>> {
-    request.header(header::CONTENT_TYPE, content_type).body(body.to_string().into_bytes())
+fn with_body(
+    request: http::request::Builder,
+    content_type: &str,
+    body: &Value,
+) -> http::Result<Request<Vec<u8>>> {
+    request
+        .header(header::CONTENT_TYPE, content_type)
+        .body(body.to_string().into_bytes())
 }
 
-fn append<K: View>(objects: &mut Vec<K>, response: &ApiResponse) -> Result<Option<String>, CallError> {
+fn append<K: View>(
+    objects: &mut Vec<K>,
+    response: &ApiResponse,
+) -> Result<Option<String>, CallError> {
     let mut page = response.parse(K::page_from_json)?;
     objects.append(&mut page.items);
     Ok(page.metadata.continue_token)
@@ -303,5 +406,8 @@ fn ignore(text: &str) -> serde_json::Result<()> {
 }
 
 fn not_found(plural: &str, name: &str) -> ActivityError {
-    ActivityError::permanent("not-found", format!("{plural}/{name} does not exist on this cluster"))
+    ActivityError::permanent(
+        "not-found",
+        format!("{plural}/{name} does not exist on this cluster"),
+    )
 }

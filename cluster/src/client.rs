@@ -58,7 +58,12 @@ impl Default for Settings {
 impl Settings {
     /// For a simulated cluster: its clock, no rate limit and no hosts.
     pub fn simulated(clock: Arc<dyn Clock>) -> Self {
-        Self { clock, budget: None, external: ExternalTransport::simulated_hosts(), cloud: None }
+        Self {
+            clock,
+            budget: None,
+            external: ExternalTransport::simulated_hosts(),
+            cloud: None,
+        }
     }
 
     #[must_use]
@@ -69,24 +74,43 @@ impl Settings {
 
 impl Cluster {
     /// Wraps an existing client, such as an in-memory simulator's, and reads the cluster ID.
-    pub async fn from_client(client: kube::Client, settings: Settings) -> Result<Self, ConnectError> {
+    pub async fn from_client(
+        client: kube::Client,
+        settings: Settings,
+    ) -> Result<Self, ConnectError> {
         let external = settings.external.serving_http_from(client.clone());
-        let transport = ApiTransport::new(None, client, Limiter::new(settings.budget), settings.clock);
+        let transport =
+            ApiTransport::new(None, client, Limiter::new(settings.budget), settings.clock);
         Self::over(transport, external, settings.cloud).await
     }
 
     /// A placeholder for commands that only need activity metadata. Every call fails.
     pub fn absent() -> Self {
         let unreachable = tower::service_fn(|_: Request<kube::client::Body>| async {
-            Err::<http::Response<kube::client::Body>, _>(std::io::Error::other("this command has no connection to a cluster"))
+            Err::<http::Response<kube::client::Body>, _>(std::io::Error::other(
+                "this command has no connection to a cluster",
+            ))
         });
         let client = kube::Client::new(unreachable, "default");
         let external = ExternalTransport::default().serving_http_from(client.clone());
         let transport = ApiTransport::new(None, client, Limiter::new(None), Arc::new(SystemClock));
-        Self::new(transport, external, ClusterIdentity { id: ClusterId::new("none"), is_openshift: false }, None)
+        Self::new(
+            transport,
+            external,
+            ClusterIdentity {
+                id: ClusterId::new("none"),
+                is_openshift: false,
+            },
+            None,
+        )
     }
 
-    fn new(transport: ApiTransport, external: ExternalTransport, identity: ClusterIdentity, cloud: Option<CloudAccess>) -> Self {
+    fn new(
+        transport: ApiTransport,
+        external: ExternalTransport,
+        identity: ClusterIdentity,
+        cloud: Option<CloudAccess>,
+    ) -> Self {
         Self {
             transport: Arc::new(transport),
             external,
@@ -108,12 +132,20 @@ impl Cluster {
         let id = loop {
             match identify(&transport, None).await {
                 Err(error) if is_transient_refusal(&error.failure) => {
-                    transport.clock.sleep_until(transport.clock.now().plus(RETRY_AFTER)).await
+                    transport
+                        .clock
+                        .sleep_until(transport.clock.now().plus(RETRY_AFTER))
+                        .await
                 }
-                outcome => break outcome.map_err(|error| ConnectError::from_call(error, &transport.address))?,
+                outcome => {
+                    break outcome
+                        .map_err(|error| ConnectError::from_call(error, &transport.address))?;
+                }
             }
         };
-        let identity = id.ok_or_else(|| ConnectError::Nameless { server: transport.address.clone() })?;
+        let identity = id.ok_or_else(|| ConnectError::Nameless {
+            server: transport.address.clone(),
+        })?;
         Ok(Self::new(transport, external, identity, cloud))
     }
 
@@ -132,7 +164,8 @@ impl Cluster {
         &self.id
     }
 
-    /// Sets the local directory for copies from the cluster, such as database backups. The first call wins.
+    /// Sets the local directory for copies from the cluster, such as database backups. The first
+    /// call wins.
     pub fn keep_files_in(&self, dir: PathBuf) {
         self.files.get_or_init(|| dir);
     }
@@ -144,18 +177,32 @@ impl Cluster {
 
     /// Pools that earlier runs in this journal left paused, for the follow-up run.
     pub fn left_paused(&self) -> &[PoolName] {
-        self.left_paused.get().map(Vec::as_slice).unwrap_or_default()
+        self.left_paused
+            .get()
+            .map(Vec::as_slice)
+            .unwrap_or_default()
     }
 
     /// The local directory for copies from the cluster.
     pub fn files(&self) -> Result<&Path, ActivityError> {
-        let nowhere = || ActivityError::permanent("no-place", "there is no folder for backups; choose a journal with --journal");
+        let nowhere = || {
+            ActivityError::permanent(
+                "no-place",
+                "there is no folder for backups; choose a journal with --journal",
+            )
+        };
         self.files.get().map(PathBuf::as_path).ok_or_else(nowhere)
     }
 
     /// Fails unless this is an OpenShift cluster.
     pub fn check_openshift(&self) -> Result<(), ConnectError> {
-        if self.is_openshift { Ok(()) } else { Err(ConnectError::NotOpenShift { server: self.transport.address.clone() }) }
+        if self.is_openshift {
+            Ok(())
+        } else {
+            Err(ConnectError::NotOpenShift {
+                server: self.transport.address.clone(),
+            })
+        }
     }
 
     /// Fails if the run was started for a different cluster.
@@ -163,7 +210,10 @@ impl Cluster {
         if self.id.as_str() == expected {
             return Ok(());
         }
-        Err(ConnectError::OtherCluster { expected: expected.to_owned(), found: self.id.as_str().to_owned() })
+        Err(ConnectError::OtherCluster {
+            expected: expected.to_owned(),
+            found: self.id.as_str().to_owned(),
+        })
     }
 
     /// Registers a listener that runs before each call. The first listener wins.
@@ -183,7 +233,9 @@ impl Cluster {
 
     /// Subscribes to the shared watches; the first call starts them.
     pub fn snapshots(&self) -> watch::Receiver<Snapshot> {
-        self.cache.get_or_init(|| WatchCache::start(self.transport.clone(), self.id.clone())).subscribe()
+        self.cache
+            .get_or_init(|| WatchCache::start(self.transport.clone(), self.id.clone()))
+            .subscribe()
     }
 
     /// Whether a snapshot has caught up with our own reads and writes.

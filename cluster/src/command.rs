@@ -33,19 +33,33 @@ fn find_in(program: &str, path: &OsStr) -> Option<PathBuf> {
 
 /// Runs a program to completion. A failure has an unknown outcome: part of the work may be done.
 ///
-/// Output is never quoted: the program handles registry and cloud credentials, and errors are recorded.
+/// Output is never quoted: the program handles registry and cloud credentials, and errors are
+/// recorded.
 pub async fn run(program: &Path, arguments: &[String]) -> Result<(), ActivityError> {
-    let name = program.file_name().and_then(OsStr::to_str).unwrap_or("the command");
+    let name = program
+        .file_name()
+        .and_then(OsStr::to_str)
+        .unwrap_or("the command");
     let message = match output(program, arguments, LIMIT).await {
         Ok(ended) if ended.code == 0 => return Ok(()),
         Ok(ended) => {
-            format!("{name} failed (exit status: {}); run it by hand to see why: {name} {}", ended.code, shell::join(arguments))
+            format!(
+                "{name} failed (exit status: {}); run it by hand to see why: {name} {}",
+                ended.code,
+                shell::join(arguments)
+            )
         }
         Err(CallFailure::NotSent(cause)) => {
-            return Err(ActivityError::permanent("command-failed", format!("{name} could not be started: {cause}")));
+            return Err(ActivityError::permanent(
+                "command-failed",
+                format!("{name} could not be started: {cause}"),
+            ));
         }
         Err(CallFailure::TimedOut(limit)) => {
-            let message = format!("{name} did not finish within {} min and was stopped", limit.as_secs() / 60);
+            let message = format!(
+                "{name} did not finish within {} min and was stopped",
+                limit.as_secs() / 60
+            );
             return Err(ActivityError::unknown("timeout", message));
         }
         Err(otherwise) => format!("the outcome of {name} is unknown: {otherwise:?}"),
@@ -54,17 +68,36 @@ pub async fn run(program: &Path, arguments: &[String]) -> Result<(), ActivityErr
 }
 
 /// Runs a program, killing it on timeout. Keeps the start of its output.
-pub(crate) async fn output(program: &Path, arguments: &[String], limit: Duration) -> Result<CommandOutput, CallFailure> {
+pub(crate) async fn output(
+    program: &Path,
+    arguments: &[String],
+    limit: Duration,
+) -> Result<CommandOutput, CallFailure> {
     let mut command = Command::new(program);
-    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-    let mut child = command.spawn().map_err(|error| CallFailure::NotSent(error.to_string()))?;
+    command
+        .args(arguments)
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true);
+    let mut child = command
+        .spawn()
+        .map_err(|error| CallFailure::NotSent(error.to_string()))?;
     let stdout = child.stdout.take();
     let stderr = child.stderr.take();
-    let finished = tokio::time::timeout(limit, async { tokio::join!(read(stdout), read(stderr), child.wait()) });
+    let finished = tokio::time::timeout(limit, async {
+        tokio::join!(read(stdout), read(stderr), child.wait())
+    });
     let (stdout, stderr, status) = finished.await.map_err(|_| CallFailure::TimedOut(limit))?;
     let status = status.map_err(|error| CallFailure::Lost(error.to_string()))?;
-    let code = status.code().ok_or_else(|| CallFailure::Lost(status.to_string()))?;
-    Ok(CommandOutput { stdout, stderr, code })
+    let code = status
+        .code()
+        .ok_or_else(|| CallFailure::Lost(status.to_string()))?;
+    Ok(CommandOutput {
+        stdout,
+        stderr,
+        code,
+    })
 }
 
 /// Drains the stream so a verbose program does not block, and keeps the start.
@@ -81,8 +114,14 @@ async fn read(stream: Option<impl tokio::io::AsyncRead + Unpin>) -> Vec<u8> {
 pub fn tail(text: &str) -> &str {
     let text = text.trim();
     let begin = text.len().saturating_sub(TAIL);
-    let begin = (begin..text.len()).find(|index| text.is_char_boundary(*index)).unwrap_or(begin);
-    if text.is_empty() { "it printed nothing" } else { &text[begin..] }
+    let begin = (begin..text.len())
+        .find(|index| text.is_char_boundary(*index))
+        .unwrap_or(begin);
+    if text.is_empty() {
+        "it printed nothing"
+    } else {
+        &text[begin..]
+    }
 }
 
 /// Creates a directory accessible only to its owner.
@@ -92,7 +131,13 @@ pub async fn make_private(directory: &Path) -> Result<(), ActivityError> {
     #[cfg(unix)]
     builder.mode(0o700);
     builder.create(directory).await.map_err(|error| {
-        ActivityError::permanent("unwritable-directory", format!("directory {} can't be created: {error}", directory.display()))
+        ActivityError::permanent(
+            "unwritable-directory",
+            format!(
+                "directory {} can't be created: {error}",
+                directory.display()
+            ),
+        )
     })
 }
 
@@ -107,7 +152,11 @@ pub struct CommandOutput {
 impl CommandOutput {
     /// Output for display: stderr, or else stdout.
     pub fn describe(&self) -> String {
-        let said = if self.stderr.is_empty() { &self.stdout } else { &self.stderr };
+        let said = if self.stderr.is_empty() {
+            &self.stdout
+        } else {
+            &self.stderr
+        };
         String::from_utf8_lossy(said).trim().to_owned()
     }
 }
@@ -131,10 +180,21 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let check = async |body: &str, expect: Result<(), &str>| {
             let outcome = run(&script(folder.path(), "tool", body), &["a b".to_owned()]).await;
-            assert_eq!(outcome.map_err(|error| error.message), expect.map_err(str::to_owned));
+            assert_eq!(
+                outcome.map_err(|error| error.message),
+                expect.map_err(str::to_owned)
+            );
         };
         check("test \"$1\" = 'a b'", Ok(())).await;
-        check("echo no such image >&2; exit 3", Err("tool failed (exit status: 3); run it by hand to see why: tool 'a b'")).await;
-        check("head -c 300000 /dev/zero; head -c 300000 /dev/zero >&2", Ok(())).await;
+        check(
+            "echo no such image >&2; exit 3",
+            Err("tool failed (exit status: 3); run it by hand to see why: tool 'a b'"),
+        )
+        .await;
+        check(
+            "head -c 300000 /dev/zero; head -c 300000 /dev/zero >&2",
+            Ok(()),
+        )
+        .await;
     }
 }

@@ -21,7 +21,9 @@ use crate::transport::ApiTransport;
 impl Connection {
     /// The kubeconfig's context names; empty if it is unreadable.
     pub fn contexts(&self) -> Vec<String> {
-        Kubeconfig::read(self).map(|kubeconfig| kubeconfig.context_names()).unwrap_or_default()
+        Kubeconfig::read(self)
+            .map(|kubeconfig| kubeconfig.context_names())
+            .unwrap_or_default()
     }
 
     /// Whether the server's identity goes unverified: `insecure-skip-tls-verify` or `http://`.
@@ -33,9 +35,12 @@ impl Connection {
         ApiAccess::to(Kubeconfig::read(self)?.target(self.context.as_deref())?)
     }
 
-    /// The named extension of the kubeconfig's cluster. Kubeconfig errors are reported on connect, not here.
+    /// The named extension of the kubeconfig's cluster. Kubeconfig errors are reported on connect,
+    /// not here.
     pub fn extension(&self, name: &str) -> Option<serde_json::Value> {
-        let target = Kubeconfig::read(self).and_then(|kubeconfig| kubeconfig.target(self.context.as_deref())).ok()?;
+        let target = Kubeconfig::read(self)
+            .and_then(|kubeconfig| kubeconfig.target(self.context.as_deref()))
+            .ok()?;
         target.cluster.extension(name).cloned()
     }
 }
@@ -47,18 +52,27 @@ impl Cluster {
     }
 
     /// Connects as kubectl would, with the given settings.
-    pub async fn connect_with(connection: &Connection, settings: Settings) -> Result<Self, ConnectError> {
+    pub async fn connect_with(
+        connection: &Connection,
+        settings: Settings,
+    ) -> Result<Self, ConnectError> {
         let access = connection.access()?;
         let address = access.server();
         let proxy = access.proxy.clone();
         let client = access.client(Interactivity::Attended).await?;
-        let mut transport = ApiTransport::new(Some(connection.clone()), client, Limiter::new(settings.budget), settings.clock);
+        let mut transport = ApiTransport::new(
+            Some(connection.clone()),
+            client,
+            Limiter::new(settings.budget),
+            settings.clock,
+        );
         transport.address = address;
         transport.proxy = proxy;
         Self::over(transport, settings.external, settings.cloud).await
     }
 
-    /// Whether the token is validated by pods in the cluster, and so fails while they have no network.
+    /// Whether the token is validated by pods in the cluster, and so fails while they have no
+    /// network.
     pub async fn login_needs_pods(&self) -> bool {
         match &self.transport.kubeconfig {
             None => false,

@@ -26,24 +26,40 @@ impl Cluster {
     }
 
     /// Saves text in a run's directory, with its digest in the file name.
-    pub async fn keep_copy(&self, folder: &str, name: &str, text: &str) -> Result<BackupFile, ActivityError> {
+    pub async fn keep_copy(
+        &self,
+        folder: &str,
+        name: &str,
+        text: &str,
+    ) -> Result<BackupFile, ActivityError> {
         let folder = self.make_folder(folder).await?;
         let sha256 = hex(&digest(&SHA256, text.as_bytes()));
         let path = folder.join(format!("{name}-{}.json", &sha256[..16]));
         write(&folder, &path, text).await.map_err(|error| {
-            let message =
-                format!("{} can't be written: {error}; free up space or choose another journal, then retry", path.display());
+            let message = format!(
+                "{} can't be written: {error}; free up space or choose another journal, then retry",
+                path.display()
+            );
             ActivityError::transient("backup-not-written", message)
         })?;
-        Ok(BackupFile { path: path.display().to_string(), sha256 })
+        Ok(BackupFile {
+            path: path.display().to_string(),
+            sha256,
+        })
     }
 }
 
 /// Creates a subdirectory with mode 0700. Rejects paths that escape the parent.
 pub async fn make_folder(files: &Path, folder: &str) -> Result<PathBuf, ActivityError> {
     let below = Path::new(folder);
-    if below.components().any(|part| !matches!(part, Component::Normal(_))) {
-        let message = format!("{folder:?} is not a folder below {}; plan again", files.display());
+    if below
+        .components()
+        .any(|part| !matches!(part, Component::Normal(_)))
+    {
+        let message = format!(
+            "{folder:?} is not a folder below {}; plan again",
+            files.display()
+        );
         return Err(ActivityError::permanent("bad-folder", message));
     }
     let folder = files.join(below);

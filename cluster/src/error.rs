@@ -1,6 +1,7 @@
 //! The single place that classifies failed API calls.
 //!
-//! A failed read can be retried. A rejected write had no effect. A write whose response was lost may have taken effect, so it is unknown, never failed.
+//! A failed read can be retried. A rejected write had no effect. A write whose response was lost
+//! may have taken effect, so it is unknown, never failed.
 
 use std::fmt;
 use std::time::Duration;
@@ -29,15 +30,24 @@ impl ApiCall {
         !matches!(self.verb, "get" | "list" | "watch")
     }
 
-    /// Whether this is a review of our own permissions, which uses a write verb but changes nothing.
+    /// Whether this is a review of our own permissions, which uses a write verb but changes
+    /// nothing.
     pub(crate) fn is_review(&self) -> bool {
         self.group == "authorization.k8s.io"
     }
 
     /// The required permission, in human-readable form.
     pub fn permission(&self) -> String {
-        let group = if self.group.is_empty() { String::new() } else { format!(".{}", self.group) };
-        let namespace = self.namespace.as_ref().map(|namespace| format!(" in namespace {namespace}")).unwrap_or_default();
+        let group = if self.group.is_empty() {
+            String::new()
+        } else {
+            format!(".{}", self.group)
+        };
+        let namespace = self
+            .namespace
+            .as_ref()
+            .map(|namespace| format!(" in namespace {namespace}"))
+            .unwrap_or_default();
         format!("{} {}{group}{namespace}", self.verb, self.resource)
     }
 }
@@ -46,7 +56,9 @@ impl fmt::Display for ApiCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.verb, self.resource)?;
         self.name.iter().try_for_each(|name| write!(f, "/{name}"))?;
-        self.namespace.iter().try_for_each(|namespace| write!(f, " in {namespace}"))
+        self.namespace
+            .iter()
+            .try_for_each(|namespace| write!(f, " in {namespace}"))
     }
 }
 
@@ -86,7 +98,8 @@ impl CallError {
 
     /// Whether a precondition failed: the object changed since it was read.
     pub fn is_precondition(&self) -> bool {
-        matches!(self.code(), Some(409 | 412)) || (self.code() == Some(422) && self.call.verb == "patch")
+        matches!(self.code(), Some(409 | 412))
+            || (self.code() == Some(422) && self.call.verb == "patch")
     }
 
     /// Whether the login has expired.
@@ -118,13 +131,26 @@ impl CallError {
                 format!("{call}: {LOGIN_ENDED}")
             }
             CallFailure::Answered { status, .. } if status.code == 403 => {
-                format!("{call}: permission missing: {}; ask for it, then retry", call.permission())
+                format!(
+                    "{call}: permission missing: {}; ask for it, then retry",
+                    call.permission()
+                )
             }
-            CallFailure::Answered { status, .. } => format!("{call}: the server answered {}: {}", status.code, said(status)),
+            CallFailure::Answered { status, .. } => format!(
+                "{call}: the server answered {}: {}",
+                status.code,
+                said(status)
+            ),
             CallFailure::NotSent(cause) => format!("{call}: no connection: {cause}"),
-            CallFailure::Lost(cause) => format!("{call}: the connection was lost before the answer: {cause}"),
-            CallFailure::TimedOut(limit) => format!("{call}: no answer within {} s", limit.as_secs()),
-            CallFailure::NoCredentials(cause) => format!("{call}: no credentials: {cause}; log in again, then retry"),
+            CallFailure::Lost(cause) => {
+                format!("{call}: the connection was lost before the answer: {cause}")
+            }
+            CallFailure::TimedOut(limit) => {
+                format!("{call}: no answer within {} s", limit.as_secs())
+            }
+            CallFailure::NoCredentials(cause) => {
+                format!("{call}: no credentials: {cause}; log in again, then retry")
+            }
             CallFailure::Fenced(cause) => format!("{call}: not sent: {cause}"),
             CallFailure::Unreadable(cause) => format!("{call}: unexpected answer: {cause}"),
         }
@@ -132,11 +158,16 @@ impl CallError {
 }
 
 /// The message for an expired login.
-pub(crate) const LOGIN_ENDED: &str = "the login has ended; run `oc login` for this cluster, the kubeconfig is read again";
+pub(crate) const LOGIN_ENDED: &str =
+    "the login has ended; run `oc login` for this cluster, the kubeconfig is read again";
 
 /// A `Status` without a message still has a reason.
 fn said(status: &Status) -> &str {
-    if status.message.is_empty() { &status.reason } else { &status.message }
+    if status.message.is_empty() {
+        &status.reason
+    } else {
+        &status.message
+    }
 }
 
 /// Maps a failed call to the attempt's error.
@@ -144,8 +175,15 @@ pub fn classify(error: &CallError) -> ActivityError {
     let message = error.to_string();
     let write = error.call.is_write();
     match &error.failure {
-        CallFailure::Answered { status, retry_after } => {
-            let verdict = if write { refused_write(status, *retry_after, message) } else { refused_read(status, message) };
+        CallFailure::Answered {
+            status,
+            retry_after,
+        } => {
+            let verdict = if write {
+                refused_write(status, *retry_after, message)
+            } else {
+                refused_read(status, message)
+            };
             retry_after.map_or(verdict.clone(), |delay| verdict.retry_after(delay))
         }
         CallFailure::NotSent(_) => ActivityError::transient("unreachable", message),
@@ -196,7 +234,10 @@ impl From<CallError> for ActivityError {
 /// Makes a failed precondition transient: the object changed since it was read, so read it again.
 pub fn retry_on_conflict(error: CallError) -> ActivityError {
     if error.is_precondition() {
-        return ActivityError::transient("conflict", format!("{} changed since it was read: {error}", error.call));
+        return ActivityError::transient(
+            "conflict",
+            format!("{} changed since it was read: {error}", error.call),
+        );
     }
     error.into()
 }
@@ -218,22 +259,45 @@ mod tests {
     }
 
     fn answered(code: u16, retry_after: Option<u64>) -> CallFailure {
-        let status = Status::failure("said the server", "Reason").with_code(code).boxed();
-        CallFailure::Answered { status, retry_after: retry_after.map(Duration::from_secs) }
+        let status = Status::failure("said the server", "Reason")
+            .with_code(code)
+            .boxed();
+        CallFailure::Answered {
+            status,
+            retry_after: retry_after.map(Duration::from_secs),
+        }
     }
 
     #[test]
     fn lost_write_response_is_unknown_but_a_rejection_is_not() {
         let check = |verb, failure, kind, code: &str| {
-            let verdict = classify(&CallError { call: call(verb).into(), failure });
-            assert_eq!((verdict.kind, verdict.code.as_str()), (kind, code), "{}", verdict.message);
+            let verdict = classify(&CallError {
+                call: call(verb).into(),
+                failure,
+            });
+            assert_eq!(
+                (verdict.kind, verdict.code.as_str()),
+                (kind, code),
+                "{}",
+                verdict.message
+            );
             verdict
         };
         check("get", answered(500, None), Transient, "server-error");
         check("get", answered(504, None), Transient, "server-error");
         check("get", answered(403, None), Permanent, "forbidden");
-        check("get", CallFailure::Lost("reset".to_owned()), Transient, "connection-lost");
-        check("list", CallFailure::TimedOut(Duration::from_secs(30)), Transient, "timeout");
+        check(
+            "get",
+            CallFailure::Lost("reset".to_owned()),
+            Transient,
+            "connection-lost",
+        );
+        check(
+            "list",
+            CallFailure::TimedOut(Duration::from_secs(30)),
+            Transient,
+            "timeout",
+        );
         check("patch", answered(400, None), Permanent, "refused");
         check("patch", answered(401, None), Transient, "unauthorized");
         check("patch", answered(409, None), Transient, "conflict");
@@ -241,23 +305,51 @@ mod tests {
         check("patch", answered(500, None), Unknown, "server-error");
         check("patch", answered(503, None), Unknown, "server-error");
         check("patch", answered(504, None), Unknown, "server-error");
-        check("patch", CallFailure::Lost("reset".to_owned()), Unknown, "connection-lost");
-        check("patch", CallFailure::TimedOut(Duration::from_secs(30)), Unknown, "timeout");
-        check("patch", CallFailure::NotSent("refused".to_owned()), Transient, "unreachable");
-        check("patch", CallFailure::Fenced("cluster c is now driven by ana".to_owned()), Transient, "fenced");
+        check(
+            "patch",
+            CallFailure::Lost("reset".to_owned()),
+            Unknown,
+            "connection-lost",
+        );
+        check(
+            "patch",
+            CallFailure::TimedOut(Duration::from_secs(30)),
+            Unknown,
+            "timeout",
+        );
+        check(
+            "patch",
+            CallFailure::NotSent("refused".to_owned()),
+            Transient,
+            "unreachable",
+        );
+        check(
+            "patch",
+            CallFailure::Fenced("cluster c is now driven by ana".to_owned()),
+            Transient,
+            "fenced",
+        );
         let shed = check("patch", answered(503, Some(3)), Transient, "unavailable");
         assert_eq!(shed.retry_after_seconds, Some(3));
-        let throttled = check("patch", answered(429, Some(7)), Transient, "too-many-requests");
+        let throttled = check(
+            "patch",
+            answered(429, Some(7)),
+            Transient,
+            "too-many-requests",
+        );
         assert_eq!(throttled.retry_after_seconds, Some(7));
     }
 
     #[test]
     fn a_refused_permission_is_named() {
-        let error = CallError { call: call("patch").into(), failure: answered(403, None) };
+        let error = CallError {
+            call: call("patch").into(),
+            failure: answered(403, None),
+        };
         assert_eq!(
             error.to_string(),
-            "patch machineconfigpools/worker: permission missing: patch machineconfigpools.machineconfiguration.openshift.io; \
-             ask for it, then retry"
+            "patch machineconfigpools/worker: permission missing: patch \
+             machineconfigpools.machineconfiguration.openshift.io; ask for it, then retry"
         );
     }
 }

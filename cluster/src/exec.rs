@@ -50,7 +50,8 @@ impl Cluster {
         Ok(CommandOutput { stdout, ..ended })
     }
 
-    /// Like [`Cluster::exec`], but streams to `stdout` instead of the result, for output too large for memory.
+    /// Like [`Cluster::exec`], but streams to `stdout` instead of the result, for output too large
+    /// for memory.
     ///
     /// # Errors
     /// As [`Cluster::exec`]; a failed write to `stdout` is `Unreadable`.
@@ -84,12 +85,19 @@ impl Cluster {
         let client = self.transport.client().borrow().clone();
         self.transport.admit_turn().await;
         let may_write = call.is_write() || !command.is_none_or(is_read_only);
-        let passage = if may_write { self.transport.admit_write(&client, &call).await? } else { None };
+        let passage = if may_write {
+            self.transport.admit_write(&client, &call).await?
+        } else {
+            None
+        };
         let outcome = self.transport.judged(&client, &call, operation.await).await;
         if let Some(passage) = passage {
             passage.end(&outcome);
         }
-        outcome.map_err(|failure| CallError { call: call.into(), failure })
+        outcome.map_err(|failure| CallError {
+            call: call.into(),
+            failure,
+        })
     }
 }
 
@@ -107,20 +115,41 @@ impl Exec<'_> {
         }
     }
 
-    async fn run(&self, client: kube::Client, to: &mut (dyn AsyncWrite + Send + Unpin)) -> Result<CommandOutput, CallFailure> {
+    async fn run(
+        &self,
+        client: kube::Client,
+        to: &mut (dyn AsyncWrite + Send + Unpin),
+    ) -> Result<CommandOutput, CallFailure> {
         let pods: Api<Pod> = Api::namespaced(client, self.namespace);
-        let params = AttachParams::default().stdin(false).stdout(true).stderr(true).container(self.container);
-        let mut process = pods.exec(self.pod, self.words.iter().copied(), &params).await.map_err(|error| refused(&error))?;
+        let params = AttachParams::default()
+            .stdin(false)
+            .stdout(true)
+            .stderr(true)
+            .container(self.container);
+        let mut process = pods
+            .exec(self.pod, self.words.iter().copied(), &params)
+            .await
+            .map_err(|error| refused(&error))?;
         let (stdout, stderr, status) = streams(&mut process)?;
         // Abort on excess output: once we stop reading, the wait would never end.
         let status = async { Ok(status.await) };
         let mut said = Vec::new();
-        let ((), (), status) = tokio::try_join!(self.copy_stream(stdout, to), self.copy_stream(stderr, &mut said), status)?;
+        let ((), (), status) = tokio::try_join!(
+            self.copy_stream(stdout, to),
+            self.copy_stream(stderr, &mut said),
+            status
+        )?;
         let Some(status) = status else {
             let cause = process.join().await.err().map(|error| root_cause(&error));
-            return Err(CallFailure::Lost(cause.unwrap_or_else(|| "the exit status of the command is unknown".to_owned())));
+            return Err(CallFailure::Lost(cause.unwrap_or_else(|| {
+                "the exit status of the command is unknown".to_owned()
+            })));
         };
-        Ok(CommandOutput { stdout: Vec::new(), stderr: said, code: exit_code(&status)? })
+        Ok(CommandOutput {
+            stdout: Vec::new(),
+            stderr: said,
+            code: exit_code(&status)?,
+        })
     }
 
     /// Copies a stream until EOF or the output limit.
@@ -129,16 +158,27 @@ impl Exec<'_> {
         mut from: impl AsyncRead + Unpin,
         to: &mut (dyn AsyncWrite + Send + Unpin),
     ) -> Result<(), CallFailure> {
-        let kept =
-            |error: std::io::Error| CallFailure::Unreadable(format!("the output of the command could not be stored: {error}"));
+        let kept = |error: std::io::Error| {
+            CallFailure::Unreadable(format!(
+                "the output of the command could not be stored: {error}"
+            ))
+        };
         let mut piece = vec![0; PIECE];
         let mut left = self.max_bytes;
         loop {
-            let read = from.read(&mut piece).await.map_err(|error| CallFailure::Lost(error.to_string()))?;
+            let read = from
+                .read(&mut piece)
+                .await
+                .map_err(|error| CallFailure::Lost(error.to_string()))?;
             if read == 0 {
                 return to.flush().await.map_err(kept);
             }
-            let over = || CallFailure::Unreadable(format!("the output of the command exceeds {} bytes", self.max_bytes));
+            let over = || {
+                CallFailure::Unreadable(format!(
+                    "the output of the command exceeds {} bytes",
+                    self.max_bytes
+                ))
+            };
             left = left.checked_sub(read as u64).ok_or_else(over)?;
             to.write_all(&piece[..read]).await.map_err(kept)?;
         }
@@ -154,25 +194,42 @@ type Streams = (Stream, Stream, BoxFuture<'static, Option<Status>>);
 
 fn streams(process: &mut AttachedProcess) -> Result<Streams, CallFailure> {
     match (process.stdout(), process.stderr(), process.take_status()) {
-        (Some(stdout), Some(stderr), Some(status)) => Ok((Box::new(stdout), Box::new(stderr), Box::pin(status))),
-        _ => Err(CallFailure::Lost("the connection has no streams".to_owned())),
+        (Some(stdout), Some(stderr), Some(status)) => {
+            Ok((Box::new(stdout), Box::new(stderr), Box::pin(status)))
+        }
+        _ => Err(CallFailure::Lost(
+            "the connection has no streams".to_owned(),
+        )),
     }
 }
 
-/// A command that ran has an exit code in its status; any other status means it did not get that far.
+/// A command that ran has an exit code in its status; any other status means it did not get that
+/// far.
 fn exit_code(status: &Status) -> Result<i32, CallFailure> {
     if status.status.as_deref() == Some("Success") {
         return Ok(0);
     }
-    let causes = status.details.iter().flat_map(|details| details.causes.iter().flatten());
-    let code =
-        causes.filter(|cause| cause.reason.as_deref() == Some("ExitCode")).find_map(|cause| cause.message.as_ref()?.parse().ok());
-    code.ok_or_else(|| CallFailure::Lost(format!("the command did not finish: {}", status.message.clone().unwrap_or_default())))
+    let causes = status
+        .details
+        .iter()
+        .flat_map(|details| details.causes.iter().flatten());
+    let code = causes
+        .filter(|cause| cause.reason.as_deref() == Some("ExitCode"))
+        .find_map(|cause| cause.message.as_ref()?.parse().ok());
+    code.ok_or_else(|| {
+        CallFailure::Lost(format!(
+            "the command did not finish: {}",
+            status.message.clone().unwrap_or_default()
+        ))
+    })
 }
 
 fn refused(error: &kube::Error) -> CallFailure {
     if let kube::Error::Api(status) = error {
-        return CallFailure::Answered { status: Box::new(Refusal::clone(status)), retry_after: None };
+        return CallFailure::Answered {
+            status: Box::new(Refusal::clone(status)),
+            retry_after: None,
+        };
     }
     sending_failed(error)
 }
@@ -185,7 +242,13 @@ fn is_read_only(words: &[&str]) -> bool {
             | ["hostname", "-I"]
             | ["ip", "-o", "addr"]
             | ["systemctl", "show", ..]
-            | ["ovn-appctl", "-t", _, "cluster/status" | "ovsdb-server/get-db-storage-status", _]
+            | [
+                "ovn-appctl",
+                "-t",
+                _,
+                "cluster/status" | "ovsdb-server/get-db-storage-status",
+                _
+            ]
             | ["ovsdb-client", "--no-leader-only", _, "backup", _, _]
             | ["ovsdb-tool", "db-local-address", _]
     )
@@ -203,7 +266,11 @@ mod tests {
     async fn only_read_only_commands_are_sent_without_the_lease() {
         let server = FakeApiServer::healthy();
         let cluster = server.cluster().await;
-        cluster.transport.guard(Fence::new(cluster.id().clone(), "former holder".to_owned(), 1));
+        cluster.transport.guard(Fence::new(
+            cluster.id().clone(),
+            "former holder".to_owned(),
+            1,
+        ));
         let is_fenced = async |words: &[&str]| {
             let exec = Exec {
                 namespace: "default",
@@ -214,14 +281,21 @@ mod tests {
                 limit: Duration::from_secs(5),
                 max_bytes: 1024,
             };
-            matches!(cluster.exec(&exec).await.unwrap_err().failure, CallFailure::Fenced(_))
+            matches!(
+                cluster.exec(&exec).await.unwrap_err().failure,
+                CallFailure::Fenced(_)
+            )
         };
         assert!(is_fenced(&["mv", "a", "b"]).await);
         assert!(is_fenced(&["chroot", "/rootfs", "systemctl", "reboot"]).await);
         assert!(!is_fenced(&["chroot", "/rootfs", "cat", "/proc/stat"]).await);
 
         let ssh = Ssh::new(&cluster, "192.0.2.1".parse().unwrap(), "root").unwrap();
-        assert!(ssh.command(&["mv", "a", "b"], CommandEffect::Read).await.is_err());
+        assert!(
+            ssh.command(&["mv", "a", "b"], CommandEffect::Read)
+                .await
+                .is_err()
+        );
         assert!(server.writes().is_empty());
     }
 }

@@ -45,7 +45,10 @@ pub struct HttpResponse {
 
 impl Cluster {
     /// Returns the response whatever its status; the error says why there was none.
-    pub fn http_get<'a>(&'a self, get: &'a HttpGet<'a>) -> BoxFuture<'a, Result<HttpResponse, String>> {
+    pub fn http_get<'a>(
+        &'a self,
+        get: &'a HttpGet<'a>,
+    ) -> BoxFuture<'a, Result<HttpResponse, String>> {
         let http = &self.external.http;
         Box::pin(async move {
             if let Some(path) = get.ca_file {
@@ -72,10 +75,21 @@ impl Cluster {
 
     /// Reads JSON from a non-resource path of the API server. `name` identifies it in errors.
     pub async fn get_path(&self, name: &str, path: String) -> Result<Vec<u8>, String> {
-        let request = Request::get(path).header(header::ACCEPT, "application/json").body(Vec::new());
+        let request = Request::get(path)
+            .header(header::ACCEPT, "application/json")
+            .body(Vec::new());
         let request = request.map_err(|error| error.to_string())?;
-        let call = ApiCall { verb: "get", group: String::new(), resource: name.to_owned(), namespace: None, name: None };
-        self.transport.exchange(call, request).await.map_err(|error| error.to_string())
+        let call = ApiCall {
+            verb: "get",
+            group: String::new(),
+            resource: name.to_owned(),
+            namespace: None,
+            name: None,
+        };
+        self.transport
+            .exchange(call, request)
+            .await
+            .map_err(|error| error.to_string())
     }
 
     /// The proxy through which the API server is reached.
@@ -95,16 +109,23 @@ impl HttpGet<'_> {
     }
 
     async fn exchange(&self, client: Client, token: Option<&str>) -> Result<HttpResponse, String> {
-        let request = Request::get(self.path).header(header::ACCEPT, self.accept).body(Body::empty());
+        let request = Request::get(self.path)
+            .header(header::ACCEPT, self.accept)
+            .body(Body::empty());
         let mut request = request.map_err(|error| error.to_string())?;
-        let Some(token) = token else { return send(client, request).await };
-        let mut bearer = HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| "the token file has more than a token")?;
+        let Some(token) = token else {
+            return send(client, request).await;
+        };
+        let mut bearer = HeaderValue::try_from(format!("Bearer {token}"))
+            .map_err(|_| "the token file has more than a token")?;
         bearer.set_sensitive(true);
         request.headers_mut().insert(header::AUTHORIZATION, bearer);
         let mut answer = send(client, request).await?;
         if !answer.status.is_success() {
             // An error response may echo the token.
-            answer.body = String::from_utf8_lossy(&answer.body).replace(token, REDACTED).into_bytes();
+            answer.body = String::from_utf8_lossy(&answer.body)
+                .replace(token, REDACTED)
+                .into_bytes();
         }
         Ok(answer)
     }
@@ -112,10 +133,23 @@ impl HttpGet<'_> {
 
 /// Sends a request and reads the response up to a limit.
 async fn send(client: Client, request: Request<Body>) -> Result<HttpResponse, String> {
-    let (parts, body) = client.send(request).await.map_err(|error| root_cause(&error))?.into_parts();
-    let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|error| {
-        let cause: &(dyn std::error::Error + 'static) = error.as_ref();
-        format!("the answer was cut off or is larger than {MAX_RESPONSE_BYTES} bytes: {}", root_cause(cause))
-    })?;
-    Ok(HttpResponse { status: parts.status, body: body.to_bytes().to_vec() })
+    let (parts, body) = client
+        .send(request)
+        .await
+        .map_err(|error| root_cause(&error))?
+        .into_parts();
+    let body = Limited::new(body, MAX_RESPONSE_BYTES)
+        .collect()
+        .await
+        .map_err(|error| {
+            let cause: &(dyn std::error::Error + 'static) = error.as_ref();
+            format!(
+                "the answer was cut off or is larger than {MAX_RESPONSE_BYTES} bytes: {}",
+                root_cause(cause)
+            )
+        })?;
+    Ok(HttpResponse {
+        status: parts.status,
+        body: body.to_bytes().to_vec(),
+    })
 }

@@ -1,7 +1,8 @@
 //! Access to a cluster, its hosts and its cloud. Knows no procedure.
 //!
 //! A [`Cluster`] is an API client bound to one cluster id, with a rate limit, a deadline on each
-//! call, and one set of watches that all waits share. [`views`] are the typed objects that it reads.
+//! call, and one set of watches that all waits share. [`views`] are the typed objects that it
+//! reads.
 //!
 //! # The fence
 //!
@@ -72,4 +73,6 @@ pub use ids::{Channel, ClusterId, HealthCheckName, NodeName, PoolName, RenderedC
 pub use limiter::CallBudget;
 pub use name::cluster_name;
 pub use plain_http::PlainHttp;
-pub use snapshot::{ApiState, Objects, Snapshot, WatchProblem, WatchProblemKind, WatchState, Watches, membership};
+pub use snapshot::{
+    ApiState, Objects, Snapshot, WatchProblem, WatchProblemKind, WatchState, Watches, membership,
+};

@@ -21,15 +21,20 @@ pub struct CallBudget {
 }
 
 impl CallBudget {
-    /// Normal limits for a user's client on a shared API server: client-go's default rate, and kubectl's burst, which fits a plan without throttling.
-    pub const POLITE: Self = Self { per_second: 5, burst: 300 };
+    /// Normal limits for a user's client on a shared API server: client-go's default rate, and
+    /// kubectl's burst, which fits a plan without throttling.
+    pub const POLITE: Self = Self {
+        per_second: 5,
+        burst: 300,
+    };
 }
 
 #[derive(Debug)]
 struct TokenBucket {
     interval: Duration,
     burst: Duration,
-    /// When the bucket would be full again; a call that finds it further than `burst` ahead has to wait.
+    /// When the bucket would be full again; a call that finds it further than `burst` ahead has to
+    /// wait.
     full_at: Mutex<Instant>,
 }
 
@@ -37,7 +42,11 @@ impl Limiter {
     pub(crate) fn new(budget: Option<CallBudget>) -> Self {
         let budget = budget.map(|budget| {
             let interval = Duration::from_secs(1) / budget.per_second.max(1);
-            TokenBucket { interval, burst: interval * budget.burst.max(1), full_at: Mutex::new(Instant::now()) }
+            TokenBucket {
+                interval,
+                burst: interval * budget.burst.max(1),
+                full_at: Mutex::new(Instant::now()),
+            }
         });
         Self { budget }
     }
@@ -52,7 +61,10 @@ impl Limiter {
 
 impl TokenBucket {
     fn reserve(&self, now: Instant) -> Instant {
-        let mut full_at = self.full_at.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut full_at = self
+            .full_at
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner);
         *full_at = (*full_at).max(now) + self.interval;
         full_at.checked_sub(self.burst).unwrap_or(now)
     }
@@ -75,6 +87,14 @@ mod tests {
         check(None, 1000, Duration::ZERO).await;
         check(Some(CallBudget::POLITE), 300, Duration::ZERO).await;
         check(Some(CallBudget::POLITE), 305, Duration::from_secs(1)).await;
-        check(Some(CallBudget { per_second: 1, burst: 1 }), 3, Duration::from_secs(2)).await;
+        check(
+            Some(CallBudget {
+                per_second: 1,
+                burst: 1,
+            }),
+            3,
+            Duration::from_secs(2),
+        )
+        .await;
     }
 }

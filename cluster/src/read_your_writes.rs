@@ -1,4 +1,5 @@
-//! Read-your-writes: a watch may lag behind our own writes, and its stale snapshot must not be evaluated.
+//! Read-your-writes: a watch may lag behind our own writes, and its stale snapshot must not be
+//! evaluated.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -23,7 +24,10 @@ struct ObjectGeneration {
 
 impl ObjectGeneration {
     fn of(metadata: &ObjectMeta) -> Self {
-        Self { uid: metadata.uid.clone().unwrap_or_default(), number: metadata.generation.unwrap_or_default() }
+        Self {
+            uid: metadata.uid.clone().unwrap_or_default(),
+            number: metadata.generation.unwrap_or_default(),
+        }
     }
 }
 
@@ -42,7 +46,8 @@ impl ReadYourWrites {
 
     /// Whether a snapshot is at least as new as all results of direct calls.
     pub(crate) fn is_reached(&self, snapshot: &Snapshot) -> bool {
-        self.covers::<ClusterVersion>(&snapshot.versions) && self.covers::<MachineConfigPool>(&snapshot.pools)
+        self.covers::<ClusterVersion>(&snapshot.versions)
+            && self.covers::<MachineConfigPool>(&snapshot.pools)
     }
 
     fn covers<K: View>(&self, objects: &Objects<K>) -> bool {
@@ -50,7 +55,9 @@ impl ReadYourWrites {
         let kind = K::plural(&());
         objects.values().all(|object| {
             let known = seen.get(&(kind.clone().into_owned(), object.name().to_owned()));
-            known.is_none_or(|known| known.uid != object.uid_text() || object.generation() >= known.number)
+            known.is_none_or(|known| {
+                known.uid != object.uid_text() || object.generation() >= known.number
+            })
         })
     }
 }
@@ -65,7 +72,9 @@ mod tests {
         let check = |uid: &str, generation: i64, expect: bool| {
             let read_your_writes = ReadYourWrites::default();
             let mut snapshot = healthy();
-            pool(&mut snapshot, "worker", |pool| pool.metadata.uid = Some("1".to_owned()));
+            pool(&mut snapshot, "worker", |pool| {
+                pool.metadata.uid = Some("1".to_owned())
+            });
             let mut written = snapshot.pool(&"worker".into()).unwrap().clone();
             written.metadata.uid = Some(uid.to_owned());
             written.metadata.generation = Some(generation);

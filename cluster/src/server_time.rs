@@ -24,10 +24,16 @@ struct ClockSamples {
 impl ServerTime {
     /// Records a `Date` header received at `local`.
     pub(crate) fn note_date(&self, date: &str, local: Timestamp) {
-        let Ok(date) = DateTime::parse_from_rfc2822(date) else { return };
+        let Ok(date) = DateTime::parse_from_rfc2822(date) else {
+            return;
+        };
         let ahead = date.timestamp_micros().saturating_sub(local.as_micros());
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
-        seen.ahead_micros = if ahead.abs() < RESOLUTION_MICROS { 0 } else { ahead };
+        seen.ahead_micros = if ahead.abs() < RESOLUTION_MICROS {
+            0
+        } else {
+            ahead
+        };
     }
 
     /// Records a timestamp that the cluster wrote into an object.
@@ -60,7 +66,10 @@ mod tests {
             let time = ServerTime::default();
             time.note_date(date.unwrap_or_default(), local);
             time.note_event(Timestamp::from_micros(event.unwrap_or_default()));
-            assert_eq!(time.at(local).as_micros() - local.as_micros(), expect_ahead_seconds * 1_000_000);
+            assert_eq!(
+                time.at(local).as_micros() - local.as_micros(),
+                expect_ahead_seconds * 1_000_000
+            );
         };
         check(None, None, 0);
         check(Some("Tue, 14 Nov 2023 22:13:21 GMT"), None, 0);
@@ -68,6 +77,10 @@ mod tests {
         check(Some("Tue, 14 Nov 2023 22:12:50 GMT"), None, -30);
         check(Some("yesterday"), None, 0);
         check(None, Some(1_700_000_600_000_000), 600);
-        check(Some("Tue, 14 Nov 2023 22:13:50 GMT"), Some(1_600_000_000_000_000), 30);
+        check(
+            Some("Tue, 14 Nov 2023 22:13:50 GMT"),
+            Some(1_600_000_000_000_000),
+            30,
+        );
     }
 }

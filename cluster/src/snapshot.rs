@@ -94,26 +94,47 @@ impl Watches {
     }
 
     pub fn all_mut(&mut self) -> [&mut WatchState; 4] {
-        [&mut self.versions, &mut self.operators, &mut self.pools, &mut self.nodes]
+        [
+            &mut self.versions,
+            &mut self.operators,
+            &mut self.pools,
+            &mut self.nodes,
+        ]
     }
 
     fn first(&self, sort: WatchProblemKind) -> Option<&WatchProblem> {
-        self.all().into_iter().filter_map(|watch| watch.trouble.as_ref()).filter(|t| t.sort == sort).min_by_key(|t| t.since)
+        self.all()
+            .into_iter()
+            .filter_map(|watch| watch.trouble.as_ref())
+            .filter(|t| t.sort == sort)
+            .min_by_key(|t| t.since)
     }
 
     /// The overall API state. One failing watch makes the snapshot untrusted.
     pub fn api(&self) -> ApiState {
         if let Some(trouble) = self.first(WatchProblemKind::Permission) {
-            return ApiState::Forbidden { error: trouble.error.clone() };
+            return ApiState::Forbidden {
+                error: trouble.error.clone(),
+            };
         }
         if let Some(WatchProblem { since, error, .. }) = self.first(WatchProblemKind::Login) {
-            return ApiState::LoginEnded { since: *since, error: error.clone() };
+            return ApiState::LoginEnded {
+                since: *since,
+                error: error.clone(),
+            };
         }
         if let Some(WatchProblem { since, error, .. }) = self.first(WatchProblemKind::Connection) {
-            return ApiState::Lost { since: *since, error: error.clone() };
+            return ApiState::Lost {
+                since: *since,
+                error: error.clone(),
+            };
         }
         let complete = self.all().into_iter().all(|watch| watch.as_of.is_some());
-        if complete { ApiState::Reachable } else { ApiState::Reading }
+        if complete {
+            ApiState::Reachable
+        } else {
+            ApiState::Reading
+        }
     }
 }
 
@@ -132,29 +153,52 @@ impl Snapshot {
 
     /// The release's operators. If none has an owner, as in a trimmed cluster copy, returns all.
     pub fn release_operators(&self) -> impl Iterator<Item = &ClusterOperator> + Clone {
-        let owned = self.operators.values().any(|operator| operator.is_of_release());
-        self.operators.values().map(Arc::as_ref).filter(move |operator| !owned || operator.is_of_release())
+        let owned = self
+            .operators
+            .values()
+            .any(|operator| operator.is_of_release());
+        self.operators
+            .values()
+            .map(Arc::as_ref)
+            .filter(move |operator| !owned || operator.is_of_release())
     }
 
     /// The pools that an update of the control plane includes.
     pub fn required_pools(&self) -> impl Iterator<Item = &MachineConfigPool> {
-        self.pools.values().map(Arc::as_ref).filter(|pool| pool.is_required_for_upgrade())
+        self.pools
+            .values()
+            .map(Arc::as_ref)
+            .filter(|pool| pool.is_required_for_upgrade())
     }
 
-    /// The nodes of a pool, by the machine-config operator's own rule: a control-plane node is in `master` whatever
-    /// else selects it, a custom pool wins over `worker`.
+    /// The nodes of a pool, by the machine-config operator's own rule: a control-plane node is in
+    /// `master` whatever else selects it, a custom pool wins over `worker`.
     pub fn nodes_of<'a>(&'a self, pool: &'a MachineConfigPool) -> impl Iterator<Item = &'a Node> {
-        let homes = self.homes.as_deref().filter(|homes| homes.len() == self.nodes.len());
+        let homes = self
+            .homes
+            .as_deref()
+            .filter(|homes| homes.len() == self.nodes.len());
         let is_inside = move |(number, node): &(usize, &Node)| match homes {
             Some(homes) => homes[*number].as_deref() == Some(pool.name()),
-            None => self.home(node).is_some_and(|home| home.name() == pool.name()),
+            None => self
+                .home(node)
+                .is_some_and(|home| home.name() == pool.name()),
         };
-        self.nodes.values().map(Arc::as_ref).enumerate().filter(is_inside).map(|(_, node)| node)
+        self.nodes
+            .values()
+            .map(Arc::as_ref)
+            .enumerate()
+            .filter(is_inside)
+            .map(|(_, node)| node)
     }
 
-    /// Recomputes pool membership. Needed when labels or selectors change, or nodes or pools come or go; doing it on every node change would be quadratic.
+    /// Recomputes pool membership. Needed when labels or selectors change, or nodes or pools come
+    /// or go; doing it on every node change would be quadratic.
     pub fn sort_nodes(&mut self) {
-        let homes = self.nodes.values().map(|node| self.home(node).map(|pool| pool.name().to_owned()));
+        let homes = self
+            .nodes
+            .values()
+            .map(|node| self.home(node).map(|pool| pool.name().to_owned()));
         self.homes = Some(homes.collect());
     }
 
@@ -164,8 +208,13 @@ impl Snapshot {
 }
 
 /// The pool that a node is in, if any.
-pub fn membership<'a>(node: &Node, pools: impl Iterator<Item = &'a MachineConfigPool> + Clone) -> Option<&'a MachineConfigPool> {
+pub fn membership<'a>(
+    node: &Node,
+    pools: impl Iterator<Item = &'a MachineConfigPool> + Clone,
+) -> Option<&'a MachineConfigPool> {
     let selecting = pools.filter(|pool| pool.selects(node));
     let named = |name: &str| selecting.clone().find(|pool| pool.name() == name);
-    named("master").or_else(|| selecting.clone().find(|pool| pool.name() != "worker")).or_else(|| named("worker"))
+    named("master")
+        .or_else(|| selecting.clone().find(|pool| pool.name() != "worker"))
+        .or_else(|| named("worker"))
 }

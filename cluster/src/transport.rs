@@ -1,4 +1,5 @@
-//! The transport to one API server: rate-limited calls with timeouts, and the client shared by watches.
+//! The transport to one API server: rate-limited calls with timeouts, and the client shared by
+//! watches.
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
@@ -23,7 +24,8 @@ use crate::read_your_writes::ReadYourWrites;
 use crate::server_time::ServerTime;
 use crate::views::{Lease, View};
 
-/// Timeout per call. A healthy server responds in milliseconds, a leader change takes a few seconds, and the server times out after a minute.
+/// Timeout per call. A healthy server responds in milliseconds, a leader change takes a few
+/// seconds, and the server times out after a minute.
 pub(crate) const CALL_LIMIT: Duration = Duration::from_secs(30);
 
 /// A callback for API calls.
@@ -58,7 +60,12 @@ pub(crate) struct LoginEnded {
 }
 
 impl ApiTransport {
-    pub(crate) fn new(kubeconfig: Option<Connection>, client: Client, limiter: Limiter, clock: Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(
+        kubeconfig: Option<Connection>,
+        client: Client,
+        limiter: Limiter,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
         Self {
             kubeconfig,
             clock,
@@ -91,20 +98,35 @@ impl ApiTransport {
     }
 
     pub(crate) fn login_ended(&self) -> Option<LoginEnded> {
-        self.login_ended.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.login_ended
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     pub(crate) fn note_login(&self, ended: bool) {
-        let mut state = self.login_ended.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self
+            .login_ended
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         match (ended, state.is_some()) {
-            (true, false) => *state = Some(LoginEnded { since: self.clock.now(), note: None }),
+            (true, false) => {
+                *state = Some(LoginEnded {
+                    since: self.clock.now(),
+                    note: None,
+                })
+            }
             (false, _) => *state = None,
             (true, true) => {}
         }
     }
 
     pub(crate) fn note_renewal(&self, note: String) {
-        if let Some(state) = &mut *self.login_ended.lock().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(state) = &mut *self
+            .login_ended
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+        {
             state.note = Some(note);
         }
     }
@@ -120,7 +142,11 @@ impl ApiTransport {
     }
 
     /// Makes one call and returns the response body. A write rejected by the fence is not sent.
-    pub(crate) async fn exchange(&self, call: ApiCall, request: Request<Vec<u8>>) -> Result<Vec<u8>, CallError> {
+    pub(crate) async fn exchange(
+        &self,
+        call: ApiCall,
+        request: Request<Vec<u8>>,
+    ) -> Result<Vec<u8>, CallError> {
         let client = self.client.borrow().clone();
         // Rate-limit first: nothing may wait between the lease check and the send.
         self.limiter.admit().await;
@@ -129,10 +155,14 @@ impl ApiTransport {
         if let Some(passage) = passage {
             passage.end(&outcome);
         }
-        outcome.map_err(|failure| CallError { call: call.into(), failure })
+        outcome.map_err(|failure| CallError {
+            call: call.into(),
+            failure,
+        })
     }
 
-    /// Makes one unfenced call, optionally with a specific client, to test a renewed login before installing it.
+    /// Makes one unfenced call, optionally with a specific client, to test a renewed login before
+    /// installing it.
     pub(crate) async fn exchange_unfenced(
         &self,
         client: Option<Client>,
@@ -141,11 +171,20 @@ impl ApiTransport {
     ) -> Result<Vec<u8>, CallError> {
         let client = client.unwrap_or_else(|| self.client.borrow().clone());
         self.limiter.admit().await;
-        self.answer(client, &call, request).await.map_err(|failure| CallError { call: call.into(), failure })
+        self.answer(client, &call, request)
+            .await
+            .map_err(|failure| CallError {
+                call: call.into(),
+                failure,
+            })
     }
 
     /// Checks a write against the fence, if any. Other calls always pass.
-    pub(crate) async fn admit(&self, client: &Client, call: &ApiCall) -> Result<Option<WritePermit>, CallError> {
+    pub(crate) async fn admit(
+        &self,
+        client: &Client,
+        call: &ApiCall,
+    ) -> Result<Option<WritePermit>, CallError> {
         if !call.is_write() || call.is_review() {
             return Ok(None);
         }
@@ -153,11 +192,29 @@ impl ApiTransport {
     }
 
     /// Checks the lease, whatever the verb of the call.
-    pub(crate) async fn admit_write(&self, client: &Client, call: &ApiCall) -> Result<Option<WritePermit>, CallError> {
-        let fence = self.fence.read().unwrap_or_else(PoisonError::into_inner).clone();
+    pub(crate) async fn admit_write(
+        &self,
+        client: &Client,
+        call: &ApiCall,
+    ) -> Result<Option<WritePermit>, CallError> {
+        let fence = self
+            .fence
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
         let Some(fence) = fence else { return Ok(None) };
-        let read_lease = || get_unfenced::<Lease>(self, Some(client.clone()), Some(lease::NAMESPACE), lease::NAME);
-        fence.admit(call, self.clock.as_ref(), &self.time, read_lease).await.map(Some)
+        let read_lease = || {
+            get_unfenced::<Lease>(
+                self,
+                Some(client.clone()),
+                Some(lease::NAMESPACE),
+                lease::NAME,
+            )
+        };
+        fence
+            .admit(call, self.clock.as_ref(), &self.time, read_lease)
+            .await
+            .map(Some)
     }
 
     /// Records a call's outcome, and converts a transient 403 into a not-ready error.
@@ -168,7 +225,9 @@ impl ApiTransport {
         outcome: Result<T, CallFailure>,
     ) -> Result<T, CallFailure> {
         match outcome {
-            Err(CallFailure::Answered { status, .. }) if status.code == 403 && !self.refuses(client, call).await => {
+            Err(CallFailure::Answered { status, .. })
+                if status.code == 403 && !self.refuses(client, call).await =>
+            {
                 Err(not_ready())
             }
             Ok(answer) => {
@@ -206,20 +265,40 @@ impl ApiTransport {
         })
     }
 
-    async fn send_once(&self, client: Client, request: Request<Vec<u8>>) -> Result<Vec<u8>, CallFailure> {
+    async fn send_once(
+        &self,
+        client: Client,
+        request: Request<Vec<u8>>,
+    ) -> Result<Vec<u8>, CallFailure> {
         let answer = tokio::time::timeout(CALL_LIMIT, send_request(client, request)).await;
         let (status, headers, body) = answer.unwrap_or(Err(CallFailure::TimedOut(CALL_LIMIT)))?;
-        if let Some(date) = headers.get(header::DATE).and_then(|date| date.to_str().ok()) {
+        if let Some(date) = headers
+            .get(header::DATE)
+            .and_then(|date| date.to_str().ok())
+        {
             self.time.note_date(date, self.clock.now());
         }
-        if status.is_success() { Ok(body) } else { Err(refusal(status, &headers, &body)) }
+        if status.is_success() {
+            Ok(body)
+        } else {
+            Err(refusal(status, &headers, &body))
+        }
     }
 }
 
-async fn send_request(client: Client, request: Request<Vec<u8>>) -> Result<(StatusCode, HeaderMap, Vec<u8>), CallFailure> {
-    let response = client.send(request.map(kube::client::Body::from)).await.map_err(|error| sending_failed(&error))?;
+async fn send_request(
+    client: Client,
+    request: Request<Vec<u8>>,
+) -> Result<(StatusCode, HeaderMap, Vec<u8>), CallFailure> {
+    let response = client
+        .send(request.map(kube::client::Body::from))
+        .await
+        .map_err(|error| sending_failed(&error))?;
     let (parts, body) = response.into_parts();
-    let body = body.collect().await.map_err(|error| CallFailure::Lost(root_cause(&error)))?;
+    let body = body
+        .collect()
+        .await
+        .map_err(|error| CallFailure::Lost(root_cause(&error)))?;
     Ok((parts.status, parts.headers, body.to_bytes().to_vec()))
 }
 
@@ -229,12 +308,25 @@ fn refusal(code: StatusCode, headers: &HeaderMap, body: &[u8]) -> CallFailure {
         Status::failure(code.canonical_reason().unwrap_or("no reason given"), "")
     });
     status.code = code.as_u16();
-    let header = headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-    let detail = status.details.as_ref().map(|details| u64::from(details.retry_after_seconds)).filter(|seconds| *seconds > 0);
-    CallFailure::Answered { status: status.boxed(), retry_after: header.or(detail).map(Duration::from_secs) }
+    let header = headers
+        .get(header::RETRY_AFTER)
+        .and_then(|value| value.to_str().ok()?.parse().ok());
+    let detail = status
+        .details
+        .as_ref()
+        .map(|details| u64::from(details.retry_after_seconds))
+        .filter(|seconds| *seconds > 0);
+    CallFailure::Answered {
+        status: status.boxed(),
+        retry_after: header.or(detail).map(Duration::from_secs),
+    }
 }
 
-pub(crate) fn call_on<K: View>(verb: &'static str, namespace: Option<&str>, name: Option<&str>) -> ApiCall {
+pub(crate) fn call_on<K: View>(
+    verb: &'static str,
+    namespace: Option<&str>,
+    name: Option<&str>,
+) -> ApiCall {
     K::RESOURCE.call(verb, namespace, name)
 }
 
@@ -246,9 +338,13 @@ pub(crate) async fn get_unfenced<K: View>(
     name: &str,
 ) -> Result<Option<K>, CallError> {
     let call = call_on::<K>("get", namespace, Some(name));
-    let request = kube::core::Request::new(K::url_path(&(), namespace)).get(name, &GetParams::default());
+    let request =
+        kube::core::Request::new(K::url_path(&(), namespace)).get(name, &GetParams::default());
     let request = request.map_err(|error| unreadable(&call, &error))?;
-    match transport.exchange_unfenced(candidate, call.clone(), request).await {
+    match transport
+        .exchange_unfenced(candidate, call.clone(), request)
+        .await
+    {
         Ok(body) => ApiResponse::new(call, body)?.parse(K::from_json).map(Some),
         Err(error) if error.is_not_found() => Ok(None),
         Err(error) => Err(error),
@@ -256,7 +352,10 @@ pub(crate) async fn get_unfenced<K: View>(
 }
 
 pub(crate) fn unreadable(call: &ApiCall, error: &dyn std::error::Error) -> CallError {
-    CallError { call: call.clone().into(), failure: CallFailure::Unreadable(error.to_string()) }
+    CallError {
+        call: call.clone().into(),
+        failure: CallFailure::Unreadable(error.to_string()),
+    }
 }
 
 /// The body of a successful call.
@@ -271,7 +370,10 @@ impl ApiResponse {
         Ok(Self { call, body })
     }
 
-    pub(crate) fn parse<T>(&self, parser: fn(&str) -> serde_json::Result<T>) -> Result<T, CallError> {
+    pub(crate) fn parse<T>(
+        &self,
+        parser: fn(&str) -> serde_json::Result<T>,
+    ) -> Result<T, CallError> {
         parser(&self.body).map_err(|error| unreadable(&self.call, &error))
     }
 }

@@ -17,9 +17,12 @@ use crate::error::LOGIN_ENDED;
 use crate::ids::ClusterId;
 use crate::snapshot::{Objects, Snapshot, WatchProblem, WatchProblemKind, WatchState};
 use crate::transport::{ApiTransport, call_on, get_unfenced};
-use crate::views::{ClusterOperator, ClusterVersion, Condition, Conditions as _, MachineConfigPool, Node, View};
+use crate::views::{
+    ClusterOperator, ClusterVersion, Condition, Conditions as _, MachineConfigPool, Node, View,
+};
 
-/// How often to check that the watches are current. A dropped connection can go unnoticed for minutes.
+/// How often to check that the watches are current. A dropped connection can go unnoticed for
+/// minutes.
 const SAFETY_CHECK: Duration = Duration::from_secs(60);
 
 /// How long a watch may lag behind a read before it is restarted.
@@ -46,7 +49,10 @@ impl WatchCache {
         let tasks = vec![
             tokio::spawn(follow::<ClusterVersion>(transport.clone(), board.clone())),
             tokio::spawn(follow::<ClusterOperator>(transport.clone(), board.clone())),
-            tokio::spawn(follow::<MachineConfigPool>(transport.clone(), board.clone())),
+            tokio::spawn(follow::<MachineConfigPool>(
+                transport.clone(),
+                board.clone(),
+            )),
             tokio::spawn(follow::<Node>(transport.clone(), board.clone())),
             tokio::spawn(guard(transport, id, board.clone())),
         ];
@@ -154,7 +160,10 @@ impl Watched for Node {
         let draining = snapshot.nodes.iter().filter(|(_, node)| node.is_draining());
         let since = draining.map(|(name, node)| {
             let first_seen = before.get(name).copied();
-            (name.clone(), first_seen.or_else(|| node.cordoned_at()).unwrap_or(now))
+            (
+                name.clone(),
+                first_seen.or_else(|| node.cordoned_at()).unwrap_or(now),
+            )
         });
         snapshot.draining_since = Arc::new(since.collect());
     }
@@ -165,7 +174,9 @@ async fn follow<K: Watched>(transport: Arc<ApiTransport>, board: Arc<watch::Send
     let mut clients = transport.client();
     loop {
         let client: Client = clients.borrow_and_update().clone();
-        let mut events = watcher(Api::<K>::all(client), watcher::Config::default()).default_backoff().boxed();
+        let mut events = watcher(Api::<K>::all(client), watcher::Config::default())
+            .default_backoff()
+            .boxed();
         let mut listed = BTreeMap::new();
         loop {
             tokio::select! {
@@ -195,7 +206,11 @@ fn take<K: Watched>(
     let keep = |mut object: K| {
         object.meta_mut().managed_fields = None;
         object.settle();
-        object.dated().iter().filter_map(Condition::since).for_each(|at| transport.time.note_event(at));
+        object
+            .dated()
+            .iter()
+            .filter_map(Condition::since)
+            .for_each(|at| transport.time.note_event(at));
         (object.name().to_owned(), Arc::new(object))
     };
     let publish = |change: &mut Change<K>| {
@@ -204,7 +219,10 @@ fn take<K: Watched>(
             if change(Arc::make_mut(K::objects(snapshot))) {
                 snapshot.sort_nodes();
             }
-            *K::state(snapshot) = WatchState { as_of: Some(now), trouble: None };
+            *K::state(snapshot) = WatchState {
+                as_of: Some(now),
+                trouble: None,
+            };
             K::derive(snapshot, now);
         });
     };
@@ -212,7 +230,9 @@ fn take<K: Watched>(
         watcher::Event::Init => listed.clear(),
         watcher::Event::InitApply(object) => listed.extend([keep(object)]),
         watcher::Event::InitDone => {
-            transport.refusals.note_granted(&call_on::<K>("list", None, None));
+            transport
+                .refusals
+                .note_granted(&call_on::<K>("list", None, None));
             publish(&mut |objects| {
                 *objects = std::mem::take(listed);
                 true
@@ -220,36 +240,64 @@ fn take<K: Watched>(
         }
         watcher::Event::Apply(object) => {
             let (name, object) = keep(object);
-            publish(&mut |objects| objects.insert(name.clone(), object.clone()).is_none_or(|before| !before.sorts_like(&object)));
+            publish(&mut |objects| {
+                objects
+                    .insert(name.clone(), object.clone())
+                    .is_none_or(|before| !before.sorts_like(&object))
+            });
         }
-        watcher::Event::Delete(object) => publish(&mut |objects| objects.remove(object.name()).is_some()),
+        watcher::Event::Delete(object) => {
+            publish(&mut |objects| objects.remove(object.name()).is_some())
+        }
     }
 }
 
-async fn note_watch_error<K: Watched>(transport: &ApiTransport, board: &watch::Sender<Snapshot>, error: &watcher::Error) {
+async fn note_watch_error<K: Watched>(
+    transport: &ApiTransport,
+    board: &watch::Sender<Snapshot>,
+    error: &watcher::Error,
+) {
     let (code, error) = match error {
         watcher::Error::InitialListFailed(error)
         | watcher::Error::WatchStartFailed(error)
         | watcher::Error::WatchFailed(error) => (answered(error), root_cause(error)),
         watcher::Error::WatchError(status) => (Some(status.code), status.message.clone()),
-        watcher::Error::NoResourceVersion => (None, "the server's list has no resourceVersion".to_owned()),
+        watcher::Error::NoResourceVersion => {
+            (None, "the server's list has no resourceVersion".to_owned())
+        }
     };
     if code.is_none() {
         transport.refusals.note_away(transport.clock.now());
     }
     let client = transport.client().borrow().clone();
-    if code == Some(403) && !transport.refuses(&client, &call_on::<K>("list", None, None)).await {
-        return note_trouble::<K>(transport, board, WatchProblemKind::Connection, NOT_READY.to_owned());
+    if code == Some(403)
+        && !transport
+            .refuses(&client, &call_on::<K>("list", None, None))
+            .await
+    {
+        return note_trouble::<K>(
+            transport,
+            board,
+            WatchProblemKind::Connection,
+            NOT_READY.to_owned(),
+        );
     }
     match code {
         // The watch fell behind; kube lists again by itself.
         Some(410) => {}
         Some(401) => {
             transport.note_login(true);
-            note_trouble::<K>(transport, board, WatchProblemKind::Login, LOGIN_ENDED.to_owned());
+            note_trouble::<K>(
+                transport,
+                board,
+                WatchProblemKind::Login,
+                LOGIN_ENDED.to_owned(),
+            );
         }
         Some(403) => {
-            let permissions = ["list", "watch"].map(|verb| call_on::<K>(verb, None, None).permission()).join(" and ");
+            let permissions = ["list", "watch"]
+                .map(|verb| call_on::<K>(verb, None, None).permission())
+                .join(" and ");
             let error = format!("permission missing: {permissions}; ask for it, then retry");
             note_trouble::<K>(transport, board, WatchProblemKind::Permission, error);
         }
@@ -265,12 +313,20 @@ fn answered(error: &kube::Error) -> Option<u16> {
     LoginError::behind(error).map(|_| 401)
 }
 
-fn note_trouble<K: Watched>(transport: &ApiTransport, board: &watch::Sender<Snapshot>, sort: WatchProblemKind, error: String) {
+fn note_trouble<K: Watched>(
+    transport: &ApiTransport,
+    board: &watch::Sender<Snapshot>,
+    sort: WatchProblemKind,
+    error: String,
+) {
     let since = transport.clock.now();
     board.send_if_modified(|snapshot| {
         let state = K::state(snapshot);
         // Keep the first error of an outage: each reconnect attempt words it differently.
-        let news = state.trouble.as_ref().is_none_or(|trouble| trouble.sort != sort);
+        let news = state
+            .trouble
+            .as_ref()
+            .is_none_or(|trouble| trouble.sort != sort);
         if news {
             state.trouble = Some(WatchProblem { since, error, sort });
         }
@@ -304,12 +360,20 @@ async fn guard(transport: Arc<ApiTransport>, id: ClusterId, board: Arc<watch::Se
 
 fn has_trouble(snapshot: &Snapshot) -> bool {
     let mut watches = snapshot.watches.clone();
-    watches.all_mut().into_iter().any(|watch| watch.trouble.is_some())
+    watches
+        .all_mut()
+        .into_iter()
+        .any(|watch| watch.trouble.is_some())
 }
 
 /// Compares a direct read with the watch, to detect lost events and silently dropped connections.
 async fn check_lag(transport: &ApiTransport, board: &watch::Sender<Snapshot>) {
-    let seen = || board.borrow().version().and_then(|version| version.metadata.resource_version.clone());
+    let seen = || {
+        board
+            .borrow()
+            .version()
+            .and_then(|version| version.metadata.resource_version.clone())
+    };
     let before = seen();
     match get_unfenced::<ClusterVersion>(transport, None, None, "version").await {
         Ok(Some(version)) if version.metadata.resource_version != before => {
@@ -321,9 +385,19 @@ async fn check_lag(transport: &ApiTransport, board: &watch::Sender<Snapshot>) {
         Ok(_) => {}
         Err(error) if error.is_unauthorized() => {
             transport.note_login(true);
-            note_trouble::<ClusterVersion>(transport, board, WatchProblemKind::Login, LOGIN_ENDED.to_owned());
+            note_trouble::<ClusterVersion>(
+                transport,
+                board,
+                WatchProblemKind::Login,
+                LOGIN_ENDED.to_owned(),
+            );
         }
-        Err(error) => note_trouble::<ClusterVersion>(transport, board, WatchProblemKind::Connection, error.to_string()),
+        Err(error) => note_trouble::<ClusterVersion>(
+            transport,
+            board,
+            WatchProblemKind::Connection,
+            error.to_string(),
+        ),
     }
 }
 
@@ -343,24 +417,51 @@ async fn reconnect(transport: &ApiTransport, id: &ClusterId, board: &watch::Send
         }
         Err(error) if error.is_unauthorized() => {
             transport.note_login(true);
-            note_trouble::<ClusterVersion>(transport, board, WatchProblemKind::Login, LOGIN_ENDED.to_owned());
+            note_trouble::<ClusterVersion>(
+                transport,
+                board,
+                WatchProblemKind::Login,
+                LOGIN_ENDED.to_owned(),
+            );
         }
-        Err(error) => note_trouble::<ClusterVersion>(transport, board, WatchProblemKind::Connection, error.to_string()),
+        Err(error) => note_trouble::<ClusterVersion>(
+            transport,
+            board,
+            WatchProblemKind::Connection,
+            error.to_string(),
+        ),
     }
 }
 
 /// Records the result of reloading the kubeconfig, if it changed.
 fn note_renewal(board: &watch::Sender<Snapshot>, note: Option<String>) {
-    let error = note.map_or_else(|| LOGIN_ENDED.to_owned(), |note| format!("{LOGIN_ENDED}; {note}"));
+    let error = note.map_or_else(
+        || LOGIN_ENDED.to_owned(),
+        |note| format!("{LOGIN_ENDED}; {note}"),
+    );
     board.send_if_modified(|snapshot| {
-        let troubles = snapshot.watches.all_mut().into_iter().filter_map(|watch| watch.trouble.as_mut());
-        let stale = troubles.filter(|trouble| trouble.sort == WatchProblemKind::Login && trouble.error != error);
-        stale.map(|trouble| trouble.error.clone_from(&error)).count() > 0
+        let troubles = snapshot
+            .watches
+            .all_mut()
+            .into_iter()
+            .filter_map(|watch| watch.trouble.as_mut());
+        let stale = troubles
+            .filter(|trouble| trouble.sort == WatchProblemKind::Login && trouble.error != error);
+        stale
+            .map(|trouble| trouble.error.clone_from(&error))
+            .count()
+            > 0
     });
 }
 
 /// The server is reachable again; each watch is stale until it has relisted.
 fn clear_trouble(board: &watch::Sender<Snapshot>, transport: &ApiTransport) {
     tracing::debug!(at = %transport.clock.now(), "the API server answers again");
-    board.send_modify(|snapshot| snapshot.watches.all_mut().into_iter().for_each(|watch| *watch = WatchState::default()));
+    board.send_modify(|snapshot| {
+        snapshot
+            .watches
+            .all_mut()
+            .into_iter()
+            .for_each(|watch| *watch = WatchState::default())
+    });
 }

@@ -1,6 +1,8 @@
-//! Benchmarks the engine against the raw disk and its targets: `cargo bench -p windlass-engine --bench engine`.
+//! Benchmarks the engine against the raw disk and its targets:
+//! `cargo bench -p windlass-engine --bench engine`.
 //!
-//! No harness; one line per figure, each the median of a few rounds. Ratios use back-to-back measurements, because machines drift.
+//! No harness; one line per figure, each the median of a few rounds. Ratios use back-to-back
+//! measurements, because machines drift.
 
 #[path = "../tests/engine/support/counting.rs"]
 mod counting;
@@ -19,8 +21,9 @@ use serde::{Deserialize, Serialize};
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::{DiskJournal, Journal as _, JournalOptions};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, Clock, DeterminismCheck, Effect, Json, Registry, RunId, SystemClock,
-    Timestamp, Until, Worker, WorkerOptions, WorkflowContext, WorkflowResult, replay_with,
+    Activity, ActivityContext, ActivityError, ActivityName, Clock, DeterminismCheck, Effect, Json,
+    Registry, RunId, SystemClock, Timestamp, Until, Worker, WorkerOptions, WorkflowContext,
+    WorkflowResult, replay_with,
 };
 
 type Failure = Box<dyn Error>;
@@ -65,18 +68,35 @@ async fn steps(ctx: WorkflowContext, count: u32) -> WorkflowResult<()> {
 
 fn main() -> Result<(), Failure> {
     let args: Vec<String> = std::env::args().collect();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [_, "resume", dir] => return resume_here(&runtime, Path::new(dir)),
         [_, "park", dir, runs] => return park_here(&runtime, Path::new(dir), runs.parse()?),
         _ => {}
     }
     // `cargo test --benches` is only a smoke test.
-    let scale = if args.iter().any(|arg| arg == "--bench") { 1 } else { 100 };
+    let scale = if args.iter().any(|arg| arg == "--bench") {
+        1
+    } else {
+        100
+    };
     let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))?;
     sequential(&runtime, scratch.path(), STEPS / scale)?;
-    for (runs, each, target) in [(1, 2_000, None), (10, 500, None), (100, 100, Some(30_000.0)), (1_000, 20, Some(25_000.0))] {
-        fan(&runtime, scratch.path(), (runs * 10 / scale).clamp(1, runs), each / scale.min(10), target)?;
+    for (runs, each, target) in [
+        (1, 2_000, None),
+        (10, 500, None),
+        (100, 100, Some(30_000.0)),
+        (1_000, 20, Some(25_000.0)),
+    ] {
+        fan(
+            &runtime,
+            scratch.path(),
+            (runs * 10 / scale).clamp(1, runs),
+            each / scale.min(10),
+            target,
+        )?;
     }
     for (finished, target) in [(1_000, None), (10_000, Some(25.0)), (100_000, Some(200.0))] {
         resume(&runtime, scratch.path(), finished / scale, target)?;
@@ -86,12 +106,19 @@ fn main() -> Result<(), Failure> {
 
 /// One line of the report.
 fn say(what: &str, figure: &str, target: Option<(&str, bool)>) {
-    let target = target.map_or_else(String::new, |(target, met)| format!("{target}: {}", if met { "met" } else { "MISSED" }));
+    let target = target.map_or_else(String::new, |(target, met)| {
+        format!("{target}: {}", if met { "met" } else { "MISSED" })
+    });
     println!("{what:<34} | {figure:<64} | {target}");
 }
 
-/// Compares one sequential run with two raw loops: one of 256 bytes, and one that writes as much as the run.
-fn sequential(runtime: &tokio::runtime::Runtime, scratch: &Path, steps: u32) -> Result<(), Failure> {
+/// Compares one sequential run with two raw loops: one of 256 bytes, and one that writes as much as
+/// the run.
+fn sequential(
+    runtime: &tokio::runtime::Runtime,
+    scratch: &Path,
+    steps: u32,
+) -> Result<(), Failure> {
     let mut small = Vec::new();
     let mut alike = Vec::new();
     let mut rates = Vec::new();
@@ -105,15 +132,28 @@ fn sequential(runtime: &tokio::runtime::Runtime, scratch: &Path, steps: u32) -> 
         rates.push(f64::from(steps) / ours.as_secs_f64());
     }
     let (ratio, lowest, highest) = spread(&mut small);
-    let figure = format!("{ratio:.2} of bare 256 B ({lowest:.2} to {highest:.2}); {:.0} steps/s", spread(&mut rates).0);
+    let figure = format!(
+        "{ratio:.2} of bare 256 B ({lowest:.2} to {highest:.2}); {:.0} steps/s",
+        spread(&mut rates).0
+    );
     say("sequential steps", &figure, Some(("0.85", ratio >= 0.85)));
     let (ratio, lowest, highest) = spread(&mut alike);
-    say("  beside as many bytes", &format!("{ratio:.2} of bare {STEP_BYTES} B ({lowest:.2} to {highest:.2})"), None);
+    say(
+        "  beside as many bytes",
+        &format!("{ratio:.2} of bare {STEP_BYTES} B ({lowest:.2} to {highest:.2})"),
+        None,
+    );
     Ok(())
 }
 
 /// Many runs at once: their rate, and how many share a sync.
-fn fan(runtime: &tokio::runtime::Runtime, scratch: &Path, runs: u32, each: u32, target: Option<f64>) -> Result<(), Failure> {
+fn fan(
+    runtime: &tokio::runtime::Runtime,
+    scratch: &Path,
+    runs: u32,
+    each: u32,
+    target: Option<f64>,
+) -> Result<(), Failure> {
     let mut rates = Vec::new();
     let mut syncs = 0;
     for _ in 0..ROUNDS {
@@ -124,18 +164,29 @@ fn fan(runtime: &tokio::runtime::Runtime, scratch: &Path, runs: u32, each: u32, 
     }
     let (rate, lowest, highest) = spread(&mut rates);
     let grouped = f64::from(runs * each) / f64::from(syncs);
-    let figure = format!("{rate:.0} steps/s ({lowest:.0} to {highest:.0}), {grouped:.1} steps a sync, two events a step");
+    let figure = format!(
+        "{rate:.0} steps/s ({lowest:.0} to {highest:.0}), {grouped:.1} steps a sync, two events a \
+         step"
+    );
     let wanted = target.map(|target| format!("{target:.0}"));
     say(
         &format!("{runs} runs of {each} steps"),
         &figure,
-        wanted.as_deref().zip(target).map(|(text, target)| (text, rate >= target)),
+        wanted
+            .as_deref()
+            .zip(target)
+            .map(|(text, target)| (text, rate >= target)),
     );
     Ok(())
 }
 
 /// Time from process start to the next step's body, after `finished` steps.
-fn resume(runtime: &tokio::runtime::Runtime, scratch: &Path, finished: u32, target: Option<f64>) -> Result<(), Failure> {
+fn resume(
+    runtime: &tokio::runtime::Runtime,
+    scratch: &Path,
+    finished: u32,
+    target: Option<f64>,
+) -> Result<(), Failure> {
     let mut times = Vec::new();
     let mut read = Vec::new();
     let mut replayed = Vec::new();
@@ -146,7 +197,11 @@ fn resume(runtime: &tokio::runtime::Runtime, scratch: &Path, finished: u32, targ
         let journal = dir.path().join(format!("copy-{round}"));
         copy(&filled, &journal)?;
         let begun = Instant::now();
-        let mut child = Command::new(std::env::current_exe()?).arg("resume").arg(&journal).stdout(Stdio::piped()).spawn()?;
+        let mut child = Command::new(std::env::current_exe()?)
+            .arg("resume")
+            .arg(&journal)
+            .stdout(Stdio::piped())
+            .spawn()?;
         let mut said = String::new();
         BufReader::new(child.stdout.take().ok_or("no output")?).read_line(&mut said)?;
         times.push(begun.elapsed().as_secs_f64() * 1e3);
@@ -174,11 +229,18 @@ fn resume(runtime: &tokio::runtime::Runtime, scratch: &Path, finished: u32, targ
     say(
         &format!("resume of {finished} steps"),
         &figure,
-        wanted.as_deref().zip(target).map(|(text, target)| (text, time < target)),
+        wanted
+            .as_deref()
+            .zip(target)
+            .map(|(text, target)| (text, time < target)),
     );
     let read = spread(&mut read).0;
     let replayed = spread(&mut replayed).0;
-    say("  replay", &format!("{replayed:.0} events/s, reading {read:.0} events/s"), Some(("500000 events/s", replayed >= 5e5)));
+    say(
+        "  replay",
+        &format!("{replayed:.0} events/s, reading {read:.0} events/s"),
+        Some(("500000 events/s", replayed >= 5e5)),
+    );
     Ok(())
 }
 
@@ -186,9 +248,16 @@ fn resume(runtime: &tokio::runtime::Runtime, scratch: &Path, finished: u32, targ
 fn parked(scratch: &Path, runs: u32) -> Result<(), Failure> {
     let dir = tempfile::tempdir_in(scratch)?;
     let mut child = Command::new(std::env::current_exe()?);
-    child.arg("park").arg(dir.path().join("journal")).arg(runs.to_string());
+    child
+        .arg("park")
+        .arg(dir.path().join("journal"))
+        .arg(runs.to_string());
     let each: f64 = String::from_utf8(child.output()?.stdout)?.trim().parse()?;
-    say(&format!("{runs} parked runs"), &format!("{each:.1} KiB each"), Some(("20 KiB", each < 20.0)));
+    say(
+        &format!("{runs} parked runs"),
+        &format!("{each:.1} KiB each"),
+        Some(("20 KiB", each < 20.0)),
+    );
     Ok(())
 }
 
@@ -197,8 +266,16 @@ fn resume_here(runtime: &tokio::runtime::Runtime, dir: &Path) -> Result<(), Fail
     let run = journal.runs()?.first().ok_or("nothing to resume")?.run;
     let worker = worker(journal, true, Until::Ended);
     let handle = worker.handle();
-    let what = Action::Signal { signal: "go on".to_owned(), payload: Json::null() };
-    let told = handle.send(Request { run, by: "bench".to_owned(), reason: None, what });
+    let what = Action::Signal {
+        signal: "go on".to_owned(),
+        payload: Json::null(),
+    };
+    let told = handle.send(Request {
+        run,
+        by: "bench".to_owned(),
+        reason: None,
+        what,
+    });
     let (told, report) = runtime.block_on(futures::future::join(told, worker.run()));
     told??;
     report?;
@@ -225,16 +302,30 @@ fn park_here(runtime: &tokio::runtime::Runtime, dir: &Path, runs: u32) -> Result
 }
 
 /// Runs workflows until they wait for their signal; how long that took, and how many syncs.
-fn drive(runtime: &tokio::runtime::Runtime, dir: &Path, runs: u32, each: u32) -> Result<(Duration, u32), Failure> {
+fn drive(
+    runtime: &tokio::runtime::Runtime,
+    dir: &Path,
+    runs: u32,
+    each: u32,
+) -> Result<(Duration, u32), Failure> {
     let media = Counting::default();
-    let journal = open(dir, JournalOptions { media: Arc::new(media.clone()), ..JournalOptions::default() })?;
+    let journal = open(
+        dir,
+        JournalOptions {
+            media: Arc::new(media.clone()),
+            ..JournalOptions::default()
+        },
+    )?;
     let worker = worker(journal, false, Until::Settled);
     let handle = worker.handle();
-    let requests = (0..runs).map(|number| start(number, each)).collect::<Result<Vec<_>, _>>()?;
+    let requests = (0..runs)
+        .map(|number| start(number, each))
+        .collect::<Result<Vec<_>, _>>()?;
     let opened = media.so_far().1;
     let begun = Instant::now();
     let elapsed = runtime.block_on(async {
-        let starts = futures::future::join_all(requests.into_iter().map(|request| handle.send(request)));
+        let starts =
+            futures::future::join_all(requests.into_iter().map(|request| handle.send(request)));
         let (answers, report) = futures::future::join(starts, worker.run()).await;
         for answer in answers {
             answer??;
@@ -251,12 +342,22 @@ fn open(dir: &Path, options: JournalOptions) -> Result<DiskJournal, Failure> {
 }
 
 fn worker(journal: DiskJournal, announce: bool, until: Until) -> Worker {
-    let options = WorkerOptions { until, ..WorkerOptions::default() };
-    Worker::new(Box::new(journal), registry(announce), Arc::new(SystemClock), options)
+    let options = WorkerOptions {
+        until,
+        ..WorkerOptions::default()
+    };
+    Worker::new(
+        Box::new(journal),
+        registry(announce),
+        Arc::new(SystemClock),
+        options,
+    )
 }
 
 fn registry(announce: bool) -> Registry {
-    Registry::new().workflow("steps", 1, steps).activity::<NoOp>(&Arc::new(announce))
+    Registry::new()
+        .workflow("steps", 1, steps)
+        .activity::<NoOp>(&Arc::new(announce))
 }
 
 fn start(number: u32, each: u32) -> Result<Request, serde_json::Error> {
@@ -271,12 +372,20 @@ fn start(number: u32, each: u32) -> Result<Request, serde_json::Error> {
         approvals: Vec::new(),
         plan: None,
     };
-    Ok(Request { run: RunId::new(Timestamp::from_micros(1), entropy), by: "bench".to_owned(), reason: None, what })
+    Ok(Request {
+        run: RunId::new(Timestamp::from_micros(1), entropy),
+        by: "bench".to_owned(),
+        reason: None,
+        what,
+    })
 }
 
 /// The disk baseline: appends `bytes` and syncs, `count` times.
 fn bare_loop(dir: &Path, count: u32, bytes: usize) -> Result<Duration, Failure> {
-    let mut file = OpenOptions::new().create(true).append(true).open(dir.join(format!("bare-{bytes}")))?;
+    let mut file = OpenOptions::new()
+        .create(true)
+        .append(true)
+        .open(dir.join(format!("bare-{bytes}")))?;
     let block = vec![7_u8; bytes];
     let begun = Instant::now();
     for _ in 0..count {
@@ -298,12 +407,19 @@ fn copy(journal: &Path, to: &Path) -> Result<(), Failure> {
 
 fn resident_kib() -> Result<u32, Failure> {
     let status = std::fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find(|line| line.starts_with("VmRSS:")).ok_or("no VmRSS")?;
+    let line = status
+        .lines()
+        .find(|line| line.starts_with("VmRSS:"))
+        .ok_or("no VmRSS")?;
     Ok(line.split_whitespace().nth(1).ok_or("no figure")?.parse()?)
 }
 
 /// Median, lowest and highest.
 fn spread(values: &mut [f64]) -> (f64, f64, f64) {
     values.sort_by(f64::total_cmp);
-    (values[values.len() / 2], values[0], values[values.len() - 1])
+    (
+        values[values.len() / 2],
+        values[0],
+        values[values.len() - 1],
+    )
 }

@@ -1,4 +1,5 @@
-//! Journal overhead relative to the raw disk in the same run: `cargo bench -p windlass-engine --bench journal`.
+//! Journal overhead relative to the raw disk in the same run:
+//! `cargo bench -p windlass-engine --bench journal`.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -9,7 +10,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use windlass_engine::journal::{DiskJournal, Journal, JournalOptions, JournalReader, ReplaySource};
-use windlass_engine::{Clock, CommandId, Effect, Event, Json, NewEvent, RunId, SystemClock, Timestamp};
+use windlass_engine::{
+    Clock, CommandId, Effect, Event, Json, NewEvent, RunId, SystemClock, Timestamp,
+};
 
 type Failure = Box<dyn std::error::Error>;
 
@@ -23,7 +26,11 @@ fn main() -> Result<(), Failure> {
         return fill_and_die(Path::new(dir), events.parse()?);
     }
     // `cargo test --benches` is only a smoke test.
-    let scale: u16 = if args.iter().any(|arg| arg == "--bench") { 1 } else { 100 };
+    let scale: u16 = if args.iter().any(|arg| arg == "--bench") {
+        1
+    } else {
+        100
+    };
     let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))?;
     appends(scratch.path(), 7_000 / u32::from(scale))?;
     for events in [20_000, 200_000] {
@@ -32,9 +39,13 @@ fn main() -> Result<(), Failure> {
     sparse(scratch.path(), 200 / scale)
 }
 
-/// Compares two-event appends with raw synced 256-byte appends, interleaved for equal disk conditions.
+/// Compares two-event appends with raw synced 256-byte appends, interleaved for equal disk
+/// conditions.
 fn appends(scratch: &Path, count: u32) -> Result<(), Failure> {
-    let mut raw = OpenOptions::new().append(true).create(true).open(scratch.join("raw"))?;
+    let mut raw = OpenOptions::new()
+        .append(true)
+        .create(true)
+        .open(scratch.join("raw"))?;
     let mut journal = open(&scratch.join("appends"), ReplaySource::Cheapest)?;
     let mut bare = Vec::new();
     let mut ours = Vec::new();
@@ -48,7 +59,8 @@ fn appends(scratch: &Path, count: u32) -> Result<(), Failure> {
         journal.append(&events)?;
         ours.push(begin.elapsed());
     }
-    let mean = |times: &[Duration]| times.iter().sum::<Duration>().as_secs_f64() * 1e6 / f64::from(count);
+    let mean =
+        |times: &[Duration]| times.iter().sum::<Duration>().as_secs_f64() * 1e6 / f64::from(count);
     let bare_mean = mean(&bare);
     let ours_mean = mean(&ours);
     let bare = median(&mut bare).as_secs_f64() * 1e6;
@@ -85,7 +97,8 @@ fn resumes(scratch: &Path, events: u32) -> Result<(), Failure> {
         let open = median(&mut opens);
         let replay = median(&mut replays);
         println!(
-            "resume: {events} events, from {source:?}: open {:.1} ms, open and replay {:.1} ms, {:.0} ns an event",
+            "resume: {events} events, from {source:?}: open {:.1} ms, open and replay {:.1} ms, \
+             {:.0} ns an event",
             open.as_secs_f64() * 1e3,
             replay.as_secs_f64() * 1e3,
             replay.as_secs_f64() * 1e9 / f64::from(events)
@@ -113,23 +126,36 @@ fn sparse(scratch: &Path, runs: u16) -> Result<(), Failure> {
             times.push(begin.elapsed());
         }
         let time = median(&mut times);
-        println!("sparse: 500 events of 1 run in {runs}, from {source:?}: {:.2} ms", time.as_secs_f64() * 1e3);
+        println!(
+            "sparse: 500 events of 1 run in {runs}, from {source:?}: {:.2} ms",
+            time.as_secs_f64() * 1e3
+        );
     }
     let begin = Instant::now();
     let records = u32::try_from(JournalReader::open(&dir)?.records().count())?;
-    println!("read: {records} records, {:.0} ns each", begin.elapsed().as_secs_f64() * 1e9 / f64::from(records));
+    println!(
+        "read: {records} records, {:.0} ns each",
+        begin.elapsed().as_secs_f64() * 1e9 / f64::from(records)
+    );
     Ok(())
 }
 
 fn kill_after_filling(dir: &Path, events: u32) -> Result<(), Failure> {
-    let status = Command::new(std::env::current_exe()?).arg("fill").arg(dir).arg(events.to_string()).status()?;
+    let status = Command::new(std::env::current_exe()?)
+        .arg("fill")
+        .arg(dir)
+        .arg(events.to_string())
+        .status()?;
     assert!(!status.success(), "the filler dies by a signal");
     Ok(())
 }
 
 fn fill_and_die(dir: &Path, events: u64) -> Result<(), Failure> {
     let mut journal = open(dir, ReplaySource::Cheapest)?;
-    let all: Vec<NewEvent> = (1..=events).step_by(2).flat_map(|seq| step(run(0), seq)).collect();
+    let all: Vec<NewEvent> = (1..=events)
+        .step_by(2)
+        .flat_map(|seq| step(run(0), seq))
+        .collect();
     for commit in all.chunks(100) {
         journal.append(commit)?;
     }
@@ -138,19 +164,33 @@ fn fill_and_die(dir: &Path, events: u64) -> Result<(), Failure> {
 
 fn open(dir: &Path, replay_from: ReplaySource) -> Result<DiskJournal, Failure> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    Ok(DiskJournal::open(dir, &clock, JournalOptions { replay_from, ..JournalOptions::default() })?)
+    Ok(DiskJournal::open(
+        dir,
+        &clock,
+        JournalOptions {
+            replay_from,
+            ..JournalOptions::default()
+        },
+    )?)
 }
 
 fn run(number: u16) -> RunId {
     let [high, low] = number.to_be_bytes();
-    RunId::from_bytes([1, 2, 3, 4, 5, 6, 0x70, 8, 0x80, 10, 11, 12, 13, 14, high, low])
+    RunId::from_bytes([
+        1, 2, 3, 4, 5, 6, 0x70, 8, 0x80, 10, 11, 12, 13, 14, high, low,
+    ])
 }
 
 /// A step as the worker records it: its result of 64 bytes, and the intent of the next.
 fn step(run: RunId, seq: u64) -> [NewEvent; 2] {
     let command = CommandId(u32::try_from(seq).unwrap_or(u32::MAX));
     let text = |value: String| Json::of(&value).unwrap_or_else(|_| Json::null());
-    let completed = Event::ActivityCompleted { command, attempt: 1, output: text(format!("{seq:062}")), evidence: None };
+    let completed = Event::ActivityCompleted {
+        command,
+        attempt: 1,
+        output: text(format!("{seq:062}")),
+        evidence: None,
+    };
     let scheduled = Event::ActivityScheduled {
         command,
         activity: "step".to_owned(),
@@ -161,7 +201,20 @@ fn step(run: RunId, seq: u64) -> [NewEvent; 2] {
         approval: None,
     };
     let at = Timestamp::from_micros(1_700_000_000_000_000);
-    [NewEvent { run, seq, at, event: completed }, NewEvent { run, seq: seq + 1, at, event: scheduled }]
+    [
+        NewEvent {
+            run,
+            seq,
+            at,
+            event: completed,
+        },
+        NewEvent {
+            run,
+            seq: seq + 1,
+            at,
+            event: scheduled,
+        },
+    ]
 }
 
 fn median(times: &mut [Duration]) -> Duration {

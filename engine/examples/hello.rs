@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use windlass_engine::{Effect, Engine, Registry, StepDef, WorkflowContext, WorkflowDef, WorkflowResult};
+use windlass_engine::{
+    Effect, Engine, Registry, StepDef, WorkflowContext, WorkflowDef, WorkflowResult,
+};
 
 const GREET: WorkflowDef<String, usize> = WorkflowDef::new("greet", 1);
 const SAY: StepDef<String, usize> = StepDef::new("say", Effect::Declare);
@@ -18,13 +20,18 @@ async fn greet(ctx: WorkflowContext, name: String) -> WorkflowResult<usize> {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     // A step acts. Pass your clients and pools in place of `()`.
-    let registry = Registry::new().define(&GREET, greet).step(&SAY, &Arc::new(()), async |_, text| {
-        println!("{text}");
-        Ok(text.len())
-    });
+    let registry =
+        Registry::new()
+            .define(&GREET, greet)
+            .step(&SAY, &Arc::new(()), async |_, text| {
+                println!("{text}");
+                Ok(text.len())
+            });
     let engine = Engine::open("hello.journal", registry).await?;
     // The same key is the same run, also after a restart.
-    let run = engine.start(&GREET, "customer-7", "world".to_owned()).await?;
+    let run = engine
+        .start(&GREET, "customer-7", "world".to_owned())
+        .await?;
     println!("{} characters", run.result().await?);
     Ok(())
 }

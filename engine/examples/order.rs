@@ -1,6 +1,8 @@
-//! A shop that reserves, charges, waits for approval and ships, and undoes what it did if any of that fails.
+//! A shop that reserves, charges, waits for approval and ships, and undoes what it did if any of
+//! that fails.
 //!
-//! Its bank is busy, loses replies and does not drop repeats. Kill the shop as often as you like: `shop/bank` has each charge once.
+//! Its bank is busy, loses replies and does not drop repeats. Kill the shop as often as you like:
+//! `shop/bank` has each charge once.
 //!
 //! ```text
 //! cargo run -p windlass-engine --example order             # places ten orders, and waits for them
@@ -15,8 +17,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::{
-    ActivityContext, ActivityError, Client, Effect, Engine, EngineError, Filter, Gate, OrFail as _, OutcomeCheck, Registry,
-    RetryPolicy, StepDef, WorkflowContext, WorkflowDef, WorkflowError, WorkflowResult,
+    ActivityContext, ActivityError, Client, Effect, Engine, EngineError, Filter, Gate, OrFail as _,
+    OutcomeCheck, Registry, RetryPolicy, StepDef, WorkflowContext, WorkflowDef, WorkflowError,
+    WorkflowResult,
 };
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -32,14 +35,22 @@ const RELEASE: StepDef<u32, ()> = StepDef::new("release", Effect::Declare);
 const BOOK: StepDef<Order, ()> = StepDef::new("book", Effect::Once);
 const SHIP: StepDef<u32, String> = StepDef::new("ship", Effect::Declare);
 
-const RETRY: RetryPolicy =
-    RetryPolicy { initial: Duration::from_millis(50), factor: 2.0, longest: Duration::from_secs(1), attempts: 5 };
+const RETRY: RetryPolicy = RetryPolicy {
+    initial: Duration::from_millis(50),
+    factor: 2.0,
+    longest: Duration::from_secs(1),
+    attempts: 5,
+};
 
 /// The bank books within this time, or never.
 const SETTLE: Duration = Duration::from_millis(100);
 
 async fn order(ctx: WorkflowContext, order: Order) -> WorkflowResult<String> {
-    let book = |cents| ctx.call(&BOOK, Order { cents, ..order }).retry(RETRY).settle(SETTLE);
+    let book = |cents| {
+        ctx.call(&BOOK, Order { cents, ..order })
+            .retry(RETRY)
+            .settle(SETTLE)
+    };
     let mut is_charged = false;
     let shipped = async {
         ctx.call(&RESERVE, order.id).fail_when_exhausted().await?;
@@ -49,7 +60,10 @@ async fn order(ctx: WorkflowContext, order: Order) -> WorkflowResult<String> {
         ctx.timeout(Duration::from_secs(3600), approval)
             .await?
             .ok_or(WorkflowError::Failed("not approved in time".to_owned()))?;
-        ctx.call(&SHIP, order.id).retry(RETRY).fail_when_exhausted().await
+        ctx.call(&SHIP, order.id)
+            .retry(RETRY)
+            .fail_when_exhausted()
+            .await
     }
     .await;
     if shipped.is_err() {
@@ -62,7 +76,9 @@ async fn order(ctx: WorkflowContext, order: Order) -> WorkflowResult<String> {
 }
 
 /// A run is cancelled at most once, and that must not end its undoing.
-async fn despite_cancel<F: Future<Output = WorkflowResult<()>>>(undo: impl Fn() -> F) -> WorkflowResult<()> {
+async fn despite_cancel<F: Future<Output = WorkflowResult<()>>>(
+    undo: impl Fn() -> F,
+) -> WorkflowResult<()> {
     match undo().await {
         Err(WorkflowError::Cancelled) => undo().await,
         done => done,
@@ -78,7 +94,11 @@ impl World {
     }
 
     fn ledger(&self) -> io::Result<std::fs::File> {
-        std::fs::File::options().create(true).append(true).read(true).open(self.0.join("bank"))
+        std::fs::File::options()
+            .create(true)
+            .append(true)
+            .read(true)
+            .open(self.0.join("bank"))
     }
 }
 
@@ -90,17 +110,40 @@ async fn book(cx: ActivityContext<World>, Order { id, cents }: Order) -> Result<
     }
     cx.sleep(way).await;
     let line = format!("order-{id} {cents} {}\n", cx.idempotency_key());
-    cx.world().ledger().transient("bank-down")?.write_all(line.as_bytes()).unknown("no-reply")?;
+    cx.world()
+        .ledger()
+        .transient("bank-down")?
+        .write_all(line.as_bytes())
+        .unknown("no-reply")?;
     cx.sleep(way).await;
-    if mood == 1 { Err(ActivityError::unknown("no-reply", "the bank's reply was lost")) } else { Ok(()) }
+    if mood == 1 {
+        Err(ActivityError::unknown(
+            "no-reply",
+            "the bank's reply was lost",
+        ))
+    } else {
+        Ok(())
+    }
 }
 
 fn was_booked(cx: &ActivityContext<World>) -> Result<OutcomeCheck<()>, ActivityError> {
-    let ledger = cx.world().ledger().and_then(io::read_to_string).transient("bank-down")?;
-    Ok(match ledger.lines().find(|line| line.ends_with(&cx.idempotency_key())) {
-        Some(line) => OutcomeCheck::Happened { output: (), evidence: line.to_owned() },
-        None => OutcomeCheck::DidNotHappen("not in the ledger".to_owned()),
-    })
+    let ledger = cx
+        .world()
+        .ledger()
+        .and_then(io::read_to_string)
+        .transient("bank-down")?;
+    Ok(
+        match ledger
+            .lines()
+            .find(|line| line.ends_with(&cx.idempotency_key()))
+        {
+            Some(line) => OutcomeCheck::Happened {
+                output: (),
+                evidence: line.to_owned(),
+            },
+            None => OutcomeCheck::DidNotHappen("not in the ledger".to_owned()),
+        },
+    )
 }
 
 fn registry(world: &Arc<World>) -> Registry {
@@ -110,25 +153,45 @@ fn registry(world: &Arc<World>) -> Registry {
             7 => Err(ActivityError::permanent("sold-out", "sold out")),
             _ => cx.world().set_stock(id, "reserved"),
         })
-        .step(&RELEASE, world, async |cx, id| cx.world().set_stock(id, "free"))
+        .step(&RELEASE, world, async |cx, id| {
+            cx.world().set_stock(id, "free")
+        })
         .step(&BOOK, world, book)
         .outcome_check(&BOOK, world, async |cx, _| was_booked(&cx))
         .step(&SHIP, world, async |cx, id| match id {
-            9 => Err(ActivityError::transient("no-carrier", "no carrier goes there")),
-            _ => cx.world().set_stock(id, "shipped").map(|()| format!("parcel-{id}")),
+            9 => Err(ActivityError::transient(
+                "no-carrier",
+                "no carrier goes there",
+            )),
+            _ => cx
+                .world()
+                .set_stock(id, "shipped")
+                .map(|()| format!("parcel-{id}")),
         })
 }
 
 /// Places the orders that are not placed yet, and prints how each ends.
 pub async fn shop(dir: &Path) -> Result<(), EngineError> {
-    let engine = Engine::open(dir.join("journal"), registry(&Arc::new(World(dir.to_owned())))).await?;
+    let engine = Engine::open(
+        dir.join("journal"),
+        registry(&Arc::new(World(dir.to_owned()))),
+    )
+    .await?;
     let mut runs = Vec::new();
     for id in 1..=10 {
-        runs.push((id, engine.start(&ORDER, &format!("order-{id}"), Order { id, cents: 1000 }).await?));
+        runs.push((
+            id,
+            engine
+                .start(&ORDER, &format!("order-{id}"), Order { id, cents: 1000 })
+                .await?,
+        ));
     }
     println!("waiting for approvals: run this with the argument `approve`");
     for (id, run) in runs {
-        println!("order-{id}: {}", run.result().await.unwrap_or_else(|error| error.to_string()));
+        println!(
+            "order-{id}: {}",
+            run.result().await.unwrap_or_else(|error| error.to_string())
+        );
     }
     engine.shutdown().await.map(drop)
 }

@@ -22,9 +22,11 @@ pub enum Effect {
     Observe,
     /// Sets a desired state; safe to repeat.
     Declare,
-    /// Carries a precondition or an [idempotency key](ActivityContext::idempotency_key) that makes a repeat a no-op: run again.
+    /// Carries a precondition or an [idempotency key](ActivityContext::idempotency_key) that makes
+    /// a repeat a no-op: run again.
     Guarded,
-    /// Must not happen twice: never repeated without an outcome check, which follows the [time to settle](crate::context::StepCall::settle).
+    /// Must not happen twice: never repeated without an outcome check, which follows the [time to
+    /// settle](crate::context::StepCall::settle).
     Once,
     /// Like `Once`, and requires a recorded approval.
     Irreversible,
@@ -58,11 +60,14 @@ impl fmt::Display for Effect {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FailureKind {
-    /// Nothing changed and a retry may succeed, so the retry policy applies. After the last attempt the run parks, unless the call sets [`fail_when_exhausted`](crate::context::StepCall::fail_when_exhausted).
+    /// Nothing changed and a retry may succeed, so the retry policy applies. After the last attempt
+    /// the run parks, unless the call sets
+    /// [`fail_when_exhausted`](crate::context::StepCall::fail_when_exhausted).
     Transient,
     /// A retry would fail too, so the workflow gets the error at once.
     Permanent,
-    /// The request got no response and may have taken effect. `Once` gets an outcome check; the rest are retried.
+    /// The request got no response and may have taken effect. `Once` gets an outcome check; the
+    /// rest are retried.
     Unknown,
 }
 
@@ -84,7 +89,8 @@ impl ActivityError {
     /// The code of an attempt that was fenced because this worker lost ownership. The worker stops.
     pub const FENCED: &'static str = "fenced";
 
-    /// The code of a step whose input or result does not fit the journal. If it is the result, the step took effect.
+    /// The code of a step whose input or result does not fit the journal. If it is the result, the
+    /// step took effect.
     pub const TOO_LARGE: &'static str = "too-large";
 
     /// Nothing changed; try again.
@@ -110,7 +116,12 @@ impl ActivityError {
     }
 
     fn new(kind: FailureKind, code: &str, message: impl Into<String>) -> Self {
-        Self { kind, code: code.to_owned(), message: message.into(), retry_after_seconds: None }
+        Self {
+            kind,
+            code: code.to_owned(),
+            message: message.into(),
+            retry_after_seconds: None,
+        }
     }
 }
 
@@ -173,8 +184,12 @@ pub enum OutcomeCheck<T> {
 
 /// One operation on the outside world; the struct's fields are its journaled input.
 ///
-/// `run` observes, decides in a pure function, acts, and returns evidence. It succeeds if its goal is already met. Fields must serialise identically on each replay (no hash maps), and hold only references to secrets. [`StepDef`](crate::StepDef) is the shorter form.
-#[diagnostic::on_unimplemented(note = "`ctx.run` takes an Activity; run a StepDef with `ctx.call(&STEP, input)`")]
+/// `run` observes, decides in a pure function, acts, and returns evidence. It succeeds if its goal
+/// is already met. Fields must serialise identically on each replay (no hash maps), and hold only
+/// references to secrets. [`StepDef`](crate::StepDef) is the shorter form.
+#[diagnostic::on_unimplemented(
+    note = "`ctx.run` takes an Activity; run a StepDef with `ctx.call(&STEP, input)`"
+)]
 pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static {
     /// The registered name; never changes once released.
     const NAME: ActivityName;
@@ -188,22 +203,32 @@ pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static
     /// A short imperative description for the history: `pause pool worker`.
     fn summary(&self) -> String;
 
-    /// The exact requests that it makes to the outside, one line each, for a plan; reads are not listed.
+    /// The exact requests that it makes to the outside, one line each, for a plan; reads are not
+    /// listed.
     fn requests(&self) -> Vec<String> {
         Vec::new()
     }
 
     /// Makes one attempt.
-    fn run(self, cx: ActivityContext<Self::World>) -> impl Future<Output = Result<Self::Output, ActivityError>> + Send;
+    fn run(
+        self,
+        cx: ActivityContext<Self::World>,
+    ) -> impl Future<Output = Result<Self::Output, ActivityError>> + Send;
 
-    /// Checks whether an attempt in doubt took effect. `Once` and `Irreversible` need this in practice.
+    /// Checks whether an attempt in doubt took effect. `Once` and `Irreversible` need this in
+    /// practice.
     ///
-    /// Return `DidNotHappen` only if it can no longer happen: a timed-out request may still be in flight. Give the call enough [time to settle](crate::context::ActivityCall::settle), or return a transient error to retry the check.
+    /// Return `DidNotHappen` only if it can no longer happen: a timed-out request may still be in
+    /// flight. Give the call enough [time to settle](crate::context::ActivityCall::settle), or
+    /// return a transient error to retry the check.
     fn check_outcome(
         &self,
         cx: ActivityContext<Self::World>,
     ) -> impl Future<Output = Result<OutcomeCheck<Self::Output>, ActivityError>> + Send {
-        #[expect(deprecated, reason = "activities that implement the former name must still be checked")]
+        #[expect(
+            deprecated,
+            reason = "activities that implement the former name must still be checked"
+        )]
         self.probe(cx)
     }
 
@@ -214,7 +239,11 @@ pub trait Activity: Serialize + DeserializeOwned + Clone + Send + Sync + 'static
         cx: ActivityContext<Self::World>,
     ) -> impl Future<Output = Result<OutcomeCheck<Self::Output>, ActivityError>> + Send {
         let _ = cx;
-        async { Ok(OutcomeCheck::CannotTell("this activity can't check its outcome".to_owned())) }
+        async {
+            Ok(OutcomeCheck::CannotTell(
+                "this activity can't check its outcome".to_owned(),
+            ))
+        }
     }
 
     /// The result to use if the step is skipped or marked done; `None` if it can't be assumed.
@@ -245,8 +274,19 @@ pub struct Attempt {
 
 impl<W> ActivityContext<W> {
     /// Builds a context. The worker does this for each attempt; activity tests call it directly.
-    pub fn new(world: Arc<W>, attempt: Attempt, clock: Arc<dyn Clock>, progress: Arc<dyn Fn(String) + Send + Sync>) -> Self {
-        Self { world, attempt, clock, progress, details: None }
+    pub fn new(
+        world: Arc<W>,
+        attempt: Attempt,
+        clock: Arc<dyn Clock>,
+        progress: Arc<dyn Fn(String) + Send + Sync>,
+    ) -> Self {
+        Self {
+            world,
+            attempt,
+            clock,
+            progress,
+            details: None,
+        }
     }
 
     /// Sets the sink for structured progress. Without one, only the text is reported.
@@ -266,7 +306,9 @@ impl<W> ActivityContext<W> {
         self.attempt
     }
 
-    /// Identifies this step of this run, across all attempts and the outcome check. Send it with the request, so that the server can drop duplicates and the check can look it up. A run key reused after pruning yields the same idempotency keys.
+    /// Identifies this step of this run, across all attempts and the outcome check. Send it with
+    /// the request, so that the server can drop duplicates and the check can look it up. A run key
+    /// reused after pruning yields the same idempotency keys.
     pub fn idempotency_key(&self) -> String {
         format!("{}-{}", self.attempt.run, self.attempt.command.0)
     }
@@ -281,7 +323,8 @@ impl<W> ActivityContext<W> {
         self.clock.sleep_until(self.now().plus(duration)).await;
     }
 
-    /// Reports what the attempt is waiting for and why; counts as a heartbeat. Shown live and kept in the operational stream, never in the history.
+    /// Reports what the attempt is waiting for and why; counts as a heartbeat. Shown live and kept
+    /// in the operational stream, never in the history.
     pub fn progress(&self, text: impl Into<String>) {
         (self.progress)(text.into());
     }

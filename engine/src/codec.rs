@@ -5,7 +5,8 @@ use bincode::config::{Configuration, Fixint, Limit, LittleEndian, legacy};
 /// Covers our largest layout, and bounds allocation for a hostile length.
 const DECODE_LIMIT: usize = 256;
 
-const LAYOUT: Configuration<LittleEndian, Fixint, Limit<DECODE_LIMIT>> = legacy().with_limit::<DECODE_LIMIT>();
+const LAYOUT: Configuration<LittleEndian, Fixint, Limit<DECODE_LIMIT>> =
+    legacy().with_limit::<DECODE_LIMIT>();
 
 /// Bytes do not match the expected layout.
 #[derive(Debug, thiserror::Error)]
@@ -20,7 +21,10 @@ pub(crate) enum CodecError {
 }
 
 /// Encodes a value that must fill `place` exactly.
-pub(crate) fn encode_into<T: bincode::Encode>(value: T, place: &mut [u8]) -> Result<(), CodecError> {
+pub(crate) fn encode_into<T: bincode::Encode>(
+    value: T,
+    place: &mut [u8],
+) -> Result<(), CodecError> {
     let want = bincode::encode_into_slice(value, place, LAYOUT).map_err(CodecError::Encode)?;
     exact(want, place.len())
 }
@@ -33,7 +37,11 @@ pub(crate) fn decode<T: bincode::Decode<()>>(bytes: &[u8]) -> Result<T, CodecErr
 }
 
 fn exact(want: usize, got: usize) -> Result<(), CodecError> {
-    if want == got { Ok(()) } else { Err(CodecError::Length { want, got }) }
+    if want == got {
+        Ok(())
+    } else {
+        Err(CodecError::Length { want, got })
+    }
 }
 
 #[cfg(test)]
@@ -45,15 +53,27 @@ mod tests {
         let mut place = [0; 15];
         encode_into((1_u32, 2_u64, [7_u8, 8, 9]), &mut place).unwrap();
         assert_eq!(place, [1, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 7, 8, 9]);
-        assert_eq!(decode::<(u32, u64, [u8; 3])>(&place).unwrap(), (1, 2, [7, 8, 9]));
+        assert_eq!(
+            decode::<(u32, u64, [u8; 3])>(&place).unwrap(),
+            (1, 2, [7, 8, 9])
+        );
     }
 
     #[test]
     fn a_wrong_length_is_refused_both_ways() {
-        assert!(matches!(decode::<u32>(&[0; 5]), Err(CodecError::Length { want: 4, got: 5 })));
+        assert!(matches!(
+            decode::<u32>(&[0; 5]),
+            Err(CodecError::Length { want: 4, got: 5 })
+        ));
         assert!(matches!(decode::<u32>(&[0; 3]), Err(CodecError::Decode(_))));
-        assert!(matches!(encode_into(1_u32, &mut [0; 5]), Err(CodecError::Length { want: 4, got: 5 })));
-        assert!(matches!(encode_into(1_u32, &mut [0; 3]), Err(CodecError::Encode(_))));
+        assert!(matches!(
+            encode_into(1_u32, &mut [0; 5]),
+            Err(CodecError::Length { want: 4, got: 5 })
+        ));
+        assert!(matches!(
+            encode_into(1_u32, &mut [0; 3]),
+            Err(CodecError::Encode(_))
+        ));
     }
 
     #[test]

@@ -20,9 +20,14 @@ pub struct WorkflowDef<I, O> {
 }
 
 impl<I, O> WorkflowDef<I, O> {
-    /// The name is recorded, and must not change. Start with revision 1; see [changing code](crate::guide#change-code-under-open-runs).
+    /// The name is recorded, and must not change. Start with revision 1; see [changing
+    /// code](crate::guide#change-code-under-open-runs).
     pub const fn new(name: &'static str, revision: u32) -> Self {
-        Self { name, revision, types: PhantomData }
+        Self {
+            name,
+            revision,
+            types: PhantomData,
+        }
     }
 
     /// The workflow's registered name.
@@ -36,9 +41,11 @@ impl<I, O> WorkflowDef<I, O> {
     }
 }
 
-/// A step's name and [`Effect`], with its input `I` and its result `O`: an [`Activity`](crate::Activity) without a type of its own.
+/// A step's name and [`Effect`], with its input `I` and its result `O`: an
+/// [`Activity`](crate::Activity) without a type of its own.
 ///
-/// [`Registry::step`](crate::Registry::step) gives it a function, and [`WorkflowContext::call`](crate::WorkflowContext::call) runs it.
+/// [`Registry::step`](crate::Registry::step) gives it a function, and
+/// [`WorkflowContext::call`](crate::WorkflowContext::call) runs it.
 #[derive(Debug)]
 pub struct StepDef<I, O> {
     name: &'static str,
@@ -49,7 +56,11 @@ pub struct StepDef<I, O> {
 impl<I, O> StepDef<I, O> {
     /// Name and effect are recorded, and must not change while runs are open.
     pub const fn new(name: &'static str, effect: Effect) -> Self {
-        Self { name, effect, types: PhantomData }
+        Self {
+            name,
+            effect,
+            types: PhantomData,
+        }
     }
 
     /// The step's registered name.

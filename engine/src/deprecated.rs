@@ -1,7 +1,7 @@
 //! Former names of public items.
 //!
-//! Enums and traits are re-exported, because a type alias supports neither `use Enum::Variant` nor `impl Trait`.
-//! The compiler does not warn about the use of a re-export.
+//! Enums and traits are re-exported, because a type alias supports neither `use Enum::Variant` nor
+//! `impl Trait`. The compiler does not warn about the use of a re-export.
 
 use std::sync::Arc;
 
@@ -12,8 +12,9 @@ use crate::control::{Action, DecisionContext, Refusal, Request};
 use crate::journal::{JournalError, Repair, Repaired};
 use crate::remote::{Remote, RemoteError};
 use crate::{
-    ActivityContext, ActivityError, Clock, Effect, EngineError, Json, OpenRun, OutcomeCheck, PendingRevert, Registry, RunHandle,
-    StepDef, Timestamp, WorkerGone, WorkerHandle, WorkflowContext,
+    ActivityContext, ActivityError, Clock, Effect, EngineError, Json, OpenRun, OutcomeCheck,
+    PendingRevert, Registry, RunHandle, StepDef, Timestamp, WorkerGone, WorkerHandle,
+    WorkflowContext,
 };
 
 #[doc(hidden)]
@@ -28,7 +29,9 @@ pub type Grounds<'a> = DecisionContext<'a>;
 #[deprecated(note = "renamed to `dry_run`")]
 pub mod foresee {
     use crate::dry_run;
-    pub use crate::dry_run::{DryRunError as Unforeseeable, DryRunStep as Deed, Oracle, dry_run as foresee};
+    pub use crate::dry_run::{
+        DryRunError as Unforeseeable, DryRunStep as Deed, Oracle, dry_run as foresee,
+    };
 
     #[doc(hidden)]
     #[deprecated(note = "renamed to `dry_run::PredictedResult`")]
@@ -52,8 +55,9 @@ pub mod foresee {
 pub mod mirror {
     use crate::replica;
     pub use crate::replica::{
-        Adoptable, Barrier, BarrierCondition as Demand, Chunk, ChunkDigest, ChunkError, Directory, Follower, Growth,
-        ReplicaError as MirrorError, ReplicaTarget as MirrorTarget, Selection, adoptable, events, grow, read_directory,
+        Adoptable, Barrier, BarrierCondition as Demand, Chunk, ChunkDigest, ChunkError, Directory,
+        Follower, Growth, ReplicaError as MirrorError, ReplicaTarget as MirrorTarget, Selection,
+        adoptable, events, grow, read_directory,
     };
 
     #[doc(hidden)]
@@ -122,7 +126,12 @@ impl Registry {
 
     #[doc(hidden)]
     #[deprecated(note = "renamed to `run_activity`")]
-    pub async fn look(&self, activity: &str, input: &Json, clock: Arc<dyn Clock>) -> Result<Json, ActivityError> {
+    pub async fn look(
+        &self,
+        activity: &str,
+        input: &Json,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Json, ActivityError> {
         self.run_activity(activity, input, clock).await
     }
 }
@@ -146,7 +155,12 @@ impl Repair {
 impl<O> RunHandle<O> {
     #[doc(hidden)]
     #[deprecated(note = "renamed to `send`")]
-    pub async fn tell(&self, what: Action, by: &str, reason: Option<&str>) -> Result<(), EngineError> {
+    pub async fn tell(
+        &self,
+        what: Action,
+        by: &str,
+        reason: Option<&str>,
+    ) -> Result<(), EngineError> {
         self.send(what, by, reason).await
     }
 }

@@ -144,7 +144,11 @@ pub async fn dry_run<O: Oracle>(
         cluster: None,
         by: String::new(),
     };
-    let mut runner = DryRunner { now: begins, history: Vec::new(), deeds: Vec::new() };
+    let mut runner = DryRunner {
+        now: begins,
+        history: Vec::new(),
+        deeds: Vec::new(),
+    };
     runner.record(started);
     loop {
         let step = replay(runner.history.clone(), registry).map_err(DryRunError::Broken)?;
@@ -153,7 +157,10 @@ pub async fn dry_run<O: Oracle>(
             runner.record(event);
         }
         if let Some(end) = step.ended {
-            return Ok(DryRun { deeds: runner.deeds, end });
+            return Ok(DryRun {
+                deeds: runner.deeds,
+                end,
+            });
         }
         if runner.deeds.len() > MAX_STEPS {
             return Err(DryRunError::Endless(MAX_STEPS));
@@ -171,23 +178,48 @@ struct DryRunner {
 }
 
 impl DryRunner {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "only temporary changes are worth a note of their own")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "only temporary changes are worth a note of their own"
+    )]
     fn record(&mut self, event: Event) {
         let seq = self.history.len() as u64 + 1;
         match &event {
-            Event::ChangeHeld { key, text, .. } => self.note(DryRunStep::Hold { key: key.clone(), text: text.clone() }, self.now),
-            Event::ChangeGivenBack { key, .. } => self.note(DryRunStep::GiveBack { key: key.clone() }, self.now),
+            Event::ChangeHeld { key, text, .. } => self.note(
+                DryRunStep::Hold {
+                    key: key.clone(),
+                    text: text.clone(),
+                },
+                self.now,
+            ),
+            Event::ChangeGivenBack { key, .. } => {
+                self.note(DryRunStep::GiveBack { key: key.clone() }, self.now)
+            }
             _ => {}
         }
-        self.history.push(Record { global: seq, run: RunId::from_bytes([0; 16]), seq, at: self.now, event });
+        self.history.push(Record {
+            global: seq,
+            run: RunId::from_bytes([0; 16]),
+            seq,
+            at: self.now,
+            event,
+        });
     }
 
     fn note(&mut self, what: DryRunStep, begins: Timestamp) {
-        self.deeds.push(TimedStep { what, begins, ends: self.now });
+        self.deeds.push(TimedStep {
+            what,
+            begins,
+            ends: self.now,
+        });
     }
 
     /// Completes the next command: activities first, then gates, then the earliest timer.
-    async fn answer_next<O: Oracle>(&mut self, state: &OpenRun, oracle: &mut O) -> Result<(), DryRunError<O::Error>> {
+    async fn answer_next<O: Oracle>(
+        &mut self,
+        state: &OpenRun,
+        oracle: &mut O,
+    ) -> Result<(), DryRunError<O::Error>> {
         let rank = |open: &OpenCommand| match open {
             OpenCommand::Activity(_) => (0, Timestamp::default()),
             OpenCommand::Gate { .. } => (1, Timestamp::default()),
@@ -207,13 +239,28 @@ impl DryRunner {
                     summary: activity.summary.clone(),
                     approval: activity.approval.clone(),
                 };
-                let answer = oracle.answer(&asked, begins).await.map_err(DryRunError::Oracle)?;
+                let answer = oracle
+                    .answer(&asked, begins)
+                    .await
+                    .map_err(DryRunError::Oracle)?;
                 self.now = begins.plus(answer.takes);
                 self.record(ended(*command, &answer.result));
-                self.note(DryRunStep::Activity { asked, result: answer.result }, begins);
+                self.note(
+                    DryRunStep::Activity {
+                        asked,
+                        result: answer.result,
+                    },
+                    begins,
+                );
             }
             OpenCommand::Gate { gate, text, .. } => {
-                self.note(DryRunStep::Gate { gate: gate.clone(), text: text.clone() }, begins);
+                self.note(
+                    DryRunStep::Gate {
+                        gate: gate.clone(),
+                        text: text.clone(),
+                    },
+                    begins,
+                );
                 let gate = gate.clone();
                 let by = String::new();
                 self.record(approved(gate, by));
@@ -223,7 +270,9 @@ impl DryRunner {
                 self.record(Event::TimerFired { command: *command });
                 self.note(DryRunStep::Sleep, begins);
             }
-            OpenCommand::Signal { signal } => return Err(DryRunError::Signal(format!("signal {signal}"))),
+            OpenCommand::Signal { signal } => {
+                return Err(DryRunError::Signal(format!("signal {signal}")));
+            }
         }
         Ok(())
     }
@@ -231,13 +280,29 @@ impl DryRunner {
 
 fn ended(command: CommandId, result: &Result<Json, ActivityError>) -> Event {
     match result {
-        Ok(output) => Event::ActivityCompleted { command, attempt: 1, output: output.clone(), evidence: None },
-        Err(error) => Event::ActivityFailed { command, attempt: 1, error: error.clone() },
+        Ok(output) => Event::ActivityCompleted {
+            command,
+            attempt: 1,
+            output: output.clone(),
+            evidence: None,
+        },
+        Err(error) => Event::ActivityFailed {
+            command,
+            attempt: 1,
+            error: error.clone(),
+        },
     }
 }
 
 fn approved(gate: String, by: String) -> Event {
-    Event::GateApproved { gate, by, reason: None, in_advance: false, seen: None, plan: None }
+    Event::GateApproved {
+        gate,
+        by,
+        reason: None,
+        in_advance: false,
+        seen: None,
+        plan: None,
+    }
 }
 
 #[cfg(test)]
@@ -283,12 +348,22 @@ mod tests {
             turned += ctx.run(Turn { screw }).await?;
         }
         ctx.gate(Gate::new("start", "Start it?")).await?;
-        match ctx.race(ctx.sleep(Duration::from_secs(60)), ctx.signal::<bool>("now")).await {
+        match ctx
+            .race(
+                ctx.sleep(Duration::from_secs(60)),
+                ctx.signal::<bool>("now"),
+            )
+            .await
+        {
             Either::First(slept) => slept?,
             Either::Second(received) => drop(received?),
         }
         ctx.mark_reverted("engine/stopped");
-        if turned > 2 { Err(WorkflowError::Failed("too tight".to_owned())) } else { Ok(turned) }
+        if turned > 2 {
+            Err(WorkflowError::Failed("too tight".to_owned()))
+        } else {
+            Ok(turned)
+        }
     }
 
     struct TenSecondsEach;
@@ -296,21 +371,36 @@ mod tests {
     impl Oracle for TenSecondsEach {
         type Error = String;
 
-        async fn answer(&mut self, asked: &ActivityRequest, _: Timestamp) -> Result<PredictedResult, String> {
+        async fn answer(
+            &mut self,
+            asked: &ActivityRequest,
+            _: Timestamp,
+        ) -> Result<PredictedResult, String> {
             let screw = asked.input.to_value()["screw"].clone();
             if screw == 7 {
                 return Err("screw 7 can't be seen".to_owned());
             }
             let output = Json::of(&screw).map_err(|e| e.to_string())?;
-            Ok(PredictedResult { result: Ok(output), takes: Duration::from_secs(10) })
+            Ok(PredictedResult {
+                result: Ok(output),
+                takes: Duration::from_secs(10),
+            })
         }
     }
 
     fn predict(screws: u32) -> Result<DryRun, DryRunError<String>> {
-        let registry = Registry::new().workflow("tighten", 1, tighten).activity::<Turn>(&Arc::new(()));
+        let registry = Registry::new()
+            .workflow("tighten", 1, tighten)
+            .activity::<Turn>(&Arc::new(()));
         let begins = Timestamp::from_micros(1_000_000_000_000_000);
         let input = Json::of(&screws).unwrap();
-        futures::executor::block_on(dry_run(&registry, "tighten", &input, begins, &mut TenSecondsEach))
+        futures::executor::block_on(dry_run(
+            &registry,
+            "tighten",
+            &input,
+            begins,
+            &mut TenSecondsEach,
+        ))
     }
 
     #[test]
@@ -328,7 +418,11 @@ mod tests {
                     DryRunStep::Hold { key, .. } => format!("hold {key}"),
                     DryRunStep::GiveBack { key } => format!("give back {key}"),
                 };
-                format!("{}-{} {what}", step.begins.since(begins).as_secs(), step.ends.since(begins).as_secs())
+                format!(
+                    "{}-{} {what}",
+                    step.begins.since(begins).as_secs(),
+                    step.ends.since(begins).as_secs()
+                )
             })
             .collect();
         let expect = [
@@ -345,8 +439,14 @@ mod tests {
 
     #[test]
     fn dry_run_predicts_a_failure() {
-        assert_eq!(predict(3).unwrap().end, Err(WorkflowError::Failed("too tight".to_owned())));
-        assert_eq!(predict(8), Err(DryRunError::Oracle("screw 7 can't be seen".to_owned())));
+        assert_eq!(
+            predict(3).unwrap().end,
+            Err(WorkflowError::Failed("too tight".to_owned()))
+        );
+        assert_eq!(
+            predict(8),
+            Err(DryRunError::Oracle("screw 7 can't be seen".to_owned()))
+        );
     }
 
     #[test]
@@ -354,8 +454,17 @@ mod tests {
         let registry = Registry::new().activity::<Turn>(&Arc::new(()));
         let input = Json::of(&Turn { screw: 4 }).unwrap();
         assert_eq!(registry.requests("turn", &input), ["TURN /screws/4"]);
-        let look = |name: &str| futures::executor::block_on(registry.run_activity(name, &input, Arc::new(crate::SystemClock)));
+        let look = |name: &str| {
+            futures::executor::block_on(registry.run_activity(
+                name,
+                &input,
+                Arc::new(crate::SystemClock),
+            ))
+        };
         assert_eq!(look("turn").unwrap().to::<u32>().unwrap(), 4);
-        assert_eq!(look("push").unwrap_err().message, "this build has no activity push");
+        assert_eq!(
+            look("push").unwrap_err().message,
+            "this build has no activity push"
+        );
     }
 }

@@ -6,7 +6,8 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// Identifies one execution of a workflow: a uuid v7, which sorts by time, or a hash of the run's [key](Self::of_key).
+/// Identifies one execution of a workflow: a uuid v7, which sorts by time, or a hash of the run's
+/// [key](Self::of_key).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct RunId(Uuid);
@@ -26,7 +27,8 @@ impl RunId {
         Self::new(created, entropy)
     }
 
-    /// The id of the run that is [started](crate::Client::start) under a key; the same in every process and version.
+    /// The id of the run that is [started](crate::Client::start) under a key; the same in every
+    /// process and version.
     pub fn of_key(workflow: &str, key: &str) -> Self {
         Self::derived(&[b"key", workflow.as_bytes(), key.as_bytes()])
     }
@@ -34,10 +36,15 @@ impl RunId {
     pub(crate) fn derived(parts: &[&[u8]]) -> Self {
         let mut hasher = blake3::Hasher::new();
         for part in parts {
-            hasher.update(&(part.len() as u64).to_le_bytes()).update(part);
+            hasher
+                .update(&(part.len() as u64).to_le_bytes())
+                .update(part);
         }
         let hash = hasher.finalize();
-        Self(uuid::Builder::from_custom_bytes(std::array::from_fn(|place| hash.as_bytes()[place])).into_uuid())
+        Self(
+            uuid::Builder::from_custom_bytes(std::array::from_fn(|place| hash.as_bytes()[place]))
+                .into_uuid(),
+        )
     }
 
     /// The sixteen big-endian bytes used in records and store keys.
@@ -51,7 +58,8 @@ impl RunId {
     }
 }
 
-/// The whole id; in the alternate form (`{run:#}`) its last eight characters, as people read and type it.
+/// The whole id; in the alternate form (`{run:#}`) its last eight characters, as people read and
+/// type it.
 impl fmt::Display for RunId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !f.alternate() {
@@ -125,9 +133,14 @@ mod tests {
 
     #[test]
     fn a_run_has_a_short_id() {
-        let run: RunId = "018f2b6c-1d2e-7a3b-8c4d-5e6f708192a3".parse().expect("an id");
+        let run: RunId = "018f2b6c-1d2e-7a3b-8c4d-5e6f708192a3"
+            .parse()
+            .expect("an id");
         let forms = (format!("{run}"), format!("{run:#}"), format!("{run:?}"));
         let whole = "018f2b6c-1d2e-7a3b-8c4d-5e6f708192a3";
-        assert_eq!(forms, (whole.to_owned(), "708192a3".to_owned(), whole.to_owned()));
+        assert_eq!(
+            forms,
+            (whole.to_owned(), "708192a3".to_owned(), whole.to_owned())
+        );
     }
 }

@@ -12,7 +12,8 @@ use serde_json::value::RawValue;
 pub struct Json(Box<RawValue>);
 
 impl Json {
-    /// Serialises a value; fails only for values that JSON cannot hold (a map with keys that are not text).
+    /// Serialises a value; fails only for values that JSON cannot hold (a map with keys that are
+    /// not text).
     pub fn of<T: Serialize + ?Sized>(value: &T) -> Result<Self, serde_json::Error> {
         serde_json::value::to_raw_value(value).map(Self)
     }
@@ -43,7 +44,8 @@ impl Json {
         self.0.get()
     }
 
-    /// The first place where two values differ: a path such as `pools[1].name`, and both values there.
+    /// The first place where two values differ: a path such as `pools[1].name`, and both values
+    /// there.
     pub fn first_difference(&self, other: &Self) -> Option<Difference> {
         if self.as_str() == other.as_str() {
             return None;
@@ -83,31 +85,52 @@ pub struct Difference {
     pub right: String,
 }
 
-fn difference_at(path: String, left: &serde_json::Value, right: &serde_json::Value) -> Option<Difference> {
+fn difference_at(
+    path: String,
+    left: &serde_json::Value,
+    right: &serde_json::Value,
+) -> Option<Difference> {
     use serde_json::Value;
     match (left, right) {
         (Value::Object(a), Value::Object(b)) => {
             let keys: std::collections::BTreeSet<&String> = a.keys().chain(b.keys()).collect();
             keys.into_iter().find_map(|key| {
-                let below = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
+                let below = if path.is_empty() {
+                    key.clone()
+                } else {
+                    format!("{path}.{key}")
+                };
                 difference_between(below, a.get(key), b.get(key))
             })
         }
-        (Value::Array(a), Value::Array(b)) => {
-            (0..a.len().max(b.len())).find_map(|i| difference_between(format!("{path}[{i}]"), a.get(i), b.get(i)))
-        }
+        (Value::Array(a), Value::Array(b)) => (0..a.len().max(b.len()))
+            .find_map(|i| difference_between(format!("{path}[{i}]"), a.get(i), b.get(i))),
         (a, b) if a == b => None,
-        (a, b) => Some(Difference { path, left: a.to_string(), right: b.to_string() }),
+        (a, b) => Some(Difference {
+            path,
+            left: a.to_string(),
+            right: b.to_string(),
+        }),
     }
 }
 
-fn difference_between(path: String, left: Option<&serde_json::Value>, right: Option<&serde_json::Value>) -> Option<Difference> {
+fn difference_between(
+    path: String,
+    left: Option<&serde_json::Value>,
+    right: Option<&serde_json::Value>,
+) -> Option<Difference> {
     match (left, right) {
         (Some(a), Some(b)) => difference_at(path, a, b),
         (None, None) => None,
         (a, b) => {
-            let show = |v: Option<&serde_json::Value>| v.map_or_else(|| "(absent)".to_owned(), ToString::to_string);
-            Some(Difference { path, left: show(a), right: show(b) })
+            let show = |v: Option<&serde_json::Value>| {
+                v.map_or_else(|| "(absent)".to_owned(), ToString::to_string)
+            };
+            Some(Difference {
+                path,
+                left: show(a),
+                right: show(b),
+            })
         }
     }
 }
@@ -122,12 +145,25 @@ mod tests {
             let a: Json = serde_json::from_str(a).unwrap();
             let b: Json = serde_json::from_str(b).unwrap();
             let found = a.first_difference(&b);
-            assert_eq!(found.as_ref().map(|d| (d.path.as_str(), d.left.as_str(), d.right.as_str())), expect);
+            assert_eq!(
+                found
+                    .as_ref()
+                    .map(|d| (d.path.as_str(), d.left.as_str(), d.right.as_str())),
+                expect
+            );
         };
         check(r#"{"a":1,"b":2}"#, r#"{ "b":2, "a":1 }"#, None);
         check(r#"{"a":1}"#, r#"{"a":2}"#, Some(("a", "1", "2")));
-        check(r#"{"p":[{"n":"x"},{"n":"y"}]}"#, r#"{"p":[{"n":"x"},{"n":"z"}]}"#, Some(("p[1].n", "\"y\"", "\"z\"")));
-        check(r#"{"a":1}"#, r#"{"a":1,"c":true}"#, Some(("c", "(absent)", "true")));
+        check(
+            r#"{"p":[{"n":"x"},{"n":"y"}]}"#,
+            r#"{"p":[{"n":"x"},{"n":"z"}]}"#,
+            Some(("p[1].n", "\"y\"", "\"z\"")),
+        );
+        check(
+            r#"{"a":1}"#,
+            r#"{"a":1,"c":true}"#,
+            Some(("c", "(absent)", "true")),
+        );
         check("1", "2", Some(("", "1", "2")));
     }
 }

@@ -34,10 +34,15 @@ mod worker;
 mod workflow;
 mod workflow_error;
 
-pub use activity::{Activity, ActivityContext, ActivityError, Attempt, Effect, FailureKind, OrFail, OutcomeCheck};
+pub use activity::{
+    Activity, ActivityContext, ActivityError, Attempt, Effect, FailureKind, OrFail, OutcomeCheck,
+};
 pub use context::{Approval, Either, Gate, WorkflowContext};
 pub use def::{StepDef, WorkflowDef};
-pub use embed::{Client, Engine, EngineBuilder, EngineError, Filter, RunError, RunHandle, RunSummary, Schedule, Start};
+pub use embed::{
+    Client, Engine, EngineBuilder, EngineError, Filter, RunError, RunHandle, RunSummary, Schedule,
+    Start,
+};
 pub use event::{Event, NewEvent, OutcomeVerdict, ParkReason, Record};
 pub use ids::{ActivityName, CommandId, RunId};
 pub use json::{Difference, Json};
@@ -48,15 +53,17 @@ pub use state::{OpenActivity, OpenCommand, OpenRun, Pause, PendingRevert, Phase,
 pub use time::{Clock, SystemClock, Timestamp, TokioClock};
 pub use view::RunStatus;
 pub use worker::{
-    AttemptHook, AttemptInfo, Before, Metric, Progress, Until, Update, Worker, WorkerError, WorkerGone, WorkerHandle,
-    WorkerOptions, WorkerReport,
+    AttemptHook, AttemptInfo, Before, Metric, Progress, Until, Update, Worker, WorkerError,
+    WorkerGone, WorkerHandle, WorkerOptions, WorkerReport,
 };
 pub use workflow::{Registry, RegistryError};
 pub use workflow_error::{WorkflowError, WorkflowResult};
 
 // Former names: see `deprecated.rs`.
 #[doc(hidden)]
-pub use self::{DeterminismCheck as Scrutiny, OutcomeCheck as Probe, OutcomeVerdict as ProbeVerdict};
+pub use self::{
+    DeterminismCheck as Scrutiny, OutcomeCheck as Probe, OutcomeVerdict as ProbeVerdict,
+};
 #[doc(hidden)]
 #[expect(deprecated, reason = "keeps the former paths")]
 pub use deprecated::{HeldChange, foresee, mirror};

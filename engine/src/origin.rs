@@ -15,7 +15,8 @@ pub(crate) const CHILD: &str = "engine/child";
 /// The error code of a child that was cancelled.
 pub(crate) const CHILD_CANCELLED: &str = "child-cancelled";
 
-/// The input of [`CHILD`]. It has no revision, so that a new one does not change the parent's commands.
+/// The input of [`CHILD`]. It has no revision, so that a new one does not change the parent's
+/// commands.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Child {
     pub(crate) workflow: String,
@@ -23,7 +24,8 @@ pub(crate) struct Child {
     pub(crate) input: Json,
 }
 
-/// Who started a run, and as what. It is stored as JSON in `RunStarted.by`: a second event could be lost with a torn commit.
+/// Who started a run, and as what. It is stored as JSON in `RunStarted.by`: a second event could be
+/// lost with a torn commit.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Origin {
     pub(crate) by: String,
@@ -39,8 +41,13 @@ pub(crate) struct Origin {
 impl Origin {
     /// The origin of the run that starts with this event.
     pub(crate) fn of(first: &Event) -> Self {
-        let Event::RunStarted { by, .. } = first else { return Self::default() };
-        serde_json::from_str(by).unwrap_or_else(|_| Self { by: by.clone(), ..Self::default() })
+        let Event::RunStarted { by, .. } = first else {
+            return Self::default();
+        };
+        serde_json::from_str(by).unwrap_or_else(|_| Self {
+            by: by.clone(),
+            ..Self::default()
+        })
     }
 }
 
@@ -55,7 +62,12 @@ pub(crate) struct NewRun {
 
 impl NewRun {
     pub(crate) fn started(self, build: &str, cluster: Option<String>) -> Event {
-        let Self { workflow, revision, input, origin } = self;
+        let Self {
+            workflow,
+            revision,
+            input,
+            origin,
+        } = self;
         Event::RunStarted {
             workflow,
             revision,
@@ -82,7 +94,8 @@ fn is_continuation(run: RunId) -> bool {
 pub(crate) fn successor(run: RunId) -> RunId {
     if is_continuation(run) {
         let mut bytes = *run.as_bytes();
-        let count = u32::from_be_bytes([bytes[12], bytes[13], bytes[14], bytes[15]]).wrapping_add(1);
+        let count =
+            u32::from_be_bytes([bytes[12], bytes[13], bytes[14], bytes[15]]).wrapping_add(1);
         bytes[12..].copy_from_slice(&count.to_be_bytes());
         return RunId::from_bytes(bytes);
     }
@@ -96,7 +109,8 @@ fn lineage(run: RunId) -> Lineage {
     std::array::from_fn(|place| next.as_bytes()[place])
 }
 
-/// The newest run of each lineage. Derived from ids alone, so a key still finds its run after earlier ones are pruned.
+/// The newest run of each lineage. Derived from ids alone, so a key still finds its run after
+/// earlier ones are pruned.
 #[derive(Default)]
 pub(crate) struct Lineages(HashMap<Lineage, RunId>);
 

@@ -15,13 +15,17 @@ const KEPT_CHARACTERS: usize = 16 << 10;
 
 pub(crate) fn error(what: &str) -> ActivityError {
     let limit = MAX_PAYLOAD_BYTES >> 20;
-    let message = format!("{what} does not fit an event of {limit} MiB; store it elsewhere and pass a reference");
+    let message = format!(
+        "{what} does not fit an event of {limit} MiB; store it elsewhere and pass a reference"
+    );
     ActivityError::permanent(ActivityError::TOO_LARGE, message)
 }
 
 /// The final event of a run whose result is too large.
 pub(crate) fn run_failed() -> Event {
-    Event::RunFailed { error: error("the workflow's result, or the input that it continues with,").message }
+    Event::RunFailed {
+        error: error("the workflow's result, or the input that it continues with,").message,
+    }
 }
 
 /// Replaces a step's input, so that a replay can still compare it.
@@ -30,17 +34,28 @@ pub(crate) fn placeholder(input: &Json) -> Json {
 }
 
 pub(crate) fn is_placeholder(input: &Json) -> bool {
-    input.as_str().strip_prefix("{\"").is_some_and(|rest| rest.starts_with(FIELD))
+    input
+        .as_str()
+        .strip_prefix("{\"")
+        .is_some_and(|rest| rest.starts_with(FIELD))
 }
 
 /// A smaller replacement for an oversized event; `None` if a replay would need the omitted data.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the other events have only texts for people")]
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the other events have only texts for people"
+)]
 pub(crate) fn substitute(mut event: Event, fits: impl Fn(&Event) -> bool) -> Option<Event> {
     match &mut event {
         Event::ActivityScheduled { summary: text, .. }
-        | Event::ActivityCompleted { evidence: Some(text), .. }
+        | Event::ActivityCompleted {
+            evidence: Some(text),
+            ..
+        }
         | Event::GateOpened { text, .. }
-        | Event::TimerStarted { why: Some(text), .. }
+        | Event::TimerStarted {
+            why: Some(text), ..
+        }
         | Event::ChangeHeld { text, .. } => shorten(text),
         _ => {}
     }
@@ -49,8 +64,14 @@ pub(crate) fn substitute(mut event: Event, fits: impl Fn(&Event) -> bool) -> Opt
     }
     match &mut event {
         Event::ActivityScheduled { input, .. } => *input = placeholder(input),
-        &mut Event::ActivityCompleted { command, attempt, .. } => {
-            event = Event::ActivityFailed { command, attempt, error: error("the step was carried out, but its result") };
+        &mut Event::ActivityCompleted {
+            command, attempt, ..
+        } => {
+            event = Event::ActivityFailed {
+                command,
+                attempt,
+                error: error("the step was carried out, but its result"),
+            };
         }
         Event::RunCompleted { .. } => event = run_failed(),
         command if command.asked().is_some() => return None,

@@ -21,12 +21,19 @@ impl Program {
 
     /// Instructions for continuing a run with another build.
     pub(crate) fn resume(&self, run: RunId) -> String {
-        self.0.as_ref().map_or_else(|| format!("`{WINDLASS} resume {run:#}`"), |name| format!("restart {name}"))
+        self.0.as_ref().map_or_else(
+            || format!("`{WINDLASS} resume {run:#}`"),
+            |name| format!("restart {name}"),
+        )
     }
 }
 
 /// The file name of this process's executable.
 pub(crate) fn own_name() -> String {
     let path = std::env::current_exe().ok();
-    path.as_deref().and_then(std::path::Path::file_name).map_or("the program".into(), |name| name.to_string_lossy().into_owned())
+    path.as_deref()
+        .and_then(std::path::Path::file_name)
+        .map_or("the program".into(), |name| {
+            name.to_string_lossy().into_owned()
+        })
 }

@@ -1,6 +1,7 @@
 //! The Unix socket through which other processes reach a journal's worker.
 //!
-//! JSON lines, one request and response at a time; `Watch` turns a connection into an update stream. Only the lock holder listens, so an existing socket is stale and is replaced.
+//! JSON lines, one request and response at a time; `Watch` turns a connection into an update
+//! stream. Only the lock holder listens, so an existing socket is stale and is replaced.
 
 use std::io;
 use std::os::fd::AsRawFd;
@@ -25,7 +26,8 @@ use crate::worker::{Progress, Update, WorkerHandle};
 /// The socket's name in the journal's directory.
 const SOCKET: &str = "worker.sock";
 
-/// The longest path that fits the kernel's address; a longer one is reached through the directory's descriptor.
+/// The longest path that fits the kernel's address; a longer one is reached through the directory's
+/// descriptor.
 const PATH_LIMIT: usize = 100;
 
 /// A request to a worker.
@@ -60,9 +62,17 @@ enum WireResponse {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum WireEvent {
-    Recorded { run: RunId, seq: u64, at: Timestamp, event: Box<Event> },
+    Recorded {
+        run: RunId,
+        seq: u64,
+        at: Timestamp,
+        event: Box<Event>,
+    },
     Progress(Progress),
-    Status { run: RunId, text: String },
+    Status {
+        run: RunId,
+        text: String,
+    },
     Missed(u64),
 }
 
@@ -178,11 +188,23 @@ async fn answer_all(stream: UnixStream, handle: WorkerHandle, cluster: Arc<Optio
     }
 }
 
-async fn handle_request(handle: &WorkerHandle, cluster: Option<&str>, request: Request) -> WireResponse {
-    if let (Action::Start { cluster: Some(asked), .. }, Some(ours)) = (&request.what, cluster)
+async fn handle_request(
+    handle: &WorkerHandle,
+    cluster: Option<&str>,
+    request: Request,
+) -> WireResponse {
+    if let (
+        Action::Start {
+            cluster: Some(asked),
+            ..
+        },
+        Some(ours),
+    ) = (&request.what, cluster)
         && asked != ours
     {
-        return WireResponse::OtherCluster { worker: ours.to_owned() };
+        return WireResponse::OtherCluster {
+            worker: ours.to_owned(),
+        };
     }
     let run = request.run;
     match handle.send(request).await {
@@ -199,9 +221,12 @@ async fn send_events(mut wire: JsonLines, handle: &WorkerHandle) {
     }
     loop {
         let wire_event = match updates.recv().await {
-            Ok(Update::Recorded(record)) => {
-                WireEvent::Recorded { run: record.run, seq: record.seq, at: record.at, event: Box::new(record.event.clone()) }
-            }
+            Ok(Update::Recorded(record)) => WireEvent::Recorded {
+                run: record.run,
+                seq: record.seq,
+                at: record.at,
+                event: Box::new(record.event.clone()),
+            },
             Ok(Update::Progress(progress)) => WireEvent::Progress(progress),
             Ok(Update::Status { run, text }) => WireEvent::Status { run, text },
             Err(RecvError::Lagged(missed)) => WireEvent::Missed(missed),
@@ -230,8 +255,15 @@ impl Remote {
             Err(e) => return Err(e.into()),
         };
         match UnixStream::connect(path).await {
-            Ok(stream) => Ok(Self { wire: JsonLines::new(stream) }),
-            Err(e) if matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused) => {
+            Ok(stream) => Ok(Self {
+                wire: JsonLines::new(stream),
+            }),
+            Err(e)
+                if matches!(
+                    e.kind(),
+                    io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused
+                ) =>
+            {
                 Err(RemoteError::NoWorker)
             }
             Err(e) => Err(e.into()),
@@ -240,7 +272,9 @@ impl Remote {
 
     /// Sends a request to a run; returns once it is on disk.
     pub async fn send(&mut self, request: Request) -> Result<Result<(), Refusal>, RemoteError> {
-        self.wire.send(&WireRequest::Tell(Box::new(request))).await?;
+        self.wire
+            .send(&WireRequest::Tell(Box::new(request)))
+            .await?;
         let answer = self.answer().await?;
         if let WireResponse::Refused(refusal) = answer {
             return Ok(Err(refusal));
@@ -248,27 +282,46 @@ impl Remote {
         if let WireResponse::OtherCluster { worker } = answer {
             return Err(RemoteError::OtherCluster { worker });
         }
-        if matches!(answer, WireResponse::Told) { Ok(Ok(())) } else { Err(unexpected(&answer)) }
+        if matches!(answer, WireResponse::Told) {
+            Ok(Ok(()))
+        } else {
+            Err(unexpected(&answer))
+        }
     }
 
-    pub(crate) async fn call(&mut self, call: embed::ClientCall) -> Result<embed::CallResult, RemoteError> {
+    pub(crate) async fn call(
+        &mut self,
+        call: embed::ClientCall,
+    ) -> Result<embed::CallResult, RemoteError> {
         self.wire.send(&WireRequest::Call(Box::new(call))).await?;
         let answer = self.answer().await?;
-        if let WireResponse::Called(called) = answer { Ok(called) } else { Err(unexpected(&answer)) }
+        if let WireResponse::Called(called) = answer {
+            Ok(called)
+        } else {
+            Err(unexpected(&answer))
+        }
     }
 
     /// The latest progress of in-flight attempts.
     pub async fn progress(&mut self) -> Result<Vec<Progress>, RemoteError> {
         self.wire.send(&WireRequest::Progress).await?;
         let answer = self.answer().await?;
-        if let WireResponse::Progress(progress) = answer { Ok(progress) } else { Err(unexpected(&answer)) }
+        if let WireResponse::Progress(progress) = answer {
+            Ok(progress)
+        } else {
+            Err(unexpected(&answer))
+        }
     }
 
     /// Turns the connection into a stream of the worker's future updates.
     pub async fn watch(mut self) -> Result<Watch, RemoteError> {
         self.wire.send(&WireRequest::Watch).await?;
         let answer = self.answer().await?;
-        if matches!(answer, WireResponse::Watching) { Ok(Watch { remote: self }) } else { Err(unexpected(&answer)) }
+        if matches!(answer, WireResponse::Watching) {
+            Ok(Watch { remote: self })
+        } else {
+            Err(unexpected(&answer))
+        }
     }
 
     async fn answer(&mut self) -> Result<WireResponse, RemoteError> {
@@ -285,13 +338,26 @@ pub struct Watch {
 impl Watch {
     /// The next update; `None` once the worker has stopped.
     pub async fn next(&mut self) -> Result<Option<WorkerEvent>, RemoteError> {
-        let Some(line) = self.remote.wire.line().await? else { return Ok(None) };
+        let Some(line) = self.remote.wire.line().await? else {
+            return Ok(None);
+        };
         let answer = read(&line)?;
-        let WireResponse::News(wire_event) = answer else { return Err(unexpected(&answer)) };
+        let WireResponse::News(wire_event) = answer else {
+            return Err(unexpected(&answer));
+        };
         Ok(Some(match wire_event {
-            WireEvent::Recorded { run, seq, at, event } => {
-                WorkerEvent::Update(Update::Recorded(Arc::new(Record { global: 0, run, seq, at, event: *event })))
-            }
+            WireEvent::Recorded {
+                run,
+                seq,
+                at,
+                event,
+            } => WorkerEvent::Update(Update::Recorded(Arc::new(Record {
+                global: 0,
+                run,
+                seq,
+                at,
+                event: *event,
+            }))),
             WireEvent::Progress(progress) => WorkerEvent::Update(Update::Progress(progress)),
             WireEvent::Status { run, text } => WorkerEvent::Update(Update::Status { run, text }),
             WireEvent::Missed(missed) => WorkerEvent::Missed(missed),
@@ -319,7 +385,10 @@ struct JsonLines {
 impl JsonLines {
     fn new(stream: UnixStream) -> Self {
         let (reader, writer) = stream.into_split();
-        Self { lines: BufReader::new(reader).lines(), writer }
+        Self {
+            lines: BufReader::new(reader).lines(),
+            writer,
+        }
     }
 
     async fn line(&mut self) -> io::Result<Option<String>> {

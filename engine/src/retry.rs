@@ -1,6 +1,7 @@
 //! Retry delays. The only use of `backoff`, as a calculator.
 //!
-//! Its clock is manual and its randomness off, so the schedule is pure. Our own jitter is seeded by run, command and attempt, and the resulting due time is journaled.
+//! Its clock is manual and its randomness off, so the schedule is pure. Our own jitter is seeded by
+//! run, command and attempt, and the resulting due time is journaled.
 
 use std::time::{Duration, Instant};
 
@@ -25,8 +26,9 @@ pub struct RetryPolicy {
     pub factor: f64,
     /// The maximum delay, before jitter.
     pub longest: Duration,
-    /// How many attempts are made before the run parks, or the step [fails](crate::context::StepCall::fail_when_exhausted).
-    /// An attempt that a crash cut off does not count.
+    /// How many attempts are made before the run parks, or the step
+    /// [fails](crate::context::StepCall::fail_when_exhausted). An attempt that a crash cut off does
+    /// not count.
     pub attempts: u32,
 }
 
@@ -36,15 +38,26 @@ const JITTER: f64 = 0.1;
 impl Default for RetryPolicy {
     /// Ten attempts over about 15 minutes: enough for a server to reboot.
     fn default() -> Self {
-        Self { initial: Duration::from_secs(2), factor: 2.0, longest: Duration::from_secs(300), attempts: 10 }
+        Self {
+            initial: Duration::from_secs(2),
+            factor: 2.0,
+            longest: Duration::from_secs(300),
+            attempts: 10,
+        }
     }
 }
 
 impl RetryPolicy {
     /// One attempt and no more.
-    pub const NEVER: Self = Self { initial: Duration::ZERO, factor: 1.0, longest: Duration::ZERO, attempts: 1 };
+    pub const NEVER: Self = Self {
+        initial: Duration::ZERO,
+        factor: 1.0,
+        longest: Duration::ZERO,
+        attempts: 1,
+    };
 
-    /// The delay before the attempt after `attempt` failed `failures` times in a row; `None` when it is time to park.
+    /// The delay before the attempt after `attempt` failed `failures` times in a row; `None` when
+    /// it is time to park.
     pub fn delay(&self, attempt: Attempt, failures: u32) -> Option<Duration> {
         if failures >= self.attempts {
             return None;
@@ -97,8 +110,12 @@ fn unit_interval(attempt: Attempt) -> f64 {
     hasher.update(&attempt.command.0.to_le_bytes());
     hasher.update(&attempt.number.to_le_bytes());
     let bytes = hasher.finalize();
-    f64::from(u32::from_le_bytes([bytes.as_bytes()[0], bytes.as_bytes()[1], bytes.as_bytes()[2], bytes.as_bytes()[3]]))
-        / f64::from(u32::MAX)
+    f64::from(u32::from_le_bytes([
+        bytes.as_bytes()[0],
+        bytes.as_bytes()[1],
+        bytes.as_bytes()[2],
+        bytes.as_bytes()[3],
+    ])) / f64::from(u32::MAX)
 }
 
 #[cfg(test)]
@@ -107,17 +124,31 @@ mod tests {
     use crate::ids::{CommandId, RunId};
 
     fn attempt(number: u32) -> Attempt {
-        Attempt { run: RunId::from_bytes([7; 16]), command: CommandId(3), number }
+        Attempt {
+            run: RunId::from_bytes([7; 16]),
+            command: CommandId(3),
+            number,
+        }
     }
 
     #[test]
     fn delays_double_up_to_the_longest_and_then_end() {
-        let policy = RetryPolicy { initial: Duration::from_secs(1), factor: 2.0, longest: Duration::from_secs(30), attempts: 8 };
-        let whole: Vec<_> = (1..=9).map(|n| policy.delay(attempt(n), n).map(|d| d.as_secs())).collect();
+        let policy = RetryPolicy {
+            initial: Duration::from_secs(1),
+            factor: 2.0,
+            longest: Duration::from_secs(30),
+            attempts: 8,
+        };
+        let whole: Vec<_> = (1..=9)
+            .map(|n| policy.delay(attempt(n), n).map(|d| d.as_secs()))
+            .collect();
         let expect = [1_u64, 2, 4, 8, 16, 30, 30];
         for (i, seconds) in expect.iter().enumerate() {
             let got = whole[i].unwrap();
-            assert!((*seconds..=seconds + seconds.div_ceil(10)).contains(&got), "delay {i} is {got} s, not about {seconds} s");
+            assert!(
+                (*seconds..=seconds + seconds.div_ceil(10)).contains(&got),
+                "delay {i} is {got} s, not about {seconds} s"
+            );
         }
         assert_eq!(&whole[7..], [None, None]);
     }
@@ -126,6 +157,15 @@ mod tests {
     fn the_same_attempt_always_has_the_same_delay() {
         let policy = RetryPolicy::default();
         assert_eq!(policy.delay(attempt(2), 2), policy.delay(attempt(2), 2));
-        assert_ne!(policy.delay(attempt(2), 2), policy.delay(Attempt { command: CommandId(4), ..attempt(2) }, 2));
+        assert_ne!(
+            policy.delay(attempt(2), 2),
+            policy.delay(
+                Attempt {
+                    command: CommandId(4),
+                    ..attempt(2)
+                },
+                2
+            )
+        );
     }
 }

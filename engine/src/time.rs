@@ -27,7 +27,10 @@ impl Timestamp {
     /// Adds a duration, saturating on overflow.
     #[must_use]
     pub fn plus(self, duration: Duration) -> Self {
-        Self(self.0.saturating_add(i64::try_from(duration.as_micros()).unwrap_or(i64::MAX)))
+        Self(
+            self.0
+                .saturating_add(i64::try_from(duration.as_micros()).unwrap_or(i64::MAX)),
+        )
     }
 
     /// How long after `earlier` this instant is; zero if it is not after it.
@@ -49,7 +52,11 @@ impl From<DateTime<Utc>> for Timestamp {
 
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.to_datetime().to_rfc3339_opts(SecondsFormat::Millis, true))
+        f.write_str(
+            &self
+                .to_datetime()
+                .to_rfc3339_opts(SecondsFormat::Millis, true),
+        )
     }
 }
 
@@ -67,7 +74,8 @@ pub trait Clock: Send + Sync + 'static {
     /// Completes once [`Clock::now`] reaches `at`, even across a system suspend.
     fn sleep_until(&self, at: Timestamp) -> Pin<Box<dyn Future<Output = ()> + Send + '_>>;
 
-    /// Clock seconds per real second. Attempt timeouts concern the real machine and network, so an accelerated simulation scales them by this.
+    /// Clock seconds per real second. Attempt timeouts concern the real machine and network, so an
+    /// accelerated simulation scales them by this.
     fn speed(&self) -> f64 {
         1.0
     }
@@ -98,7 +106,8 @@ impl Clock for SystemClock {
     }
 }
 
-/// A clock that follows tokio's: with a paused runtime it jumps from timer to timer, so that waits cost no time.
+/// A clock that follows tokio's: with a paused runtime it jumps from timer to timer, so that waits
+/// cost no time.
 #[derive(Clone, Debug)]
 pub struct TokioClock {
     epoch: Timestamp,
@@ -108,7 +117,10 @@ pub struct TokioClock {
 impl TokioClock {
     /// Starts a clock that reads `epoch` now.
     pub fn starting_at(epoch: Timestamp) -> Self {
-        Self { epoch, origin: tokio::time::Instant::now() }
+        Self {
+            epoch,
+            origin: tokio::time::Instant::now(),
+        }
     }
 }
 
@@ -118,7 +130,8 @@ impl Clock for TokioClock {
     }
 
     fn sleep_until(&self, at: Timestamp) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        // Tokio's timers are millisecond-grained and round up, so the clock has reached `at` when this ends.
+        // Tokio's timers are millisecond-grained and round up, so the clock has reached `at` when
+        // this ends.
         Box::pin(tokio::time::sleep_until(self.origin + at.since(self.epoch)))
     }
 }

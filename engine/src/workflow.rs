@@ -20,7 +20,8 @@ use crate::secrets::Scrub;
 use crate::workflow_error::{WorkflowError, WorkflowResult};
 
 pub(crate) type WorkflowFuture = Pin<Box<dyn Future<Output = WorkflowResult<Json>> + Send>>;
-type WorkflowFn = Arc<dyn Fn(WorkflowContext, &Json) -> Result<WorkflowFuture, serde_json::Error> + Send + Sync>;
+type WorkflowFn =
+    Arc<dyn Fn(WorkflowContext, &Json) -> Result<WorkflowFuture, serde_json::Error> + Send + Sync>;
 
 /// A registered workflow.
 #[derive(Clone)]
@@ -31,7 +32,8 @@ pub(crate) struct WorkflowEntry {
 
 /// A pinned attempt's future with its recorded result.
 pub(crate) type AttemptFuture = Pin<Box<dyn Future<Output = Result<Json, ActivityError>> + Send>>;
-pub(crate) type OutcomeCheckFuture = Pin<Box<dyn Future<Output = Result<OutcomeCheck<Json>, ActivityError>> + Send>>;
+pub(crate) type OutcomeCheckFuture =
+    Pin<Box<dyn Future<Output = Result<OutcomeCheck<Json>, ActivityError>> + Send>>;
 
 /// An attempt's context, apart from its world.
 #[derive(Clone)]
@@ -44,13 +46,21 @@ pub(crate) struct AttemptSetting {
 impl AttemptSetting {
     fn scrubbing(self) -> Self {
         let report = self.progress;
-        Self { progress: Arc::new(move |text, details| report(text.scrubbed(), details.map(Scrub::scrubbed))), ..self }
+        Self {
+            progress: Arc::new(move |text, details| {
+                report(text.scrubbed(), details.map(Scrub::scrubbed))
+            }),
+            ..self
+        }
     }
 }
 
-type RunFn = Arc<dyn Fn(&Json, AttemptSetting) -> Result<AttemptFuture, serde_json::Error> + Send + Sync>;
+type RunFn =
+    Arc<dyn Fn(&Json, AttemptSetting) -> Result<AttemptFuture, serde_json::Error> + Send + Sync>;
 type RequestsFn = Arc<dyn Fn(&Json) -> Vec<String> + Send + Sync>;
-type OutcomeCheckFn = Arc<dyn Fn(&Json, AttemptSetting) -> Result<OutcomeCheckFuture, serde_json::Error> + Send + Sync>;
+type OutcomeCheckFn = Arc<
+    dyn Fn(&Json, AttemptSetting) -> Result<OutcomeCheckFuture, serde_json::Error> + Send + Sync,
+>;
 
 /// A registered activity.
 #[derive(Clone)]
@@ -84,7 +94,8 @@ impl Registry {
         Self::default()
     }
 
-    /// Adds a workflow: a plain async function of a context and an input. Increase `revision` with each change to its commands.
+    /// Adds a workflow: a plain async function of a context and an input. Increase `revision` with
+    /// each change to its commands.
     ///
     /// A name may have several revisions: a run uses its own if registered, otherwise the newest.
     #[must_use]
@@ -103,11 +114,19 @@ impl Registry {
             .workflows
             .entry(name)
             .or_default()
-            .insert(revision, WorkflowEntry { make, check_input: |input| input.to::<I>().map(drop) })
+            .insert(
+                revision,
+                WorkflowEntry {
+                    make,
+                    check_input: |input| input.to::<I>().map(drop),
+                },
+            )
             .is_some()
         {
-            self.mistakes
-                .push(format!("workflow {name} is registered twice with revision {revision}: remove one, or raise its revision"));
+            self.mistakes.push(format!(
+                "workflow {name} is registered twice with revision {revision}: remove one, or \
+                 raise its revision"
+            ));
         }
         self
     }
@@ -124,7 +143,8 @@ impl Registry {
         self.workflow(def.name(), def.revision(), function)
     }
 
-    /// Adds a step. Its function may do anything, and finds `world` (your clients and pools) in [`ActivityContext::world`].
+    /// Adds a step. Its function may do anything, and finds `world` (your clients and pools) in
+    /// [`ActivityContext::world`].
     #[must_use]
     pub fn step<I, O, W, F, Fut>(self, def: &StepDef<I, O>, world: &Arc<W>, function: F) -> Self
     where
@@ -142,7 +162,8 @@ impl Registry {
         let outcome_check: OutcomeCheckFn = Arc::new(|_, _| {
             Ok(async {
                 Ok(OutcomeCheck::CannotTell(
-                    "it has no probe; add one with Registry::outcome_check, then unpark the run".to_owned(),
+                    "it has no probe; add one with Registry::outcome_check, then unpark the run"
+                        .to_owned(),
                 ))
             }
             .boxed())
@@ -157,9 +178,16 @@ impl Registry {
         self.insert(def.name(), entry)
     }
 
-    /// Adds an outcome check to a registered step, to find out whether an attempt in doubt took effect. Without one, a step of [`Effect::Once`] parks its run when in doubt. Read [never twice](crate::guide#never-twice) first.
+    /// Adds an outcome check to a registered step, to find out whether an attempt in doubt took
+    /// effect. Without one, a step of [`Effect::Once`] parks its run when in doubt. Read [never
+    /// twice](crate::guide#never-twice) first.
     #[must_use]
-    pub fn outcome_check<I, O, W, F, Fut>(mut self, def: &StepDef<I, O>, world: &Arc<W>, function: F) -> Self
+    pub fn outcome_check<I, O, W, F, Fut>(
+        mut self,
+        def: &StepDef<I, O>,
+        world: &Arc<W>,
+        function: F,
+    ) -> Self
     where
         I: DeserializeOwned,
         O: Serialize,
@@ -170,9 +198,13 @@ impl Registry {
         let name = def.name();
         let world = world.clone();
         match self.activities.get_mut(name) {
-            None => self.mistakes.push(format!("the probe of {name} has no step: register the step first")),
+            None => self.mistakes.push(format!(
+                "the probe of {name} has no step: register the step first"
+            )),
             Some(_) if !def.effect().needs_outcome_check() => {
-                self.mistakes.push(format!("step {name} is repeated without asking its probe: give it Effect::Once"));
+                self.mistakes.push(format!(
+                    "step {name} is repeated without asking its probe: give it Effect::Once"
+                ));
             }
             Some(entry) => {
                 entry.outcome_check = Arc::new(move |input, setting| {
@@ -184,14 +216,22 @@ impl Registry {
         self
     }
 
-    /// Finds duplicate names, and outcome checks that would never run. An [`Engine`](crate::Engine) refuses to open with such a registry; a bare [`Worker`](crate::Worker) logs the error and uses the last registration.
+    /// Finds duplicate names, and outcome checks that would never run. An [`Engine`](crate::Engine)
+    /// refuses to open with such a registry; a bare [`Worker`](crate::Worker) logs the error and
+    /// uses the last registration.
     pub fn check(&self) -> Result<(), RegistryError> {
-        if self.mistakes.is_empty() { Ok(()) } else { Err(RegistryError(self.mistakes.clone())) }
+        if self.mistakes.is_empty() {
+            Ok(())
+        } else {
+            Err(RegistryError(self.mistakes.clone()))
+        }
     }
 
     fn insert(mut self, name: &'static str, entry: ActivityEntry) -> Self {
         if self.activities.insert(name, entry).is_some() {
-            self.mistakes.push(format!("step {name} is registered twice: give each its own name"));
+            self.mistakes.push(format!(
+                "step {name} is registered twice: give each its own name"
+            ));
         }
         self
     }
@@ -211,25 +251,43 @@ impl Registry {
             let cx = context(&checking_outcome, setting);
             Ok(async move { record_outcome_check(activity.check_outcome(cx).await?) }.boxed())
         });
-        let requests: RequestsFn = Arc::new(|input| input.to::<A>().map(|activity| activity.requests()).unwrap_or_default());
+        let requests: RequestsFn = Arc::new(|input| {
+            input
+                .to::<A>()
+                .map(|activity| activity.requests())
+                .unwrap_or_default()
+        });
         self.insert(
             A::NAME.as_str(),
-            ActivityEntry { run, outcome_check, requests, assumed: assumed::<A>, check_output: check_output::<A::Output> },
+            ActivityEntry {
+                run,
+                outcome_check,
+                requests,
+                assumed: assumed::<A>,
+                check_output: check_output::<A::Output>,
+            },
         )
     }
 
-    /// [Scrubs](crate::secrets::scrub) everything that the activities added so far report: results, errors, evidence and progress.
+    /// [Scrubs](crate::secrets::scrub) everything that the activities added so far report: results,
+    /// errors, evidence and progress.
     ///
-    /// Workflows get the scrubbed results, too, so that a replay agrees. Add an activity afterwards if its result must stay exact.
+    /// Workflows get the scrubbed results, too, so that a replay agrees. Add an activity afterwards
+    /// if its result must stay exact.
     #[must_use]
     pub fn scrubbing(mut self) -> Self {
         for entry in self.activities.values_mut() {
             let run = entry.run.clone();
             let outcome_check = entry.outcome_check.clone();
-            entry.run =
-                Arc::new(move |input, setting| Ok(catching(run(input, setting.scrubbing())?).map(Scrub::scrubbed).boxed()));
+            entry.run = Arc::new(move |input, setting| {
+                Ok(catching(run(input, setting.scrubbing())?)
+                    .map(Scrub::scrubbed)
+                    .boxed())
+            });
             entry.outcome_check = Arc::new(move |input, setting| {
-                Ok(catching(outcome_check(input, setting.scrubbing())?).map(Scrub::scrubbed).boxed())
+                Ok(catching(outcome_check(input, setting.scrubbing())?)
+                    .map(Scrub::scrubbed)
+                    .boxed())
             });
         }
         self
@@ -237,7 +295,10 @@ impl Registry {
 
     /// The exact requests that an activity makes to the outside.
     pub fn requests(&self, activity: &str, input: &Json) -> Vec<String> {
-        self.activities.get(activity).map(|entry| (entry.requests)(input)).unwrap_or_default()
+        self.activities
+            .get(activity)
+            .map(|entry| (entry.requests)(input))
+            .unwrap_or_default()
     }
 
     /// The result that a plan assumes for an activity without running it.
@@ -245,7 +306,8 @@ impl Registry {
         self.assumed(activity, input)?.ok()?
     }
 
-    /// Runs one attempt of an activity outside any run, to read state for a plan. Uses the given clock.
+    /// Runs one attempt of an activity outside any run, to read state for a plan. Uses the given
+    /// clock.
     ///
     /// # Errors
     /// If the activity fails or is not in this build.
@@ -255,15 +317,29 @@ impl Registry {
         input: &Json,
         clock: Arc<dyn crate::time::Clock>,
     ) -> Result<Json, ActivityError> {
-        let unknown = || ActivityError::permanent("unknown-activity", format!("this build has no activity {activity}"));
+        let unknown = || {
+            ActivityError::permanent(
+                "unknown-activity",
+                format!("this build has no activity {activity}"),
+            )
+        };
         let entry = self.activities.get(activity).ok_or_else(unknown)?;
         let attempt = crate::activity::Attempt {
             run: crate::ids::RunId::from_bytes([0; 16]),
             command: crate::ids::CommandId(0),
             number: 1,
         };
-        let setting = AttemptSetting { attempt, clock, progress: Arc::new(|_, _| {}) };
-        let unreadable = |e| ActivityError::permanent("unreadable-input", format!("the input of {activity} can't be read: {e}"));
+        let setting = AttemptSetting {
+            attempt,
+            clock,
+            progress: Arc::new(|_, _| {}),
+        };
+        let unreadable = |e| {
+            ActivityError::permanent(
+                "unreadable-input",
+                format!("the input of {activity} can't be read: {e}"),
+            )
+        };
         (entry.run)(input, setting).map_err(unreadable)?.await
     }
 
@@ -284,17 +360,32 @@ impl Registry {
 
     pub(crate) fn find_workflow(&self, name: &str, revision: u32) -> Option<&WorkflowEntry> {
         let revisions = self.workflows.get(name)?;
-        revisions.get(&revision).or_else(|| revisions.values().next_back())
+        revisions
+            .get(&revision)
+            .or_else(|| revisions.values().next_back())
     }
 
     /// An activity's result when marked done; `None` if it is not registered.
-    pub(crate) fn assumed(&self, activity: &str, input: &Json) -> Option<Result<Option<Json>, serde_json::Error>> {
-        self.activities.get(activity).map(|entry| (entry.assumed)(input))
+    pub(crate) fn assumed(
+        &self,
+        activity: &str,
+        input: &Json,
+    ) -> Option<Result<Option<Json>, serde_json::Error>> {
+        self.activities
+            .get(activity)
+            .map(|entry| (entry.assumed)(input))
     }
 
-    /// Normalizes a user-supplied result to the activity's recorded form; `None` if it is not registered.
-    pub(crate) fn check_output(&self, activity: &str, output: &Json) -> Option<Result<Json, serde_json::Error>> {
-        self.activities.get(activity).map(|entry| (entry.check_output)(output))
+    /// Normalizes a user-supplied result to the activity's recorded form; `None` if it is not
+    /// registered.
+    pub(crate) fn check_output(
+        &self,
+        activity: &str,
+        output: &Json,
+    ) -> Option<Result<Json, serde_json::Error>> {
+        self.activities
+            .get(activity)
+            .map(|entry| (entry.check_output)(output))
     }
 
     pub(crate) fn find_activity(&self, name: &str) -> Option<&ActivityEntry> {
@@ -303,15 +394,24 @@ impl Registry {
 }
 
 /// A panic leaves the attempt's outcome unknown.
-pub(crate) async fn catching<T>(attempt: impl Future<Output = Result<T, ActivityError>>) -> Result<T, ActivityError> {
+pub(crate) async fn catching<T>(
+    attempt: impl Future<Output = Result<T, ActivityError>>,
+) -> Result<T, ActivityError> {
     let ended = AssertUnwindSafe(attempt).catch_unwind().await;
     ended.unwrap_or_else(|panic| {
-        Err(ActivityError::unknown("panicked", format!("the activity panicked: {}", panic_text(&*panic))))
+        Err(ActivityError::unknown(
+            "panicked",
+            format!("the activity panicked: {}", panic_text(&*panic)),
+        ))
     })
 }
 
 fn assumed<A: Activity>(input: &Json) -> Result<Option<Json>, serde_json::Error> {
-    input.to::<A>()?.assumed().map(|output| Json::of(&output)).transpose()
+    input
+        .to::<A>()?
+        .assumed()
+        .map(|output| Json::of(&output))
+        .transpose()
 }
 
 fn check_output<O: Serialize + DeserializeOwned>(output: &Json) -> Result<Json, serde_json::Error> {
@@ -321,22 +421,35 @@ fn check_output<O: Serialize + DeserializeOwned>(output: &Json) -> Result<Json, 
 fn context<W>(world: &Arc<W>, setting: AttemptSetting) -> ActivityContext<W> {
     let plain = setting.progress.clone();
     let detailed = setting.progress;
-    ActivityContext::new(world.clone(), setting.attempt, setting.clock, Arc::new(move |text| plain(text, None)))
-        .with_details(Arc::new(move |text, details| detailed(text, Some(details))))
+    ActivityContext::new(
+        world.clone(),
+        setting.attempt,
+        setting.clock,
+        Arc::new(move |text| plain(text, None)),
+    )
+    .with_details(Arc::new(move |text, details| detailed(text, Some(details))))
 }
 
 fn record_output<O: Serialize>(output: &O) -> WorkflowResult<Json> {
-    Json::of(output).map_err(|e| WorkflowError::Failed(format!("the result can't be recorded: {e}")))
+    Json::of(output)
+        .map_err(|e| WorkflowError::Failed(format!("the result can't be recorded: {e}")))
 }
 
 fn record_result<O: Serialize>(output: &O) -> Result<Json, ActivityError> {
     // The effect happened, so an unserializable result leaves it in doubt.
-    Json::of(output).map_err(|e| ActivityError::unknown("unrecordable", format!("the result can't be recorded: {e}")))
+    Json::of(output).map_err(|e| {
+        ActivityError::unknown("unrecordable", format!("the result can't be recorded: {e}"))
+    })
 }
 
-fn record_outcome_check<O: Serialize>(outcome_check: OutcomeCheck<O>) -> Result<OutcomeCheck<Json>, ActivityError> {
+fn record_outcome_check<O: Serialize>(
+    outcome_check: OutcomeCheck<O>,
+) -> Result<OutcomeCheck<Json>, ActivityError> {
     Ok(match outcome_check {
-        OutcomeCheck::Happened { output, evidence } => OutcomeCheck::Happened { output: record_result(&output)?, evidence },
+        OutcomeCheck::Happened { output, evidence } => OutcomeCheck::Happened {
+            output: record_result(&output)?,
+            evidence,
+        },
         OutcomeCheck::DidNotHappen(seen) => OutcomeCheck::DidNotHappen(seen),
         OutcomeCheck::CannotTell(seen) => OutcomeCheck::CannotTell(seen),
     })

@@ -1,11 +1,18 @@
-//! The store when sled can't write, and the journal without file descriptors. sled opens its own files, so child process limits replace the simulated disk. A separate binary, because a forking child briefly holds the locks of all open journals.
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking, its helpers too")]
+//! The store when sled can't write, and the journal without file descriptors. sled opens its own
+//! files, so child process limits replace the simulated disk. A separate binary, because a forking
+//! child briefly holds the locks of all open journals.
+#![expect(
+    clippy::unwrap_used,
+    reason = "a test fails by panicking, its helpers too"
+)]
 
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::Arc;
 
-use windlass_engine::journal::{DiskJournal, Journal, JournalError, JournalOptions, JournalReader, ReplaySource};
+use windlass_engine::journal::{
+    DiskJournal, Journal, JournalError, JournalOptions, JournalReader, ReplaySource,
+};
 use windlass_engine::{Clock, Event, NewEvent, RunId, SystemClock, Timestamp};
 
 /// Passes the journal to the inner tests, which do nothing without it.
@@ -16,18 +23,36 @@ fn limited(limit: &str, inner: &str, journal: &Path) -> Output {
     // Without the trap, writing past the limit kills the process instead of returning an error.
     let script = format!("trap '' XFSZ; ulimit {limit}; exec \"$0\" --exact {inner} --nocapture");
     let this = std::env::current_exe().unwrap();
-    Command::new("sh").arg("-c").arg(script).arg(this).env(LIMITED, journal).output().unwrap()
+    Command::new("sh")
+        .arg("-c")
+        .arg(script)
+        .arg(this)
+        .env(LIMITED, journal)
+        .output()
+        .unwrap()
 }
 
 fn open(dir: &Path) -> Result<DiskJournal, JournalError> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    let options = JournalOptions { segment_bytes: 4_000, replay_from: ReplaySource::Store, ..JournalOptions::default() };
+    let options = JournalOptions {
+        segment_bytes: 4_000,
+        replay_from: ReplaySource::Store,
+        ..JournalOptions::default()
+    };
     DiskJournal::open(dir, &clock, options)
 }
 
 fn event(seq: u64) -> NewEvent {
-    let event = Event::NoteAdded { by: "ada".to_owned(), text: "x".repeat(200) };
-    NewEvent { run: RunId::from_bytes([1; 16]), seq, at: Timestamp::from_micros(1), event }
+    let event = Event::NoteAdded {
+        by: "ada".to_owned(),
+        text: "x".repeat(200),
+    };
+    NewEvent {
+        run: RunId::from_bytes([1; 16]),
+        seq,
+        at: Timestamp::from_micros(1),
+        event,
+    }
 }
 
 /// The number of events replayed.
@@ -43,7 +68,9 @@ fn replayed(journal: &mut DiskJournal) -> Result<u64, JournalError> {
 
 /// Opens and replays a journal, appends to it, and prints the number of acknowledged events.
 fn inner() {
-    let Some(dir) = std::env::var_os(LIMITED) else { return };
+    let Some(dir) = std::env::var_os(LIMITED) else {
+        return;
+    };
     let reported = || -> Result<u64, JournalError> {
         let mut journal = open(Path::new(&dir))?;
         let before = replayed(&mut journal)?;
@@ -83,7 +110,10 @@ fn journal_works_without_a_writable_store() {
     }
     let mut journal = open(&dir).unwrap();
     assert_eq!(replayed(&mut journal).unwrap(), 120);
-    assert!(!journal.recovery().is_empty(), "the store was made anew, and the operator is told");
+    assert!(
+        !journal.recovery().is_empty(),
+        "the store was made anew, and the operator is told"
+    );
 }
 
 /// Sweeps from too few file descriptors to enough.
@@ -97,21 +127,33 @@ fn running_out_of_file_descriptors_loses_nothing() {
     let mut refused = 0;
     for handles in (5..26).step_by(2) {
         let output = limited(&format!("-n {handles}"), "writes_forty_events", &dir);
-        let reported = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let reported =
+            String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         if reported.contains(&format!("acknowledged {}", acknowledged + 40)) {
             acknowledged += 40;
         } else {
-            assert!(reported.contains("open files") || reported.contains("open shared object"), "{handles} handles: {reported}");
-            assert!(!reported.contains("panicked at engine"), "{handles} handles: {reported}");
+            assert!(
+                reported.contains("open files") || reported.contains("open shared object"),
+                "{handles} handles: {reported}"
+            );
+            assert!(
+                !reported.contains("panicked at engine"),
+                "{handles} handles: {reported}"
+            );
             refused += 1;
             assert!(readable(&dir) >= acknowledged, "{handles} handles");
             acknowledged = readable(&dir);
         }
         assert_eq!(readable(&dir), acknowledged, "{handles} handles");
     }
-    assert!(refused > 0 && acknowledged >= 40, "{refused} refused, {acknowledged} acknowledged");
+    assert!(
+        refused > 0 && acknowledged >= 40,
+        "{refused} refused, {acknowledged} acknowledged"
+    );
 }
 
 fn readable(dir: &Path) -> u64 {
-    JournalReader::open(dir).map_or(0, |reader| reader.records().map(Result::unwrap).count() as u64)
+    JournalReader::open(dir).map_or(0, |reader| {
+        reader.records().map(Result::unwrap).count() as u64
+    })
 }

@@ -6,12 +6,14 @@ use std::sync::Arc;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{
-    Json, Registry, RunId, Timestamp, TokioClock, Until, Worker, WorkerOptions, WorkflowContext, WorkflowResult,
+    Json, Registry, RunId, Timestamp, TokioClock, Until, Worker, WorkerOptions, WorkflowContext,
+    WorkflowResult,
 };
 
 const RUNS: u32 = 3_000;
 
-/// Its future, its machine and its state; here also its history, and in a debug build all of it twice.
+/// Its future, its machine and its state; here also its history, and in a debug build all of it
+/// twice.
 const LIMIT_KIB: u64 = 20;
 
 async fn waits(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
@@ -23,7 +25,10 @@ async fn waits(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
 async fn a_run_that_waits_stays_small() {
     let clock = Arc::new(TokioClock::starting_at(Timestamp::from_micros(1)));
     let registry = Registry::new().workflow("waits", 1, waits);
-    let options = WorkerOptions { until: Until::Stopped, ..WorkerOptions::default() };
+    let options = WorkerOptions {
+        until: Until::Stopped,
+        ..WorkerOptions::default()
+    };
     let worker = Worker::new(Box::new(MemoryJournal::new()), registry, clock, options);
     let handle = worker.handle();
     let driven = tokio::spawn(worker.run());
@@ -49,11 +54,19 @@ fn start(number: u32) -> Request {
         approvals: Vec::new(),
         plan: None,
     };
-    Request { run: RunId::new(Timestamp::from_micros(1), entropy), by: "test".to_owned(), reason: None, what }
+    Request {
+        run: RunId::new(Timestamp::from_micros(1), entropy),
+        by: "test".to_owned(),
+        reason: None,
+        what,
+    }
 }
 
 fn resident_kib() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap();
+    let line = status
+        .lines()
+        .find(|line| line.starts_with("VmRSS:"))
+        .unwrap();
     line.split_whitespace().nth(1).unwrap().parse().unwrap()
 }

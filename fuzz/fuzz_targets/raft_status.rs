@@ -10,4 +10,6 @@ use windlass_tests::readers::cluster;
 #[global_allocator]
 static MEMORY: PeakAlloc = PeakAlloc;
 
-fuzz_target!(|bytes: &[u8]| cluster::verify_raft_status(bytes).unwrap_or_else(|why| panic!("{why}")));
+fuzz_target!(
+    |bytes: &[u8]| cluster::verify_raft_status(bytes).unwrap_or_else(|why| panic!("{why}"))
+);

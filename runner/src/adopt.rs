@@ -39,11 +39,14 @@ pub struct AdoptOptions {
 
 impl AdoptOptions {
     fn reason(&self) -> Option<String> {
-        self.reason.as_deref().map(|reason| scrub(reason).into_owned())
+        self.reason
+            .as_deref()
+            .map(|reason| scrub(reason).into_owned())
     }
 }
 
-/// Decides whether a run from elsewhere may run programs, read files and contact hosts from this machine.
+/// Decides whether a run from elsewhere may run programs, read files and contact hosts from this
+/// machine.
 pub trait LocalUseApprover: Sync {
     /// Succeeds only if the user allows all of `uses`, which may be empty.
     fn approve<'a>(&'a self, source: &'a str, uses: &'a [String]) -> RunnerFuture<'a, ()>;
@@ -72,7 +75,14 @@ impl Runner {
             } else {
                 ReplicaSource::Directory(PathBuf::from(&options.from))
             };
-            RunAdoption { runner: self, access, options, source }.run(approver).await
+            RunAdoption {
+                runner: self,
+                access,
+                options,
+                source,
+            }
+            .run(approver)
+            .await
         })
     }
 }
@@ -90,7 +100,11 @@ impl RunAdoption<'_> {
         let found = select_runs(self.options, &self.source, self.source.open_runs().await?)?;
         let now = self.access.settings.clock.now();
         for found in &found {
-            self.runner.report(RunnerEvent::RunFound { replica, found, now });
+            self.runner.report(RunnerEvent::RunFound {
+                replica,
+                found,
+                now,
+            });
         }
         let cluster = match &self.source {
             ReplicaSource::Cluster(cluster) => cluster.clone(),
@@ -99,7 +113,9 @@ impl RunAdoption<'_> {
         let runs = self.runs_of(&cluster, &found)?;
         // Replicas are not signed: anyone with write access decides what a run does.
         let allowed = local_uses(&found, &runs);
-        approver.approve(&format!("A run from mirror {replica}"), &allowed).await?;
+        approver
+            .approve(&format!("A run from mirror {replica}"), &allowed)
+            .await?;
         for run in states(&found, &runs) {
             self.runner.warn_of_plain_http(&run, &cluster);
         }
@@ -110,7 +126,12 @@ impl RunAdoption<'_> {
         let mut runs = Vec::new();
         for found in found {
             let bound_to = OpenRun::fold(&found.records).and_then(|state| state.cluster);
-            if self.runner.belongs_to(cluster, found.run, bound_to.as_deref(), self.options.run.is_some())? {
+            if self.runner.belongs_to(
+                cluster,
+                found.run,
+                bound_to.as_deref(),
+                self.options.run.is_some(),
+            )? {
                 runs.push(found.run);
             }
         }
@@ -124,21 +145,45 @@ impl RunAdoption<'_> {
         Ok(runs)
     }
 
-    async fn take_over(&self, cluster: Arc<Cluster>, runs: Vec<RunId>, allowed: &[String]) -> Result<Adopted, Failure> {
+    async fn take_over(
+        &self,
+        cluster: Arc<Cluster>,
+        runs: Vec<RunId>,
+        allowed: &[String],
+    ) -> Result<Adopted, Failure> {
         let from = &self.options.from;
-        let only = if let [run] = runs.as_slice() { Some(*run) } else { None };
+        let only = if let [run] = runs.as_slice() {
+            Some(*run)
+        } else {
+            None
+        };
         let mut session = Session::open(self.runner, cluster, &self.access.settings.clock, only)?;
         // The lease comes first, so that no write of the old worker can still take effect.
-        let reason = self.options.reason().unwrap_or_else(|| format!("adopted from mirror {from}"));
-        let mode = AcquireMode::TakeOver { reason, force: self.options.force };
+        let reason = self
+            .options
+            .reason()
+            .unwrap_or_else(|| format!("adopted from mirror {from}"));
+        let mode = AcquireMode::TakeOver {
+            reason,
+            force: self.options.force,
+        };
         let id = session.journal.id();
         let ownership = ownership::acquire(self.runner, &session.cluster, id, &mode, &runs).await?;
         // The replica may have grown since it was first read.
         let found = self.source.open_runs().await?;
-        if local_uses(&found, &runs).iter().any(|line| !allowed.contains(line)) {
+        if local_uses(&found, &runs)
+            .iter()
+            .any(|line| !allowed.contains(line))
+        {
             ownership.release(self.runner).await;
-            let message = format!("a run in mirror {from} was rewritten while it was being adopted; nothing was run");
-            return Err(Failure::new(FailureClass::Damaged, message, "find out who can write to the mirror"));
+            let message = format!(
+                "a run in mirror {from} was rewritten while it was being adopted; nothing was run"
+            );
+            return Err(Failure::new(
+                FailureClass::Damaged,
+                message,
+                "find out who can write to the mirror",
+            ));
         }
         let mut paused = 0;
         for found in found.into_iter().filter(|found| runs.contains(&found.run)) {
@@ -146,31 +191,56 @@ impl RunAdoption<'_> {
             paused += usize::from(self.import(&mut session, found, is_superseded)?);
         }
         // Only now: until the import, this journal's own replica may be ahead of it.
-        session.attach_replica(&self.options.replica, Some(ownership)).await?;
+        session
+            .attach_replica(&self.options.replica, Some(ownership))
+            .await?;
         session.exclude_runs_adopted_elsewhere();
-        Ok(Adopted { session, runs, paused })
+        Ok(Adopted {
+            session,
+            runs,
+            paused,
+        })
     }
 
     /// Whether another journal has adopted the run since, and may have continued it.
     fn is_superseded(&self, ownership: &Ownership, found: &Adoptable) -> bool {
-        let adopter = ownership.adopted_after(found.run).filter(|journal| *journal != found.journal);
+        let adopter = ownership
+            .adopted_after(found.run)
+            .filter(|journal| *journal != found.journal);
         if let Some(journal) = adopter {
-            self.runner.report(RunnerEvent::ReplicaSuperseded { run: found.run, journal });
+            self.runner.report(RunnerEvent::ReplicaSuperseded {
+                run: found.run,
+                journal,
+            });
         }
         adopter.is_some()
     }
 
     /// Imports a run and records its adoption. Returns whether the run is paused.
-    fn import(&self, session: &mut Session, found: Adoptable, is_superseded: bool) -> Result<bool, Failure> {
-        let Adoptable { run, journal: origin, required, records } = found;
+    fn import(
+        &self,
+        session: &mut Session,
+        found: Adoptable,
+        is_superseded: bool,
+    ) -> Result<bool, Failure> {
+        let Adoptable {
+            run,
+            journal: origin,
+            required,
+            records,
+        } = found;
         let replicated = records.len() as u64;
         let retry = format!("windlass adopt --from {} {run}", quote(self.source.name()));
         let marker = ImportMarker::begin(self.runner.journal_dir()?, run, retry)?;
-        let new = marker.import(&mut session.journal, records, &|error| import_refused(run, error))?;
+        let new = marker.import(&mut session.journal, records, &|error| {
+            import_refused(run, error)
+        })?;
         let history = history(&mut session.journal, run)?;
 
         let started_here = new == 0 && origin == session.journal.id().to_string();
-        let is_adoption = |record: &Record| record.seq > replicated && matches!(record.event, Event::RunAdopted { .. });
+        let is_adoption = |record: &Record| {
+            record.seq > replicated && matches!(record.event, Event::RunAdopted { .. })
+        };
         let already_ours = started_here || history.iter().any(is_adoption);
         let is_complete = (required || already_ours) && !is_superseded;
         let was_paused = OpenRun::fold(&history).is_some_and(|state| state.paused.is_some());
@@ -178,10 +248,18 @@ impl RunAdoption<'_> {
         let mut events = Vec::new();
         if !already_ours {
             let from = format!("mirror {} of journal {origin}", self.options.from);
-            events.push(Event::RunAdopted { from, host: hostname(), by: current_user(), reason: self.options.reason() });
+            events.push(Event::RunAdopted {
+                from,
+                host: hostname(),
+                by: current_user(),
+                reason: self.options.reason(),
+            });
         }
         if !is_complete && !was_paused {
-            events.push(Event::RunPaused { by: current_user(), reason: PAUSE_REASON.to_owned() });
+            events.push(Event::RunPaused {
+                by: current_user(),
+                reason: PAUSE_REASON.to_owned(),
+            });
         }
         if !events.is_empty() {
             // One commit, so that a crash can't leave the run adopted but not paused.
@@ -191,47 +269,85 @@ impl RunAdoption<'_> {
         self.runner.report(if already_ours {
             RunnerEvent::RunAlreadyAdopted(run)
         } else {
-            RunnerEvent::RunAdopted { run, events: history.len(), journal: &origin }
+            RunnerEvent::RunAdopted {
+                run,
+                events: history.len(),
+                journal: &origin,
+            }
         });
         Ok(was_paused || !is_complete)
     }
 }
 
 /// The pause reason for a run that may be ahead of its replica.
-const PAUSE_REASON: &str = "adopted from a mirror that may lack the last steps: check the cluster for changes they made";
+const PAUSE_REASON: &str =
+    "adopted from a mirror that may lack the last steps: check the cluster for changes they made";
 
 /// The requested runs.
-fn select_runs(options: &AdoptOptions, from: &ReplicaSource, mut found: Vec<Adoptable>) -> Result<Vec<Adoptable>, Failure> {
+fn select_runs(
+    options: &AdoptOptions,
+    from: &ReplicaSource,
+    mut found: Vec<Adoptable>,
+) -> Result<Vec<Adoptable>, Failure> {
     if found.is_empty() {
         return Err(from.no_open_run());
     }
     let from = quote(&options.from);
-    let Some(text) = &options.run else { return Ok(found) };
+    let Some(text) = &options.run else {
+        return Ok(found);
+    };
     let available = short_ids(&found.iter().map(|found| found.run).collect::<Vec<_>>());
     found.retain(|found| matches_id(found.run, text));
     match found.len() {
         1 => Ok(found),
         0 => {
-            let message = format!("mirror {from} has no open run {text}; its open runs: {}", available.join(", "));
-            Err(Failure::not_found(message, format!("windlass adopt --from {from}")))
+            let message = format!(
+                "mirror {from} has no open run {text}; its open runs: {}",
+                available.join(", ")
+            );
+            Err(Failure::not_found(
+                message,
+                format!("windlass adopt --from {from}"),
+            ))
         }
-        _ => Err(Failure::usage(format!("{text} matches several runs: {}", available.join(", ")), "use one of these ids")),
+        _ => Err(Failure::usage(
+            format!("{text} matches several runs: {}", available.join(", ")),
+            "use one of these ids",
+        )),
     }
 }
 
 fn states(found: &[Adoptable], runs: &[RunId]) -> impl Iterator<Item = OpenRun> {
-    found.iter().filter(|found| runs.contains(&found.run)).filter_map(|found| OpenRun::fold(&found.records))
+    found
+        .iter()
+        .filter(|found| runs.contains(&found.run))
+        .filter_map(|found| OpenRun::fold(&found.records))
 }
 
-/// The runs' actions on this machine. Inputs suffice: a step that does not follow from the input fails replay.
+/// The runs' actions on this machine. Inputs suffice: a step that does not follow from the input
+/// fails replay.
 fn local_uses(found: &[Adoptable], runs: &[RunId]) -> Vec<String> {
-    states(found, runs).flat_map(|run| LocalUse::of(&run.workflow, &run.input).lines()).collect()
+    states(found, runs)
+        .flat_map(|run| LocalUse::of(&run.workflow, &run.input).lines())
+        .collect()
 }
 
 /// Appends events to a run's history.
-fn append(journal: &mut DiskJournal, history: &[Record], events: Vec<Event>, clock: &Arc<dyn Clock>) -> Result<(), Failure> {
-    let Some(last) = history.last() else { return Ok(()) };
-    let events = (last.seq + 1..).zip(events).map(|(seq, event)| NewEvent { run: last.run, seq, at: clock.now(), event });
+fn append(
+    journal: &mut DiskJournal,
+    history: &[Record],
+    events: Vec<Event>,
+    clock: &Arc<dyn Clock>,
+) -> Result<(), Failure> {
+    let Some(last) = history.last() else {
+        return Ok(());
+    };
+    let events = (last.seq + 1..).zip(events).map(|(seq, event)| NewEvent {
+        run: last.run,
+        seq,
+        at: clock.now(),
+        event,
+    });
     Ok(journal.append(&events.collect::<Vec<_>>())?)
 }
 
@@ -245,6 +361,9 @@ fn history(journal: &mut DiskJournal, run: RunId) -> Result<Vec<Record>, Failure
 }
 
 fn import_refused(run: RunId, error: &ImportError) -> Failure {
-    let next = format!("`windlass history {run:#}` shows what this journal has; to adopt into an empty one, use --journal DIR");
+    let next = format!(
+        "`windlass history {run:#}` shows what this journal has; to adopt into an empty one, use \
+         --journal DIR"
+    );
     Failure::new(FailureClass::Failed, error.to_string(), next)
 }

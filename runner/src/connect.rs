@@ -12,7 +12,8 @@ use crate::journal::left_paused;
 use crate::ownership;
 use crate::runner::{Runner, RunnerFuture};
 
-/// How to reach one cluster. Each operation connects once, because a connection is fenced by one lease.
+/// How to reach one cluster. Each operation connects once, because a connection is fenced by one
+/// lease.
 #[derive(Clone)]
 pub struct ClusterAccess {
     pub endpoint: ClusterEndpoint,
@@ -34,7 +35,10 @@ impl Runner {
     /// Connects without taking the lease, for reading.
     pub fn connect<'a>(&'a self, access: &'a ClusterAccess) -> RunnerFuture<'a, Arc<Cluster>> {
         Box::pin(async move {
-            let cluster = self.open_connection(access).await?.allowing(access.plain_http.clone());
+            let cluster = self
+                .open_connection(access)
+                .await?
+                .allowing(access.plain_http.clone());
             // Without a journal directory we own nothing on any cluster.
             if let Ok(dir) = self.journal_dir() {
                 if let Some(holder) = ownership::existing_holder(dir)? {
@@ -69,12 +73,18 @@ impl Runner {
         bound_to: Option<&str>,
         is_named: bool,
     ) -> Result<bool, Failure> {
-        let Some(bound_to) = bound_to else { return Ok(true) };
+        let Some(bound_to) = bound_to else {
+            return Ok(true);
+        };
         match cluster.check_identity(bound_to) {
             Ok(()) => Ok(true),
             Err(error) if is_named => Err(error.into()),
             Err(_) => {
-                self.report(RunnerEvent::RunOnOtherCluster { run, bound_to, connected_to: cluster.id().as_str() });
+                self.report(RunnerEvent::RunOnOtherCluster {
+                    run,
+                    bound_to,
+                    connected_to: cluster.id().as_str(),
+                });
                 Ok(false)
             }
         }
@@ -82,12 +92,20 @@ impl Runner {
 
     /// Only a warning: an open run may have no probe left, or be about to be cancelled.
     pub(crate) fn warn_of_plain_http(&self, run: &OpenRun, cluster: &Cluster) {
-        if let Err(cause) = LocalUse::of(&run.workflow, &run.input).check_transport(cluster.plain_http()) {
-            self.report(RunnerEvent::ProbeNotAllowed { run: run.run, cause: &cause });
+        if let Err(cause) =
+            LocalUse::of(&run.workflow, &run.input).check_transport(cluster.plain_http())
+        {
+            self.report(RunnerEvent::ProbeNotAllowed {
+                run: run.run,
+                cause: &cause,
+            });
         }
     }
 }
 
 pub(crate) fn wrong_cluster(message: String) -> Failure {
-    Failure::usage(message, "choose the run's cluster with --context or --kubeconfig")
+    Failure::usage(
+        message,
+        "choose the run's cluster with --context or --kubeconfig",
+    )
 }

@@ -42,8 +42,16 @@ impl Failure {
     pub fn new(kind: FailureClass, message: impl Into<String>, next: impl Into<String>) -> Self {
         let message = message.into();
         // Quote user input verbatim.
-        let message = if kind == FailureClass::Usage { message } else { local_time::local_times(&message).into_owned() };
-        Self { kind, message, next: next.into() }
+        let message = if kind == FailureClass::Usage {
+            message
+        } else {
+            local_time::local_times(&message).into_owned()
+        };
+        Self {
+            kind,
+            message,
+            next: next.into(),
+        }
     }
 
     pub fn usage(message: impl Into<String>, next: impl Into<String>) -> Self {
@@ -56,8 +64,15 @@ impl Failure {
 
     /// An I/O error on a file or stream.
     pub fn io(action: &str, path: &Path, error: &std::io::Error) -> Self {
-        let next = format!("check that {} exists and that you have access to it, then retry", path.display());
-        Self::new(FailureClass::Failed, format!("{action} {}: {error}", path.display()), next)
+        let next = format!(
+            "check that {} exists and that you have access to it, then retry",
+            path.display()
+        );
+        Self::new(
+            FailureClass::Failed,
+            format!("{action} {}: {error}", path.display()),
+            next,
+        )
     }
 
     /// A message that ends in its own advice, after the last semicolon.
@@ -82,27 +97,36 @@ impl From<JournalError> for Failure {
         let (kind, next) = match &error {
             JournalError::Corrupt { .. } => (
                 FailureClass::Damaged,
-                "`windlass verify` shows the damage; restore a copy of the journal, or use `windlass repair` if there is none"
+                "`windlass verify` shows the damage; restore a copy of the journal, or use \
+                 `windlass repair` if there is none"
                     .to_owned(),
             ),
             JournalError::BadIdentity { path } => (
                 FailureClass::Damaged,
                 format!(
-                    "restore {} from a copy; without it the journal gets a new id and loses the runs that it adopted",
+                    "restore {} from a copy; without it the journal gets a new id and loses the \
+                     runs that it adopted",
                     path.display()
                 ),
             ),
-            JournalError::NewerFormat { .. } | JournalError::NewerRecord { .. } | JournalError::UnknownEvent { .. } => (
+            JournalError::NewerFormat { .. }
+            | JournalError::NewerRecord { .. }
+            | JournalError::UnknownEvent { .. } => (
                 FailureClass::Damaged,
-                "use the windlass that wrote this journal, or a newer one; nothing was changed".to_owned(),
+                "use the windlass that wrote this journal, or a newer one; nothing was changed"
+                    .to_owned(),
             ),
             JournalError::Locked { owner } => (
                 FailureClass::Busy,
-                format!("see `windlass list`, or stop that worker (`kill {}` on {}) and retry", owner.pid, owner.host),
+                format!(
+                    "see `windlass list`, or stop that worker (`kill {}` on {}) and retry",
+                    owner.pid, owner.host
+                ),
             ),
-            JournalError::Missing { .. } => {
-                (FailureClass::NotFound, "choose the journal with --journal DIR; `windlass start` creates one".to_owned())
-            }
+            JournalError::Missing { .. } => (
+                FailureClass::NotFound,
+                "choose the journal with --journal DIR; `windlass start` creates one".to_owned(),
+            ),
             JournalError::NoSpace { path } => (
                 FailureClass::Failed,
                 format!(
@@ -110,19 +134,32 @@ impl From<JournalError> for Failure {
                     path.parent().unwrap_or(path).display()
                 ),
             ),
-            JournalError::SyncFailed { .. } => {
-                (FailureClass::Failed, "check the disk (dmesg), then `windlass resume`, which checks what was written".to_owned())
-            }
-            JournalError::Conflict { .. } => (FailureClass::Failed, "run `windlass verify`, then retry".to_owned()),
-            JournalError::TooLarge { .. } => (FailureClass::Usage, "make the input smaller, then retry".to_owned()),
-            JournalError::Io { action: private::REFUSING, .. } => (
+            JournalError::SyncFailed { .. } => (
                 FailureClass::Failed,
-                "name a new directory with --journal DIR; or, if this journal is yours, make it private (chown, chmod -R go=)"
+                "check the disk (dmesg), then `windlass resume`, which checks what was written"
                     .to_owned(),
             ),
-            JournalError::Io { path, .. } => {
-                (FailureClass::Failed, format!("check that you can read and write {}", path.display()))
-            }
+            JournalError::Conflict { .. } => (
+                FailureClass::Failed,
+                "run `windlass verify`, then retry".to_owned(),
+            ),
+            JournalError::TooLarge { .. } => (
+                FailureClass::Usage,
+                "make the input smaller, then retry".to_owned(),
+            ),
+            JournalError::Io {
+                action: private::REFUSING,
+                ..
+            } => (
+                FailureClass::Failed,
+                "name a new directory with --journal DIR; or, if this journal is yours, make it \
+                 private (chown, chmod -R go=)"
+                    .to_owned(),
+            ),
+            JournalError::Io { path, .. } => (
+                FailureClass::Failed,
+                format!("check that you can read and write {}", path.display()),
+            ),
         };
         Self::new(kind, error.to_string(), next)
     }
@@ -131,45 +168,99 @@ impl From<JournalError> for Failure {
 impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Self {
         let (kind, next) = match &refusal {
-            Refusal::NoSuchRun { .. } => (FailureClass::NotFound, "`windlass list` shows the runs".to_owned()),
-            Refusal::RunExists { .. } => (FailureClass::Usage, "`windlass list` shows the runs".to_owned()),
-            Refusal::RunEnded { run } => (FailureClass::Usage, format!("`windlass history {run:#}` shows how it ended")),
-            Refusal::GateNotOpen { run, open, .. } => match open.first() {
-                Some(gate) => (FailureClass::NotFound, format!("windlass approve {run:#} {}", quote(gate))),
-                None => (FailureClass::NotFound, format!("`windlass explain {run:#}` says what it is waiting for")),
-            },
-            Refusal::NotParked { run } | Refusal::NotPaused { run } => {
-                (FailureClass::Usage, format!("`windlass status {run:#}` shows its state"))
-            }
-            Refusal::AlreadyCancelling { run } => {
-                (FailureClass::Usage, format!("`windlass status {run:#}` shows what is still to be reverted"))
-            }
-            Refusal::OtherText { run, gate, asked, .. } => (
-                FailureClass::Usage,
-                format!("read it with `windlass status {run:#}`, then `windlass approve {run:#} {gate} --digest {asked}`"),
+            Refusal::NoSuchRun { .. } => (
+                FailureClass::NotFound,
+                "`windlass list` shows the runs".to_owned(),
             ),
-            Refusal::AlreadyPaused { run, .. } => (FailureClass::Usage, format!("`windlass unpause {run:#}` lifts the pause")),
-            Refusal::NoSuchStep { run, .. } => {
-                (FailureClass::NotFound, format!("`windlass status {run:#}` shows the open steps and their numbers"))
-            }
-            Refusal::AmbiguousStep { .. } => (FailureClass::Usage, "name the step by its number".to_owned()),
-            Refusal::WrongKind { run, .. } => (FailureClass::Usage, format!("`windlass explain {run:#}` shows what you can do")),
+            Refusal::RunExists { .. } => (
+                FailureClass::Usage,
+                "`windlass list` shows the runs".to_owned(),
+            ),
+            Refusal::RunEnded { run } => (
+                FailureClass::Usage,
+                format!("`windlass history {run:#}` shows how it ended"),
+            ),
+            Refusal::GateNotOpen { run, open, .. } => match open.first() {
+                Some(gate) => (
+                    FailureClass::NotFound,
+                    format!("windlass approve {run:#} {}", quote(gate)),
+                ),
+                None => (
+                    FailureClass::NotFound,
+                    format!("`windlass explain {run:#}` says what it is waiting for"),
+                ),
+            },
+            Refusal::NotParked { run } | Refusal::NotPaused { run } => (
+                FailureClass::Usage,
+                format!("`windlass status {run:#}` shows its state"),
+            ),
+            Refusal::AlreadyCancelling { run } => (
+                FailureClass::Usage,
+                format!("`windlass status {run:#}` shows what is still to be reverted"),
+            ),
+            Refusal::OtherText {
+                run, gate, asked, ..
+            } => (
+                FailureClass::Usage,
+                format!(
+                    "read it with `windlass status {run:#}`, then `windlass approve {run:#} \
+                     {gate} --digest {asked}`"
+                ),
+            ),
+            Refusal::AlreadyPaused { run, .. } => (
+                FailureClass::Usage,
+                format!("`windlass unpause {run:#}` lifts the pause"),
+            ),
+            Refusal::NoSuchStep { run, .. } => (
+                FailureClass::NotFound,
+                format!("`windlass status {run:#}` shows the open steps and their numbers"),
+            ),
+            Refusal::AmbiguousStep { .. } => (
+                FailureClass::Usage,
+                "name the step by its number".to_owned(),
+            ),
+            Refusal::WrongKind { run, .. } => (
+                FailureClass::Usage,
+                format!("`windlass explain {run:#}` shows what you can do"),
+            ),
             Refusal::UnderWay { run, .. } => (
                 FailureClass::Usage,
-                format!("wait until it ends (`windlass history {run:#} --follow`), or stop the worker, then retry"),
+                format!(
+                    "wait until it ends (`windlass history {run:#} --follow`), or stop the \
+                     worker, then retry"
+                ),
             ),
-            Refusal::NothingToRetry { run, .. } => (FailureClass::Usage, format!("windlass resume {run:#}")),
+            Refusal::NothingToRetry { run, .. } => {
+                (FailureClass::Usage, format!("windlass resume {run:#}"))
+            }
             Refusal::NeedsOutput { run, command, .. } => (
                 FailureClass::Usage,
-                format!("windlass mark-done {run:#} {} --evidence '…' --result '{{…}}' --reason '…'", command.0),
+                format!(
+                    "windlass mark-done {run:#} {} --evidence '…' --result '{{…}}' --reason '…'",
+                    command.0
+                ),
             ),
-            Refusal::BadOutput { .. } => (FailureClass::Usage, "correct the JSON of --result, then retry".to_owned()),
-            Refusal::Blank { what } => (FailureClass::Usage, format!("give the {what} in a few words")),
-            Refusal::TooLong { .. } => (FailureClass::Usage, "put the long part into a file and refer to it".to_owned()),
-            Refusal::BadTimeout { .. } => (FailureClass::Usage, "use a duration such as 90m or 2h".to_owned()),
-            Refusal::NoSuchWorkflow { .. } | Refusal::NoSuchActivity { .. } => {
-                (FailureClass::Usage, "the worker runs another version: stop it, then `windlass resume` with this one".to_owned())
-            }
+            Refusal::BadOutput { .. } => (
+                FailureClass::Usage,
+                "correct the JSON of --result, then retry".to_owned(),
+            ),
+            Refusal::Blank { what } => (
+                FailureClass::Usage,
+                format!("give the {what} in a few words"),
+            ),
+            Refusal::TooLong { .. } => (
+                FailureClass::Usage,
+                "put the long part into a file and refer to it".to_owned(),
+            ),
+            Refusal::BadTimeout { .. } => (
+                FailureClass::Usage,
+                "use a duration such as 90m or 2h".to_owned(),
+            ),
+            Refusal::NoSuchWorkflow { .. } | Refusal::NoSuchActivity { .. } => (
+                FailureClass::Usage,
+                "the worker runs another version: stop it, then `windlass resume` with this one"
+                    .to_owned(),
+            ),
         };
         Self::new(kind, refusal.to_string(), next)
     }
@@ -185,7 +276,9 @@ impl From<ConnectError> for Failure {
             | ConnectError::Nameless { .. }
             | ConnectError::NotOpenShift { .. }
             | ConnectError::OtherCluster { .. } => FailureClass::Usage,
-            ConnectError::Unreachable { .. } | ConnectError::NotReady { .. } => FailureClass::Unavailable,
+            ConnectError::Unreachable { .. } | ConnectError::NotReady { .. } => {
+                FailureClass::Unavailable
+            }
             ConnectError::Tls { .. }
             | ConnectError::NoCredentials(_)
             | ConnectError::LoginEnded { .. }
@@ -199,9 +292,12 @@ impl From<ConnectError> for Failure {
 impl From<RemoteError> for Failure {
     fn from(error: RemoteError) -> Self {
         let next = match &error {
-            RemoteError::OtherCluster { .. } => "wait until that worker is done, or use another journal with --journal DIR",
+            RemoteError::OtherCluster { .. } => {
+                "wait until that worker is done, or use another journal with --journal DIR"
+            }
             RemoteError::Protocol(_) => {
-                "use the worker's version of windlass, or stop the worker and `windlass resume` with this one"
+                "use the worker's version of windlass, or stop the worker and `windlass resume` \
+                 with this one"
             }
             RemoteError::NoWorker | RemoteError::Io(_) => {
                 "check with `windlass list` that the worker is still running, then retry"

@@ -4,20 +4,39 @@ pub const BUILD: &str = env!("CARGO_PKG_VERSION");
 
 /// The current user and host.
 pub fn current_user() -> String {
-    let user = ["USER", "LOGNAME"].iter().find_map(|name| std::env::var(name).ok().filter(|user| !user.is_empty()));
-    format!("{}@{}", user.or_else(user_of_process).unwrap_or_else(|| "unknown".to_owned()), hostname())
+    let user = ["USER", "LOGNAME"]
+        .iter()
+        .find_map(|name| std::env::var(name).ok().filter(|user| !user.is_empty()));
+    format!(
+        "{}@{}",
+        user.or_else(user_of_process)
+            .unwrap_or_else(|| "unknown".to_owned()),
+        hostname()
+    )
 }
 
 /// A service or a container often has no `USER`.
 fn user_of_process() -> Option<String> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let uid = status.lines().find_map(|line| line.strip_prefix("Uid:"))?.split_whitespace().next()?.to_owned();
+    let uid = status
+        .lines()
+        .find_map(|line| line.strip_prefix("Uid:"))?
+        .split_whitespace()
+        .next()?
+        .to_owned();
     let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
-    let entry = users.lines().map(|line| line.split(':').collect::<Vec<_>>()).find(|entry| entry.get(2) == Some(&uid.as_str()));
+    let entry = users
+        .lines()
+        .map(|line| line.split(':').collect::<Vec<_>>())
+        .find(|entry| entry.get(2) == Some(&uid.as_str()));
     Some(entry.map_or_else(|| format!("uid-{uid}"), |entry| entry[0].to_owned()))
 }
 
 pub(crate) fn hostname() -> String {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    if name.trim().is_empty() { "localhost".to_owned() } else { name.trim().to_owned() }
+    if name.trim().is_empty() {
+        "localhost".to_owned()
+    } else {
+        name.trim().to_owned()
+    }
 }

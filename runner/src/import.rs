@@ -14,11 +14,21 @@ use crate::runner::Runner;
 
 impl Runner {
     /// Returns how many events were new. The caller has read `file` and verified its signature.
-    pub fn import(&self, file: &Path, run: RunId, records: Vec<Record>, clock: &Arc<dyn Clock>) -> Result<usize, Failure> {
+    pub fn import(
+        &self,
+        file: &Path,
+        run: RunId,
+        records: Vec<Record>,
+        clock: &Arc<dyn Clock>,
+    ) -> Result<usize, Failure> {
         let dir = self.journal_dir()?;
         let mut journal = open_for_writing(dir, clock)?;
         let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
-        let marker = ImportMarker::begin(dir, run, format!("windlass import {}", quote(absolute.display())))?;
+        let marker = ImportMarker::begin(
+            dir,
+            run,
+            format!("windlass import {}", quote(absolute.display())),
+        )?;
         let new = marker.import(&mut journal, records, &|error| refused(file, run, error))?;
         marker.end()?;
         Box::new(journal).close()?;
@@ -29,9 +39,16 @@ impl Runner {
 fn refused(file: &Path, run: RunId, error: &ImportError) -> Failure {
     let message = format!("{}: {error}", file.display());
     match error {
-        ImportError::Differs { .. } => Failure::usage(message, format!("compare it with `windlass history {run:#}`")),
+        ImportError::Differs { .. } => Failure::usage(
+            message,
+            format!("compare it with `windlass history {run:#}`"),
+        ),
         ImportError::Empty | ImportError::NoHistory { .. } | ImportError::Journal(_) => {
-            Failure::new(FailureClass::Damaged, message, "export it again from its journal")
+            Failure::new(
+                FailureClass::Damaged,
+                message,
+                "export it again from its journal",
+            )
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Cluster ownership: a worker acquires the lease before driving anything and releases it when done.
+//! Cluster ownership: a worker acquires the lease before driving anything and releases it when
+//! done.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
@@ -7,7 +8,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use windlass_cluster::Cluster;
-use windlass_cluster::lease::{self, AcquireMode, Claim, Holder, LeaseError, LeaseGuard, Lost, ReleaseOutcome};
+use windlass_cluster::lease::{
+    self, AcquireMode, Claim, Holder, LeaseError, LeaseGuard, Lost, ReleaseOutcome,
+};
 use windlass_engine::journal::JournalId;
 use windlass_engine::{Clock as _, RunId, SystemClock, WorkerHandle};
 
@@ -24,7 +27,8 @@ pub(crate) struct Ownership {
 /// Bounds shutdown when the API server does not respond.
 const RELEASE_LIMIT: Duration = Duration::from_secs(5);
 
-/// Acquires the lease for this journal and claims adopted runs in the same write. Waits until no other worker can be acting on the cluster.
+/// Acquires the lease for this journal and claims adopted runs in the same write. Waits until no
+/// other worker can be acting on the cluster.
 pub(crate) async fn acquire(
     runner: &Runner,
     cluster: &Arc<Cluster>,
@@ -33,15 +37,29 @@ pub(crate) async fn acquire(
     adopting: &[RunId],
 ) -> Result<Ownership, Failure> {
     let holder = holder(runner.journal_dir()?, journal)?;
-    let claim = Claim { holder, who: current_user(), pid: std::process::id() };
-    let held = lease::take(cluster, &claim, taking, adopting, &|text| runner.report(RunnerEvent::LeaseProgress(text))).await?;
+    let claim = Claim {
+        holder,
+        who: current_user(),
+        pid: std::process::id(),
+    };
+    let held = lease::take(cluster, &claim, taking, adopting, &|text| {
+        runner.report(RunnerEvent::LeaseProgress(text))
+    })
+    .await?;
     Ok(Ownership { held })
 }
 
 /// Fails before any prompt if another worker drives the cluster.
-pub(crate) async fn refuse_if_held(runner: &Runner, cluster: &Cluster, dir: &Path) -> Result<(), Failure> {
+pub(crate) async fn refuse_if_held(
+    runner: &Runner,
+    cluster: &Cluster,
+    dir: &Path,
+) -> Result<(), Failure> {
     let us = existing_holder(dir)?;
-    Ok(lease::check_available(cluster, us.as_ref(), &|text| runner.report(RunnerEvent::LeaseProgress(text))).await?)
+    Ok(lease::check_available(cluster, us.as_ref(), &|text| {
+        runner.report(RunnerEvent::LeaseProgress(text))
+    })
+    .await?)
 }
 
 /// Our lease holder identity, if the journal was ever written.
@@ -52,15 +70,25 @@ pub(crate) fn existing_holder(dir: &Path) -> Result<Option<Holder>, Failure> {
 
 fn holder(dir: &Path, id: JournalId) -> Result<Holder, Failure> {
     static START: OnceLock<String> = OnceLock::new();
-    let start = START.get_or_init(|| RunId::generate(SystemClock.now()).to_string()).clone();
+    let start = START
+        .get_or_init(|| RunId::generate(SystemClock.now()).to_string())
+        .clone();
     // A copy of the journal is another file, on another machine or on this one.
     let file = dir.join("journal.id");
-    let place = std::fs::metadata(&file).map_err(|e| Failure::io("looking at", &file, &e))?.ino();
-    let machine = ["/etc/machine-id", "/var/lib/dbus/machine-id"].iter().find_map(|path| std::fs::read_to_string(path).ok());
+    let place = std::fs::metadata(&file)
+        .map_err(|e| Failure::io("looking at", &file, &e))?
+        .ino();
+    let machine = ["/etc/machine-id", "/var/lib/dbus/machine-id"]
+        .iter()
+        .find_map(|path| std::fs::read_to_string(path).ok());
     // The machine id is confidential.
     let place = blake3::hash(format!("{}/{place}", machine.unwrap_or_default().trim()).as_bytes());
     let home = format!("{}.{}", hostname(), &place.to_hex()[..10]);
-    Ok(Holder { home, journal: id.to_string(), start })
+    Ok(Holder {
+        home,
+        journal: id.to_string(),
+        start,
+    })
 }
 
 impl Ownership {
@@ -82,13 +110,19 @@ impl Ownership {
     /// The error for a run adopted by another journal; `None` if it is ours to drive.
     pub(crate) fn refusal_to_drive(&self, run: RunId) -> Option<Failure> {
         let adopter = self.held.adopted_elsewhere(run)?;
-        let message = format!("run {run:#} was adopted by {} into journal {} and continues there", adopter.who, adopter.journal);
+        let message = format!(
+            "run {run:#} was adopted by {} into journal {} and continues there",
+            adopter.who, adopter.journal
+        );
         let next = "if that machine is lost, take the run back with `windlass adopt --from MIRROR`";
         Some(Failure::new(FailureClass::Busy, message, next))
     }
 
     /// Stops the worker as soon as the lease is lost, even if it is idle.
-    pub(crate) fn stop_when_lost(&self, worker: WorkerHandle) -> impl Future<Output = ()> + Send + 'static {
+    pub(crate) fn stop_when_lost(
+        &self,
+        worker: WorkerHandle,
+    ) -> impl Future<Output = ()> + Send + 'static {
         let mut lost = self.held.lost();
         async move {
             if lost.wait_for(Option::is_some).await.is_ok() {
@@ -103,7 +137,9 @@ impl Ownership {
             Ok(Ok(ReleaseOutcome::Released)) => {}
             Ok(Ok(ReleaseOutcome::Lost(lost))) => return Some(lost),
             Ok(Ok(ReleaseOutcome::LeftToExpire)) => runner.report(RunnerEvent::LeaseKept),
-            Ok(Err(error)) => runner.report(RunnerEvent::LeaseNotReleased { cause: &error.to_string() }),
+            Ok(Err(error)) => runner.report(RunnerEvent::LeaseNotReleased {
+                cause: &error.to_string(),
+            }),
             Err(_) => runner.report(RunnerEvent::LeaseNotReleased { cause: "no answer" }),
         }
         None
@@ -116,7 +152,8 @@ pub(crate) fn lease_lost(lost: &Lost) -> Failure {
     Failure::new(
         FailureClass::Busy,
         message,
-        "wait until that worker is done, then `windlass resume`; runs that continued elsewhere are skipped",
+        "wait until that worker is done, then `windlass resume`; runs that continued elsewhere \
+         are skipped",
     )
 }
 
@@ -125,13 +162,18 @@ impl From<LeaseError> for Failure {
         let (kind, next) = match &error {
             LeaseError::Driven { .. } => (
                 FailureClass::Busy,
-                "wait until that worker is done; if its machine is lost, take over its runs with `windlass adopt --from MIRROR`",
+                "wait until that worker is done; if its machine is lost, take over its runs with \
+                 `windlass adopt --from MIRROR`",
             ),
             LeaseError::Lost(lost) => return lease_lost(lost),
-            LeaseError::Forbidden { .. } => {
-                (FailureClass::Failed, "`windlass rbac` prints the permissions that this login needs")
-            }
-            LeaseError::Call { .. } => (FailureClass::Unavailable, "fix this and retry; nothing was changed"),
+            LeaseError::Forbidden { .. } => (
+                FailureClass::Failed,
+                "`windlass rbac` prints the permissions that this login needs",
+            ),
+            LeaseError::Call { .. } => (
+                FailureClass::Unavailable,
+                "fix this and retry; nothing was changed",
+            ),
         };
         Self::new(kind, error.to_string(), next)
     }

@@ -1,4 +1,5 @@
-//! Resumes runs during an API server outage. Waits as long as a running worker would, since the runs may have caused it.
+//! Resumes runs during an API server outage. Waits as long as a running worker would, since the
+//! runs may have caused it.
 
 use std::time::Duration;
 
@@ -37,7 +38,10 @@ struct ApiDowntime {
 
 impl Reconnect<'_> {
     /// Retries `attempt` while the API server is unavailable.
-    pub(crate) async fn retry<'a, T>(&self, attempt: impl Fn() -> RunnerFuture<'a, T>) -> Result<T, Failure> {
+    pub(crate) async fn retry<'a, T>(
+        &self,
+        attempt: impl Fn() -> RunnerFuture<'a, T>,
+    ) -> Result<T, Failure> {
         let mut outage: Option<ApiDowntime> = None;
         loop {
             let failure = match attempt().await {
@@ -52,7 +56,10 @@ impl Reconnect<'_> {
                 return Err(failure);
             }
             self.report(&mut current, &failure).await;
-            self.settings.clock.sleep_until(self.settings.clock.now().plus(RETRY_INTERVAL)).await;
+            self.settings
+                .clock
+                .sleep_until(self.settings.clock.now().plus(RETRY_INTERVAL))
+                .await;
             outage = Some(current);
         }
     }
@@ -62,8 +69,16 @@ impl Reconnect<'_> {
         for run in self.open {
             boots.extend(requested_reboots(&self.journal.run(run.run)?.view));
         }
-        let budget = if boots.is_empty() { OUTAGE_BUDGET } else { REBOOTS_BUDGET };
-        Ok(ApiDowntime { boots, until: self.settings.clock.now().plus(budget), reported: None })
+        let budget = if boots.is_empty() {
+            OUTAGE_BUDGET
+        } else {
+            REBOOTS_BUDGET
+        };
+        Ok(ApiDowntime {
+            boots,
+            until: self.settings.clock.now().plus(budget),
+            reported: None,
+        })
     }
 
     async fn report(&self, outage: &mut ApiDowntime, failure: &Failure) {
@@ -87,10 +102,19 @@ fn requested_reboots(view: &RunView) -> Vec<Boot> {
         StepKind::Activity { name, input, .. } if name == ArmReboot::NAME.as_str() => {
             Some(vec![input.to::<ArmReboot>().ok()?.boot])
         }
-        StepKind::Activity { name, input, .. } if name == ReadServers::NAME.as_str() => {
-            Some(input.to::<ReadServers>().ok()?.boots.all().cloned().collect())
-        }
-        StepKind::Activity { .. } | StepKind::Timer { .. } | StepKind::Signal { .. } | StepKind::Gate { .. } => None,
+        StepKind::Activity { name, input, .. } if name == ReadServers::NAME.as_str() => Some(
+            input
+                .to::<ReadServers>()
+                .ok()?
+                .boots
+                .all()
+                .cloned()
+                .collect(),
+        ),
+        StepKind::Activity { .. }
+        | StepKind::Timer { .. }
+        | StepKind::Signal { .. }
+        | StepKind::Gate { .. } => None,
     };
     view.steps.iter().filter_map(of).flatten().collect()
 }

@@ -1,4 +1,5 @@
-//! Sends a request to a run through its worker, or writes it under the journal lock if there is none.
+//! Sends a request to a run through its worker, or writes it under the journal lock if there is
+//! none.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -30,10 +31,19 @@ pub fn user_request(run: RunId, reason: Option<String>, mut what: Action) -> Req
     if let Action::Note { text } | Action::MarkDone { evidence: text, .. } = &mut what {
         *text = scrub(text).into_owned();
     }
-    if let Action::Signal { payload: json, .. } | Action::MarkDone { output: Some(json), .. } = &mut what {
+    if let Action::Signal { payload: json, .. }
+    | Action::MarkDone {
+        output: Some(json), ..
+    } = &mut what
+    {
         *json = scrub_json(json.clone());
     }
-    Request { run, by: current_user(), reason: reason.map(|reason| scrub(&reason).into_owned()), what }
+    Request {
+        run,
+        by: current_user(),
+        reason: reason.map(|reason| scrub(&reason).into_owned()),
+        what,
+    }
 }
 
 /// Retries for a worker that holds the lock but is not listening yet.
@@ -41,13 +51,22 @@ const CONNECT_ATTEMPTS: u32 = 20;
 const CONNECT_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Runner {
-    /// Sends a request to the journal's worker, or records it if none runs. Returns once it is durable.
-    pub fn send<'a>(&'a self, request: Request, clock: &'a Arc<dyn Clock>) -> RunnerFuture<'a, Delivery> {
+    /// Sends a request to the journal's worker, or records it if none runs. Returns once it is
+    /// durable.
+    pub fn send<'a>(
+        &'a self,
+        request: Request,
+        clock: &'a Arc<dyn Clock>,
+    ) -> RunnerFuture<'a, Delivery> {
         Box::pin(async move { deliver(self.journal_dir()?, clock, request).await })
     }
 }
 
-async fn deliver(dir: &Path, clock: &Arc<dyn Clock>, request: Request) -> Result<Delivery, Failure> {
+async fn deliver(
+    dir: &Path,
+    clock: &Arc<dyn Clock>,
+    request: Request,
+) -> Result<Delivery, Failure> {
     for _ in 0..CONNECT_ATTEMPTS {
         if let Some(delivery) = send_to_worker(dir, &request).await? {
             return Ok(delivery);
@@ -91,7 +110,11 @@ async fn send_to_worker(dir: &Path, request: &Request) -> Result<Option<Delivery
 }
 
 fn no_answer() -> Failure {
-    Failure::new(FailureClass::Busy, "the worker on this journal has just stopped", "retry")
+    Failure::new(
+        FailureClass::Busy,
+        "the worker on this journal has just stopped",
+        "retry",
+    )
 }
 
 /// This binary's workflows and activities, without a cluster.

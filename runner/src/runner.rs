@@ -23,21 +23,32 @@ pub struct Runner {
 
 impl Runner {
     /// Touches neither disk nor network. Without a journal directory it can only connect and plan.
-    pub fn new(journal_dir: Option<PathBuf>, on_event: impl Fn(RunnerEvent<'_>) + Send + Sync + 'static) -> Self {
-        Self { dir: journal_dir, on_event: Arc::new(on_event), permissions_checked: Arc::new(Once::new()) }
+    pub fn new(
+        journal_dir: Option<PathBuf>,
+        on_event: impl Fn(RunnerEvent<'_>) + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            dir: journal_dir,
+            on_event: Arc::new(on_event),
+            permissions_checked: Arc::new(Once::new()),
+        }
     }
 
     /// The first call reports a directory that other users have access to.
     pub fn journal_dir(&self) -> Result<&Path, Failure> {
         let dir = self.unchecked_dir()?;
         // Reading a colleague's journal is allowed; writing to it is refused when it is opened.
-        self.permissions_checked.call_once(|| match private::check(dir) {
-            Ok(true) => self.report(RunnerEvent::JournalReadableByOthers { dir }),
-            Err(JournalError::Io { path, source, .. }) if dir.join("log").exists() => {
-                self.report(RunnerEvent::JournalNotPrivate { path: &path, error: &source });
-            }
-            Ok(false) | Err(_) => {}
-        });
+        self.permissions_checked
+            .call_once(|| match private::check(dir) {
+                Ok(true) => self.report(RunnerEvent::JournalReadableByOthers { dir }),
+                Err(JournalError::Io { path, source, .. }) if dir.join("log").exists() => {
+                    self.report(RunnerEvent::JournalNotPrivate {
+                        path: &path,
+                        error: &source,
+                    });
+                }
+                Ok(false) | Err(_) => {}
+            });
         Ok(dir)
     }
 
@@ -48,7 +59,10 @@ impl Runner {
 
     pub(crate) fn unchecked_dir(&self) -> Result<&Path, Failure> {
         self.dir.as_deref().ok_or_else(|| {
-            Failure::usage("there is no home directory to keep the journal in", "name a directory with --journal DIR")
+            Failure::usage(
+                "there is no home directory to keep the journal in",
+                "name a directory with --journal DIR",
+            )
         })
     }
 

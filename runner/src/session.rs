@@ -63,7 +63,11 @@ impl Session {
             journal: open_for_writing(runner.unchecked_dir()?, clock)?,
             cluster,
             clock: clock.clone(),
-            resources: SessionResources { runner: runner.clone(), ownership: None, replica: None },
+            resources: SessionResources {
+                runner: runner.clone(),
+                ownership: None,
+                replica: None,
+            },
             only,
             excluded: BTreeSet::new(),
         })
@@ -72,15 +76,35 @@ impl Session {
     /// Acquires the lease if it is free, then attaches the replica.
     pub(crate) async fn claim(&mut self, options: &ReplicaOptions) -> Result<(), Failure> {
         let id = self.journal.id();
-        let ownership = ownership::acquire(&self.resources.runner, &self.cluster, id, &AcquireMode::IfFree, &[]).await?;
+        let ownership = ownership::acquire(
+            &self.resources.runner,
+            &self.cluster,
+            id,
+            &AcquireMode::IfFree,
+            &[],
+        )
+        .await?;
         self.attach_replica(options, Some(ownership)).await
     }
 
     /// The session keeps the lease, or releases it if the replica can't be attached.
-    pub(crate) async fn attach_replica(&mut self, options: &ReplicaOptions, ownership: Option<Ownership>) -> Result<(), Failure> {
+    pub(crate) async fn attach_replica(
+        &mut self,
+        options: &ReplicaOptions,
+        ownership: Option<Ownership>,
+    ) -> Result<(), Failure> {
         let runner = &self.resources.runner;
         let dir = runner.journal_dir()?;
-        match replica::attach(runner, dir, &mut self.journal, options, &self.cluster, &self.clock).await {
+        match replica::attach(
+            runner,
+            dir,
+            &mut self.journal,
+            options,
+            &self.cluster,
+            &self.clock,
+        )
+        .await
+        {
             Ok(replica) => {
                 self.resources.replica = replica;
                 self.resources.ownership = ownership;
@@ -96,7 +120,12 @@ impl Session {
     }
 
     pub(crate) fn exclude_runs_adopted_elsewhere(&mut self) {
-        self.excluded = self.resources.ownership.as_ref().map(Ownership::elsewhere).unwrap_or_default();
+        self.excluded = self
+            .resources
+            .ownership
+            .as_ref()
+            .map(Ownership::elsewhere)
+            .unwrap_or_default();
     }
 
     pub(crate) fn record(&mut self, request: &Request) -> Result<(), Failure> {
@@ -106,7 +135,8 @@ impl Session {
 }
 
 impl SessionResources {
-    /// Flushes the replica first, because one in the cluster needs the lease. Returns a failure if the lease had been lost.
+    /// Flushes the replica first, because one in the cluster needs the lease. Returns a failure if
+    /// the lease had been lost.
     pub(crate) async fn release(self) -> Option<Failure> {
         if let Some(replica) = self.replica {
             replica.finish(&self.runner).await;

@@ -54,17 +54,30 @@ impl Runner {
                 return Err(JournalError::Locked { owner }.into());
             }
             ownership::refuse_if_held(self, &planner.cluster, dir).await?;
-            Ok(Starter { runner: self.clone(), planner, rehearsal_seed: None })
+            Ok(Starter {
+                runner: self.clone(),
+                planner,
+                rehearsal_seed: None,
+            })
         })
     }
 
     /// For a throwaway cluster: no lease, no replica, and the run's id follows from the seed.
-    pub fn rehearsal_starter(&self, client: kube::Client, settings: Settings, seed: u64) -> RunnerFuture<'_, Starter> {
+    pub fn rehearsal_starter(
+        &self,
+        client: kube::Client,
+        settings: Settings,
+        seed: u64,
+    ) -> RunnerFuture<'_, Starter> {
         Box::pin(async move {
             let clock = settings.clock.clone();
             let cluster = Arc::new(Cluster::from_client(client, settings).await?);
             cluster.keep_files_in(self.unchecked_dir()?.join(COPIES));
-            Ok(Starter { runner: self.clone(), planner: Planner { cluster, clock }, rehearsal_seed: Some(seed) })
+            Ok(Starter {
+                runner: self.clone(),
+                planner: Planner { cluster, clock },
+                rehearsal_seed: Some(seed),
+            })
         })
     }
 }
@@ -78,11 +91,21 @@ impl Starter {
     pub fn refuse_plain_http(&self, prepared: &PreparedRun) -> Result<(), Failure> {
         LocalUse::of(&prepared.plan.workflow, &prepared.input)
             .check_transport(self.planner.cluster.plain_http())
-            .map_err(|cause| Failure::with_advice(FailureClass::Usage, &format!("probes: {cause}"), "fix this, then retry"))
+            .map_err(|cause| {
+                Failure::with_advice(
+                    FailureClass::Usage,
+                    &format!("probes: {cause}"),
+                    "fix this, then retry",
+                )
+            })
     }
 
     /// Claims the journal and the cluster, and records the run. Refuses a plan with blockers.
-    pub fn start(self, prepared: &PreparedRun, options: StartOptions) -> RunnerFuture<'_, (RunId, Session)> {
+    pub fn start(
+        self,
+        prepared: &PreparedRun,
+        options: StartOptions,
+    ) -> RunnerFuture<'_, (RunId, Session)> {
         Box::pin(async move {
             prepared.refuse_blocked()?;
             let Planner { cluster, clock } = &self.planner;
@@ -104,7 +127,12 @@ impl Starter {
         })
     }
 
-    fn requests(&self, run: RunId, prepared: &PreparedRun, options: &StartOptions) -> Result<[Request; 2], Failure> {
+    fn requests(
+        &self,
+        run: RunId,
+        prepared: &PreparedRun,
+        options: &StartOptions,
+    ) -> Result<[Request; 2], Failure> {
         let start = Action::Start {
             workflow: prepared.plan.workflow.clone(),
             revision: prepared.revision,
@@ -116,8 +144,16 @@ impl Starter {
         };
         let plan = plan_signal(&prepared.plan, &options.shown, options.reason.clone())?;
         Ok(match self.rehearsal_seed {
-            Some(_) => [start, plan].map(|what| Request { run, by: "rehearsal".to_owned(), reason: None, what }),
-            None => [user_request(run, options.reason.clone(), start), user_request(run, None, plan)],
+            Some(_) => [start, plan].map(|what| Request {
+                run,
+                by: "rehearsal".to_owned(),
+                reason: None,
+                what,
+            }),
+            None => [
+                user_request(run, options.reason.clone(), start),
+                user_request(run, None, plan),
+            ],
         })
     }
 }
@@ -144,10 +180,23 @@ struct PlanApproval {
 /// The signal that records the approved plan in the run's history.
 fn plan_signal(plan: &Plan, shown: &str, reason: Option<String>) -> Result<Action, Failure> {
     let seen = blake3::hash(shown.as_bytes()).to_hex()[..16].to_owned();
-    let approved = PlanApproval { by: current_user(), reason, digest: plan.digest.clone(), seen };
-    let payload = Json::of(&ApprovedPlan { plan, approved })
-        .map_err(|e| Failure::new(FailureClass::Failed, format!("the plan can't be written as JSON: {e}"), "plan again"))?;
-    Ok(Action::Signal { signal: PLAN_SIGNAL.to_owned(), payload })
+    let approved = PlanApproval {
+        by: current_user(),
+        reason,
+        digest: plan.digest.clone(),
+        seen,
+    };
+    let payload = Json::of(&ApprovedPlan { plan, approved }).map_err(|e| {
+        Failure::new(
+            FailureClass::Failed,
+            format!("the plan can't be written as JSON: {e}"),
+            "plan again",
+        )
+    })?;
+    Ok(Action::Signal {
+        signal: PLAN_SIGNAL.to_owned(),
+        payload,
+    })
 }
 
 /// The same seed yields the same run, including its id.

@@ -8,8 +8,8 @@ use windlass_engine::control::{Action, Request, text_digest};
 use windlass_engine::journal::{Journal as _, RecoveryNote};
 use windlass_engine::remote::Listener;
 use windlass_engine::{
-    Clock, DeterminismCheck, Event, OpenRun, Registry, Until, Update, Worker, WorkerError, WorkerHandle, WorkerOptions,
-    WorkerReport,
+    Clock, DeterminismCheck, Event, OpenRun, Registry, Until, Update, Worker, WorkerError,
+    WorkerHandle, WorkerOptions, WorkerReport,
 };
 
 use crate::event::RunnerEvent;
@@ -47,10 +47,16 @@ impl Session {
     pub fn drive(self, gates: GatePolicy) -> Result<ActiveWorker, Failure> {
         self.report_recovery();
         let dir = self.resources.runner.unchecked_dir()?;
-        let listener = Listener::bind(dir).map_err(|e| Failure::io("opening the socket in", dir, &e))?;
+        let listener =
+            Listener::bind(dir).map_err(|e| Failure::io("opening the socket in", dir, &e))?;
         let options = self.worker_options(gates);
         let registry = windlass_workflows::register(Registry::new(), &self.cluster);
-        let worker = Worker::new(Box::new(self.journal), registry, self.clock.clone(), options);
+        let worker = Worker::new(
+            Box::new(self.journal),
+            registry,
+            self.clock.clone(),
+            options,
+        );
         let handle = worker.handle();
         let mut background = JoinSet::new();
         if let Some(ownership) = &self.resources.ownership {
@@ -59,20 +65,34 @@ impl Session {
             background.spawn(approve_all(handle.clone(), self.clock));
         }
         background.spawn(listener.serve(handle.clone(), Some(self.cluster.id().to_string())));
-        Ok(ActiveWorker { handle, task: tokio::spawn(worker.run()), outcome: None, background, resources: self.resources })
+        Ok(ActiveWorker {
+            handle,
+            task: tokio::spawn(worker.run()),
+            outcome: None,
+            background,
+            resources: self.resources,
+        })
     }
 
     fn worker_options(&self, gates: GatePolicy) -> WorkerOptions {
         WorkerOptions {
             build: BUILD.to_owned(),
             host: hostname(),
-            until: if gates == GatePolicy::Stop { Until::Settled } else { Until::Ended },
+            until: if gates == GatePolicy::Stop {
+                Until::Settled
+            } else {
+                Until::Ended
+            },
             cluster: Some(self.cluster.id().to_string()),
             only: self.only,
             leave: self.excluded.clone(),
             epoch: self.resources.ownership.as_ref().map(Ownership::epoch),
             scrutiny: DeterminismCheck::default(),
-            barrier: self.resources.replica.as_ref().and_then(AttachedReplica::barrier),
+            barrier: self
+                .resources
+                .replica
+                .as_ref()
+                .and_then(AttachedReplica::barrier),
             hook: None,
         }
     }
@@ -82,7 +102,9 @@ impl Session {
         let is_new = self.journal.incarnation() == 1;
         for note in self.journal.recovery() {
             if !(is_new && matches!(note, RecoveryNote::StoreRebuilt { .. })) {
-                self.resources.runner.report(RunnerEvent::JournalRecovered(&note));
+                self.resources
+                    .runner
+                    .report(RunnerEvent::JournalRecovered(&note));
             }
         }
     }
@@ -101,7 +123,8 @@ impl ActiveWorker {
         }
     }
 
-    /// Waits until the worker has stopped, flushes the replica and releases the lease. Returns the runs that were driven.
+    /// Waits until the worker has stopped, flushes the replica and releases the lease. Returns the
+    /// runs that were driven.
     pub fn finish(self) -> RunnerFuture<'static, Vec<OpenRun>> {
         Box::pin(async move {
             let outcome = match self.outcome {
@@ -127,20 +150,39 @@ const APPROVAL_DELAY: Duration = Duration::from_secs(15 * 60);
 async fn approve_all(handle: WorkerHandle, clock: Arc<dyn Clock>) {
     let mut updates = handle.watch();
     while let Ok(update) = updates.recv().await {
-        let Update::Recorded(record) = update else { continue };
+        let Update::Recorded(record) = update else {
+            continue;
+        };
         let run = record.run;
         let by = "rehearsal".to_owned();
         if let Event::GateOpened { gate, text, .. } = &record.event {
             clock.sleep_until(record.at.plus(APPROVAL_DELAY)).await;
-            let what = Action::Approve { gate: gate.clone(), in_advance: false, seen: Some(text_digest(text)), plan: None };
+            let what = Action::Approve {
+                gate: gate.clone(),
+                in_advance: false,
+                seen: Some(text_digest(text)),
+                plan: None,
+            };
             // A pre-approved gate is already closed.
-            let _ = handle.send(Request { run, by, reason: Some("approved by the rehearsal".to_owned()), what }).await;
+            let _ = handle
+                .send(Request {
+                    run,
+                    by,
+                    reason: Some("approved by the rehearsal".to_owned()),
+                    what,
+                })
+                .await;
         }
     }
 }
 
 /// The error for a crashed worker task.
 fn crashed(error: &tokio::task::JoinError) -> Failure {
-    let next = "`windlass resume`; no progress was lost. This is a bug in windlass, please report it";
-    Failure::new(FailureClass::Failed, format!("the worker crashed: {error}"), next)
+    let next =
+        "`windlass resume`; no progress was lost. This is a bug in windlass, please report it";
+    Failure::new(
+        FailureClass::Failed,
+        format!("the worker crashed: {error}"),
+        next,
+    )
 }

@@ -91,7 +91,12 @@ impl Audit {
 
     /// How often `resource` was read by `verb`, paged or not.
     pub fn read_count(&self, verb: &str, resource: &str) -> u64 {
-        self.lock().reads.iter().filter(|(k, _)| k.verb == verb && k.resource == resource).map(|(_, n)| n).sum()
+        self.lock()
+            .reads
+            .iter()
+            .filter(|(k, _)| k.verb == verb && k.resource == resource)
+            .map(|(_, n)| n)
+            .sum()
     }
 
     /// Subscribes to the total read count.
@@ -116,7 +121,11 @@ impl Audit {
 
     /// Also appends future records to a file, as JSON lines.
     pub fn append_to(&self, path: &Path) -> io::Result<()> {
-        let file = OpenOptions::new().create(true).append(true).mode(0o600).open(path)?;
+        let file = OpenOptions::new()
+            .create(true)
+            .append(true)
+            .mode(0o600)
+            .open(path)?;
         self.lock().file = Some(file);
         Ok(())
     }
@@ -124,10 +133,12 @@ impl Audit {
     pub(crate) fn wrote(&self, record: AuditRecord) {
         let mut inner = self.lock();
         if let Some(file) = &mut inner.file {
-            let written = serde_json::to_vec(&record).map_err(io::Error::other).and_then(|mut line| {
-                line.push(b'\n');
-                file.write_all(&line)
-            });
+            let written = serde_json::to_vec(&record)
+                .map_err(io::Error::other)
+                .and_then(|mut line| {
+                    line.push(b'\n');
+                    file.write_all(&line)
+                });
             if let Err(error) = written {
                 tracing::error!(%error, "failed to append to the audit log; its file is incomplete from here on");
                 inner.file = None;

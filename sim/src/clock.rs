@@ -31,8 +31,17 @@ const MIN_SPEED: f64 = 1e-3;
 impl SimClock {
     /// Starts at `epoch` and runs `speed` virtual seconds per real second.
     pub fn new(epoch: DateTime<Utc>, speed: f64) -> Self {
-        let speed = if speed.is_finite() { speed.max(MIN_SPEED) } else { 1.0 };
-        Self { epoch, start: Instant::now(), speed, jumped: Arc::default() }
+        let speed = if speed.is_finite() {
+            speed.max(MIN_SPEED)
+        } else {
+            1.0
+        };
+        Self {
+            epoch,
+            start: Instant::now(),
+            speed,
+            jumped: Arc::default(),
+        }
     }
 
     pub fn now(&self) -> DateTime<Utc> {
@@ -53,14 +62,17 @@ impl SimClock {
 
     /// Sleeps for `d` of virtual time.
     pub async fn sleep(&self, d: Duration) {
-        self.sleep_until(self.now() + TimeDelta::from_std(d).unwrap_or(TimeDelta::MAX)).await;
+        self.sleep_until(self.now() + TimeDelta::from_std(d).unwrap_or(TimeDelta::MAX))
+            .await;
     }
 
     /// Sleeps until virtual time `at`; returns immediately if it has passed.
     pub async fn sleep_until(&self, at: DateTime<Utc>) {
         loop {
             let jump = self.jumped.happened.notified();
-            let Ok(left) = (at - self.now()).to_std() else { return };
+            let Ok(left) = (at - self.now()).to_std() else {
+                return;
+            };
             if left.is_zero() {
                 return;
             }
@@ -93,7 +105,10 @@ pub fn rfc3339(at: DateTime<Utc>) -> String {
 /// Converts minutes to a duration.
 pub(crate) fn minutes(minutes: f64) -> TimeDelta {
     // Cap at a century, so that an absurd scripted value cannot overflow the date.
-    TimeDelta::from_std(Duration::from_secs_f64(minutes.clamp(0.0, 52_596_000.0) * 60.0)).unwrap_or(TimeDelta::zero())
+    TimeDelta::from_std(Duration::from_secs_f64(
+        minutes.clamp(0.0, 52_596_000.0) * 60.0,
+    ))
+    .unwrap_or(TimeDelta::zero())
 }
 
 #[cfg(test)]
@@ -111,7 +126,10 @@ mod tests {
             let real = Instant::now();
             clock.sleep(Duration::from_secs(3600)).await;
             let seen = (clock.now() - epoch()).as_seconds_f64();
-            assert!((3600.0..3600.0 + 0.002 * speed).contains(&seen), "speed {speed}: {seen}");
+            assert!(
+                (3600.0..3600.0 + 0.002 * speed).contains(&seen),
+                "speed {speed}: {seen}"
+            );
             assert!((real.elapsed().as_secs_f64() * speed - 3600.0).abs() < 0.002 * speed);
         }
     }

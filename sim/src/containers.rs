@@ -7,10 +7,17 @@ use serde_json::Value;
 
 /// Runs commands in the containers of a cluster's pods.
 pub trait Containers: Send + Sync + 'static {
-    /// Runs a command to completion in a container of a scheduled pod; `None` if it is not available there.
+    /// Runs a command to completion in a container of a scheduled pod; `None` if it is not
+    /// available there.
     ///
-    /// The future may be dropped if the client disconnects. The command keeps running, as on a real node.
-    fn exec(&self, pod: Arc<Value>, container: String, command: Vec<String>) -> BoxFuture<'static, Option<Output>>;
+    /// The future may be dropped if the client disconnects. The command keeps running, as on a real
+    /// node.
+    fn exec(
+        &self,
+        pod: Arc<Value>,
+        container: String,
+        command: Vec<String>,
+    ) -> BoxFuture<'static, Option<Output>>;
 
     /// Runs a command as root on the host at an address; `None` if it is unreachable.
     fn on_host(&self, address: &str, command: &[String]) -> Option<Output> {
@@ -24,7 +31,8 @@ pub trait Containers: Send + Sync + 'static {
         false
     }
 
-    /// Whether a command may change state. Read-only commands do not count as writes for the audit log or faults.
+    /// Whether a command may change state. Read-only commands do not count as writes for the audit
+    /// log or faults.
     fn is_act(&self, command: &[String]) -> bool {
         let _ = command;
         true
@@ -42,11 +50,18 @@ pub struct Output {
 impl Output {
     /// A successful command with this output.
     pub fn success(text: impl Into<Vec<u8>>) -> Self {
-        Self { stdout: text.into(), ..Self::default() }
+        Self {
+            stdout: text.into(),
+            ..Self::default()
+        }
     }
 
     /// A command that failed with this text.
     pub fn failed(code: i32, text: impl Into<Vec<u8>>) -> Self {
-        Self { stderr: text.into(), code, ..Self::default() }
+        Self {
+            stderr: text.into(),
+            code,
+            ..Self::default()
+        }
     }
 }

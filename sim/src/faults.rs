@@ -132,15 +132,23 @@ struct InjectorState {
 impl FaultInjector {
     /// An interpreter of `script`, whose spans count from the clock's epoch.
     pub fn new(clock: SimClock, script: FaultScript, seed: u64) -> Self {
-        let state = InjectorState { faults: Vec::new(), rng: Rng::new(seed).fork("faults") };
-        let faults = Self { clock, state: Arc::new(Mutex::new(state)) };
+        let state = InjectorState {
+            faults: Vec::new(),
+            rng: Rng::new(seed).fork("faults"),
+        };
+        let faults = Self {
+            clock,
+            state: Arc::new(Mutex::new(state)),
+        };
         faults.add(script);
         faults
     }
 
     /// Appends another script's faults.
     pub fn add(&self, script: FaultScript) {
-        self.lock().faults.extend(script.api.into_iter().map(|f| (f, 0)));
+        self.lock()
+            .faults
+            .extend(script.api.into_iter().map(|f| (f, 0)));
     }
 
     /// Ends all faults.
@@ -162,7 +170,9 @@ impl FaultInjector {
                 continue;
             }
             *seen += 1;
-            if !fault.when.fires(*seen) || fault.when.probability.is_some_and(|p| !state.rng.chance(p)) {
+            if !fault.when.fires(*seen)
+                || fault.when.probability.is_some_and(|p| !state.rng.chance(p))
+            {
                 continue;
             }
             if let FaultEffect::Delay { seconds } = fault.effect {
@@ -177,23 +187,38 @@ impl FaultInjector {
     /// Whether such a request would get 403.
     pub(crate) fn forbids(&self, subject: &Subject<'_>) -> bool {
         let now = self.seconds();
-        let hit = |f: &ApiFault| f.effect == FaultEffect::Forbidden && f.when.spans(now) && f.on.hits(subject);
+        let hit = |f: &ApiFault| {
+            f.effect == FaultEffect::Forbidden && f.when.spans(now) && f.on.hits(subject)
+        };
         self.lock().faults.iter().any(|(f, _)| hit(f))
     }
 
     /// Whether any rule denies a permission.
     pub(crate) fn forbids_any(&self) -> bool {
-        self.lock().faults.iter().any(|(fault, _)| fault.effect == FaultEffect::Forbidden)
+        self.lock()
+            .faults
+            .iter()
+            .any(|(fault, _)| fault.effect == FaultEffect::Forbidden)
     }
 
     /// The start of the next outage, which breaks every open connection.
     pub(crate) fn next_outage(&self) -> Option<DateTime<Utc>> {
         let now = self.seconds();
-        let of_all = |f: &&(ApiFault, u64)| f.0.effect == FaultEffect::Outage && f.0.on == Match::default();
+        let of_all =
+            |f: &&(ApiFault, u64)| f.0.effect == FaultEffect::Outage && f.0.on == Match::default();
         let state = self.lock();
-        let starts = state.faults.iter().filter(of_all).filter(|(f, _)| f.when.to_seconds.is_none_or(|to| to > now));
-        let next = starts.filter_map(|(f, _)| f.when.from_seconds).filter(|from| *from > now).min_by(f64::total_cmp)?;
-        let after = Duration::try_from_secs_f64(next).ok().and_then(|d| TimeDelta::from_std(d).ok())?;
+        let starts = state
+            .faults
+            .iter()
+            .filter(of_all)
+            .filter(|(f, _)| f.when.to_seconds.is_none_or(|to| to > now));
+        let next = starts
+            .filter_map(|(f, _)| f.when.from_seconds)
+            .filter(|from| *from > now)
+            .min_by(f64::total_cmp)?;
+        let after = Duration::try_from_secs_f64(next)
+            .ok()
+            .and_then(|d| TimeDelta::from_std(d).ok())?;
         Some(self.clock.epoch() + after)
     }
 
@@ -212,13 +237,17 @@ impl Match {
             && matches(self.resource.as_deref(), subject.resource)
             && matches(self.namespace.as_deref(), subject.namespace)
             && matches(self.name.as_deref(), subject.name)
-            && self.agent.as_deref().is_none_or(|agent| subject.agent.starts_with(agent))
+            && self
+                .agent
+                .as_deref()
+                .is_none_or(|agent| subject.agent.starts_with(agent))
     }
 }
 
 impl FaultTrigger {
     fn spans(&self, now: f64) -> bool {
-        self.from_seconds.is_none_or(|from| now >= from) && self.to_seconds.is_none_or(|to| now < to)
+        self.from_seconds.is_none_or(|from| now >= from)
+            && self.to_seconds.is_none_or(|to| now < to)
     }
 
     fn fires(&self, seen: u64) -> bool {
@@ -245,7 +274,13 @@ mod tests {
     }
 
     fn subject<'a>(verb: Verb, resource: &'a str, name: &'a str) -> Subject<'a> {
-        Subject { verb, resource, namespace: "", name, agent: "windlass/0.1" }
+        Subject {
+            verb,
+            resource,
+            namespace: "",
+            name,
+            agent: "windlass/0.1",
+        }
     }
 
     #[tokio::test(start_paused = true)]
@@ -271,15 +306,32 @@ api:
             ),
             1,
         );
-        let cv = subject(Verb::Patch, "clusterversions.config.openshift.io", "version");
+        let cv = subject(
+            Verb::Patch,
+            "clusterversions.config.openshift.io",
+            "version",
+        );
         let nodes = subject(Verb::List, "nodes", "");
-        assert_eq!(faults.evaluate(&cv), FaultDecision { delay: Duration::from_millis(2500), effect: None });
+        assert_eq!(
+            faults.evaluate(&cv),
+            FaultDecision {
+                delay: Duration::from_millis(2500),
+                effect: None
+            }
+        );
         assert_eq!(faults.evaluate(&nodes), FaultDecision::default());
         assert_eq!(faults.evaluate(&cv).effect, Some(FaultEffect::ResetAfter));
         assert_eq!(faults.evaluate(&cv), FaultDecision::default());
-        assert_eq!(faults.next_outage(), Some(clock.epoch() + TimeDelta::seconds(500)));
+        assert_eq!(
+            faults.next_outage(),
+            Some(clock.epoch() + TimeDelta::seconds(500))
+        );
         clock.sleep(Duration::from_secs(60)).await;
-        let status = FaultEffect::Status { code: 503, retry_after_seconds: Some(5), applied: false };
+        let status = FaultEffect::Status {
+            code: 503,
+            retry_after_seconds: Some(5),
+            applied: false,
+        };
         assert_eq!(faults.evaluate(&nodes).effect, Some(status));
         clock.sleep(Duration::from_secs(60)).await;
         assert_eq!(faults.evaluate(&nodes).effect, None);
@@ -290,9 +342,14 @@ api:
 
     #[test]
     fn scripts_round_trip_and_reject_unknown_input() {
-        let fault = script("{api: [{on: {resource: pods/eviction}, when: {probability: 0.5}, effect: forbidden}]}");
+        let fault = script(
+            "{api: [{on: {resource: pods/eviction}, when: {probability: 0.5}, effect: forbidden}]}",
+        );
         let json = serde_json::to_string(&fault).expect("serialises");
-        assert_eq!(serde_json::from_str::<FaultScript>(&json).expect("reads back"), fault);
+        assert_eq!(
+            serde_json::from_str::<FaultScript>(&json).expect("reads back"),
+            fault
+        );
         assert!(serde_saphyr::from_str::<FaultScript>("{api: [{efect: outage}]}").is_err());
     }
 }

@@ -47,7 +47,8 @@ impl FrozenError {
 }
 
 impl FrozenCluster {
-    /// Reads the output of `oc get … -o yaml` or `windlass snapshot`: documents, lists or a snapshot, as YAML or JSON.
+    /// Reads the output of `oc get … -o yaml` or `windlass snapshot`: documents, lists or a
+    /// snapshot, as YAML or JSON.
     pub fn load(path: &Path) -> Result<Self, FrozenError> {
         let mut cluster = read::read(path)?;
         cluster.identify();
@@ -82,12 +83,28 @@ impl FrozenCluster {
 
     /// The release of Kubernetes that the control plane runs.
     fn kubernetes(&self) -> Option<String> {
-        let of = |wanted: ResourceType| self.objects.iter().filter(move |(r, _)| **r == wanted).map(|(_, object)| object);
+        let of = |wanted: ResourceType| {
+            self.objects
+                .iter()
+                .filter(move |(r, _)| **r == wanted)
+                .map(|(_, object)| object)
+        };
         let operator = of(CLUSTEROPERATORS).find(|object| name(object) == "kube-apiserver");
-        let versions = operator.and_then(|object| object["status"]["versions"].as_array()).into_iter().flatten();
-        let operand = versions.filter(|v| v["name"] == "kube-apiserver").find_map(|v| v["version"].as_str());
-        let kubelet = || of(NODES).map(|node| text(node, "/status/nodeInfo/kubeletVersion")).find(|version| !version.is_empty());
-        operand.map(|version| format!("v{version}")).or_else(|| kubelet().map(str::to_owned))
+        let versions = operator
+            .and_then(|object| object["status"]["versions"].as_array())
+            .into_iter()
+            .flatten();
+        let operand = versions
+            .filter(|v| v["name"] == "kube-apiserver")
+            .find_map(|v| v["version"].as_str());
+        let kubelet = || {
+            of(NODES)
+                .map(|node| text(node, "/status/nodeInfo/kubeletVersion"))
+                .find(|version| !version.is_empty())
+        };
+        operand
+            .map(|version| format!("v{version}"))
+            .or_else(|| kubelet().map(str::to_owned))
     }
 
     /// Assigns missing uids and updates owner references; snapshots have no uids.
@@ -98,14 +115,30 @@ impl FrozenCluster {
             if text(object, "/metadata/uid").is_empty() {
                 object["metadata"]["uid"] = rng.uuid().to_string().into();
             }
-            let key = (text(object, "/kind").to_owned(), namespace(object).to_owned(), name(object).to_owned());
+            let key = (
+                text(object, "/kind").to_owned(),
+                namespace(object).to_owned(),
+                name(object).to_owned(),
+            );
             uids.insert(key, object["metadata"]["uid"].clone());
         }
         for (_, object) in &mut self.objects {
             let ns = namespace(object).to_owned();
-            let owners = object.pointer_mut("/metadata/ownerReferences").and_then(Value::as_array_mut);
-            for owner in owners.into_iter().flatten().filter(|owner| owner["uid"].is_null()) {
-                let key = |ns: &str| (text(owner, "/kind").to_owned(), ns.to_owned(), name_of(owner));
+            let owners = object
+                .pointer_mut("/metadata/ownerReferences")
+                .and_then(Value::as_array_mut);
+            for owner in owners
+                .into_iter()
+                .flatten()
+                .filter(|owner| owner["uid"].is_null())
+            {
+                let key = |ns: &str| {
+                    (
+                        text(owner, "/kind").to_owned(),
+                        ns.to_owned(),
+                        name_of(owner),
+                    )
+                };
                 if let Some(uid) = uids.get(&key(&ns)).or_else(|| uids.get(&key(""))) {
                     owner["uid"] = uid.clone();
                 }

@@ -1,4 +1,5 @@
-//! A simulated cluster: a Kubernetes API server and the controllers of the platforms that windlass maintains.
+//! A simulated cluster: a Kubernetes API server and the controllers of the platforms that windlass
+//! maintains.
 
 pub mod api;
 pub mod audit;

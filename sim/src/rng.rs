@@ -12,10 +12,13 @@ impl Rng {
     /// A generator that depends on `seed` alone.
     pub fn new(seed: u64) -> Self {
         let mut mix = seed;
-        Self { state: std::array::from_fn(|_| splitmix64(&mut mix)) }
+        Self {
+            state: std::array::from_fn(|_| splitmix64(&mut mix)),
+        }
     }
 
-    /// Forks a generator for one purpose. It neither affects this one nor depends on draws for other purposes.
+    /// Forks a generator for one purpose. It neither affects this one nor depends on draws for
+    /// other purposes.
     #[must_use]
     pub fn fork(&self, label: &str) -> Self {
         let mut seed = self.state[0];
@@ -46,7 +49,10 @@ impl Rng {
     }
 
     /// A number in 0.0..1.0.
-    #[expect(clippy::cast_precision_loss, reason = "the top 53 bits are exactly what an f64 holds")]
+    #[expect(
+        clippy::cast_precision_loss,
+        reason = "the top 53 bits are exactly what an f64 holds"
+    )]
     pub fn uniform(&mut self) -> f64 {
         (self.next_u64() >> 11) as f64 / (1_u64 << 53) as f64
     }
@@ -56,7 +62,8 @@ impl Rng {
         self.uniform() < p
     }
 
-    /// A draw from a log-normal distribution with this median; `sigma` is the spread of its logarithm.
+    /// A draw from a log-normal distribution with this median; `sigma` is the spread of its
+    /// logarithm.
     pub fn lognormal(&mut self, median: f64, sigma: f64) -> f64 {
         let u = 1.0 - self.uniform();
         let v = self.uniform();
@@ -78,7 +85,9 @@ impl Rng {
     pub fn suffix(&mut self) -> String {
         // The real server's alphabet: no vowels or lookalike characters.
         const ALPHABET: &[u8] = b"bcdfghjklmnpqrstvwxz2456789";
-        (0..5).map(|_| char::from(ALPHABET[usize::from(self.bytes::<1>()[0]) % ALPHABET.len()])).collect()
+        (0..5)
+            .map(|_| char::from(ALPHABET[usize::from(self.bytes::<1>()[0]) % ALPHABET.len()]))
+            .collect()
     }
 }
 
@@ -96,8 +105,14 @@ mod tests {
 
     #[test]
     fn the_same_seed_gives_the_same_numbers() {
-        let draw =
-            |seed| (0..4).map(|_| 0).fold((Rng::new(seed), vec![]), |(mut r, mut v), _| (v.push(r.next_u64()), (r, v)).1).1;
+        let draw = |seed| {
+            (0..4)
+                .map(|_| 0)
+                .fold((Rng::new(seed), vec![]), |(mut r, mut v), _| {
+                    (v.push(r.next_u64()), (r, v)).1
+                })
+                .1
+        };
         assert_eq!(draw(7), draw(7));
         assert_ne!(draw(7), draw(8));
     }
@@ -116,7 +131,9 @@ mod tests {
         assert_eq!(rng.range(4..4), 4);
         let hits = (0..10_000).filter(|_| rng.chance(0.25)).count();
         assert!((2_300..2_700).contains(&hits), "{hits}");
-        let below = (0..10_000).filter(|_| rng.lognormal(300.0, 0.5) < 300.0).count();
+        let below = (0..10_000)
+            .filter(|_| rng.lognormal(300.0, 0.5) < 300.0)
+            .count();
         assert!((4_800..5_200).contains(&below), "{below}");
     }
 }

@@ -1,4 +1,5 @@
-//! The API server over HTTPS on loopback. TLS is required: client-go sends no tokens over plain HTTP.
+//! The API server over HTTPS on loopback. TLS is required: client-go sends no tokens over plain
+//! HTTP.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -38,16 +39,24 @@ struct TlsIdentity {
 
 impl TlsIdentity {
     fn new() -> io::Result<Self> {
-        let made = rcgen::generate_simple_self_signed(loopback_names()).map_err(io::Error::other)?;
+        let made =
+            rcgen::generate_simple_self_signed(loopback_names()).map_err(io::Error::other)?;
         let acceptor = acceptor(vec![made.cert.der().clone()], &made.signing_key)?;
-        Ok(Self { pem: made.cert.pem(), acceptor })
+        Ok(Self {
+            pem: made.cert.pem(),
+            acceptor,
+        })
     }
 }
 
 impl SimServer {
-    /// Serves on a loopback port (0: any free one) and writes `kubeconfig`, `token` and `audit.jsonl` to `dir`.
+    /// Serves on a loopback port (0: any free one) and writes `kubeconfig`, `token` and
+    /// `audit.jsonl` to `dir`.
     pub async fn start(service: ApiService, dir: &Path, port: u16) -> io::Result<Self> {
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+        fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(dir)?;
         let dir = dir.canonicalize()?;
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
         let address = listener.local_addr()?;
@@ -56,16 +65,27 @@ impl SimServer {
         let kubeconfig = dir.join("kubeconfig");
         let token_file = dir.join("token");
         write_private(&token_file, &token)?;
-        write_private(&kubeconfig, &kubeconfig_for(address, &identity.pem, &token, service.store().clock()))?;
+        write_private(
+            &kubeconfig,
+            &kubeconfig_for(address, &identity.pem, &token, service.store().clock()),
+        )?;
         service.audit().append_to(&dir.join("audit.jsonl"))?;
         service.auth().require(token, token_file);
         let answer = move |request| {
             let service = service.clone();
-            // An error closes the connection without a reply, which is what a reset looks like to the client.
+            // An error closes the connection without a reply, which is what a reset looks like to
+            // the client.
             async move { service.handle(request).await }
         };
         let accepting = tokio::spawn(accept(listener, identity.acceptor, answer)).abort_handle();
-        Ok(Self { address, kubeconfig, clouds: None, certificate: identity.pem, updates: None, accepting })
+        Ok(Self {
+            address,
+            kubeconfig,
+            clouds: None,
+            certificate: identity.pem,
+            updates: None,
+            accepting,
+        })
     }
 
     /// Writes `clouds.yaml` beside the kubeconfig, with the cloud called `openstack`.
@@ -74,10 +94,17 @@ impl SimServer {
         let clouds = dir.join("clouds.yaml");
         let certificate = dir.join("ca.pem");
         write_private(&certificate, &self.certificate)?;
-        let SimAccount { auth_path, region, application_credential_id: id, application_credential_secret: secret, .. } = account;
+        let SimAccount {
+            auth_path,
+            region,
+            application_credential_id: id,
+            application_credential_secret: secret,
+            ..
+        } = account;
         let text = format!(
-            "clouds:\n  openstack:\n    auth_type: v3applicationcredential\n    region_name: {region}\n    cacert: {}\n    auth:\n      \
-             auth_url: https://{}{auth_path}\n      application_credential_id: {id}\n      application_credential_secret: {secret}\n",
+            "clouds:\n  openstack:\n    auth_type: v3applicationcredential\n    region_name: \
+             {region}\n    cacert: {}\n    auth:\n      auth_url: https://{}{auth_path}\n      \
+             application_credential_id: {id}\n      application_credential_secret: {secret}\n",
             serde_json::Value::from(certificate.display().to_string()),
             self.address
         );
@@ -123,11 +150,17 @@ fn random_token() -> io::Result<String> {
 }
 
 fn write_private(path: &Path, text: &str) -> io::Result<()> {
-    let mut file = OpenOptions::new().create(true).write(true).truncate(true).mode(0o600).open(path)?;
+    let mut file = OpenOptions::new()
+        .create(true)
+        .write(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(path)?;
     file.write_all(text.as_bytes())
 }
 
-/// The kubeconfig extension that describes the cluster's clock: `began_micros` (machine time), `showed_micros` (cluster time at that moment) and `speed`.
+/// The kubeconfig extension that describes the cluster's clock: `began_micros` (machine time),
+/// `showed_micros` (cluster time at that moment) and `speed`.
 pub const CLOCK_EXTENSION: &str = "windlass.sim/clock";
 
 fn kubeconfig_for(address: SocketAddr, pem: &str, token: &str, clock: &SimClock) -> String {

@@ -53,11 +53,16 @@ impl Sim {
     /// Builds the cluster and starts its controllers on the current runtime.
     ///
     /// Fails if the shape cannot be stored, such as with two pools of the same name.
-    pub fn start(shape: ClusterShape, scenario: Scenario, clock: SimClock) -> Result<Self, ApiError> {
+    pub fn start(
+        shape: ClusterShape,
+        scenario: Scenario,
+        clock: SimClock,
+    ) -> Result<Self, ApiError> {
         Self::start_on(shape, scenario, clock, None)
     }
 
-    /// Like [`Sim::start`], but this backend runs OVN's databases instead of the model. Its members first bootstrap their clusters.
+    /// Like [`Sim::start`], but this backend runs OVN's databases instead of the model. Its members
+    /// first bootstrap their clusters.
     pub fn start_with(
         shape: ClusterShape,
         scenario: Scenario,
@@ -83,23 +88,34 @@ impl Sim {
             // An established cluster has already retrieved its available updates.
             let disconnected = shape.disconnected;
             let now = store.clock().now();
-            store.modify(&CLUSTERVERSIONS, None, "version", |v| retrieve(v, &graph, disconnected, now))?;
+            store.modify(&CLUSTERVERSIONS, None, "version", |v| {
+                retrieve(v, &graph, disconnected, now)
+            })?;
         }
         let cluster_id = cluster_id(&store);
-        let service = ApiService::with_faults(store.clone(), FaultScript { api: scenario.api }, shape.seed);
+        let service =
+            ApiService::with_faults(store.clone(), FaultScript { api: scenario.api }, shape.seed);
         let units = Arc::new(Units::default());
         let on_openstack = shape.platform == Platform::OpenStack && shape.kube_ovn.is_none();
-        let openstack = on_openstack.then(|| kuryr::install(&store, &shape, Arc::clone(&units))).transpose()?;
+        let openstack = on_openstack
+            .then(|| kuryr::install(&store, &shape, Arc::clone(&units)))
+            .transpose()?;
         if let Some(openstack) = &openstack {
             service.serve_openstack(openstack.clone());
         }
-        let installed = shape.kube_ovn.as_ref().map(|kube_ovn| kube_ovn::install(&store, &shape, kube_ovn, backend));
+        let installed = shape
+            .kube_ovn
+            .as_ref()
+            .map(|kube_ovn| kube_ovn::install(&store, &shape, kube_ovn, backend));
         let kube_ovn = installed.transpose()?.map(|(containers, handle)| {
             service.run_containers(containers);
             handle
         });
         if kube_ovn.is_none() {
-            service.run_containers(Arc::new(MachineDaemons::new(store.clone(), Arc::clone(&units))));
+            service.run_containers(Arc::new(MachineDaemons::new(
+                store.clone(),
+                Arc::clone(&units),
+            )));
         }
         let release = graph.release(&shape.version).map(SimRelease::kubelet);
         if let Some(version) = kube_ovn.as_ref().map(|_| KUBELET.to_owned()).or(release) {
@@ -114,7 +130,8 @@ impl Sim {
         let elsewhere = Arc::clone(&updates_apart);
         service.serve_updates(move |channel, architecture| {
             let reachable = !disconnected || has_upstream(&seen);
-            (reachable && !elsewhere.load(Ordering::Acquire)).then(|| document(&served, channel, architecture))
+            (reachable && !elsewhere.load(Ordering::Acquire))
+                .then(|| document(&served, channel, architecture))
         });
         service.serve_monitoring(monitoring(&store, &shape, &graph));
         let laid_over = shape.clone();
@@ -130,8 +147,22 @@ impl Sim {
         );
         overlay(&store, &laid_over)?;
         let end_pods = async move { store.end_pods(is_held).await };
-        let tasks = vec![tokio::spawn(controllers.run()).abort_handle(), tokio::spawn(end_pods).abort_handle()];
-        Ok(Self { service, ledger, graph, cluster_id, disconnected, updates_apart, kube_ovn, openstack, faults, tasks })
+        let tasks = vec![
+            tokio::spawn(controllers.run()).abort_handle(),
+            tokio::spawn(end_pods).abort_handle(),
+        ];
+        Ok(Self {
+            service,
+            ledger,
+            graph,
+            cluster_id,
+            disconnected,
+            updates_apart,
+            kube_ovn,
+            openstack,
+            faults,
+            tasks,
+        })
     }
 
     /// The API server, e.g. for `kube::Client::new`.
@@ -155,22 +186,45 @@ impl Sim {
     /// Serves updates on a separate host, as the ingress would, and makes the cluster trust it.
     async fn serve_updates_apart(&self) -> io::Result<UpdateServer> {
         let graph = Arc::clone(&self.graph);
-        let server = UpdateServer::start(move |channel, architecture| document(&graph, channel, architecture)).await?;
+        let server = UpdateServer::start(move |channel, architecture| {
+            document(&graph, channel, architecture)
+        })
+        .await?;
         let publish = |namespace: &str, name: &str, bundle: &str| {
             let metadata = json!({ "name": name, "namespace": namespace });
             let data = json!({ "ca-bundle.crt": bundle });
-            if self.store().get(&CONFIGMAPS, Some(namespace), name).is_some() {
-                return self.store().modify(&CONFIGMAPS, Some(namespace), name, |map| map["data"] = data).map(drop);
+            if self
+                .store()
+                .get(&CONFIGMAPS, Some(namespace), name)
+                .is_some()
+            {
+                return self
+                    .store()
+                    .modify(&CONFIGMAPS, Some(namespace), name, |map| map["data"] = data)
+                    .map(drop);
             }
-            self.store().create(&CONFIGMAPS, json!({ "metadata": metadata, "data": data })).map(drop)
+            self.store()
+                .create(&CONFIGMAPS, json!({ "metadata": metadata, "data": data }))
+                .map(drop)
         };
         let trust = || {
-            publish("openshift-config-managed", "default-ingress-cert", server.chain())?;
-            // The administrator's bundle, and the trust bundle that the network operator derives from it.
+            publish(
+                "openshift-config-managed",
+                "default-ingress-cert",
+                server.chain(),
+            )?;
+            // The administrator's bundle, and the trust bundle that the network operator derives
+            // from it.
             publish("openshift-config", "user-ca-bundle", server.authority())?;
-            publish("openshift-config-managed", "trusted-ca-bundle", server.authority())?;
+            publish(
+                "openshift-config-managed",
+                "trusted-ca-bundle",
+                server.authority(),
+            )?;
             let trusted = json!({ "name": "user-ca-bundle" });
-            self.store().modify(&PROXIES, None, "cluster", |proxy| proxy["spec"]["trustedCA"] = trusted)?;
+            self.store().modify(&PROXIES, None, "cluster", |proxy| {
+                proxy["spec"]["trustedCA"] = trusted
+            })?;
             self.set_upstream(&server.url())
         };
         trust().map_err(io::Error::other)?;
@@ -217,7 +271,10 @@ impl Sim {
 
     /// The events recorded so far.
     pub fn ledger(&self) -> Ledger {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.ledger
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Every reboot so far, in order.
@@ -227,7 +284,12 @@ impl Sim {
 
     /// The reboot count of each current node.
     pub fn reboot_counts(&self) -> BTreeMap<String, usize> {
-        let mut counts: BTreeMap<String, usize> = self.store().list(&NODES).iter().map(|n| (name(n).to_owned(), 0)).collect();
+        let mut counts: BTreeMap<String, usize> = self
+            .store()
+            .list(&NODES)
+            .iter()
+            .map(|n| (name(n).to_owned(), 0))
+            .collect();
         for reboot in self.reboots() {
             *counts.entry(reboot.node).or_default() += 1;
         }
@@ -236,20 +298,30 @@ impl Sim {
 
     /// The document that the update service sends for a channel.
     pub fn update_document(&self, channel: &str) -> Value {
-        self.graph.lock().unwrap_or_else(PoisonError::into_inner).document(channel)
+        self.graph
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .document(channel)
     }
 
-    /// Requires this bearer token for the monitoring API under `/prometheus`, which is otherwise open.
+    /// Requires this bearer token for the monitoring API under `/prometheus`, which is otherwise
+    /// open.
     pub fn require_monitoring_token(&self, token: &str) {
         self.service.guard_monitoring(token);
     }
 
     /// Sets where the cluster finds its update service, as an administrator would.
     pub fn set_upstream(&self, url: &str) -> Result<(), ApiError> {
-        let modify = |change: &dyn Fn(&mut Value)| self.store().modify(&CLUSTERVERSIONS, None, "version", change).map(drop);
+        let modify = |change: &dyn Fn(&mut Value)| {
+            self.store()
+                .modify(&CLUSTERVERSIONS, None, "version", change)
+                .map(drop)
+        };
         modify(&|version| version["spec"]["upstream"] = json!(url))?;
         // As if the address had been set long ago.
-        modify(&|version| version["status"]["observedGeneration"] = version["metadata"]["generation"].clone())
+        modify(&|version| {
+            version["status"]["observedGeneration"] = version["metadata"]["generation"].clone()
+        })
     }
 }
 
@@ -271,12 +343,16 @@ fn cluster_id(store: &Store) -> String {
     if let Some(version) = store.get(&CLUSTERVERSIONS, None, "version") {
         return text(&version, "/spec/clusterID").to_owned();
     }
-    store.get(&NAMESPACES, None, "kube-system").map_or(String::new(), |ns| text(&ns, "/metadata/uid").to_owned())
+    store
+        .get(&NAMESPACES, None, "kube-system")
+        .map_or(String::new(), |ns| text(&ns, "/metadata/uid").to_owned())
 }
 
 /// Whether an update service is configured.
 fn has_upstream(store: &Store) -> bool {
-    store.get(&CLUSTERVERSIONS, None, "version").is_some_and(|v| !text(&v, "/spec/upstream").is_empty())
+    store
+        .get(&CLUSTERVERSIONS, None, "version")
+        .is_some_and(|v| !text(&v, "/spec/upstream").is_empty())
 }
 
 fn monitoring(store: &Store, shape: &ClusterShape, graph: &Arc<Mutex<SimGraph>>) -> Monitoring {
@@ -284,11 +360,19 @@ fn monitoring(store: &Store, shape: &ClusterShape, graph: &Arc<Mutex<SimGraph>>)
     let extra = shape.alerts.clone();
     let graph = Arc::clone(graph);
     let alerts = move || active(&store, &extra);
-    Monitoring::new(alerts, move |risk| graph.lock().unwrap_or_else(PoisonError::into_inner).applies(risk))
+    Monitoring::new(alerts, move |risk| {
+        graph
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .applies(risk)
+    })
 }
 
 /// Whether a pod's termination is blocked by an unresponsive kubelet.
 fn is_held(store: &Store, pod: &Value) -> bool {
     let node = text(pod, "/spec/nodeName");
-    !node.is_empty() && store.get(&NODES, None, node).is_some_and(|n| !node_ready(&n))
+    !node.is_empty()
+        && store
+            .get(&NODES, None, node)
+            .is_some_and(|n| !node_ready(&n))
 }

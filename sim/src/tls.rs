@@ -30,17 +30,25 @@ pub(crate) fn loopback_names() -> Vec<String> {
 }
 
 /// Accepts TLS connections with this certificate and key.
-pub(crate) fn acceptor(chain: Vec<CertificateDer<'static>>, key: &rcgen::KeyPair) -> io::Result<TlsAcceptor> {
+pub(crate) fn acceptor(
+    chain: Vec<CertificateDer<'static>>,
+    key: &rcgen::KeyPair,
+) -> io::Result<TlsAcceptor> {
     let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der()));
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .and_then(|config| config.with_no_client_auth().with_single_cert(chain, key))
-        .map_err(io::Error::other)?;
+    let config =
+        ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .and_then(|config| config.with_no_client_auth().with_single_cert(chain, key))
+            .map_err(io::Error::other)?;
     Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
 /// Serves all connections indefinitely.
-pub(crate) async fn accept<H, F, B, E>(listener: TcpListener, tls: TlsAcceptor, answer: H) -> Infallible
+pub(crate) async fn accept<H, F, B, E>(
+    listener: TcpListener,
+    tls: TlsAcceptor,
+    answer: H,
+) -> Infallible
 where
     H: Fn(Request<Incoming>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Result<Response<B>, E>> + Send + 'static,

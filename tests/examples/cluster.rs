@@ -1,4 +1,5 @@
-//! Writes a cluster of `tests/clusters/` as the objects that it stands for, to be served or looked at:
+//! Writes a cluster of `tests/clusters/` as the objects that it stands for, to be served or looked
+//! at:
 //!
 //! ```text
 //! cargo run -p windlass-tests --example cluster -- aws > aws.json
@@ -11,8 +12,11 @@ use serde_json::json;
 use windlass_tests::clusters::objects;
 
 fn main() -> Result<()> {
-    let name = std::env::args().nth(1).context("name a file of tests/clusters/, without its ending")?;
-    let list = json!({ "apiVersion": "v1", "kind": "List", "items": objects(&name, Utc::now(), None)? });
+    let name = std::env::args()
+        .nth(1)
+        .context("name a file of tests/clusters/, without its ending")?;
+    let list =
+        json!({ "apiVersion": "v1", "kind": "List", "items": objects(&name, Utc::now(), None)? });
     serde_json::to_writer_pretty(std::io::stdout(), &list)?;
     Ok(())
 }

@@ -6,12 +6,15 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-/// A clean build takes minutes. Cargo would wait indefinitely if another build locks the target directory.
+/// A clean build takes minutes. Cargo would wait indefinitely if another build locks the target
+/// directory.
 const LONGEST_BUILD: Duration = Duration::from_secs(30 * 60);
 
 /// The binary, built by cargo with the test profile, next to the test binaries.
 ///
-/// `WINDLASS_BUILT` skips the build: a workspace test run has already built it, and building it alone would rebuild its dependencies with other features. Call this before starting any timer or timeout.
+/// `WINDLASS_BUILT` skips the build: a workspace test run has already built it, and building it
+/// alone would rebuild its dependencies with other features. Call this before starting any timer or
+/// timeout.
 pub fn windlass() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(|| {
@@ -19,7 +22,10 @@ pub fn windlass() -> &'static Path {
             build();
         }
         let tests = std::env::current_exe().expect("a test has a path");
-        let folder = tests.ancestors().nth(2).expect("test binaries lie in a folder of the target directory");
+        let folder = tests
+            .ancestors()
+            .nth(2)
+            .expect("test binaries lie in a folder of the target directory");
         folder.join("windlass")
     })
 }
@@ -27,7 +33,9 @@ pub fn windlass() -> &'static Path {
 fn build() {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut build = Command::new(cargo);
-    build.args(["build", "--quiet", "--package", "windlass"]).stdin(Stdio::null());
+    build
+        .args(["build", "--quiet", "--package", "windlass"])
+        .stdin(Stdio::null());
     if !cfg!(debug_assertions) {
         build.arg("--release");
     }
@@ -40,7 +48,10 @@ fn build() {
         if started.elapsed() > LONGEST_BUILD {
             build.kill().expect("a running child can be killed");
             build.wait().expect("a child that was killed ends");
-            panic!("the command was not built within {LONGEST_BUILD:?}: does another build hold the target directory?");
+            panic!(
+                "the command was not built within {LONGEST_BUILD:?}: does another build hold the \
+                 target directory?"
+            );
         }
         std::thread::sleep(Duration::from_millis(50));
     };

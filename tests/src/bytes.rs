@@ -1,6 +1,8 @@
 //! Random mutations of valid inputs, which every parser of untrusted bytes must withstand.
 //!
-//! A case is a seed with a few edits, so it gets past a parser's first check. A failure prints the random seed: `WINDLASS_SEED` reproduces it, `WINDLASS_SOAK` multiplies the cases, and `WINDLASS_FIRST` starts from a different seed.
+//! A case is a seed with a few edits, so it gets past a parser's first check. A failure prints the
+//! random seed: `WINDLASS_SEED` reproduces it, `WINDLASS_SOAK` multiplies the cases, and
+//! `WINDLASS_FIRST` starts from a different seed.
 
 use std::cell::Cell;
 
@@ -21,32 +23,56 @@ pub struct FuzzBudget {
 /// # Panics
 /// If a case fails, with the smallest input found and how to reproduce it.
 #[expect(clippy::panic, reason = "the helper of a test fails as the test does")]
-pub fn fuzz_reader(name: &str, storm: FuzzBudget, seeds: &[Vec<u8>], reader: impl Fn(&[u8]) -> Result<(), String>) {
-    assert!(!seeds.is_empty(), "{name}: without a valid input nothing beyond the first check is reached");
+pub fn fuzz_reader(
+    name: &str,
+    storm: FuzzBudget,
+    seeds: &[Vec<u8>],
+    reader: impl Fn(&[u8]) -> Result<(), String>,
+) {
+    assert!(
+        !seeds.is_empty(),
+        "{name}: without a valid input nothing beyond the first check is reached"
+    );
     for seed in seeds {
         reader(seed).unwrap_or_else(|why| panic!("{name}: a valid input: {why}"));
     }
-    let seed = number("WINDLASS_SEED").or_else(|| number("WINDLASS_FIRST")).unwrap_or(20_261_121);
-    let cases = storm.cases.saturating_mul(u32::try_from(number("WINDLASS_SOAK").unwrap_or(1)).unwrap_or(u32::MAX));
-    let config = Config { cases, failure_persistence: None, max_shrink_iters: 1_000, ..Config::default() };
+    let seed = number("WINDLASS_SEED")
+        .or_else(|| number("WINDLASS_FIRST"))
+        .unwrap_or(20_261_121);
+    let cases = storm
+        .cases
+        .saturating_mul(u32::try_from(number("WINDLASS_SOAK").unwrap_or(1)).unwrap_or(u32::MAX));
+    let config = Config {
+        cases,
+        failure_persistence: None,
+        max_shrink_iters: 1_000,
+        ..Config::default()
+    };
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&seed.to_le_bytes());
-    let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &bytes));
+    let mut runner =
+        TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &bytes));
     let tried = Cell::new(0_u32);
-    let outcome = runner.run(&(0..seeds.len(), prop::collection::vec(edit(seeds), 0..6)), |(of, edits)| {
-        let mut input = seeds[of].clone();
-        for edit in &edits {
-            edit.make(&mut input);
-        }
-        input.truncate(storm.most_bytes);
-        tried.set(tried.get() + 1);
-        reader(&input).map_err(|why| {
-            let shown: String = input.escape_ascii().take(4_000).map(char::from).collect();
-            TestCaseError::fail(format!("{why}\ninput ({} bytes): {shown}", input.len()))
-        })
-    });
+    let outcome = runner.run(
+        &(0..seeds.len(), prop::collection::vec(edit(seeds), 0..6)),
+        |(of, edits)| {
+            let mut input = seeds[of].clone();
+            for edit in &edits {
+                edit.make(&mut input);
+            }
+            input.truncate(storm.most_bytes);
+            tried.set(tried.get() + 1);
+            reader(&input).map_err(|why| {
+                let shown: String = input.escape_ascii().take(4_000).map(char::from).collect();
+                TestCaseError::fail(format!("{why}\ninput ({} bytes): {shown}", input.len()))
+            })
+        },
+    );
     if let Err(failure) = outcome {
-        panic!("{name} failed after {} cases; repeat with WINDLASS_SEED={seed}\n{failure}", tried.get());
+        panic!(
+            "{name} failed after {} cases; repeat with WINDLASS_SEED={seed}\n{failure}",
+            tried.get()
+        );
     }
 }
 
@@ -54,7 +80,8 @@ fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
 }
 
-/// One mutation. Positions are fractions of the input's length, so they stay valid during shrinking.
+/// One mutation. Positions are fractions of the input's length, so they stay valid during
+/// shrinking.
 #[derive(Clone, Debug)]
 enum Mutation {
     Flip {
@@ -107,7 +134,10 @@ const TOKENS: [&str; 14] = [
 ];
 
 fn edit(seeds: &[Vec<u8>]) -> impl Strategy<Value = Mutation> + use<> {
-    let parts: Vec<Vec<u8>> = seeds.iter().flat_map(|seed| seed.chunks(97).take(40).map(<[u8]>::to_vec)).collect();
+    let parts: Vec<Vec<u8>> = seeds
+        .iter()
+        .flat_map(|seed| seed.chunks(97).take(40).map(<[u8]>::to_vec))
+        .collect();
     let extremes = prop_oneof![
         Just(0_u64),
         Just(1),
@@ -122,7 +152,8 @@ fn edit(seeds: &[Vec<u8>]) -> impl Strategy<Value = Mutation> + use<> {
         prop::sample::select(&TOKENS[..]).prop_map(|token| token.as_bytes().to_vec()),
         prop::sample::select(parts),
         prop::collection::vec(any::<u8>(), 1..20),
-        (prop::sample::select(&b"[{(\"- "[..]), 1_usize..3_000).prop_map(|(byte, count)| vec![byte; count]),
+        (prop::sample::select(&b"[{(\"- "[..]), 1_usize..3_000)
+            .prop_map(|(byte, count)| vec![byte; count]),
     ];
     prop_oneof![
         4 => (any::<u16>(), 0_u8..8).prop_map(|(at, bit)| Mutation::Flip { at, bit }),
@@ -145,7 +176,10 @@ impl Mutation {
         match self {
             Self::Flip { at, bit } => {
                 let at = place(*at);
-                input.get_mut(at).into_iter().for_each(|byte| *byte ^= 1 << bit);
+                input
+                    .get_mut(at)
+                    .into_iter()
+                    .for_each(|byte| *byte ^= 1 << bit);
             }
             Self::Set { at, byte } => {
                 let at = place(*at);
@@ -154,7 +188,12 @@ impl Mutation {
             Self::Number { at, width, value } => {
                 let at = place(*at);
                 let bytes = value.to_le_bytes();
-                input.iter_mut().skip(at).take(usize::from(*width)).zip(bytes).for_each(|(old, new)| *old = new);
+                input
+                    .iter_mut()
+                    .skip(at)
+                    .take(usize::from(*width))
+                    .zip(bytes)
+                    .for_each(|(old, new)| *old = new);
             }
             Self::Remove { at, length } => drop(input.drain(span(*at, *length))),
             Self::Double { at, length } => {

@@ -17,11 +17,18 @@ use crate::windlass;
 /// A worker normally takes a few seconds; this long means it hung.
 pub const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Serves a cluster on loopback. Returns once the version operator has picked up the new update service address; preflight blocks until then.
+/// Serves a cluster on loopback. Returns once the version operator has picked up the new update
+/// service address; preflight blocks until then.
 pub async fn serve(sim: &Sim, dir: &Path) -> SimServer {
-    let server = sim.serve(dir, 0).await.expect("loopback can be listened on");
+    let server = sim
+        .serve(dir, 0)
+        .await
+        .expect("loopback can be listened on");
     let has_looked = || {
-        let version = sim.store().get(&CLUSTERVERSIONS, None, "version").expect("every cluster has one");
+        let version = sim
+            .store()
+            .get(&CLUSTERVERSIONS, None, "version")
+            .expect("every cluster has one");
         version["status"]["observedGeneration"] == version["metadata"]["generation"]
     };
     let looking = async {
@@ -29,7 +36,9 @@ pub async fn serve(sim: &Sim, dir: &Path) -> SimServer {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(TIMEOUT, looking).await.expect("the cluster is at work");
+    tokio::time::timeout(TIMEOUT, looking)
+        .await
+        .expect("the cluster is at work");
     server
 }
 
@@ -46,12 +55,20 @@ impl CliHarness {
     pub async fn new(seed: u64, pace: f64) -> Self {
         let scratch = tempfile::tempdir().expect("a temporary folder");
         std::fs::create_dir(scratch.path().join("disk")).expect("a folder can be made");
-        let shape = ClusterShape { seed, ..ClusterShape::default() };
+        let shape = ClusterShape {
+            seed,
+            ..ClusterShape::default()
+        };
         let clock = SimClock::new(chrono::Utc::now(), pace);
         let sim = Sim::start(shape, Scenario::default(), clock).expect("the shape can be built");
         let before = ClusterBaseline::of(&sim);
         let server = serve(&sim, &scratch.path().join("sim")).await;
-        Self { scratch, sim, before, _server: server }
+        Self {
+            scratch,
+            sim,
+            before,
+            _server: server,
+        }
     }
 
     /// The folder that holds the journal and nothing else.
@@ -71,30 +88,52 @@ impl CliHarness {
     /// The command that starts the update, or resumes it if it is in the journal.
     pub fn command(&self) -> Command {
         let mut command = Command::new(windlass());
-        command.arg("--journal").arg(self.journal()).arg("--kubeconfig").arg(self.beside("sim/kubeconfig"));
+        command
+            .arg("--journal")
+            .arg(self.journal())
+            .arg("--kubeconfig")
+            .arg(self.beside("sim/kubeconfig"));
         if self.records().is_empty() {
             command.args(["start", "eus-update", "--to", "4.18", "--yes"]);
         } else {
             command.args(["resume", "--yes"]);
         }
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
+        command
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true);
         command
     }
 
     /// The journal's records.
     pub fn records(&self) -> Vec<Record> {
-        let Ok(reader) = JournalReader::open(&self.journal()) else { return Vec::new() };
-        reader.records().map(|record| record.expect("the journal is whole")).collect()
+        let Ok(reader) = JournalReader::open(&self.journal()) else {
+            return Vec::new();
+        };
+        reader
+            .records()
+            .map(|record| record.expect("the journal is whole"))
+            .collect()
     }
 
     /// Runs to completion without faults.
     pub async fn finish(&self, what: &str) {
         let last: Child = self.command().spawn().expect("the command starts");
         let output = tokio::time::timeout(TIMEOUT, last.wait_with_output()).await;
-        let output = output.unwrap_or_else(|_| panic!("{what}: the worker hangs; its journal: {:#?}", self.records().last()));
+        let output = output.unwrap_or_else(|_| {
+            panic!(
+                "{what}: the worker hangs; its journal: {:#?}",
+                self.records().last()
+            )
+        });
         let output = output.expect("the worker can be waited for");
         let reported = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{what}: {}\n{reported}", output.status);
+        assert!(
+            output.status.success(),
+            "{what}: {}\n{reported}",
+            output.status
+        );
     }
 
     /// Checks the final invariants, however often the worker died. `known` holds earlier records.
@@ -103,23 +142,42 @@ impl CliHarness {
         let audit = sim.audit().records();
         let hops = requested_targets(&audit);
         let hops: Vec<&str> = hops.iter().map(String::as_str).collect();
-        let asked = audit.iter().filter(|r| r.code < 300 && r.body.to_string().contains("/spec/desiredUpdate\"")).count();
+        let asked = audit
+            .iter()
+            .filter(|r| r.code < 300 && r.body.to_string().contains("/spec/desiredUpdate\""))
+            .count();
         assert_eq!(asked, 2, "{what}: each hop is asked for once");
-        let violations = [self.before.check_update(sim, &hops), self.before.check_reverted(sim)].concat();
+        let violations = [
+            self.before.check_update(sim, &hops),
+            self.before.check_reverted(sim),
+        ]
+        .concat();
         assert!(violations.is_empty(), "{what}: {violations:?}");
         let report = verify(&self.journal()).expect("the journal can be read");
         assert!(report.damage.is_none(), "{what}: {:?}", report.damage);
         let records = self.records();
-        assert!(records.starts_with(known), "{what}: an event that was on record is gone");
-        let intended =
-            |at| records.iter().any(|r| matches!(r.event, Event::ActivityScheduled { .. }) && r.at.to_datetime() <= at);
+        assert!(
+            records.starts_with(known),
+            "{what}: an event that was on record is gone"
+        );
+        let intended = |at| {
+            records.iter().any(|r| {
+                matches!(r.event, Event::ActivityScheduled { .. }) && r.at.to_datetime() <= at
+            })
+        };
         // The lease is acquired before anything is recorded, and is not part of the maintenance.
         let of_lease = |write: &AuditRecord| {
-            write.path.starts_with("/api/v1/namespaces?") || write.path.contains("/namespaces/windlass/leases")
+            write.path.starts_with("/api/v1/namespaces?")
+                || write.path.contains("/namespaces/windlass/leases")
         };
-        let missing_text = audit.iter().filter(|write| write.code < 300 && !of_lease(write) && !intended(write.at));
+        let missing_text = audit
+            .iter()
+            .filter(|write| write.code < 300 && !of_lease(write) && !intended(write.at));
         let missing_text: Vec<&str> = missing_text.map(|write| write.path.as_str()).collect();
-        assert!(missing_text.is_empty(), "{what}: writes before the first intent was on record: {missing_text:?}");
+        assert!(
+            missing_text.is_empty(),
+            "{what}: writes before the first intent was on record: {missing_text:?}"
+        );
     }
 }
 
@@ -127,7 +185,8 @@ impl CliHarness {
 pub async fn kill_after(mut worker: Child, timeout: Duration) {
     // Drain stderr so that the worker never blocks on it.
     let mut talk = worker.stderr.take().expect("stderr is piped");
-    let drain = tokio::spawn(async move { tokio::io::copy(&mut talk, &mut tokio::io::sink()).await });
+    let drain =
+        tokio::spawn(async move { tokio::io::copy(&mut talk, &mut tokio::io::sink()).await });
     if tokio::time::timeout(timeout, worker.wait()).await.is_err() {
         worker.kill().await.expect("a running child can be killed");
     }

@@ -1,6 +1,7 @@
 //! Builds complete clusters from the short descriptions in `tests/clusters/`.
 //!
-//! `common.yaml` has the shared objects and explains the syntax; each description lists its differences.
+//! `common.yaml` has the shared objects and explains the syntax; each description lists its
+//! differences.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -57,15 +58,34 @@ pub fn objects(name: &str, now: DateTime<Utc>, upstream: Option<&str>) -> Result
     scope.insert("now".to_owned(), json!(now.timestamp()));
     scope.insert("upstream".to_owned(), json!(upstream));
     scope.extend(of_release(&description.release));
-    let masters = description.pools.iter().filter(|pool| pool.name == "master").map(|pool| pool.nodes).sum::<usize>();
+    let masters = description
+        .pools
+        .iter()
+        .filter(|pool| pool.name == "master")
+        .map(|pool| pool.nodes)
+        .sum::<usize>();
     scope.insert("masters".to_owned(), json!(masters));
     scope.insert("masters_but_one".to_owned(), json!(masters - 1));
-    let cluster = Template { scope, pools: description.pools, release: description.release, lists: common.lists };
+    let cluster = Template {
+        scope,
+        pools: description.pools,
+        release: description.release,
+        lists: common.lists,
+    };
     let mut objects: Vec<Value> = Vec::new();
     let mut places = BTreeMap::new();
     for entry in common.objects.iter().chain(&description.objects) {
-        for object in cluster.write(entry).with_context(|| format!("{name}: {entry}"))? {
-            let key = ["/apiVersion", "/kind", "/metadata/namespace", "/metadata/name"].map(|at| object.pointer(at).cloned());
+        for object in cluster
+            .write(entry)
+            .with_context(|| format!("{name}: {entry}"))?
+        {
+            let key = [
+                "/apiVersion",
+                "/kind",
+                "/metadata/namespace",
+                "/metadata/name",
+            ]
+            .map(|at| object.pointer(at).cloned());
             let place = *places.entry(format!("{key:?}")).or_insert(objects.len());
             if place == objects.len() {
                 objects.push(object);
@@ -85,7 +105,10 @@ fn read<T: serde::de::DeserializeOwned>(name: &str) -> Result<T> {
 
 /// A release's image, with a stable fake digest.
 pub fn image(release: &semver::Version) -> String {
-    format!("quay.io/openshift-release-dev/ocp-release@sha256:{}", blake3::hash(release.to_string().as_bytes()).to_hex())
+    format!(
+        "quay.io/openshift-release-dev/ocp-release@sha256:{}",
+        blake3::hash(release.to_string().as_bytes()).to_hex()
+    )
 }
 
 /// The releases offered after this one: a patch and the next two minors.
@@ -96,7 +119,9 @@ pub fn successors(release: &semver::Version) -> [semver::Version; 3] {
 
 fn of_release(release: &semver::Version) -> Scope {
     let [patch, next, _] = successors(release);
-    let offered = [&next, &patch].map(|to| json!({ "version": to.to_string(), "image": image(to), "channels": channels(to) }));
+    let offered = [&next, &patch].map(
+        |to| json!({ "version": to.to_string(), "image": image(to), "channels": channels(to) }),
+    );
     let installed = semver::Version::new(release.major, release.minor - 1, 7);
     [
         ("release", json!(release.to_string())),
@@ -111,13 +136,19 @@ fn of_release(release: &semver::Version) -> Scope {
     .into()
 }
 
-/// The channels that have a release: those of its minor and of the next, and of EUS releases up to two later.
+/// The channels that have a release: those of its minor and of the next, and of EUS releases up to
+/// two later.
 fn channels(release: &semver::Version) -> Vec<String> {
     let here = release.minor;
     let next = release.minor + 1;
     let of = |kind: &str, minor: u64| format!("{kind}-{}.{minor}", release.major);
-    let eus = [here, next, next + 1].into_iter().filter(|minor| minor.is_multiple_of(2)).map(|minor| of("eus", minor));
-    let plain = ["candidate", "fast", "stable"].into_iter().flat_map(|kind| [of(kind, here), of(kind, next)]);
+    let eus = [here, next, next + 1]
+        .into_iter()
+        .filter(|minor| minor.is_multiple_of(2))
+        .map(|minor| of("eus", minor));
+    let plain = ["candidate", "fast", "stable"]
+        .into_iter()
+        .flat_map(|kind| [of(kind, here), of(kind, next)]);
     let mut all: Vec<String> = plain.chain(eus).collect();
     all.sort();
     all
@@ -141,16 +172,34 @@ impl Template {
         let mut object = entry.clone();
         let fields = object.as_object_mut().context("an object is a mapping")?;
         let repeated = fields.remove("for").as_ref().map(names).unwrap_or_default();
-        let conditions = fields.remove("when").as_ref().map(names).unwrap_or_default();
+        let conditions = fields
+            .remove("when")
+            .as_ref()
+            .map(names)
+            .unwrap_or_default();
         let mut scopes = vec![self.scope.clone()];
         for what in &repeated {
-            let inner: Result<Vec<Vec<Scope>>> = scopes.iter().map(|scope| self.repeat(what, scope)).collect();
+            let inner: Result<Vec<Vec<Scope>>> = scopes
+                .iter()
+                .map(|scope| self.repeat(what, scope))
+                .collect();
             scopes = inner?.concat();
         }
         let mut objects = Vec::new();
         for scope in scopes {
-            let wanted = |condition: &String| Ok(!matches!(fill_text(condition, &scope)?, Value::Null | Value::Bool(false)));
-            if conditions.iter().map(wanted).collect::<Result<Vec<bool>>>()?.into_iter().all(|wanted| wanted) {
+            let wanted = |condition: &String| {
+                Ok(!matches!(
+                    fill_text(condition, &scope)?,
+                    Value::Null | Value::Bool(false)
+                ))
+            };
+            if conditions
+                .iter()
+                .map(wanted)
+                .collect::<Result<Vec<bool>>>()?
+                .into_iter()
+                .all(|wanted| wanted)
+            {
                 objects.push(fill(&object, &scope)?);
             }
         }
@@ -163,17 +212,28 @@ impl Template {
             "pool" => self.pools.iter().map(|pool| self.of_pool(pool)).collect(),
             "node" => self.nodes(|_| true)?,
             "replica" => self.replicas(outer)?,
-            list if self.lists.contains_key(list) => self.lists[list].iter().map(|entry| self.of_entry(list, entry)).collect(),
+            list if self.lists.contains_key(list) => self.lists[list]
+                .iter()
+                .map(|entry| self.of_entry(list, entry))
+                .collect(),
             pool => {
-                ensure!(self.pools.iter().any(|known| known.name == pool), "there is neither a list nor a pool {pool}");
+                ensure!(
+                    self.pools.iter().any(|known| known.name == pool),
+                    "there is neither a list nor a pool {pool}"
+                );
                 self.nodes(|name| name == pool)?
             }
         };
-        Ok(inner.into_iter().map(|inner| outer.clone().into_iter().chain(inner).collect()).collect())
+        Ok(inner
+            .into_iter()
+            .map(|inner| outer.clone().into_iter().chain(inner).collect())
+            .collect())
     }
 
     fn of_entry(&self, list: &str, entry: &Value) -> Scope {
-        let Some(fields) = entry.as_object() else { return [(list.to_owned(), entry.clone())].into() };
+        let Some(fields) = entry.as_object() else {
+            return [(list.to_owned(), entry.clone())].into();
+        };
         let mut scope: Scope = fields.clone().into_iter().collect();
         if let Some(replicas) = fields.get("replicas").and_then(Value::as_u64) {
             let replicas = replicas.min(self.homes(&fields["role"]) as u64);
@@ -200,7 +260,10 @@ impl Template {
             ("rendered", json!(rendered(release))),
             ("target", json!(rendered(&self.release))),
             ("kubelet", json!(kubernetes(release))),
-            ("os", json!(format!("{}{}.94.202607", release.major, release.minor))),
+            (
+                "os",
+                json!(format!("{}{}.94.202607", release.major, release.minor)),
+            ),
         ]
         .map(|(name, value)| (name.to_owned(), value))
         .into()
@@ -209,63 +272,121 @@ impl Template {
     /// The nodes of the selected pools, numbered across all pools.
     fn nodes(&self, wanted: impl Fn(&str) -> bool) -> Result<Vec<Scope>> {
         let mut nodes = Vec::new();
-        let all = self.pools.iter().flat_map(|pool| (0..pool.nodes).map(move |index| (pool, index)));
+        let all = self
+            .pools
+            .iter()
+            .flat_map(|pool| (0..pool.nodes).map(move |index| (pool, index)));
         for (number, (pool, index)) in all.enumerate().filter(|(_, (pool, _))| wanted(&pool.name)) {
-            let mut scope: Scope = self.scope.clone().into_iter().chain(self.of_pool(pool)).collect();
+            let mut scope: Scope = self
+                .scope
+                .clone()
+                .into_iter()
+                .chain(self.of_pool(pool))
+                .collect();
             scope.insert("index".to_owned(), json!(index));
             scope.insert("ordinal".to_owned(), json!(index + 1));
             scope.insert("number".to_owned(), json!(format!("{:02}", number + 10)));
             scope.insert("letter".to_owned(), json!(["a", "b", "c"][index % 3]));
-            scope.insert("address".to_owned(), json!(format!("10.0.0.{}", number + 10)));
-            let taint = json!([{ "key": "node-role.kubernetes.io/master", "effect": "NoSchedule" }]);
-            scope.insert("taints".to_owned(), if self.is_compact() { json!([]) } else { taint });
+            scope.insert(
+                "address".to_owned(),
+                json!(format!("10.0.0.{}", number + 10)),
+            );
+            let taint =
+                json!([{ "key": "node-role.kubernetes.io/master", "effect": "NoSchedule" }]);
+            scope.insert(
+                "taints".to_owned(),
+                if self.is_compact() { json!([]) } else { taint },
+            );
             for derived in ["node_name", "provider"] {
                 let value = fill(&self.scope[derived], &scope)?;
-                scope.insert(if derived == "node_name" { "node" } else { derived }.to_owned(), value);
+                scope.insert(
+                    if derived == "node_name" {
+                        "node"
+                    } else {
+                        derived
+                    }
+                    .to_owned(),
+                    value,
+                );
             }
             nodes.push(scope);
         }
         Ok(nodes)
     }
 
-    /// Whether a component of a role runs on the nodes of a pool. Without workers the control plane runs everything.
+    /// Whether a component of a role runs on the nodes of a pool. Without workers the control plane
+    /// runs everything.
     fn is_home(&self, role: &Value, pool: &str) -> bool {
-        if role == "master" || self.is_compact() { pool == "master" } else { !matches!(pool, "master" | "arbiter") }
+        if role == "master" || self.is_compact() {
+            pool == "master"
+        } else {
+            !matches!(pool, "master" | "arbiter")
+        }
     }
 
     fn is_compact(&self) -> bool {
-        !self.pools.iter().any(|pool| pool.nodes > 0 && !matches!(pool.name.as_str(), "master" | "arbiter"))
+        !self
+            .pools
+            .iter()
+            .any(|pool| pool.nodes > 0 && !matches!(pool.name.as_str(), "master" | "arbiter"))
     }
 
     fn homes(&self, role: &Value) -> usize {
-        self.pools.iter().filter(|pool| self.is_home(role, &pool.name)).map(|pool| pool.nodes).sum()
+        self.pools
+            .iter()
+            .filter(|pool| self.is_home(role, &pool.name))
+            .map(|pool| pool.nodes)
+            .sum()
     }
 
     /// The nodes on which the replicas of a component run.
     fn replicas(&self, component: &Scope) -> Result<Vec<Scope>> {
-        let replicas = component["replicas"].as_u64().and_then(|replicas| usize::try_from(replicas).ok()).context("replicas")?;
+        let replicas = component["replicas"]
+            .as_u64()
+            .and_then(|replicas| usize::try_from(replicas).ok())
+            .context("replicas")?;
         let nodes = self.nodes(|pool| self.is_home(&component["role"], pool))?;
         let replica = |(index, mut scope): (usize, Scope)| {
             scope.insert("replica".to_owned(), json!(index));
             scope
         };
-        Ok(nodes.into_iter().take(replicas).enumerate().map(replica).collect())
+        Ok(nodes
+            .into_iter()
+            .take(replicas)
+            .enumerate()
+            .map(replica)
+            .collect())
     }
 }
 
 /// One name, or a list of them.
 fn names(value: &Value) -> Vec<String> {
-    let names = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-    names.iter().filter_map(|name| name.as_str().map(str::to_owned)).collect()
+    let names = value
+        .as_array()
+        .map_or(std::slice::from_ref(value), Vec::as_slice);
+    names
+        .iter()
+        .filter_map(|name| name.as_str().map(str::to_owned))
+        .collect()
 }
 
 fn fill(value: &Value, scope: &Scope) -> Result<Value> {
     Ok(match value {
         Value::String(text) => fill_text(text, scope)?,
-        Value::Array(items) => items.iter().map(|item| fill(item, scope)).collect::<Result<Vec<Value>>>()?.into(),
+        Value::Array(items) => items
+            .iter()
+            .map(|item| fill(item, scope))
+            .collect::<Result<Vec<Value>>>()?
+            .into(),
         Value::Object(fields) => {
-            let field = |(key, value): (&String, &Value)| Ok((as_text(&fill_text(key, scope)?), fill(value, scope)?));
-            fields.iter().map(field).collect::<Result<Map<String, Value>>>()?.into()
+            let field = |(key, value): (&String, &Value)| {
+                Ok((as_text(&fill_text(key, scope)?), fill(value, scope)?))
+            };
+            fields
+                .iter()
+                .map(field)
+                .collect::<Result<Map<String, Value>>>()?
+                .into()
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => value.clone(),
     })
@@ -273,16 +394,23 @@ fn fill(value: &Value, scope: &Scope) -> Result<Value> {
 
 /// Substitutes variables in a text. A text that is just one variable becomes the value itself.
 fn fill_text(text: &str, scope: &Scope) -> Result<Value> {
-    let named = text.strip_prefix('$').filter(|name| *name != "now").and_then(|name| scope.get(name));
+    let named = text
+        .strip_prefix('$')
+        .filter(|name| *name != "now")
+        .and_then(|name| scope.get(name));
     if let Some(value) = named {
         return fill(value, scope);
     }
     let mut parts = text.split('$');
     let mut filled = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let end = part.find(|c: char| !c.is_ascii_lowercase() && c != '_').unwrap_or(part.len());
+        let end = part
+            .find(|c: char| !c.is_ascii_lowercase() && c != '_')
+            .unwrap_or(part.len());
         let (name, rest) = part.split_at(end);
-        let value = scope.get(name).with_context(|| format!("nothing is called ${name}"))?;
+        let value = scope
+            .get(name)
+            .with_context(|| format!("nothing is called ${name}"))?;
         if name == "now" {
             let (moment, rest) = moment(value.as_i64().unwrap_or_default(), rest)?;
             filled += &(moment + rest);
@@ -294,21 +422,30 @@ fn fill_text(text: &str, scope: &Scope) -> Result<Value> {
 }
 
 fn as_text(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+    value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned)
 }
 
 /// Parses `-30d`, `+2h` or `-5m`; also returns the remaining text.
 fn moment(now: i64, text: &str) -> Result<(String, &str)> {
     let now = DateTime::from_timestamp(now, 0).context("a time")?;
-    let unit = text.find(|c: char| c.is_ascii_lowercase()).with_context(|| format!("$now{text}: write it as in $now-30d"))?;
-    let count: i64 = text[..unit].parse().with_context(|| format!("$now{text}"))?;
+    let unit = text
+        .find(|c: char| c.is_ascii_lowercase())
+        .with_context(|| format!("$now{text}: write it as in $now-30d"))?;
+    let count: i64 = text[..unit]
+        .parse()
+        .with_context(|| format!("$now{text}"))?;
     let apart = match &text[unit..=unit] {
         "d" => TimeDelta::days(count),
         "h" => TimeDelta::hours(count),
         "m" => TimeDelta::minutes(count),
         other => bail!("{other} is no unit of time"),
     };
-    Ok(((now + apart).to_rfc3339_opts(SecondsFormat::Secs, true), &text[unit + 1..]))
+    Ok((
+        (now + apart).to_rfc3339_opts(SecondsFormat::Secs, true),
+        &text[unit + 1..],
+    ))
 }
 
 /// Merges one value into another. List entries with a type or name are merged individually.
@@ -320,7 +457,9 @@ fn merge(base: &mut Value, over: Value) {
                 merge(base.entry(field).or_insert(Value::Null), value);
             }
         }
-        (Value::Array(base), Value::Array(over)) if over.iter().all(|entry| key(entry).is_some()) => {
+        (Value::Array(base), Value::Array(over))
+            if over.iter().all(|entry| key(entry).is_some()) =>
+        {
             for entry in over {
                 match base.iter_mut().find(|known| key(known) == key(&entry)) {
                     Some(known) => merge(known, entry),

@@ -19,8 +19,8 @@ pub use binary::windlass;
 pub use bytes::{FuzzBudget, fuzz_reader};
 pub use cli_harness::{CliHarness, TIMEOUT, kill_after, serve};
 pub use proof::{
-    Hooks, Proof, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply, on_paused_time,
-    repeat_every_activity,
+    Hooks, Proof, crash_at_every_append, crash_before_every_effect, fail_every_activity,
+    lose_every_reply, on_paused_time, repeat_every_activity,
 };
 pub use seeds::{Seeds, seeds, soaking};
 pub use test_cluster::{RunOutcome, SimulatedTime, TestCluster, cloud_access};

@@ -1,5 +1,5 @@
-//! The proofs that every workflow must pass: crash anywhere, repeat anything, fail anything, lose any reply, and the cluster has
-//! seen the same writes as in an undisturbed run.
+//! The proofs that every workflow must pass: crash anywhere, repeat anything, fail anything, lose
+//! any reply, and the cluster has seen the same writes as in an undisturbed run.
 
 use std::future::Future;
 use std::ops::Range;
@@ -71,35 +71,73 @@ const MAX_RESUMES: usize = 5;
 
 impl Proof {
     fn test_cluster(&self, faults: Vec<ApiFault>) -> TestCluster {
-        TestCluster::new(self.workflow, self.shape.clone(), Scenario { api: faults, ..Scenario::default() })
+        TestCluster::new(
+            self.workflow,
+            self.shape.clone(),
+            Scenario {
+                api: faults,
+                ..Scenario::default()
+            },
+        )
     }
 
     fn effects(&self, cluster: &TestCluster) -> Vec<String> {
-        cluster.effects().iter().filter_map(|effect| (self.hooks.effect)(effect)).collect()
+        cluster
+            .effects()
+            .iter()
+            .filter_map(|effect| (self.hooks.effect)(effect))
+            .collect()
     }
 
-    async fn begin(&self, cluster: &TestCluster, crash_after: Option<u64>, hook: Option<Arc<dyn AttemptHook>>) {
+    async fn begin(
+        &self,
+        cluster: &TestCluster,
+        crash_after: Option<u64>,
+        hook: Option<Arc<dyn AttemptHook>>,
+    ) {
         (self.hooks.before)(cluster).await;
         self.start(cluster, crash_after, hook).await;
     }
 
-    async fn start(&self, cluster: &TestCluster, crash_after: Option<u64>, hook: Option<Arc<dyn AttemptHook>>) {
-        cluster.start(&self.input, &self.approvals, crash_after, hook).await.expect("the stage works");
+    async fn start(
+        &self,
+        cluster: &TestCluster,
+        crash_after: Option<u64>,
+        hook: Option<Arc<dyn AttemptHook>>,
+    ) {
+        cluster
+            .start(&self.input, &self.approvals, crash_after, hook)
+            .await
+            .expect("the stage works");
     }
 
     fn baseline(&self) -> Baseline {
         on_paused_time(async {
             let cluster = self.test_cluster(Vec::new());
-            let attempts =
-                Arc::new(Attempts { since: self.hooks.since, journal: cluster.journal.clone(), seen: Mutex::default() });
+            let attempts = Arc::new(Attempts {
+                since: self.hooks.since,
+                journal: cluster.journal.clone(),
+                seen: Mutex::default(),
+            });
             self.begin(&cluster, None, Some(attempts.clone())).await;
-            assert_eq!(cluster.ending(), RunOutcome::Completed, "the undisturbed run: {}", cluster.last_failure());
+            assert_eq!(
+                cluster.ending(),
+                RunOutcome::Completed,
+                "the undisturbed run: {}",
+                cluster.last_failure()
+            );
             (self.hooks.after)(&cluster).await;
             let writes = cluster.effects().len();
             let (count, first) = *attempts.seen.lock().unwrap_or_else(PoisonError::into_inner);
-            let (append, attempt) = first.expect("the activity that disturbances begin with is in the run");
+            let (append, attempt) =
+                first.expect("the activity that disturbances begin with is in the run");
             let appends = append..cluster.journal.appends();
-            Baseline { effects: self.effects(&cluster), writes, appends, attempts: attempt..count }
+            Baseline {
+                effects: self.effects(&cluster),
+                writes,
+                appends,
+                attempts: attempt..count,
+            }
         })
     }
 
@@ -108,14 +146,24 @@ impl Proof {
         cluster.sim.clock().sleep(self.hooks.away).await;
         for _ in 0..MAX_RESUMES {
             if cluster.state().is_none() {
-                // It crashed before the start was recorded. The operator sees a failed start and retries.
+                // It crashed before the start was recorded. The operator sees a failed start and
+                // retries.
                 self.start(cluster, None, None).await;
             } else if cluster.ending() != RunOutcome::Completed {
                 cluster.resume(None).await.expect("the stage works");
             }
         }
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{what}: {}", cluster.last_failure());
-        assert_eq!(self.effects(cluster), baseline.effects, "{what}: the cluster saw other writes");
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{what}: {}",
+            cluster.last_failure()
+        );
+        assert_eq!(
+            self.effects(cluster),
+            baseline.effects,
+            "{what}: the cluster saw other writes"
+        );
         (self.hooks.after)(cluster).await;
     }
 }
@@ -127,7 +175,13 @@ pub fn crash_at_every_append(proof: &Proof) {
         on_paused_time(async {
             let cluster = proof.test_cluster(Vec::new());
             proof.begin(&cluster, Some(append), None).await;
-            proof.finish(&cluster, &baseline, &format!("a crash at append {append} of {}", baseline.appends.end)).await;
+            proof
+                .finish(
+                    &cluster,
+                    &baseline,
+                    &format!("a crash at append {append} of {}", baseline.appends.end),
+                )
+                .await;
         });
     }
 }
@@ -138,9 +192,22 @@ pub fn crash_before_every_effect(proof: &Proof) {
     for attempt in baseline.attempts.clone() {
         on_paused_time(async {
             let cluster = proof.test_cluster(Vec::new());
-            let hook = CrashBefore { at: attempt, seen: AtomicUsize::default(), journal: cluster.journal.clone() };
+            let hook = CrashBefore {
+                at: attempt,
+                seen: AtomicUsize::default(),
+                journal: cluster.journal.clone(),
+            };
             proof.begin(&cluster, None, Some(Arc::new(hook))).await;
-            proof.finish(&cluster, &baseline, &format!("a crash before attempt {attempt} of {}", baseline.attempts.end)).await;
+            proof
+                .finish(
+                    &cluster,
+                    &baseline,
+                    &format!(
+                        "a crash before attempt {attempt} of {}",
+                        baseline.attempts.end
+                    ),
+                )
+                .await;
         });
     }
 }
@@ -151,29 +218,49 @@ pub fn repeat_every_activity(proof: &Proof) {
     on_paused_time(async {
         let cluster = proof.test_cluster(Vec::new());
         proof.begin(&cluster, None, Some(Arc::new(RepeatAll))).await;
-        proof.finish(&cluster, &baseline, "every activity made twice").await;
+        proof
+            .finish(&cluster, &baseline, "every activity made twice")
+            .await;
     });
 }
 
-/// Each activity fails once transiently, which must change nothing; then permanently, which must leave no unrecorded change.
+/// Each activity fails once transiently, which must change nothing; then permanently, which must
+/// leave no unrecorded change.
 pub fn fail_every_activity(proof: &Proof, check_left_behind: impl Fn(&TestCluster, &str)) {
     let baseline = proof.baseline();
     for attempt in baseline.attempts.clone() {
         on_paused_time(async {
-            let what = format!("attempt {attempt} of {} fails in passing", baseline.attempts.end);
+            let what = format!(
+                "attempt {attempt} of {} fails in passing",
+                baseline.attempts.end
+            );
             let cluster = proof.test_cluster(Vec::new());
             let error = ActivityError::transient("injected", "an injected failure");
-            proof.begin(&cluster, None, Some(Arc::new(FailAt::new(attempt, error)))).await;
+            proof
+                .begin(&cluster, None, Some(Arc::new(FailAt::new(attempt, error))))
+                .await;
             proof.finish(&cluster, &baseline, &what).await;
             assert_eq!(cluster.retries(), 1, "{what}");
         });
         on_paused_time(async {
-            let what = format!("attempt {attempt} of {} fails for good", baseline.attempts.end);
+            let what = format!(
+                "attempt {attempt} of {} fails for good",
+                baseline.attempts.end
+            );
             let cluster = proof.test_cluster(Vec::new());
             let error = ActivityError::permanent("injected", "an injected failure");
-            proof.begin(&cluster, None, Some(Arc::new(FailAt::new(attempt, error)))).await;
+            proof
+                .begin(&cluster, None, Some(Arc::new(FailAt::new(attempt, error))))
+                .await;
             reject_open_gates(&cluster).await;
-            assert!(matches!(cluster.ending(), RunOutcome::Failed(_) | RunOutcome::Completed), "{what}: {:?}", cluster.ending());
+            assert!(
+                matches!(
+                    cluster.ending(),
+                    RunOutcome::Failed(_) | RunOutcome::Completed
+                ),
+                "{what}: {:?}",
+                cluster.ending()
+            );
             check_left_behind(&cluster, &what);
         });
     }
@@ -181,9 +268,13 @@ pub fn fail_every_activity(proof: &Proof, check_left_behind: impl Fn(&TestCluste
 
 async fn reject_open_gates(cluster: &TestCluster) {
     for _ in 0..MAX_RESUMES {
-        let RunOutcome::AtGates(gates) = cluster.ending() else { return };
+        let RunOutcome::AtGates(gates) = cluster.ending() else {
+            return;
+        };
         for gate in gates {
-            let reported = cluster.send(windlass_engine::control::Action::Reject { gate }).expect("the journal works");
+            let reported = cluster
+                .send(windlass_engine::control::Action::Reject { gate })
+                .expect("the journal works");
             reported.expect("the gate is open");
         }
         cluster.resume(None).await.expect("the stage works");
@@ -193,15 +284,35 @@ async fn reject_open_gates(cluster: &TestCluster) {
 /// The reply to each write is lost: before the effect, after it, and as a 504 on either side.
 pub fn lose_every_reply(proof: &Proof) {
     let baseline = proof.baseline();
-    let gateway_timeout = |applied| FaultEffect::Status { code: 504, retry_after_seconds: None, applied };
-    let kinds = [FaultEffect::ResetBefore, FaultEffect::ResetAfter, gateway_timeout(false), gateway_timeout(true)];
+    let gateway_timeout = |applied| FaultEffect::Status {
+        code: 504,
+        retry_after_seconds: None,
+        applied,
+    };
+    let kinds = [
+        FaultEffect::ResetBefore,
+        FaultEffect::ResetAfter,
+        gateway_timeout(false),
+        gateway_timeout(true),
+    ];
     for nth in 1..=baseline.writes as u64 {
         for effect in &kinds {
             on_paused_time(async {
                 let what = format!("write {nth} of {} meets {effect:?}", baseline.writes);
-                let writes = Match { verbs: writing(), ..Match::default() };
-                let once = FaultTrigger { nth: Some(nth), times: Some(1), ..FaultTrigger::default() };
-                let cluster = proof.test_cluster(vec![ApiFault { on: writes, when: once, effect: effect.clone() }]);
+                let writes = Match {
+                    verbs: writing(),
+                    ..Match::default()
+                };
+                let once = FaultTrigger {
+                    nth: Some(nth),
+                    times: Some(1),
+                    ..FaultTrigger::default()
+                };
+                let cluster = proof.test_cluster(vec![ApiFault {
+                    on: writes,
+                    when: once,
+                    effect: effect.clone(),
+                }]);
                 proof.begin(&cluster, None, None).await;
                 proof.finish(&cluster, &baseline, &what).await;
             });
@@ -216,7 +327,10 @@ fn writing() -> Vec<windlass_sim::api::Verb> {
 
 /// Each case gets its own runtime, for isolation.
 pub fn on_paused_time<T>(case: impl Future<Output = T>) -> T {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build();
     runtime.expect("a runtime can be built").block_on(case)
 }
 
@@ -233,7 +347,9 @@ impl AttemptHook for Attempts {
         let (count, first) = &mut *seen;
         match self.since {
             None => *first = Some((0, 0)),
-            Some(name) if info.activity == name => _ = first.get_or_insert((self.journal.appends(), *count)),
+            Some(name) if info.activity == name => {
+                _ = first.get_or_insert((self.journal.appends(), *count))
+            }
             Some(_) => {}
         }
         *count += 1;
@@ -257,14 +373,22 @@ struct FailAt {
 
 impl FailAt {
     fn new(at: usize, error: ActivityError) -> Self {
-        Self { at, seen: AtomicUsize::default(), error }
+        Self {
+            at,
+            seen: AtomicUsize::default(),
+            error,
+        }
     }
 }
 
 impl AttemptHook for FailAt {
     fn before(&self, _: &AttemptInfo) -> Before {
         let hit = self.seen.fetch_add(1, Ordering::Relaxed) == self.at;
-        if hit { Before::Fail(self.error.clone()) } else { Before::Proceed }
+        if hit {
+            Before::Fail(self.error.clone())
+        } else {
+            Before::Proceed
+        }
     }
 }
 
@@ -281,6 +405,9 @@ impl AttemptHook for CrashBefore {
             return Before::Proceed;
         }
         self.journal.fail_after(0);
-        Before::Fail(ActivityError::unknown("crash", "the crash that was asked for"))
+        Before::Fail(ActivityError::unknown(
+            "crash",
+            "the crash that was asked for",
+        ))
     }
 }

@@ -16,7 +16,8 @@ use windlass_sim::kube_ovn::{Backend, Health, Member, OvnDb};
 
 pub use cases::{CASES, Case};
 
-/// If set, as by `tests/run`, tests fail instead of skipping when real Raft servers are unavailable.
+/// If set, as by `tests/run`, tests fail instead of skipping when real Raft servers are
+/// unavailable.
 const MUST: &str = "WINDLASS_REAL_RAFT";
 
 /// A three-node Raft cluster takes a few seconds to form on a busy machine.
@@ -34,7 +35,9 @@ pub fn real_raft(settings: RealSettings) -> Option<Arc<RealRaft>> {
         eprintln!("skipped, there is no real raft: {words}");
         return None;
     }
-    Some(Arc::new(RealRaft::new(settings).expect("a real raft has its place")))
+    Some(Arc::new(
+        RealRaft::new(settings).expect("a real raft has its place"),
+    ))
 }
 
 /// Pods on nodes that are numbered from 1.
@@ -50,7 +53,11 @@ impl Pods {
     /// # Errors
     /// If the node directories can't be created.
     pub fn new(backend: Arc<dyn Backend>, addresses: Vec<Ipv4Addr>) -> Result<Self> {
-        Ok(Self { backend, addresses, home: tempfile::tempdir()? })
+        Ok(Self {
+            backend,
+            addresses,
+            home: tempfile::tempdir()?,
+        })
     }
 
     fn address(&self, node: usize) -> Ipv4Addr {
@@ -134,9 +141,13 @@ impl Pods {
     /// # Errors
     /// On timeout.
     pub async fn ended(&self, node: usize) -> Result<String> {
-        until(&format!("{node} to end"), async || match self.backend.health(&pod(node)) {
-            Health::Ended(words) => Ok(words),
-            other @ (Health::Starting | Health::Ready | Health::Unready(_)) => bail!("{other:?}"),
+        until(&format!("{node} to end"), async || {
+            match self.backend.health(&pod(node)) {
+                Health::Ended(words) => Ok(words),
+                other @ (Health::Starting | Health::Ready | Health::Unready(_)) => {
+                    bail!("{other:?}")
+                }
+            }
         })
         .await
     }
@@ -151,28 +162,40 @@ impl Pods {
 
     /// Like [`members`](Self::members), but queries only `asked`.
     async fn members_as(&self, database: OvnDb, asked: &[usize], nodes: &[usize]) -> Result<usize> {
-        until(&format!("{nodes:?} to be the members of {}", database.schema()), async || {
-            let mut leaders = Vec::new();
-            for node in asked {
-                let status = self.status(*node, database).await?;
-                let mut listed: Vec<_> = status.servers.iter().filter_map(|server| self.node(&server.address)).collect();
-                listed.sort_unstable();
-                let open = status.not_committed + status.not_applied + status.changes.len() as u64;
-                let settled = status.membership == Membership::Member && open == 0;
-                ensure!(listed == nodes && settled, "{node} says {status:?}");
-                leaders.push(self.leader_of(*node, &status).with_context(|| format!("{node} knows no leader"))?);
-            }
-            leaders.dedup();
-            ensure!(leaders.len() == 1, "leaders {leaders:?}");
-            Ok(leaders[0])
-        })
+        until(
+            &format!("{nodes:?} to be the members of {}", database.schema()),
+            async || {
+                let mut leaders = Vec::new();
+                for node in asked {
+                    let status = self.status(*node, database).await?;
+                    let mut listed: Vec<_> = status
+                        .servers
+                        .iter()
+                        .filter_map(|server| self.node(&server.address))
+                        .collect();
+                    listed.sort_unstable();
+                    let open =
+                        status.not_committed + status.not_applied + status.changes.len() as u64;
+                    let settled = status.membership == Membership::Member && open == 0;
+                    ensure!(listed == nodes && settled, "{node} says {status:?}");
+                    leaders.push(
+                        self.leader_of(*node, &status)
+                            .with_context(|| format!("{node} knows no leader"))?,
+                    );
+                }
+                leaders.dedup();
+                ensure!(leaders.len() == 1, "leaders {leaders:?}");
+                Ok(leaders[0])
+            },
+        )
         .await
     }
 
     /// The leader according to a pod's server.
     async fn leader(&self, node: usize, database: OvnDb) -> Result<usize> {
         let status = self.status(node, database).await?;
-        self.leader_of(node, &status).with_context(|| format!("{node} knows no leader"))
+        self.leader_of(node, &status)
+            .with_context(|| format!("{node} knows no leader"))
     }
 
     /// Freezes or resumes a pod.
@@ -196,20 +219,39 @@ impl Pods {
 
     /// Whether a node has a file of this database.
     fn has_file(&self, node: usize, database: OvnDb) -> bool {
-        self.home.path().join(node.to_string()).join("ovn").join(format!("{}.db", database.stem())).exists()
+        self.home
+            .path()
+            .join(node.to_string())
+            .join("ovn")
+            .join(format!("{}.db", database.stem()))
+            .exists()
     }
 
     /// Adds a switch to the northbound database through a node's own server.
     async fn write(&self, node: usize, name: &str) -> Result<String> {
-        let words = ["ovn-nbctl", "--timeout=3", "--no-leader-only", "ls-add", name];
+        let words = [
+            "ovn-nbctl",
+            "--timeout=3",
+            "--no-leader-only",
+            "ls-add",
+            name,
+        ];
         Ok(summarize(&self.run(node, &words).await?))
     }
 
     /// All switch names, read from a node's own server.
     async fn read(&self, node: usize) -> Result<String> {
-        let listed = self.run(node, &["ovn-nbctl", "--timeout=3", "--no-leader-only", "ls-list"]).await?;
+        let listed = self
+            .run(
+                node,
+                &["ovn-nbctl", "--timeout=3", "--no-leader-only", "ls-list"],
+            )
+            .await?;
         let text = String::from_utf8_lossy(&listed.stdout).into_owned();
-        let mut names: Vec<_> = text.lines().filter_map(|line| line.split(['(', ')']).nth(1)).collect();
+        let mut names: Vec<_> = text
+            .lines()
+            .filter_map(|line| line.split(['(', ')']).nth(1))
+            .collect();
         names.sort_unstable();
         Ok(names.join(", "))
     }
@@ -219,7 +261,13 @@ impl Pods {
         match &status.leader {
             ServerRef::Oneself => Some(node),
             ServerRef::Unknown => None,
-            ServerRef::Other(id) => self.node(&status.servers.iter().find(|server| server.id == *id)?.address),
+            ServerRef::Other(id) => self.node(
+                &status
+                    .servers
+                    .iter()
+                    .find(|server| server.id == *id)?
+                    .address,
+            ),
         }
     }
 
@@ -229,7 +277,10 @@ impl Pods {
     /// If the pod is not running.
     pub async fn run(&self, node: usize, words: &[&str]) -> Result<Output> {
         let words = words.iter().map(|word| (*word).to_owned()).collect();
-        self.backend.exec(&pod(node), words).await.with_context(|| format!("nothing runs in {}", pod(node)))
+        self.backend
+            .exec(&pod(node), words)
+            .await
+            .with_context(|| format!("nothing runs in {}", pod(node)))
     }
 
     async fn appctl(&self, node: usize, database: OvnDb, words: &[&str]) -> Result<Output> {
@@ -254,7 +305,11 @@ impl Pods {
     /// # Errors
     /// If the pod is not running.
     pub async fn kick(&self, node: usize, database: OvnDb, server: &str) -> Result<String> {
-        Ok(summarize(&self.appctl(node, database, &["cluster/kick", server]).await?))
+        Ok(summarize(
+            &self
+                .appctl(node, database, &["cluster/kick", server])
+                .await?,
+        ))
     }
 
     /// Each node's view of its membership: `1 member of 1,2 / 2 member of 1,2 / 3 unknown cluster`.
@@ -269,10 +324,18 @@ impl Pods {
                 view.push(format!("{node} {}", summarize(&output)));
                 continue;
             };
-            let mut listed: Vec<_> = status.servers.iter().filter_map(|server| self.node(&server.address)).collect();
+            let mut listed: Vec<_> = status
+                .servers
+                .iter()
+                .filter_map(|server| self.node(&server.address))
+                .collect();
             listed.sort_unstable();
             let listed: Vec<_> = listed.iter().map(usize::to_string).collect();
-            let mut line = format!("{node} {} of {}", describe(&status.membership), listed.join(","));
+            let mut line = format!(
+                "{node} {} of {}",
+                describe(&status.membership),
+                listed.join(",")
+            );
             if self.leader_of(*node, &status).is_none() {
                 write!(line, ", no leader")?;
             }
@@ -316,12 +379,17 @@ fn describe(membership: &Membership) -> &'static str {
     }
 }
 
-/// A command's output, plus its exit status on failure. Keeps only the first line of stderr, which has the cause.
+/// A command's output, plus its exit status on failure. Keeps only the first line of stderr, which
+/// has the cause.
 fn summarize(output: &Output) -> String {
     let stdout = String::from_utf8_lossy(&output.stdout).trim().to_owned();
     let stderr = String::from_utf8_lossy(&output.stderr);
     let complaint = stderr.lines().next().unwrap_or_default();
-    if output.code == 0 { stdout } else { format!("{complaint} ({})", output.code) }
+    if output.code == 0 {
+        stdout
+    } else {
+        format!("{complaint} ({})", output.code)
+    }
 }
 
 /// Waits until a check passes.
@@ -333,7 +401,9 @@ pub async fn until<T>(what: &str, look: impl AsyncFn() -> Result<T>) -> Result<T
     loop {
         match look().await {
             Ok(found) => return Ok(found),
-            Err(last) if tokio::time::Instant::now() >= end => return Err(last.context(format!("waited {LIMIT:?} for {what}"))),
+            Err(last) if tokio::time::Instant::now() >= end => {
+                return Err(last.context(format!("waited {LIMIT:?} for {what}")));
+            }
             Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }

@@ -1,4 +1,5 @@
-//! A cluster of three members and two workers with real database servers. Replaces a member with a worker under write load, and checks the result.
+//! A cluster of three members and two workers with real database servers. Replaces a member with a
+//! worker under write load, and checks the result.
 
 mod data;
 mod quorum;
@@ -82,7 +83,8 @@ pub struct RealOvnHarness {
 }
 
 impl RealOvnHarness {
-    /// A healthy cluster with data in both databases and the leaving member in the given state; `None` without real servers.
+    /// A healthy cluster with data in both databases and the leaving member in the given state;
+    /// `None` without real servers.
     ///
     /// # Errors
     /// If it does not become healthy.
@@ -94,26 +96,55 @@ impl RealOvnHarness {
     ///
     /// # Errors
     /// Same as `start`.
-    pub async fn start_with(leaving: LeavingMember, restart_dead: Duration) -> Result<Option<Self>> {
+    pub async fn start_with(
+        leaving: LeavingMember,
+        restart_dead: Duration,
+    ) -> Result<Option<Self>> {
         Self::start_on(KubeOvnShape::default(), leaving, restart_dead).await
     }
 
     /// As [`RealOvnHarness::start_with`], with Kube-OVN installed this way.
-    pub async fn start_on(installed: KubeOvnShape, leaving: LeavingMember, restart_dead: Duration) -> Result<Option<Self>> {
-        let settings =
-            RealSettings { restart_unready: PERMANENTLY, command_limit: COMMAND_LIMIT, restart_dead, ..RealSettings::default() };
-        let Some(raft) = real_raft(settings) else { return Ok(None) };
-        let kube_ovn = KubeOvnShape { address_base: raft.address(1), ..installed };
-        let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
+    pub async fn start_on(
+        installed: KubeOvnShape,
+        leaving: LeavingMember,
+        restart_dead: Duration,
+    ) -> Result<Option<Self>> {
+        let settings = RealSettings {
+            restart_unready: PERMANENTLY,
+            command_limit: COMMAND_LIMIT,
+            restart_dead,
+            ..RealSettings::default()
+        };
+        let Some(raft) = real_raft(settings) else {
+            return Ok(None);
+        };
+        let kube_ovn = KubeOvnShape {
+            address_base: raft.address(1),
+            ..installed
+        };
+        let shape = ClusterShape {
+            kube_ovn: Some(kube_ovn),
+            ..ClusterShape::default()
+        };
         let shape = shape.with_nodes("3+2").map_err(anyhow::Error::msg)?;
         let cluster = TestCluster::on_backend(REPLACE, shape, SPEED, raft.clone());
         let node = String::new();
         let ids = BTreeMap::new();
         let written = Mutex::default();
-        let mut real = Self { cluster, node, leaving, ids, written, _raft: raft };
+        let mut real = Self {
+            cluster,
+            node,
+            leaving,
+            ids,
+            written,
+            _raft: raft,
+        };
         real.await_healthy().await?;
         for database in OvnDb::BOTH {
-            ensure!(real.write("control-plane-1", database, "before").await, "nothing can be written");
+            ensure!(
+                real.write("control-plane-1", database, "before").await,
+                "nothing can be written"
+            );
         }
         real.node = real.choose().await?;
         real.ids = real.leaving_ids().await?;
@@ -131,26 +162,47 @@ impl RealOvnHarness {
 
     /// The members that stay.
     pub fn others(&self) -> Vec<String> {
-        self.kube_ovn().central_nodes().into_iter().filter(|other| *other != self.node && other != JOINING).collect()
+        self.kube_ovn()
+            .central_nodes()
+            .into_iter()
+            .filter(|other| *other != self.node && other != JOINING)
+            .collect()
     }
 
     /// Picks the leaving member's node, moving leadership as needed.
     async fn choose(&self) -> Result<String> {
         for database in OvnDb::BOTH {
-            ensure!(self.leads("control-plane-0", database).await?, "the first does not lead {database:?}");
+            ensure!(
+                self.leads("control-plane-0", database).await?,
+                "the first does not lead {database:?}"
+            );
         }
         Ok(match self.leaving {
             LeavingMember::Follower | LeavingMember::DeadFollower => "control-plane-2".to_owned(),
-            LeavingMember::LeaderOfBoth | LeavingMember::DeadLeader | LeavingMember::Hanging => "control-plane-0".to_owned(),
-            LeavingMember::NorthboundLeader => self.hand_over("control-plane-0", OvnDb::Northbound).await?,
+            LeavingMember::LeaderOfBoth | LeavingMember::DeadLeader | LeavingMember::Hanging => {
+                "control-plane-0".to_owned()
+            }
+            LeavingMember::NorthboundLeader => {
+                self.hand_over("control-plane-0", OvnDb::Northbound).await?
+            }
         })
     }
 
     /// Moves a database's leadership to another member; returns the new leader.
     async fn hand_over(&self, from: &str, database: OvnDb) -> Result<String> {
-        let words = ["ovn-appctl", "-t", database.control(), "cluster/failure-test", "transfer-leadership"];
-        self.kube_ovn().exec(from, &words).await.context("it runs")?;
-        self.led_by(&["control-plane-1", "control-plane-2"], database).await
+        let words = [
+            "ovn-appctl",
+            "-t",
+            database.control(),
+            "cluster/failure-test",
+            "transfer-leadership",
+        ];
+        self.kube_ovn()
+            .exec(from, &words)
+            .await
+            .context("it runs")?;
+        self.led_by(&["control-plane-1", "control-plane-2"], database)
+            .await
     }
 
     /// Waits until one of these leads a database, and returns which.
@@ -158,7 +210,11 @@ impl RealOvnHarness {
         until("another to lead", async || {
             let mut leaders = Vec::new();
             for node in nodes {
-                leaders.extend(self.leads(node, database).await?.then(|| (*node).to_owned()));
+                leaders.extend(
+                    self.leads(node, database)
+                        .await?
+                        .then(|| (*node).to_owned()),
+                );
             }
             ensure!(leaders.len() == 1, "{leaders:?} lead {database:?}");
             Ok(leaders.remove(0))
@@ -166,10 +222,15 @@ impl RealOvnHarness {
         .await
     }
 
-    /// Hangs the leaving member or kills its node, as configured. Waits until the others have a leader and Kubernetes has noticed.
+    /// Hangs the leaving member or kills its node, as configured. Waits until the others have a
+    /// leader and Kubernetes has noticed.
     async fn disable(&self) -> Result<()> {
         if self.leaving.is_dead() {
-            self.cluster.sim.disturb(WorldFault::NodeOff { when: When::default(), node: self.node.clone(), minutes: None });
+            self.cluster.sim.disturb(WorldFault::NodeOff {
+                when: When::default(),
+                node: self.node.clone(),
+                minutes: None,
+            });
         } else if self.leaving == LeavingMember::Hanging {
             self.kube_ovn().suspend(&self.node, true);
         } else {
@@ -184,7 +245,12 @@ impl RealOvnHarness {
             return Ok(());
         }
         until("the node to be unreachable", async || {
-            let node = self.cluster.sim.store().get(&NODES, None, &self.node).context("the node")?;
+            let node = self
+                .cluster
+                .sim
+                .store()
+                .get(&NODES, None, &self.node)
+                .context("the node")?;
             ensure!(!is_ready(&node), "it is ready");
             Ok(())
         })
@@ -213,8 +279,16 @@ impl RealOvnHarness {
     /// # Errors
     /// If there is no such node.
     pub fn address_of(&self, node: &str) -> Result<String> {
-        let node = self.cluster.sim.store().get(&NODES, None, node).context("a node")?;
-        Ok(node["status"]["addresses"][0]["address"].as_str().context("an address")?.to_owned())
+        let node = self
+            .cluster
+            .sim
+            .store()
+            .get(&NODES, None, node)
+            .context("a node")?;
+        Ok(node["status"]["addresses"][0]["address"]
+            .as_str()
+            .context("an address")?
+            .to_owned())
     }
 
     /// A member's status for a database.
@@ -222,7 +296,11 @@ impl RealOvnHarness {
     /// # Errors
     /// If it reports none.
     pub async fn status(&self, node: &str, database: OvnDb) -> Result<RaftStatus> {
-        let text = self.kube_ovn().status(node, database).await.with_context(|| format!("{node} does not answer"))?;
+        let text = self
+            .kube_ovn()
+            .status(node, database)
+            .await
+            .with_context(|| format!("{node} does not answer"))?;
         Ok(RaftStatus::parse(&text)?)
     }
 
@@ -238,23 +316,42 @@ impl RealOvnHarness {
     async fn leaving_ids(&self) -> Result<BTreeMap<OvnDb, String>> {
         let mut ids = BTreeMap::new();
         for database in OvnDb::BOTH {
-            ids.insert(database, self.status(&self.node, database).await?.server.to_string());
+            ids.insert(
+                database,
+                self.status(&self.node, database).await?.server.to_string(),
+            );
         }
         Ok(ids)
     }
 
     /// The input of the run and the gates that are approved from the start.
     pub fn terms(&self) -> (Value, Vec<String>) {
-        (json!({"node": self.node, "with": JOINING}), vec![format!("kick-{}", self.node), "switch-node-label".to_owned()])
+        (
+            json!({"node": self.node, "with": JOINING}),
+            vec![
+                format!("kick-{}", self.node),
+                "switch-node-label".to_owned(),
+            ],
+        )
     }
 
-    /// Runs one worker, which starts or resumes the run as far as its journal and hook allow. On a dead node, skips the disk step once it has failed.
+    /// Runs one worker, which starts or resumes the run as far as its journal and hook allow. On a
+    /// dead node, skips the disk step once it has failed.
     ///
     /// # Errors
     /// If the worker fails for a reason other than its journal.
-    pub async fn drive(&self, journal: MemoryJournal, hook: Option<Arc<dyn AttemptHook>>) -> Result<RunOutcome> {
+    pub async fn drive(
+        &self,
+        journal: MemoryJournal,
+        hook: Option<Arc<dyn AttemptHook>>,
+    ) -> Result<RunOutcome> {
         let (input, approvals) = self.terms();
-        let first = self.cluster.state().is_none().then(|| self.cluster.creation(&input, &approvals)).transpose()?;
+        let first = self
+            .cluster
+            .state()
+            .is_none()
+            .then(|| self.cluster.creation(&input, &approvals))
+            .transpose()?;
         let driven = self.cluster.drive(Box::new(journal), first, hook);
         tokio::select! {
             driven = driven => driven?,
@@ -274,12 +371,19 @@ impl RealOvnHarness {
 
     /// Skips a dead node's disk step, as an operator would, if it is open and has failed.
     async fn give_up_the_disk(&self) -> Result<()> {
-        let Some(state) = self.cluster.state().filter(|_| self.leaving.is_dead()) else { return Ok(()) };
+        let Some(state) = self.cluster.state().filter(|_| self.leaving.is_dead()) else {
+            return Ok(());
+        };
         let failed = |open: &OpenCommand| matches!(open, OpenCommand::Activity(one) if one.name == DISK && one.failures > 0);
         if state.open.values().any(failed) {
-            let skip = Action::Skip { step: DISK.to_owned() };
+            let skip = Action::Skip {
+                step: DISK.to_owned(),
+            };
             // Refused if the step has already ended.
-            let _ = self.cluster.send_with_reason(skip, "the node has no power").await?;
+            let _ = self
+                .cluster
+                .send_with_reason(skip, "the node has no power")
+                .await?;
         }
         Ok(())
     }
@@ -291,12 +395,21 @@ impl RealOvnHarness {
     pub async fn exchanged(&self) -> Result<()> {
         let driven = self.drive(self.cluster.journal.reopen(), None);
         let (ending, acknowledged) = self.writing(driven).await;
-        ensure!(ending? == RunOutcome::Completed, "{:?}: {}", self.cluster.ending(), self.cluster.last_failure());
-        ensure!(acknowledged > 4, "next to nothing could be written meanwhile");
+        ensure!(
+            ending? == RunOutcome::Completed,
+            "{:?}: {}",
+            self.cluster.ending(),
+            self.cluster.last_failure()
+        );
+        ensure!(
+            acknowledged > 4,
+            "next to nothing could be written meanwhile"
+        );
         Ok(())
     }
 
-    /// Runs `doing` while writing to both databases; also returns the number of acknowledged writes.
+    /// Runs `doing` while writing to both databases; also returns the number of acknowledged
+    /// writes.
     pub async fn writing<T>(&self, doing: impl Future<Output = T>) -> (T, usize) {
         let nodes = self.others();
         let before = self.written().len();
@@ -304,7 +417,8 @@ impl RealOvnHarness {
             for number in 0.. {
                 let node = &nodes[number % nodes.len()];
                 let database = OvnDb::BOTH[(number / 2) % 2];
-                self.write(node, database, &format!("during-{number}")).await;
+                self.write(node, database, &format!("during-{number}"))
+                    .await;
                 tokio::time::sleep(Duration::from_millis(300)).await;
             }
         };
@@ -316,14 +430,20 @@ impl RealOvnHarness {
     }
 
     fn written(&self) -> BTreeSet<(OvnDb, String)> {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.written
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Writes a name through a node. Records it and returns true if acknowledged.
     pub async fn write(&self, node: &str, database: OvnDb, name: &str) -> bool {
         let done = write(self.kube_ovn(), node, database, name).await;
         if done {
-            self.written.lock().unwrap_or_else(PoisonError::into_inner).insert((database, name.to_owned()));
+            self.written
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .insert((database, name.to_owned()));
         }
         done
     }
@@ -333,11 +453,17 @@ impl RealOvnHarness {
     /// # Errors
     /// If a check fails.
     pub async fn verify(&self) -> Result<()> {
-        ensure!(self.cluster.ending() == RunOutcome::Completed, "{:?}: {}", self.cluster.ending(), self.cluster.last_failure());
+        ensure!(
+            self.cluster.ending() == RunOutcome::Completed,
+            "{:?}: {}",
+            self.cluster.ending(),
+            self.cluster.last_failure()
+        );
         self.verify_cluster().await
     }
 
-    /// Checks that the members are healthy, and the old ids are gone after one kick each. All earlier writes, and a new one through each member, must be replicated everywhere.
+    /// Checks that the members are healthy, and the old ids are gone after one kick each. All
+    /// earlier writes, and a new one through each member, must be replicated everywhere.
     ///
     /// # Errors
     /// If a check fails.
@@ -345,21 +471,39 @@ impl RealOvnHarness {
         self.await_healthy().await?;
         let kube_ovn = self.kube_ovn();
         let accepted = kube_ovn.accepted_kicks();
-        ensure!(accepted.len() == 2 && accepted.values().all(|times| *times == 1), "{accepted:?}");
+        ensure!(
+            accepted.len() == 2 && accepted.values().all(|times| *times == 1),
+            "{accepted:?}"
+        );
         let nodes = kube_ovn.central_nodes();
         ensure!(nodes.len() == 3 && nodes.contains(JOINING), "{nodes:?}");
-        for (node, database) in nodes.iter().flat_map(|node| OvnDb::BOTH.map(|database| (node, database))) {
+        for (node, database) in nodes
+            .iter()
+            .flat_map(|node| OvnDb::BOTH.map(|database| (node, database)))
+        {
             let status = self.status(node, database).await?;
             let old = &self.ids[&database][..4];
-            ensure!(status.servers.iter().all(|server| server.id != old), "{node} lists the old server: {status:?}");
+            ensure!(
+                status.servers.iter().all(|server| server.id != old),
+                "{node} lists the old server: {status:?}"
+            );
             let name = format!("after-{node}");
-            ensure!(self.write(node, database, &name).await, "{node} takes nothing into {database:?} after the run");
+            ensure!(
+                self.write(node, database, &name).await,
+                "{node} takes nothing into {database:?} after the run"
+            );
         }
         until("all that was written to be everywhere", async || {
-            for (node, database) in nodes.iter().flat_map(|node| OvnDb::BOTH.map(|database| (node, database))) {
+            for (node, database) in nodes
+                .iter()
+                .flat_map(|node| OvnDb::BOTH.map(|database| (node, database)))
+            {
                 let rows = rows(kube_ovn, node, database).await?;
                 for (_, name) in self.written().iter().filter(|(of, _)| *of == database) {
-                    ensure!(rows.contains(&format!("{name} ")), "{node} lacks {name} of {database:?}: {rows}");
+                    ensure!(
+                        rows.contains(&format!("{name} ")),
+                        "{node} lacks {name} of {database:?}: {rows}"
+                    );
                 }
             }
             Ok(())
@@ -369,6 +513,11 @@ impl RealOvnHarness {
 }
 
 fn is_ready(node: &Value) -> bool {
-    let conditions = node["status"]["conditions"].as_array().into_iter().flatten();
-    conditions.into_iter().any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+    let conditions = node["status"]["conditions"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    conditions
+        .into_iter()
+        .any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
 }

@@ -1,4 +1,5 @@
-//! A real `sshd` on loopback. Each fake host is a directory with a boot id, armed units and a reboot count.
+//! A real `sshd` on loopback. Each fake host is a directory with a boot id, armed units and a
+//! reboot count.
 //!
 //! It runs as the test user with its own keys, and is killed by PID.
 
@@ -49,7 +50,10 @@ const PROGRAMS: [(&str, &str); 4] = [
         r#"[ ! -e "$HOST/asks" ] || { echo 'sudo: a password is required' >&2; exit 1; }
 [ "$1 $2" = '-n --' ] || exit 1; shift 2; exec "$@""#,
     ),
-    ("cat", r#"[ "$1" = /proc/sys/kernel/random/boot_id ] || exec /bin/cat "$@"; exec /bin/cat "$HOST/boot_id""#),
+    (
+        "cat",
+        r#"[ "$1" = /proc/sys/kernel/random/boot_id ] || exec /bin/cat "$@"; exec /bin/cat "$HOST/boot_id""#,
+    ),
     (
         "systemd-run",
         r#"for word; do case $word in --unit=*) unit=${word#--unit=};; esac; script=$word; done
@@ -73,7 +77,8 @@ pub struct Sshd {
 }
 
 impl Sshd {
-    /// Starts `sshd` with one host per cluster address; `None` if it is not installed. A `locked` host rejects all logins.
+    /// Starts `sshd` with one host per cluster address; `None` if it is not installed. A `locked`
+    /// host rejects all logins.
     ///
     /// # Errors
     /// If it does not start.
@@ -82,23 +87,35 @@ impl Sshd {
     /// If it is missing and `WINDLASS_REAL_SSHD` is set.
     pub fn start(addresses: &[String], locked: Option<&str>) -> Result<Option<Self>> {
         if !Path::new(SSHD).is_file() {
-            assert!(std::env::var_os(MUST).is_none(), "{SSHD} is not here (apt-get install openssh-server)");
+            assert!(
+                std::env::var_os(MUST).is_none(),
+                "{SSHD} is not here (apt-get install openssh-server)"
+            );
             eprintln!("skipped, there is no {SSHD} (apt-get install openssh-server)");
             return Ok(None);
         }
         let root = tempfile::tempdir()?;
         let own = |at: usize| Ipv4Addr::new(127, 0, 91, u8::try_from(at + 1).unwrap_or(u8::MAX));
-        let hosts: BTreeMap<String, Ipv4Addr> =
-            addresses.iter().enumerate().map(|(at, address)| (address.clone(), own(at))).collect();
+        let hosts: BTreeMap<String, Ipv4Addr> = addresses
+            .iter()
+            .enumerate()
+            .map(|(at, address)| (address.clone(), own(at)))
+            .collect();
         create_files(root.path(), &hosts)?;
         let locked = locked.map(|address| hosts[address]);
         for _ in 0..MAX_STARTS {
-            let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
+            let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?
+                .local_addr()?
+                .port();
             configure(root.path(), &hosts, port, locked)?;
             let mut server = Server::start(root.path())?;
             let first = hosts.values().next().context("a host")?;
             if server.listens((*first, port).into())? {
-                return Ok(Some(Self { root, hosts, _server: server }));
+                return Ok(Some(Self {
+                    root,
+                    hosts,
+                    _server: server,
+                }));
             }
             let output = fs::read_to_string(root.path().join("log"))?;
             ensure!(output.contains("in use"), "sshd does not start: {output}");
@@ -112,7 +129,10 @@ impl Sshd {
     }
 
     fn host(&self, address: &str) -> PathBuf {
-        self.root.path().join("hosts").join(self.hosts[address].to_string())
+        self.root
+            .path()
+            .join("hosts")
+            .join(self.hosts[address].to_string())
     }
 
     /// Sets a host's boot id.
@@ -120,7 +140,10 @@ impl Sshd {
     /// # Errors
     /// If its directory is not writable.
     pub fn set_boot(&self, address: &str, boot_id: &str) -> Result<()> {
-        Ok(fs::write(self.host(address).join("boot_id"), format!("{boot_id}\n"))?)
+        Ok(fs::write(
+            self.host(address).join("boot_id"),
+            format!("{boot_id}\n"),
+        )?)
     }
 
     /// Makes a host drop its next command's response, or require a `sudo` password.
@@ -142,7 +165,9 @@ impl Sshd {
     /// If its directory can't be read.
     pub fn units(&self, address: &str) -> Result<Vec<String>> {
         let entries = fs::read_dir(self.host(address).join("units"))?;
-        entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+        entries
+            .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
+            .collect()
     }
 
     /// Every `systemd-run` command line that a host accepted.
@@ -152,10 +177,14 @@ impl Sshd {
 
     /// How often a host was rebooted.
     pub fn reboots(&self, address: &str) -> usize {
-        fs::read_to_string(self.host(address).join("reboots")).unwrap_or_default().lines().count()
+        fs::read_to_string(self.host(address).join("reboots"))
+            .unwrap_or_default()
+            .lines()
+            .count()
     }
 
-    /// Fires a host's units, running each script in a shell as systemd would. A reboot sets the boot id to `next`.
+    /// Fires a host's units, running each script in a shell as systemd would. A reboot sets the
+    /// boot id to `next`.
     ///
     /// # Errors
     /// If the shell can't start.
@@ -165,7 +194,11 @@ impl Sshd {
         for unit in self.units(address)? {
             let script = fs::read_to_string(host.join("units").join(&unit))?;
             let mut shell = Command::new("/bin/sh");
-            shell.args(["-c", &script]).env("PATH", &path).env("HOST", &host).env("NEXT_BOOT", next);
+            shell
+                .args(["-c", &script])
+                .env("PATH", &path)
+                .env("HOST", &host)
+                .env("NEXT_BOOT", next);
             // On a boot id mismatch the script skips the reboot and reports that in its exit code.
             shell.status().context("a shell")?;
             if host.join("units").join(&unit).exists() {
@@ -194,8 +227,16 @@ impl Server {
     fn start(root: &Path) -> Result<Self> {
         let log = fs::File::create(root.join("log"))?;
         let mut command = Command::new(SSHD);
-        command.args(["-D", "-e", "-f"]).arg(root.join("sshd_config"));
-        Ok(Self(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn()?))
+        command
+            .args(["-D", "-e", "-f"])
+            .arg(root.join("sshd_config"));
+        Ok(Self(
+            command
+                .stdin(Stdio::null())
+                .stdout(Stdio::null())
+                .stderr(log)
+                .spawn()?,
+        ))
     }
 
     /// Waits until it accepts connections; false if it exits instead.
@@ -228,12 +269,18 @@ fn create_files(root: &Path, hosts: &BTreeMap<String, Ipv4Addr>) -> Result<()> {
         fs::create_dir_all(root.join("hosts").join(own.to_string()).join("units"))?;
     }
     for (name, body) in PROGRAMS {
-        write_program(&root.join("bin").join(name), &format!("#!/bin/sh\n{body}\n"))?;
+        write_program(
+            &root.join("bin").join(name),
+            &format!("#!/bin/sh\n{body}\n"),
+        )?;
     }
     let here = root.display().to_string();
     write_program(&root.join("forced"), &FORCED.replace("ROOT", &here))?;
     for name in ["host_key", "key"] {
-        let made = Command::new("ssh-keygen").args(["-q", "-t", "ed25519", "-N", "", "-f"]).arg(root.join(name)).status()?;
+        let made = Command::new("ssh-keygen")
+            .args(["-q", "-t", "ed25519", "-N", "", "-f"])
+            .arg(root.join(name))
+            .status()?;
         ensure!(made.success(), "no key was made");
     }
     fs::copy(root.join("key.pub"), root.join("authorized_keys"))?;
@@ -244,31 +291,56 @@ fn create_files(root: &Path, hosts: &BTreeMap<String, Ipv4Addr>) -> Result<()> {
     if user.trim() == "root" && !Path::new(SEPARATION).is_dir() {
         fs::create_dir_all(SEPARATION)?;
     }
-    write_program(&root.join("ssh"), &SSH.replace("ROOT", &here).replace("ME", user.trim()))
+    write_program(
+        &root.join("ssh"),
+        &SSH.replace("ROOT", &here).replace("ME", user.trim()),
+    )
 }
 
-/// Writes through a subprocess. Otherwise a child forked by another test could inherit the write handle, and a file open for writing can't be executed.
+/// Writes through a subprocess. Otherwise a child forked by another test could inherit the write
+/// handle, and a file open for writing can't be executed.
 fn write_program(file: &Path, text: &str) -> Result<()> {
     let mut shell = Command::new("sh");
-    shell.args(["-c", "printf '%s' \"$1\" > \"$0\" && chmod 700 \"$0\""]).arg(file).arg(text);
-    ensure!(shell.status()?.success(), "{} can't be written", file.display());
+    shell
+        .args(["-c", "printf '%s' \"$1\" > \"$0\" && chmod 700 \"$0\""])
+        .arg(file)
+        .arg(text);
+    ensure!(
+        shell.status()?.success(),
+        "{} can't be written",
+        file.display()
+    );
     Ok(())
 }
 
 /// Writes the client and server configs.
-fn configure(root: &Path, hosts: &BTreeMap<String, Ipv4Addr>, port: u16, locked: Option<Ipv4Addr>) -> Result<()> {
+fn configure(
+    root: &Path,
+    hosts: &BTreeMap<String, Ipv4Addr>,
+    port: u16,
+    locked: Option<Ipv4Addr>,
+) -> Result<()> {
     let here = root.display();
     let mut server = vec![format!(
-        "HostKey {here}/host_key\nAuthorizedKeysFile {here}/authorized_keys\nPidFile none\nUsePAM no\nStrictModes no\n\
-         PasswordAuthentication no\nKbdInteractiveAuthentication no\nPermitRootLogin prohibit-password\nForceCommand {here}/forced"
+        "HostKey {here}/host_key\nAuthorizedKeysFile {here}/authorized_keys\nPidFile none\nUsePAM \
+         no\nStrictModes no\nPasswordAuthentication no\nKbdInteractiveAuthentication no\n\
+         PermitRootLogin prohibit-password\nForceCommand {here}/forced"
     )];
-    server.extend(hosts.values().map(|own| format!("ListenAddress {own}:{port}")));
+    server.extend(
+        hosts
+            .values()
+            .map(|own| format!("ListenAddress {own}:{port}")),
+    );
     server.extend(locked.map(|own| format!("Match LocalAddress {own}\n  AuthorizedKeysFile none")));
     fs::write(root.join("sshd_config"), server.join("\n") + "\n")?;
-    let mut client: Vec<String> = hosts.iter().map(|(address, own)| format!("Host {address}\n  HostName {own}")).collect();
+    let mut client: Vec<String> = hosts
+        .iter()
+        .map(|(address, own)| format!("Host {address}\n  HostName {own}"))
+        .collect();
     client.push(format!(
-        "Host *\n  Port {port}\n  HostKeyAlias hosts\n  UserKnownHostsFile {here}/known_hosts\n  GlobalKnownHostsFile /dev/null\n  \
-         StrictHostKeyChecking yes\n  IdentityFile {here}/key\n  IdentitiesOnly yes\n  IdentityAgent none\n"
+        "Host *\n  Port {port}\n  HostKeyAlias hosts\n  UserKnownHostsFile {here}/known_hosts\n  \
+         GlobalKnownHostsFile /dev/null\n  StrictHostKeyChecking yes\n  IdentityFile \
+         {here}/key\n  IdentitiesOnly yes\n  IdentityAgent none\n"
     ));
     Ok(fs::write(root.join("ssh_config"), client.join("\n"))?)
 }

@@ -1,4 +1,5 @@
-//! A simulated cluster, a journal in memory and a paused clock, on which one run is driven through any number of crashes.
+//! A simulated cluster, a journal in memory and a paused clock, on which one run is driven through
+//! any number of crashes.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -14,8 +15,9 @@ use windlass_cluster::{Cluster, Settings};
 use windlass_engine::control::{Action, Refusal, Request, record_offline, record_offline_with};
 use windlass_engine::journal::{Journal, MemoryJournal};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, Attempt, AttemptHook, Clock, CommandId, Event, Json, OpenRun, Progress, Record,
-    Registry, RunId, Timestamp, Until, Update, Worker, WorkerError, WorkerHandle, WorkerOptions,
+    Activity, ActivityContext, ActivityError, Attempt, AttemptHook, Clock, CommandId, Event, Json,
+    OpenRun, Progress, Record, Registry, RunId, Timestamp, Until, Update, Worker, WorkerError,
+    WorkerHandle, WorkerOptions,
 };
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::kube_ovn::Backend;
@@ -40,7 +42,8 @@ impl Clock for SimulatedTime {
     }
 }
 
-/// The fixture for a run. Create it on a paused current-thread runtime, unless the databases are real and need real time.
+/// The fixture for a run. Create it on a paused current-thread runtime, unless the databases are
+/// real and need real time.
 pub struct TestCluster {
     /// The cluster; survives worker crashes.
     pub sim: Sim,
@@ -77,7 +80,11 @@ pub fn cloud_access(sim: &Sim) -> Option<CloudAccess> {
     let account = sim.openstack()?.account();
     let url = format!("http://openstack.sim{}", account.auth_path);
     let secret = Secret::new(account.application_credential_secret);
-    Some(CloudAccess::application(&url, &account.application_credential_id, secret))
+    Some(CloudAccess::application(
+        &url,
+        &account.application_credential_id,
+        secret,
+    ))
 }
 
 impl TestCluster {
@@ -86,15 +93,27 @@ impl TestCluster {
     }
 
     /// Like `new`, with a different start time.
-    pub fn beginning_at(epoch: DateTime<Utc>, workflow: &'static str, shape: ClusterShape, scenario: Scenario) -> Self {
-        let sim = Sim::start(shape, scenario, SimClock::new(epoch, 1.0)).expect("the shape can be built");
+    pub fn beginning_at(
+        epoch: DateTime<Utc>,
+        workflow: &'static str,
+        shape: ClusterShape,
+        scenario: Scenario,
+    ) -> Self {
+        let sim =
+            Sim::start(shape, scenario, SimClock::new(epoch, 1.0)).expect("the shape can be built");
         Self::on_sim(sim, workflow)
     }
 
     /// Like `new`, with this backend for OVN's databases and this clock speed.
-    pub fn on_backend(workflow: &'static str, shape: ClusterShape, speed: f64, backend: Arc<dyn Backend>) -> Self {
+    pub fn on_backend(
+        workflow: &'static str,
+        shape: ClusterShape,
+        speed: f64,
+        backend: Arc<dyn Backend>,
+    ) -> Self {
         let clock = SimClock::new(epoch(), speed);
-        let sim = Sim::start_with(shape, Scenario::default(), clock, backend).expect("the shape can be built");
+        let sim = Sim::start_with(shape, Scenario::default(), clock, backend)
+            .expect("the shape can be built");
         Self::on_sim(sim, workflow)
     }
 
@@ -121,7 +140,10 @@ impl TestCluster {
     #[must_use]
     pub fn next_run(self, workflow: &'static str) -> Self {
         let run = RunId::new(self.clock.now(), [8; 10]);
-        Self { run, ..Self::on_sim(self.sim, workflow) }
+        Self {
+            run,
+            ..Self::on_sim(self.sim, workflow)
+        }
     }
 
     /// The worker's clock, which matches the cluster's.
@@ -137,7 +159,8 @@ impl TestCluster {
         Settings::simulated(self.clock.clone()).with_cloud(cloud_access(&self.sim))
     }
 
-    /// Simulates a new worker process, with a fresh connection and watches and no prior state. Drives the run as far as possible, or until an append fails. `first` creates the run.
+    /// Simulates a new worker process, with a fresh connection and watches and no prior state.
+    /// Drives the run as far as possible, or until an append fails. `first` creates the run.
     pub async fn drive(
         &self,
         journal: Box<dyn Journal>,
@@ -147,7 +170,11 @@ impl TestCluster {
         let client = kube::Client::new(self.sim.service(), "default");
         let cluster = Arc::new(Cluster::from_client(client, self.settings()).await?);
         cluster.keep_files_in(self.files.path().to_owned());
-        let options = WorkerOptions { until: Until::Settled, hook, ..WorkerOptions::default() };
+        let options = WorkerOptions {
+            until: Until::Settled,
+            hook,
+            ..WorkerOptions::default()
+        };
         let registry = windlass_workflows::register(Registry::new(), &cluster);
         let worker = Worker::new(journal, registry, self.clock.clone(), options);
         let handle = worker.handle();
@@ -179,13 +206,19 @@ impl TestCluster {
 
     fn on_update(&self, update: Option<Update>) {
         if let Some(Update::Progress(Progress { text, .. })) = update {
-            self.progress_log.lock().unwrap_or_else(PoisonError::into_inner).push(text);
+            self.progress_log
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push(text);
         }
     }
 
     /// Progress messages from all workers so far, as `status` shows them.
     pub fn progress_log(&self) -> Vec<String> {
-        self.progress_log.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.progress_log
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// The request that creates the run, with its gates preapproved.
@@ -204,7 +237,8 @@ impl TestCluster {
         }))
     }
 
-    /// Starts the run on the in-memory journal. The worker crashes after the given number of appends.
+    /// Starts the run on the in-memory journal. The worker crashes after the given number of
+    /// appends.
     pub async fn start(
         &self,
         input: &Value,
@@ -216,22 +250,39 @@ impl TestCluster {
         if let Some(appends) = crash_after {
             journal.fail_after(appends);
         }
-        self.drive(Box::new(journal), Some(self.creation(input, approvals)?), hook).await
+        self.drive(
+            Box::new(journal),
+            Some(self.creation(input, approvals)?),
+            hook,
+        )
+        .await
     }
 
     /// Resumes the run on a new worker and drives it as far as possible.
     pub async fn resume(&self, hook: Option<Arc<dyn AttemptHook>>) -> anyhow::Result<()> {
-        self.drive(Box::new(self.journal.reopen()), None, hook).await
+        self.drive(Box::new(self.journal.reopen()), None, hook)
+            .await
     }
 
     /// Sends the run a request while no worker is driving it.
     pub fn send(&self, what: Action) -> anyhow::Result<Result<(), Refusal>> {
-        Ok(record_offline(&mut self.journal.reopen(), &self.request(what), self.clock.now())?)
+        Ok(record_offline(
+            &mut self.journal.reopen(),
+            &self.request(what),
+            self.clock.now(),
+        )?)
     }
 
     /// Sends a request with a reason, through the worker if one is driving the run.
-    pub async fn send_with_reason(&self, what: Action, reason: &str) -> anyhow::Result<Result<(), Refusal>> {
-        let request = Request { reason: Some(reason.to_owned()), ..self.request(what) };
+    pub async fn send_with_reason(
+        &self,
+        what: Action,
+        reason: &str,
+    ) -> anyhow::Result<Result<(), Refusal>> {
+        let request = Request {
+            reason: Some(reason.to_owned()),
+            ..self.request(what)
+        };
         let worker = self.worker();
         if let Some(worker) = worker
             && let Ok(answer) = worker.send(request.clone()).await
@@ -239,25 +290,51 @@ impl TestCluster {
             return Ok(answer);
         }
         let registry = windlass_workflows::register(Registry::new(), &Arc::new(Cluster::absent()));
-        Ok(record_offline_with(&mut self.journal.reopen(), &registry, &request, self.clock.now())?)
+        Ok(record_offline_with(
+            &mut self.journal.reopen(),
+            &registry,
+            &request,
+            self.clock.now(),
+        )?)
     }
 
-    /// The latest progress of in-flight attempts, as `windlass status` shows it; empty without a worker.
+    /// The latest progress of in-flight attempts, as `windlass status` shows it; empty without a
+    /// worker.
     pub async fn progress(&self) -> Vec<String> {
-        let Some(worker) = self.worker() else { return Vec::new() };
-        worker.progress().await.unwrap_or_default().into_iter().map(|progress_log| progress_log.text).collect()
+        let Some(worker) = self.worker() else {
+            return Vec::new();
+        };
+        worker
+            .progress()
+            .await
+            .unwrap_or_default()
+            .into_iter()
+            .map(|progress_log| progress_log.text)
+            .collect()
     }
 
     fn worker(&self) -> Option<WorkerHandle> {
-        self.worker.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.worker
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     fn request(&self, what: Action) -> Request {
-        Request { run: self.run, by: "tester".to_owned(), reason: None, what }
+        Request {
+            run: self.run,
+            by: "tester".to_owned(),
+            reason: None,
+            what,
+        }
     }
 
     pub fn history(&self) -> Vec<Record> {
-        self.journal.records().into_iter().filter(|record| record.run == self.run).collect()
+        self.journal
+            .records()
+            .into_iter()
+            .filter(|record| record.run == self.run)
+            .collect()
     }
 
     /// The run's open state; `None` before its first event is recorded.
@@ -268,7 +345,9 @@ impl TestCluster {
     /// A gate's latest prompt; empty if it never opened.
     pub fn gate_text(&self, wanted: &str) -> String {
         let asked = self.history().into_iter().rev().find_map(|record| {
-            let Event::GateOpened { gate, text, .. } = record.event else { return None };
+            let Event::GateOpened { gate, text, .. } = record.event else {
+                return None;
+            };
             (gate == wanted).then_some(text)
         });
         asked.unwrap_or_default()
@@ -276,20 +355,35 @@ impl TestCluster {
 
     /// Approves an open gate and resumes the run.
     pub async fn approve(&self, gate: &str) -> anyhow::Result<()> {
-        self.send(Action::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None })??;
+        self.send(Action::Approve {
+            gate: gate.to_owned(),
+            in_advance: false,
+            seen: None,
+            plan: None,
+        })??;
         self.resume(None).await
     }
 
     /// The run's current outcome.
     pub fn ending(&self) -> RunOutcome {
-        let Some(state) = self.state() else { return RunOutcome::Stuck("the run is not on record".to_owned()) };
+        let Some(state) = self.state() else {
+            return RunOutcome::Stuck("the run is not on record".to_owned());
+        };
         let gates: Vec<String> = state.open_gates().map(str::to_owned).collect();
         match (&state.ended, &state.parked) {
             (Some(windlass_engine::RunEnd::Completed(_)), _) => RunOutcome::Completed,
-            (Some(windlass_engine::RunEnd::Failed(error) | windlass_engine::RunEnd::Cancelled(error)), _) => {
-                RunOutcome::Failed(error.clone())
-            }
-            (None, Some(why)) => RunOutcome::Parked(Json::of(why).map(|json| json.to_string()).unwrap_or_default()),
+            (
+                Some(
+                    windlass_engine::RunEnd::Failed(error)
+                    | windlass_engine::RunEnd::Cancelled(error),
+                ),
+                _,
+            ) => RunOutcome::Failed(error.clone()),
+            (None, Some(why)) => RunOutcome::Parked(
+                Json::of(why)
+                    .map(|json| json.to_string())
+                    .unwrap_or_default(),
+            ),
             (None, None) if !gates.is_empty() => RunOutcome::AtGates(gates),
             (None, None) => RunOutcome::Stuck(format!("open: {:?}", state.open)),
         }
@@ -299,25 +393,47 @@ impl TestCluster {
     pub fn last_failure(&self) -> String {
         let failed = |record: &Record| {
             let event = &record.event;
-            if let Event::ActivityFailed { error, .. } | Event::ActivityRetryScheduled { error, .. } = event {
+            if let Event::ActivityFailed { error, .. }
+            | Event::ActivityRetryScheduled { error, .. } = event
+            {
                 return Some(error.to_string());
             }
             None
         };
-        self.history().iter().rev().find_map(failed).unwrap_or_else(|| "nothing failed".to_owned())
+        self.history()
+            .iter()
+            .rev()
+            .find_map(failed)
+            .unwrap_or_else(|| "nothing failed".to_owned())
     }
 
     /// Every write that changed the cluster, in order. A repeated effect shows as a repeated line.
     pub fn effects(&self) -> Vec<String> {
         let records = self.sim.audit().records();
-        let applied = records.into_iter().filter(|record| record.code < 300 && !record.path.contains("selfsubjectaccessreview"));
-        applied.map(|record| format!("{} {} {}", record.verb, record.path, normalize_write(record.body, self.run))).collect()
+        let applied = records
+            .into_iter()
+            .filter(|record| record.code < 300 && !record.path.contains("selfsubjectaccessreview"));
+        applied
+            .map(|record| {
+                format!(
+                    "{} {} {}",
+                    record.verb,
+                    record.path,
+                    normalize_write(record.body, self.run)
+                )
+            })
+            .collect()
     }
 
     /// The same, without the short-lived disk access pods and their commands.
     pub fn changes(&self) -> Vec<String> {
-        let of_disks = |effect: &String| effect.contains("windlass-host-") || effect.contains("windlass.dev/step");
-        self.effects().into_iter().filter(|effect| !of_disks(effect)).collect()
+        let of_disks = |effect: &String| {
+            effect.contains("windlass-host-") || effect.contains("windlass.dev/step")
+        };
+        self.effects()
+            .into_iter()
+            .filter(|effect| !of_disks(effect))
+            .collect()
     }
 
     /// The plan's blockers for this input.
@@ -332,9 +448,22 @@ impl TestCluster {
         progress: impl Fn(String) + Send + Sync + 'static,
     ) -> Result<A::Output, ActivityError> {
         let client = kube::Client::new(self.sim.service(), "default");
-        let cluster = Cluster::from_client(client, self.settings()).await.expect("the cluster answers");
-        let attempt = Attempt { run: self.run, command: CommandId(0), number: 1 };
-        activity.run(ActivityContext::new(Arc::new(cluster), attempt, self.clock.clone(), Arc::new(progress))).await
+        let cluster = Cluster::from_client(client, self.settings())
+            .await
+            .expect("the cluster answers");
+        let attempt = Attempt {
+            run: self.run,
+            command: CommandId(0),
+            number: 1,
+        };
+        activity
+            .run(ActivityContext::new(
+                Arc::new(cluster),
+                attempt,
+                self.clock.clone(),
+                Arc::new(progress),
+            ))
+            .await
     }
 
     /// The plan of a run with this input.
@@ -361,19 +490,29 @@ impl TestCluster {
 
     /// The total number of retries in the history.
     pub fn retries(&self) -> usize {
-        self.history().iter().filter(|record| matches!(record.event, Event::ActivityRetryScheduled { .. })).count()
+        self.history()
+            .iter()
+            .filter(|record| matches!(record.event, Event::ActivityRetryScheduled { .. }))
+            .count()
     }
 }
 
 /// A Monday morning; nothing depends on it but the text of timestamps.
 fn epoch() -> DateTime<Utc> {
-    Utc.with_ymd_and_hms(2026, 3, 2, 6, 0, 0).single().unwrap_or_default()
+    Utc.with_ymd_and_hms(2026, 3, 2, 6, 0, 0)
+        .single()
+        .unwrap_or_default()
 }
 
 /// A journal failure is the injected crash.
-fn crashed_or_done(result: Result<windlass_engine::WorkerReport, WorkerError>) -> anyhow::Result<()> {
+fn crashed_or_done(
+    result: Result<windlass_engine::WorkerReport, WorkerError>,
+) -> anyhow::Result<()> {
     match result {
-        Ok(_) | Err(WorkerError::Journal(windlass_engine::journal::JournalError::SyncFailed { .. })) => Ok(()),
+        Ok(_)
+        | Err(WorkerError::Journal(windlass_engine::journal::JournalError::SyncFailed {
+            ..
+        })) => Ok(()),
         Err(other) => Err(other.into()),
     }
 }

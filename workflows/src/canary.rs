@@ -1,12 +1,15 @@
-//! Canary waves: formed before anything is paused, verified one by one, dissolved at the end. An update runs its hops in between. The drill skips them, so waves and probes can be tested long before the first window. Source: the vendor's "Updating clusters", chapter 10; docs/canary.md explains the deviations.
+//! Canary waves: formed before anything is paused, verified one by one, dissolved at the end. An
+//! update runs its hops in between. The drill skips them, so waves and probes can be tested long
+//! before the first window. Source: the vendor's "Updating clusters", chapter 10; docs/canary.md
+//! explains the deviations.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::update::canary::{
-    AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered, CanarySpec, ChooseWaves, CordonNode,
-    CreateWavePool, DeleteWavePool, DrainNode, LabelWave, NodeUncordoned, OnFailure, ReadWave, UncordonNode, UnlabelWave, Wave,
-    WaveState,
+    AdoptWave, AwaitWaveDissolved, AwaitWaveFormed, AwaitWaveHealthy, AwaitWaveRendered,
+    CanarySpec, ChooseWaves, CordonNode, CreateWavePool, DeleteWavePool, DrainNode, LabelWave,
+    NodeUncordoned, OnFailure, ReadWave, UncordonNode, UnlabelWave, Wave, WaveState,
 };
 use windlass_activities::update::health::ProbeHealth;
 use windlass_cluster::NodeName;
@@ -66,7 +69,11 @@ pub async fn canary_drill(ctx: WorkflowContext, input: CanaryDrill) -> WorkflowR
     changes.end(&ctx, outcome).await
 }
 
-async fn drill(ctx: &WorkflowContext, spec: &CanarySpec, changes: &mut TemporaryChanges) -> WorkflowResult<DrillReport> {
+async fn drill(
+    ctx: &WorkflowContext,
+    spec: &CanarySpec,
+    changes: &mut TemporaryChanges,
+) -> WorkflowResult<DrillReport> {
     let waves = form(ctx, spec, changes).await?;
     for wave in &waves {
         verify(ctx, wave, spec).await?;
@@ -76,24 +83,38 @@ async fn drill(ctx: &WorkflowContext, spec: &CanarySpec, changes: &mut Temporary
 }
 
 /// Moves each wave's nodes into a dedicated pool, without a reboot. Every pool must be idle.
-pub(crate) async fn form(ctx: &WorkflowContext, spec: &CanarySpec, changes: &mut TemporaryChanges) -> WorkflowResult<Vec<Wave>> {
+pub(crate) async fn form(
+    ctx: &WorkflowContext,
+    spec: &CanarySpec,
+    changes: &mut TemporaryChanges,
+) -> WorkflowResult<Vec<Wave>> {
     ctx.status("forming the canary waves");
     let chosen = ctx.run(ChooseWaves { spec: spec.clone() }).await?;
     // Create all pools first, to catch one that renders differently before any node moves.
     for wave in &chosen.waves {
         changes.record_wave(ctx, wave)?;
         ctx.run(CreateWavePool { wave: wave.clone() }).await?;
-        ctx.run(AwaitWaveRendered { wave: wave.clone() }).timeout(RENDER_LIMIT).retry(WAIT_RETRIES).await?;
+        ctx.run(AwaitWaveRendered { wave: wave.clone() })
+            .timeout(RENDER_LIMIT)
+            .retry(WAIT_RETRIES)
+            .await?;
     }
     for wave in &chosen.waves {
         ctx.run(LabelWave { wave: wave.clone() }).await?;
-        ctx.run(AwaitWaveFormed { wave: wave.clone() }).timeout(WAVE_MOVE_LIMIT).retry(WAIT_RETRIES).await?;
+        ctx.run(AwaitWaveFormed { wave: wave.clone() })
+            .timeout(WAVE_MOVE_LIMIT)
+            .retry(WAIT_RETRIES)
+            .await?;
     }
     Ok(chosen.waves)
 }
 
 /// Adopts an earlier run's waves, so that their nodes are moved back at the end.
-pub(crate) async fn take_over(ctx: &WorkflowContext, waves: &[Wave], changes: &mut TemporaryChanges) -> WorkflowResult<()> {
+pub(crate) async fn take_over(
+    ctx: &WorkflowContext,
+    waves: &[Wave],
+    changes: &mut TemporaryChanges,
+) -> WorkflowResult<()> {
     for wave in waves {
         changes.record_wave(ctx, wave)?;
         ctx.run(AdoptWave { wave: wave.clone() }).await?;
@@ -102,7 +123,11 @@ pub(crate) async fn take_over(ctx: &WorkflowContext, waves: &[Wave], changes: &m
 }
 
 /// Monitors a rolled-out wave. If it fails, applies the configured action and opens a gate.
-pub(crate) async fn verify(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
+pub(crate) async fn verify(
+    ctx: &WorkflowContext,
+    wave: &Wave,
+    spec: &CanarySpec,
+) -> WorkflowResult<()> {
     let why = match soak(ctx, wave, spec).await {
         Err(WorkflowError::Activity { summary, error }) => format!("{summary}: {error}"),
         outcome => return outcome,
@@ -113,38 +138,68 @@ pub(crate) async fn verify(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec
         OnFailure::Drain => drain(ctx, wave).await?,
     };
     let question = format!(
-        "Canary wave {} failed: {why}\n{notes}The other pools are unchanged. Approve to continue anyway. Rejecting ends the run; \
-         pools that are paused stay paused.",
+        "Canary wave {} failed: {why}\n{notes}The other pools are unchanged. Approve to continue \
+         anyway. Rejecting ends the run; pools that are paused stay paused.",
         wave.name
     );
     let error = match ctx.gate(Gate::new(canary_gate(&wave.name), question)).await {
         Ok(_) => return uncordon(ctx, cordoned).await,
         Err(WorkflowError::Rejected { by, reason, .. }) => {
-            let reason = reason.map(|reason| format!(" ({reason})")).unwrap_or_default();
-            format!("{by} stopped the run after canary wave {} failed{reason}: {why}", wave.name)
+            let reason = reason
+                .map(|reason| format!(" ({reason})"))
+                .unwrap_or_default();
+            format!(
+                "{by} stopped the run after canary wave {} failed{reason}: {why}",
+                wave.name
+            )
         }
         Err(WorkflowError::Cancelled) if !cordoned.is_empty() => "cancelled".to_owned(),
         Err(other) => return Err(other),
     };
     // Don't uncordon failed nodes implicitly: the user decides when they are healthy.
-    Err(WorkflowError::Failed(if cordoned.is_empty() { error } else { format!("{error}\n{}", still_cordoned(&cordoned)) }))
+    Err(WorkflowError::Failed(if cordoned.is_empty() {
+        error
+    } else {
+        format!("{error}\n{}", still_cordoned(&cordoned))
+    }))
 }
 
 /// Probes immediately, so a broken wave is not soaked for half an hour, and again after the soak.
 async fn soak(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec) -> WorkflowResult<()> {
     check_health(ctx, wave, spec, "right after its rollout").await?;
-    ctx.status(format!("canary wave {}: watching it for {} min", wave.name, spec.soak_minutes));
+    ctx.status(format!(
+        "canary wave {}: watching it for {} min",
+        wave.name, spec.soak_minutes
+    ));
     let soak = ctx.sleep(Duration::from_secs(60 * u64::from(spec.soak_minutes)));
-    soak.because(format!("the soak of canary wave {} to end", wave.name)).await?;
+    soak.because(format!("the soak of canary wave {} to end", wave.name))
+        .await?;
     check_health(ctx, wave, spec, "after its soak").await
 }
 
-async fn check_health(ctx: &WorkflowContext, wave: &Wave, spec: &CanarySpec, when: &str) -> WorkflowResult<()> {
-    let health = AwaitWaveHealthy { wave: wave.clone(), limit_minutes: SETTLE_MINUTES };
-    ctx.run(health).timeout(HEALTH_LIMIT).retry(WAIT_RETRIES).await?;
+async fn check_health(
+    ctx: &WorkflowContext,
+    wave: &Wave,
+    spec: &CanarySpec,
+    when: &str,
+) -> WorkflowResult<()> {
+    let health = AwaitWaveHealthy {
+        wave: wave.clone(),
+        limit_minutes: SETTLE_MINUTES,
+    };
+    ctx.run(health)
+        .timeout(HEALTH_LIMIT)
+        .retry(WAIT_RETRIES)
+        .await?;
     if !spec.probes.is_empty() {
-        let probe = ProbeHealth { probes: spec.probes.clone(), label: format!("wave {} {when}", wave.name) };
-        ctx.run(probe).timeout(PROBE_LIMIT).retry(WAIT_RETRIES).await?;
+        let probe = ProbeHealth {
+            probes: spec.probes.clone(),
+            label: format!("wave {} {when}", wave.name),
+        };
+        ctx.run(probe)
+            .timeout(PROBE_LIMIT)
+            .retry(WAIT_RETRIES)
+            .await?;
     }
     Ok(())
 }
@@ -165,9 +220,19 @@ async fn drain(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<(Vec<NodeNa
         }
     }
     for node in &cordoned {
-        let drain = DrainNode { node: node.clone(), limit_minutes: DRAIN_MINUTES };
-        let drained = ctx.run(drain).timeout(DRAIN_LIMIT).retry(WAIT_RETRIES).await?;
-        notes.push(format!("node {node} is cordoned and {} pods were evicted", drained.evicted));
+        let drain = DrainNode {
+            node: node.clone(),
+            limit_minutes: DRAIN_MINUTES,
+        };
+        let drained = ctx
+            .run(drain)
+            .timeout(DRAIN_LIMIT)
+            .retry(WAIT_RETRIES)
+            .await?;
+        notes.push(format!(
+            "node {node} is cordoned and {} pods were evicted",
+            drained.evicted
+        ));
         notes.extend(drained.left);
     }
     notes.push(String::new());
@@ -178,17 +243,29 @@ async fn drain(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<(Vec<NodeNa
 async fn uncordon(ctx: &WorkflowContext, cordoned: Vec<NodeName>) -> WorkflowResult<()> {
     for node in cordoned {
         match ctx.run(UncordonNode { node: node.clone() }).await? {
-            NodeUncordoned::Uncordoned | NodeUncordoned::NotOurs | NodeUncordoned::Gone => ctx.mark_reverted(cordon_key(&node)),
+            NodeUncordoned::Uncordoned | NodeUncordoned::NotOurs | NodeUncordoned::Gone => {
+                ctx.mark_reverted(cordon_key(&node))
+            }
         }
     }
     Ok(())
 }
 
 /// Moves each wave's nodes back to their original pool, and deletes the empty pools.
-pub(crate) async fn dissolve(ctx: &WorkflowContext, waves: &[Wave], changes: &mut TemporaryChanges) -> WorkflowResult<()> {
+pub(crate) async fn dissolve(
+    ctx: &WorkflowContext,
+    waves: &[Wave],
+    changes: &mut TemporaryChanges,
+) -> WorkflowResult<()> {
     for wave in waves {
-        ctx.status(format!("moving canary wave {} back into pool {}", wave.name, wave.source));
-        let state = retry_or_ask(ctx, &format!("dissolve-{}", wave.name), |_| settled(ctx, wave)).await?;
+        ctx.status(format!(
+            "moving canary wave {} back into pool {}",
+            wave.name, wave.source
+        ));
+        let state = retry_or_ask(ctx, &format!("dissolve-{}", wave.name), |_| {
+            settled(ctx, wave)
+        })
+        .await?;
         revert_wave(ctx, state).await?;
         changes.mark_wave_reverted(ctx, &wave.pool);
     }
@@ -200,7 +277,10 @@ async fn settled(ctx: &WorkflowContext, wave: &Wave) -> WorkflowResult<WaveState
     match ctx.run(ReadWave { wave: wave.clone() }).await? {
         WaveState::Owed { why } => {
             let error = windlass_engine::ActivityError::permanent("would-reboot", why);
-            Err(WorkflowError::Activity { summary: format!("move wave {} back", wave.name), error })
+            Err(WorkflowError::Activity {
+                summary: format!("move wave {} back", wave.name),
+                error,
+            })
         }
         state @ (WaveState::Gone | WaveState::Movable { .. }) => Ok(state),
     }
@@ -216,7 +296,10 @@ fn cordon_key(node: &NodeName) -> String {
 }
 
 fn cordon_text(node: &NodeName) -> String {
-    format!("node {node} is cordoned. To uncordon it by hand, once it is healthy: oc adm uncordon {node}")
+    format!(
+        "node {node} is cordoned. To uncordon it by hand, once it is healthy: oc adm uncordon \
+         {node}"
+    )
 }
 
 fn still_cordoned(nodes: &[NodeName]) -> String {

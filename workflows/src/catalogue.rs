@@ -35,12 +35,17 @@ pub fn register(mut registry: Registry, cluster: &Arc<Cluster>) -> Registry {
             card.register(registry, cluster)
         };
     }
-    declarations().fold(registry.scrubbing(), |registry, workflow| (workflow.register)(workflow, registry))
+    declarations().fold(registry.scrubbing(), |registry, workflow| {
+        (workflow.register)(workflow, registry)
+    })
 }
 
 /// Every declared activity, by name.
 pub(crate) fn cards() -> BTreeMap<&'static str, Card> {
-    declarations().flat_map(Declaration::cards).map(|card| (card.name(), card)).collect()
+    declarations()
+        .flat_map(Declaration::cards)
+        .map(|card| (card.name(), card))
+        .collect()
 }
 
 fn declarations() -> impl Iterator<Item = &'static Declaration> {
@@ -53,9 +58,15 @@ fn is_preflight(card: &Card) -> bool {
 
 /// The preflight's input does not name its workflow, so it checks for all workflows that run it.
 fn preflight_activities() -> RunActivities {
-    let workflows = declarations().filter(|workflow| workflow.cards().any(|card| is_preflight(&card)));
-    let required = workflows.flat_map(Declaration::groups).filter(|group| matches!(group, Activities::Always(_)));
-    RunActivities { required: required.flat_map(Activities::cards).collect(), known: cards().into_values().collect() }
+    let workflows =
+        declarations().filter(|workflow| workflow.cards().any(|card| is_preflight(&card)));
+    let required = workflows
+        .flat_map(Declaration::groups)
+        .filter(|group| matches!(group, Activities::Always(_)));
+    RunActivities {
+        required: required.flat_map(Activities::cards).collect(),
+        known: cards().into_values().collect(),
+    }
 }
 
 #[cfg(test)]
@@ -64,15 +75,38 @@ mod tests {
 
     #[test]
     fn shared_activities_are_registered_once() {
-        assert_eq!(register(Registry::new(), &Arc::new(Cluster::absent())).check(), Ok(()));
+        assert_eq!(
+            register(Registry::new(), &Arc::new(Cluster::absent())).check(),
+            Ok(())
+        );
     }
 
     /// Catches: the preflight blocks a login for lacking a permission that its run may never use.
     #[test]
     fn the_preflight_requires_only_what_every_update_needs() {
-        let permissions: Vec<_> = preflight_activities().required.iter().flat_map(Card::permissions).collect();
-        let patches = |resource| permissions.iter().any(|one| one.verb == "patch" && one.resource == resource);
-        assert!(["clusterversions", "machineconfigpools", "machinehealthchecks"].into_iter().all(patches));
-        assert!(!["cloudcredentials", "nodehealthchecks", "nodes"].into_iter().any(patches));
+        let permissions: Vec<_> = preflight_activities()
+            .required
+            .iter()
+            .flat_map(Card::permissions)
+            .collect();
+        let patches = |resource| {
+            permissions
+                .iter()
+                .any(|one| one.verb == "patch" && one.resource == resource)
+        };
+        assert!(
+            [
+                "clusterversions",
+                "machineconfigpools",
+                "machinehealthchecks"
+            ]
+            .into_iter()
+            .all(patches)
+        );
+        assert!(
+            !["cloudcredentials", "nodehealthchecks", "nodes"]
+                .into_iter()
+                .any(patches)
+        );
     }
 }

@@ -59,7 +59,10 @@ pub(crate) const CLUSTER_UPDATE: Declaration = Declaration {
 };
 
 /// Updates the cluster to one release.
-pub async fn cluster_update(ctx: WorkflowContext, input: ClusterUpdate) -> WorkflowResult<ClusterReport> {
+pub async fn cluster_update(
+    ctx: WorkflowContext,
+    input: ClusterUpdate,
+) -> WorkflowResult<ClusterReport> {
     ctx.status("checking the cluster before anything is changed");
     let found = ctx
         .run(ResolveTarget {
@@ -71,7 +74,8 @@ pub async fn cluster_update(ctx: WorkflowContext, input: ClusterUpdate) -> Workf
         })
         .await;
     let target = match (&input.planned, found) {
-        // The list was readable at plan time, and the cluster must still offer the release before the hop.
+        // The list was readable at plan time, and the cluster must still offer the release before
+        // the hop.
         (Some(planned), Err(WorkflowError::Activity { error, .. }))
             if UNREAD.contains(&error.code.as_str()) && ctx.patched("plan-without-graph") =>
         {
@@ -79,28 +83,53 @@ pub async fn cluster_update(ctx: WorkflowContext, input: ClusterUpdate) -> Workf
         }
         (_, found) => found?,
     };
-    if let Some(planned) = input.planned.as_ref().filter(|planned| planned.release != target.release) {
+    if let Some(planned) = input
+        .planned
+        .as_ref()
+        .filter(|planned| planned.release != target.release)
+    {
         return Err(WorkflowError::Failed(format!(
-            "the release on offer has changed since the plan: planned {}, now {}. Nothing was changed; plan again",
+            "the release on offer has changed since the plan: planned {}, now {}. Nothing was \
+             changed; plan again",
             planned.release.title(),
             target.release.title()
         )));
     }
-    // Assume that a digest-only release is in the current minor until the cluster reports otherwise.
-    let known = if target.release.is_named() { &target.release } else { &target.from };
+    // Assume that a digest-only release is in the current minor until the cluster reports
+    // otherwise.
+    let known = if target.release.is_named() {
+        &target.release
+    } else {
+        &target.from
+    };
     let minor = Minor::of(&known.version);
     // The control plane is already updated if an earlier run ended with pools still paused.
     let is_there = target.release == target.from;
     let preflight = input.terms.preflight(minor, input.pause_days, ctx.now());
     let longest_step = preflight.longest_step.clone().filter(|_| !is_there);
-    let report =
-        ctx.run(Preflight { hops: vec![minor], releases: vec![target.release.clone()], longest_step, ..preflight }).await?;
-    report.refuse_blocked().map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))?;
+    let report = ctx
+        .run(Preflight {
+            hops: vec![minor],
+            releases: vec![target.release.clone()],
+            longest_step,
+            ..preflight
+        })
+        .await?;
+    report
+        .refuse_blocked()
+        .map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))?;
     if target.disconnected {
-        let there = ctx.run(CheckDisconnected { release: target.release.clone() }).await?;
+        let there = ctx
+            .run(CheckDisconnected {
+                release: target.release.clone(),
+            })
+            .await?;
         if !there.findings.is_empty() {
-            let lacks: Vec<String> =
-                there.findings.iter().map(|finding| format!("{}: {}", finding.what, finding.remedy)).collect();
+            let lacks: Vec<String> = there
+                .findings
+                .iter()
+                .map(|finding| format!("{}: {}", finding.what, finding.remedy))
+                .collect();
             return Err(WorkflowError::Failed(format!(
                 "the cluster can't verify or fetch the release yet: {}",
                 lacks.join("; ")
@@ -109,17 +138,29 @@ pub async fn cluster_update(ctx: WorkflowContext, input: ClusterUpdate) -> Workf
     }
     // A digest-only release is not in any update list.
     let offered = target.release.is_named() && !target.disconnected;
-    let hop = Hop { minor, release: Some(target.release.clone()) };
+    let hop = Hop {
+        minor,
+        release: Some(target.release.clone()),
+    };
     let update = UpdateRun {
         new_channel: input.channel.as_ref(),
         channel: target.channel.as_ref().filter(|_| offered),
         from: &target.from,
-        hops: if is_there { &[] } else { std::slice::from_ref(&hop) },
+        hops: if is_there {
+            &[]
+        } else {
+            std::slice::from_ref(&hop)
+        },
         terms: &input.terms,
         continue_command: continue_command(&target.release),
     };
     let done = execute(&ctx, &update).await?;
-    Ok(ClusterReport { from: target.from.clone(), through: done.through, pools: done.pools, evidence: done.evidence })
+    Ok(ClusterReport {
+        from: target.from.clone(),
+        through: done.through,
+        pools: done.pools,
+        evidence: done.evidence,
+    })
 }
 
 /// The command that continues an update of this kind.
@@ -127,6 +168,9 @@ fn continue_command(release: &Release) -> String {
     if release.is_named() {
         format!("windlass start cluster-update --to {}", release.version)
     } else {
-        format!("windlass start cluster-update --to-image {}", quote(&release.image))
+        format!(
+            "windlass start cluster-update --to-image {}",
+            quote(&release.image)
+        )
     }
 }

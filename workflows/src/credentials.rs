@@ -1,10 +1,13 @@
-//! Manual credentials: prepared once per minor release, before the control plane updates. Source: the vendor's "Updating clusters", chapter 7; docs/credentials.md lists the manual and automated steps.
+//! Manual credentials: prepared once per minor release, before the control plane updates. Source:
+//! the vendor's "Updating clusters", chapter 7; docs/credentials.md lists the manual and automated
+//! steps.
 
 use std::time::Duration;
 
 use windlass_activities::update::credentials::{
-    AwaitCredentialsUpgradeable, CheckCredentialFiles, CredentialFiles, CredentialsMode, CredentialsSpec, CredentialsState,
-    ExtractRequests, ReadCredentials, RunCcoctl, SetUpgradeableTo,
+    AwaitCredentialsUpgradeable, CheckCredentialFiles, CredentialFiles, CredentialsMode,
+    CredentialsSpec, CredentialsState, ExtractRequests, ReadCredentials, RunCcoctl,
+    SetUpgradeableTo,
 };
 use windlass_activities::update::release::Release;
 use windlass_cluster::shell::{join, quote};
@@ -23,8 +26,14 @@ pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards![
     SetUpgradeableTo
 ])];
 
-/// Prepares the credentials for a hop, unless the cluster manages them or is already prepared. Runs the commands it can, opens a gate for the rest, and annotates the cluster.
-pub async fn prepare(ctx: &WorkflowContext, name: &str, release: &Release, spec: &CredentialsSpec) -> WorkflowResult<()> {
+/// Prepares the credentials for a hop, unless the cluster manages them or is already prepared. Runs
+/// the commands it can, opens a gate for the rest, and annotates the cluster.
+pub async fn prepare(
+    ctx: &WorkflowContext,
+    name: &str,
+    release: &Release,
+    spec: &CredentialsSpec,
+) -> WorkflowResult<()> {
     match confirm(ctx, name, release, spec).await? {
         Some(version) => declare(ctx, name, version).await,
         None => Ok(()),
@@ -44,14 +53,24 @@ pub(crate) async fn confirm(
         return Ok(None);
     }
     ctx.status(format!("{name}: preparing the cloud credentials"));
-    let folders = spec.manifests_dir.as_deref().map(|dir| Folders::of(dir, name));
+    let folders = spec
+        .manifests_dir
+        .as_deref()
+        .map(|dir| Folders::of(dir, name));
     let found = match &folders {
         Some(folders) => inspect_files(ctx, release, spec, &state, folders).await?,
         None => CredentialFiles::default(),
     };
     if !found.nothing_to_do() {
-        let work = Work { release, spec, state: &state, folders: folders.as_ref(), found: &found };
-        ctx.gate(Gate::new(credentials_gate(name), work.question())).await?;
+        let work = Work {
+            release,
+            spec,
+            state: &state,
+            folders: folders.as_ref(),
+            found: &found,
+        };
+        ctx.gate(Gate::new(credentials_gate(name), work.question()))
+            .await?;
         if let Some(folders) = folders.as_ref().filter(|_| found.requests.is_some()) {
             let check = folders.check(&state, true);
             retry_or_ask(ctx, &credentials_gate(name), |_| ctx.run(check.clone())).await?;
@@ -61,10 +80,20 @@ pub(crate) async fn confirm(
 }
 
 /// Declares the credentials prepared for a version, and waits for the cluster to accept that.
-pub(crate) async fn declare(ctx: &WorkflowContext, name: &str, version: String) -> WorkflowResult<()> {
+pub(crate) async fn declare(
+    ctx: &WorkflowContext,
+    name: &str,
+    version: String,
+) -> WorkflowResult<()> {
     ctx.run(SetUpgradeableTo { to: version }).await?;
-    let wait = |_| ctx.run(AwaitCredentialsUpgradeable {}).timeout(ACCEPT_LIMIT).retry(WAIT_RETRIES);
-    retry_or_ask(ctx, &format!("{}-accepted", credentials_gate(name)), wait).await.map(drop)
+    let wait = |_| {
+        ctx.run(AwaitCredentialsUpgradeable {})
+            .timeout(ACCEPT_LIMIT)
+            .retry(WAIT_RETRIES)
+    };
+    retry_or_ask(ctx, &format!("{}-accepted", credentials_gate(name)), wait)
+        .await
+        .map(drop)
 }
 
 /// The gate for preparing credentials manually.
@@ -75,16 +104,24 @@ pub fn credentials_gate(name: &str) -> String {
 fn note_missing_root(ctx: &WorkflowContext, state: &CredentialsState) {
     if state.mode != CredentialsMode::Manual && !state.missing_secrets.is_empty() {
         let missing = state.missing_secrets.join(", ");
-        ctx.status(format!("root credentials are missing: {missing}; operators of the next release may wait for them"));
+        ctx.status(format!(
+            "root credentials are missing: {missing}; operators of the next release may wait for \
+             them"
+        ));
     }
 }
 
 /// A valid version for the annotation; the minor's first release if only a digest is known.
 fn prepared_for(state: &CredentialsState, release: &Release) -> String {
-    if release.is_named() { release.version.to_string() } else { format!("{}.0", state.minor_of(release)) }
+    if release.is_named() {
+        release.version.to_string()
+    } else {
+        format!("{}.0", state.minor_of(release))
+    }
 }
 
-/// Runs the permitted commands, and compares the existing credentials with the release's requirements.
+/// Runs the permitted commands, and compares the existing credentials with the release's
+/// requirements.
 async fn inspect_files(
     ctx: &WorkflowContext,
     release: &Release,
@@ -94,10 +131,17 @@ async fn inspect_files(
 ) -> WorkflowResult<CredentialFiles> {
     if spec.use_commands {
         let cloud = cloud_of(state);
-        ctx.run(ExtractRequests { release: release.clone(), dir: folders.requests.clone(), cloud }).retry(WAIT_RETRIES).await?;
+        ctx.run(ExtractRequests {
+            release: release.clone(),
+            dir: folders.requests.clone(),
+            cloud,
+        })
+        .retry(WAIT_RETRIES)
+        .await?;
     }
     let found = ctx.run(folders.check(state, false)).await?;
-    let wanted = found.requests.is_some() && !found.nothing_to_do() && !found.without_file.is_empty();
+    let wanted =
+        found.requests.is_some() && !found.nothing_to_do() && !found.without_file.is_empty();
     if !wanted || !spec.use_commands || !state.ccoctl || spec.ccoctl_arguments.is_empty() {
         return Ok(found);
     }
@@ -125,13 +169,22 @@ struct Folders {
 impl Folders {
     fn of(dir: &str, name: &str) -> Self {
         let output = format!("{}/{name}", dir.trim_end_matches('/'));
-        Self { requests: format!("{output}/requests"), manifests: format!("{output}/manifests"), output }
+        Self {
+            requests: format!("{output}/requests"),
+            manifests: format!("{output}/manifests"),
+            output,
+        }
     }
 
     fn check(&self, state: &CredentialsState, required: bool) -> CheckCredentialFiles {
         let requests_dir = self.requests.clone();
         let manifests_dir = self.manifests.clone();
-        CheckCredentialFiles { requests_dir, manifests_dir, platform: state.platform.clone(), required }
+        CheckCredentialFiles {
+            requests_dir,
+            manifests_dir,
+            platform: state.platform.clone(),
+            required,
+        }
     }
 }
 
@@ -147,17 +200,27 @@ struct Work<'a> {
 impl Work<'_> {
     fn question(&self) -> String {
         let title = self.release.title();
-        let how = if self.state.ccoctl { ", created with ccoctl" } else { "" };
+        let how = if self.state.ccoctl {
+            ", created with ccoctl"
+        } else {
+            ""
+        };
         let mut lines = vec![format!(
-            "Prepare the cloud credentials for {title}: this cluster's are managed manually ({}{how}).",
+            "Prepare the cloud credentials for {title}: this cluster's are managed manually \
+             ({}{how}).",
             self.state.platform
         )];
         let commands = self.commands();
-        lines.extend((1..).zip(&commands).map(|(number, command)| format!("{number}. {command}")));
+        lines.extend(
+            (1..)
+                .zip(&commands)
+                .map(|(number, command)| format!("{number}. {command}")),
+        );
         lines.extend(self.findings());
         let to = prepared_for(self.state, self.release);
         lines.push(format!(
-            "Approve once this is done: the run then marks the cluster as ready for {to}. Rejecting ends the run."
+            "Approve once this is done: the run then marks the cluster as ready for {to}. \
+             Rejecting ends the run."
         ));
         lines.join("\n")
     }
@@ -173,30 +236,45 @@ impl Work<'_> {
         let mut commands = Vec::new();
         if self.found.requests.is_none() {
             let image = quote(&self.release.image);
-            commands.push(format!("oc adm release extract --credentials-requests --cloud={cloud} --to={requests} {image}"));
+            commands.push(format!(
+                "oc adm release extract --credentials-requests --cloud={cloud} --to={requests} \
+                 {image}"
+            ));
         }
-        if self.state.ccoctl && !(self.found.requests.is_some() && self.found.without_file.is_empty()) {
+        if self.state.ccoctl
+            && !(self.found.requests.is_some() && self.found.without_file.is_empty())
+        {
             let arguments = match self.spec.ccoctl_arguments.as_slice() {
                 [] => usual_arguments(&cloud).to_owned(),
                 given => join(given),
             };
-            commands.push(format!("ccoctl {arguments} --credentials-requests-dir={requests} --output-dir={output}"));
+            commands.push(format!(
+                "ccoctl {arguments} --credentials-requests-dir={requests} --output-dir={output}"
+            ));
         } else if !self.state.ccoctl {
             commands.push(format!(
-                "for each new or changed request in {requests}: grant the cloud account its permissions, and write its secret to \
-                 {output}/manifests"
+                "for each new or changed request in {requests}: grant the cloud account its \
+                 permissions, and write its secret to {output}/manifests"
             ));
         }
         for namespace in self.namespaces().into_iter().map(quote) {
-            commands.push(format!("oc create namespace {namespace}   (if it does not exist yet)"));
+            commands.push(format!(
+                "oc create namespace {namespace}   (if it does not exist yet)"
+            ));
         }
-        commands.push(format!("ls {output}/manifests/*-credentials.yaml | xargs -I{{}} oc apply -f {{}}"));
+        commands.push(format!(
+            "ls {output}/manifests/*-credentials.yaml | xargs -I{{}} oc apply -f {{}}"
+        ));
         commands
     }
 
     fn namespaces(&self) -> Vec<&str> {
-        let mut namespaces: Vec<&str> =
-            self.found.without_secret.iter().filter_map(|secret| Some(secret.split_once('/')?.0)).collect();
+        let mut namespaces: Vec<&str> = self
+            .found
+            .without_secret
+            .iter()
+            .filter_map(|secret| Some(secret.split_once('/')?.0))
+            .collect();
         namespaces.dedup();
         namespaces
     }
@@ -208,7 +286,11 @@ impl Work<'_> {
             ("not on the cluster", &self.found.without_secret),
             ("still missing", &self.state.missing_secrets),
         ];
-        lists.iter().filter(|(_, list)| !list.is_empty()).map(|(what, list)| format!("- {what}: {}", list.join(", "))).collect()
+        lists
+            .iter()
+            .filter(|(_, list)| !list.is_empty())
+            .map(|(what, list)| format!("- {what}: {}", list.join(", ")))
+            .collect()
     }
 }
 
@@ -216,8 +298,14 @@ impl Work<'_> {
 fn usual_arguments(cloud: &str) -> &'static str {
     match cloud {
         "aws" => "aws create-iam-roles --name=NAME --region=REGION --identity-provider-arn=ARN",
-        "azure" => "azure create-managed-identities --name=NAME --region=REGION --subscription-id=ID --issuer-url=URL",
-        "gcp" => "gcp create-service-accounts --name=NAME --project=PROJECT --workload-identity-pool=POOL",
+        "azure" => {
+            "azure create-managed-identities --name=NAME --region=REGION --subscription-id=ID \
+             --issuer-url=URL"
+        }
+        "gcp" => {
+            "gcp create-service-accounts --name=NAME --project=PROJECT \
+             --workload-identity-pool=POOL"
+        }
         "ibmcloud" => "ibmcloud create-service-id --name=NAME",
         "nutanix" => "nutanix create-shared-secrets --credentials-source-filepath=FILE",
         _ => "CLOUD create-… (see `ccoctl --help`)",

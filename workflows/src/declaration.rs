@@ -1,4 +1,5 @@
-//! What a workflow declares beside its function. The registry, the roles and the preflight derive from it.
+//! What a workflow declares beside its function. The registry, the roles and the preflight derive
+//! from it.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -12,7 +13,8 @@ pub struct Declaration {
     /// Grows with each change to the workflow's commands.
     pub revision: u32,
     pub summary: &'static str,
-    /// Everything that the workflow or its plan runs, including what only older runs do. Workflows share these lists.
+    /// Everything that the workflow or its plan runs, including what only older runs do. Workflows
+    /// share these lists.
     pub(crate) activities: &'static [&'static [Activities]],
     pub(crate) scope: RoleScope,
     /// Calls [`Self::bind`] with the workflow's function.
@@ -20,17 +22,30 @@ pub struct Declaration {
 }
 
 impl Declaration {
-    /// Registers `function` under this declaration. A debug build stops a run at an undeclared activity.
-    pub(crate) fn bind<I, O, Fut>(&'static self, registry: Registry, function: fn(WorkflowContext, I) -> Fut) -> Registry
+    /// Registers `function` under this declaration. A debug build stops a run at an undeclared
+    /// activity.
+    pub(crate) fn bind<I, O, Fut>(
+        &'static self,
+        registry: Registry,
+        function: fn(WorkflowContext, I) -> Fut,
+    ) -> Registry
     where
         I: DeserializeOwned + 'static,
         O: Serialize,
         Fut: Future<Output = WorkflowResult<O>> + Send + 'static,
     {
-        registry.workflow(self.name, self.revision, move |ctx: WorkflowContext, input| {
-            let ctx = if cfg!(debug_assertions) { ctx.with_activity_check(move |name| self.check_declared(name)) } else { ctx };
-            function(ctx, input)
-        })
+        registry.workflow(
+            self.name,
+            self.revision,
+            move |ctx: WorkflowContext, input| {
+                let ctx = if cfg!(debug_assertions) {
+                    ctx.with_activity_check(move |name| self.check_declared(name))
+                } else {
+                    ctx
+                };
+                function(ctx, input)
+            },
+        )
     }
 
     pub(crate) fn groups(&self) -> impl Iterator<Item = &Activities> {
@@ -45,7 +60,11 @@ impl Declaration {
         if self.cards().any(|card| card.name() == activity) {
             return Ok(());
         }
-        Err(format!("activity {activity} is not declared: add its type to a `cards![]` list in the declaration of {}", self.name))
+        Err(format!(
+            "activity {activity} is not declared: add its type to a `cards![]` list in the \
+             declaration of {}",
+            self.name
+        ))
     }
 }
 
@@ -53,7 +72,8 @@ impl Declaration {
 pub(crate) enum Activities {
     /// In the main role. The preflight requires their permissions.
     Always(Cards),
-    /// In the main role. Only some runs need them, so the preflight does not require their permissions.
+    /// In the main role. Only some runs need them, so the preflight does not require their
+    /// permissions.
     Conditional(Cards),
     /// In a separate role.
     Optional(Purpose, Cards),
@@ -91,7 +111,10 @@ pub(crate) enum RoleScope {
     /// The namespace in which Kube-OVN is installed.
     KubeOvn,
     /// The objects of two network plugins.
-    Migration { from: NetworkPlugin, to: NetworkPlugin },
+    Migration {
+        from: NetworkPlugin,
+        to: NetworkPlugin,
+    },
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -110,18 +133,33 @@ impl Purpose {
     pub fn described(self) -> (&'static str, &'static str) {
         match self {
             Self::Always => ("", "What every run needs."),
-            Self::Hosts => ("-hosts", "Reaches the hosts through privileged pods. This gives root on every node."),
-            Self::Canary => ("-canary", "For --canary: creates and deletes pools, changes any node, evicts any pod."),
-            Self::Disconnected => ("-disconnected", "For --to-image and mirror registries: reads the signatures of releases."),
-            Self::AdoptProcedure => {
-                ("-adopt", "For adopt-procedure: asks the hosts when they booted. This gives root on every node.")
-            }
+            Self::Hosts => (
+                "-hosts",
+                "Reaches the hosts through privileged pods. This gives root on every node.",
+            ),
+            Self::Canary => (
+                "-canary",
+                "For --canary: creates and deletes pools, changes any node, evicts any pod.",
+            ),
+            Self::Disconnected => (
+                "-disconnected",
+                "For --to-image and mirror registries: reads the signatures of releases.",
+            ),
+            Self::AdoptProcedure => (
+                "-adopt",
+                "For adopt-procedure: asks the hosts when they booted. This gives root on every \
+                 node.",
+            ),
             Self::Secrets => (
                 "-secrets",
-                "Gives the private keys and cloud credentials in these Secrets, which amounts to administrator. windlass reads only \
-                 their metadata, but RBAC can't limit that.",
+                "Gives the private keys and cloud credentials in these Secrets, which amounts to \
+                 administrator. windlass reads only their metadata, but RBAC can't limit that.",
             ),
-            Self::Mirror => ("-mirror", "For --mirror cluster: reads and rewrites the histories of all runs mirrored there."),
+            Self::Mirror => (
+                "-mirror",
+                "For --mirror cluster: reads and rewrites the histories of all runs mirrored \
+                 there.",
+            ),
         }
     }
 }
@@ -146,7 +184,10 @@ mod tests {
         scope: RoleScope::Cluster,
         register: |declaration, registry| declaration.bind(registry, list_pools),
     };
-    const INCOMPLETE: Declaration = Declaration { activities: &[&[Activities::Always(cards![PausePool])]], ..COMPLETE };
+    const INCOMPLETE: Declaration = Declaration {
+        activities: &[&[Activities::Always(cards![PausePool])]],
+        ..COMPLETE
+    };
 
     fn error_at_start(declaration: &'static Declaration) -> Option<String> {
         let event = Event::RunStarted {
@@ -157,9 +198,17 @@ mod tests {
             cluster: None,
             by: String::new(),
         };
-        let started = Record { global: 1, run: RunId::from_bytes([0; 16]), seq: 1, at: Timestamp::default(), event };
+        let started = Record {
+            global: 1,
+            run: RunId::from_bytes([0; 16]),
+            seq: 1,
+            at: Timestamp::default(),
+            event,
+        };
         let registry = (declaration.register)(declaration, Registry::new());
-        replay(vec![started], &registry).err().map(|error| error.to_string())
+        replay(vec![started], &registry)
+            .err()
+            .map(|error| error.to_string())
     }
 
     /// Catches: a workflow runs an activity that its roles do not cover.
@@ -167,6 +216,10 @@ mod tests {
     fn a_debug_build_refuses_an_undeclared_activity() {
         assert_eq!(error_at_start(&COMPLETE), None);
         let error = error_at_start(&INCOMPLETE).unwrap_or_default();
-        assert_eq!(error.contains("activity list-pools is not declared: add its type"), cfg!(debug_assertions), "{error}");
+        assert_eq!(
+            error.contains("activity list-pools is not declared: add its type"),
+            cfg!(debug_assertions),
+            "{error}"
+        );
     }
 }

@@ -11,7 +11,11 @@ pub(crate) fn format_duration(length: Duration) -> String {
     let minutes = seconds.div_ceil(60);
     let hours = minutes.div_ceil(60);
     let two = |large: u64, unit: &str, small: u64, other: &str| {
-        if small == 0 { format!("{large} {unit}") } else { format!("{large} {unit} {small} {other}") }
+        if small == 0 {
+            format!("{large} {unit}")
+        } else {
+            format!("{large} {unit} {small} {other}")
+        }
     };
     match minutes {
         ..60 => format!("{minutes} min"),
@@ -26,7 +30,9 @@ mod tests {
 
     #[test]
     fn formats_with_at_most_two_units() {
-        let check = |seconds: u64, expect: &str| assert_eq!(format_duration(Duration::from_secs(seconds)), expect);
+        let check = |seconds: u64, expect: &str| {
+            assert_eq!(format_duration(Duration::from_secs(seconds)), expect)
+        };
         check(0, "0 s");
         check(61, "2 min");
         check(3600, "1 h");

@@ -1,6 +1,7 @@
 //! The workflows: deterministic async functions, one per file, that read like their runbooks.
 //!
-//! Nothing here may use a clock, randomness or the environment, or touch a cluster. All external input comes through activities and is recorded in the journal.
+//! Nothing here may use a clock, randomness or the environment, or touch a cluster. All external
+//! input comes through activities and is recorded in the journal.
 
 pub mod canary;
 mod catalogue;

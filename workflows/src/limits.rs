@@ -8,8 +8,13 @@ use windlass_engine::RetryPolicy;
 pub(crate) const HEALTH_LIMIT: Duration = Duration::from_secs(3600);
 
 /// A timed-out wait is retried a few times before escalating to the user.
-pub(crate) const WAIT_RETRIES: RetryPolicy =
-    RetryPolicy { initial: Duration::from_secs(5), factor: 2.0, longest: Duration::from_secs(300), attempts: 4 };
+pub(crate) const WAIT_RETRIES: RetryPolicy = RetryPolicy {
+    initial: Duration::from_secs(5),
+    factor: 2.0,
+    longest: Duration::from_secs(300),
+    attempts: 4,
+};
 
-/// A node that changes pools without a reboot is done within a minute, and a pool's nodes may take turns.
+/// A node that changes pools without a reboot is done within a minute, and a pool's nodes may take
+/// turns.
 pub(crate) const WAVE_MOVE_LIMIT: Duration = Duration::from_secs(2 * 3600);

@@ -28,26 +28,57 @@ impl LocalUse {
     pub fn of(workflow: &str, input: &Json) -> Self {
         let mut found = Self::default();
         let read = match workflow {
-            crate::EUS_UPDATE => input.to().map(|input: EusUpdate| found.update(input.terms)).ok(),
-            crate::CLUSTER_UPDATE => input.to().map(|input: ClusterUpdate| found.update(input.terms)).ok(),
-            crate::CANARY_DRILL => input.to().map(|input: CanaryDrill| found.probes.push(input.spec.probes)).ok(),
-            crate::OVN_CENTRAL_ADD => input.to().map(|input: OvnCentralAdd| found.disks(input.terms.access)).ok(),
-            crate::OVN_CENTRAL_REMOVE => input.to().map(|input: OvnCentralRemove| found.disks(input.terms.access)).ok(),
-            crate::OVN_CENTRAL_REPLACE => input.to().map(|input: OvnCentralReplace| found.disks(input.terms.access)).ok(),
-            crate::SDN_TO_OVN | crate::OVN_TO_SDN => input.to().map(|input: NetworkMigration| found.reboots(&input)).ok(),
-            crate::KURYR_TO_OVN => input.to().map(|input: KuryrMigration| found.kuryr(&input)).ok(),
+            crate::EUS_UPDATE => input
+                .to()
+                .map(|input: EusUpdate| found.update(input.terms))
+                .ok(),
+            crate::CLUSTER_UPDATE => input
+                .to()
+                .map(|input: ClusterUpdate| found.update(input.terms))
+                .ok(),
+            crate::CANARY_DRILL => input
+                .to()
+                .map(|input: CanaryDrill| found.probes.push(input.spec.probes))
+                .ok(),
+            crate::OVN_CENTRAL_ADD => input
+                .to()
+                .map(|input: OvnCentralAdd| found.disks(input.terms.access))
+                .ok(),
+            crate::OVN_CENTRAL_REMOVE => input
+                .to()
+                .map(|input: OvnCentralRemove| found.disks(input.terms.access))
+                .ok(),
+            crate::OVN_CENTRAL_REPLACE => input
+                .to()
+                .map(|input: OvnCentralReplace| found.disks(input.terms.access))
+                .ok(),
+            crate::SDN_TO_OVN | crate::OVN_TO_SDN => input
+                .to()
+                .map(|input: NetworkMigration| found.reboots(&input))
+                .ok(),
+            crate::KURYR_TO_OVN => input
+                .to()
+                .map(|input: KuryrMigration| found.kuryr(&input))
+                .ok(),
             _ => None,
         };
         if read.is_none() {
             // Another version may drive it later.
-            found.others.push(format!("whatever this input of {workflow} names, which this version can't read: {input}"));
+            found.others.push(format!(
+                "whatever this input of {workflow} names, which this version can't read: {input}"
+            ));
         }
         found
     }
 
     /// One line each, as shown for approval.
     pub fn lines(&self) -> Vec<String> {
-        let mut lines: Vec<String> = self.probes.iter().flat_map(HealthProbes::local_uses).chain(self.others.clone()).collect();
+        let mut lines: Vec<String> = self
+            .probes
+            .iter()
+            .flat_map(HealthProbes::local_uses)
+            .chain(self.others.clone())
+            .collect();
         let mut seen = std::collections::BTreeSet::new();
         lines.retain(|line| seen.insert(line.clone()));
         lines
@@ -55,24 +86,45 @@ impl LocalUse {
 
     /// Refuses probes that would send credentials unencrypted.
     pub fn check_transport(&self, allowed: &PlainHttp) -> Result<(), String> {
-        self.probes.iter().try_for_each(|probes| probes.check_transport(allowed))
+        self.probes
+            .iter()
+            .try_for_each(|probes| probes.check_transport(allowed))
     }
 
     fn update(&mut self, terms: Terms) {
         self.probes.push(terms.probes);
         self.probes.extend(terms.canary.map(|canary| canary.probes));
-        self.others.extend(terms.upstream.map(|url| format!("request the update graph from {url}")));
-        self.others.extend(terms.graphs.iter().map(|file| format!("read the update graph in {}", quote(file))));
-        let Some(CredentialsSpec { manifests_dir: Some(dir), use_commands, ccoctl_arguments }) = terms.credentials else {
+        self.others.extend(
+            terms
+                .upstream
+                .map(|url| format!("request the update graph from {url}")),
+        );
+        self.others.extend(
+            terms
+                .graphs
+                .iter()
+                .map(|file| format!("read the update graph in {}", quote(file))),
+        );
+        let Some(CredentialsSpec {
+            manifests_dir: Some(dir),
+            use_commands,
+            ccoctl_arguments,
+        }) = terms.credentials
+        else {
             return;
         };
         let dir = quote(dir);
-        self.others.push(format!("read the credential manifests in {dir}"));
+        self.others
+            .push(format!("read the credential manifests in {dir}"));
         if use_commands {
-            self.others.push(format!("run oc adm release extract, writing to {dir}"));
+            self.others
+                .push(format!("run oc adm release extract, writing to {dir}"));
         }
         if use_commands && !ccoctl_arguments.is_empty() {
-            self.others.push(format!("run ccoctl {} with your cloud login, writing to {dir}", join(ccoctl_arguments)));
+            self.others.push(format!(
+                "run ccoctl {} with your cloud login, writing to {dir}",
+                join(ccoctl_arguments)
+            ));
         }
     }
 
@@ -96,11 +148,17 @@ impl LocalUse {
     }
 
     fn ssh(&mut self, user: &str) {
-        self.others.push(format!("log in to the nodes over ssh as {}, with your keys", quote(user)));
+        self.others.push(format!(
+            "log in to the nodes over ssh as {}, with your keys",
+            quote(user)
+        ));
     }
 
     fn cloud(&mut self, cloud: &str) {
-        self.others.push(format!("log in to cloud {} of your clouds.yaml", quote(cloud)));
+        self.others.push(format!(
+            "log in to cloud {} of your clouds.yaml",
+            quote(cloud)
+        ));
     }
 }
 
@@ -120,24 +178,49 @@ mod tests {
                 "commands": [{"program": "X7", "args": ["X8"]}],
             },
             "canary": {"waves": [], "probes": {"commands": [{"program": "X9"}]}},
-            "credentials": {"manifests_dir": "Xa", "use_commands": true, "ccoctl_arguments": ["Xb"]},
-            "upstream": "Xc", "graphs": ["Xd"],
+            "credentials": {
+                "manifests_dir": "Xa",
+                "use_commands": true,
+                "ccoctl_arguments": ["Xb"],
+            },
+            "upstream": "Xc",
+            "graphs": ["Xd"],
         });
         let ssh = json!({"ssh": {"user": "X1"}});
         for workflow in crate::CATALOGUE.iter().map(|known| known.name) {
             let input: Value = match workflow {
-                crate::EUS_UPDATE => json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 1, "terms": terms}),
-                crate::CLUSTER_UPDATE => json!({"wanted": "newest", "pause_days": 1, "terms": terms}),
+                crate::EUS_UPDATE => {
+                    json!({
+                        "channel": "eus-4.18",
+                        "target": "4.18",
+                        "pause_days": 1,
+                        "terms": terms,
+                    })
+                }
+                crate::CLUSTER_UPDATE => {
+                    json!({"wanted": "newest", "pause_days": 1, "terms": terms})
+                }
                 crate::KURYR_TO_OVN => json!({"cloud": "X2", "migration": {"reboot_by": ssh}}),
-                crate::SDN_TO_OVN | crate::OVN_TO_SDN => json!({"reboot_by": {"openstack": {"cloud": "X1"}}}),
-                crate::OVN_CENTRAL_REPLACE => json!({"node": "a", "with": "b", "terms": {"access": ssh}}),
+                crate::SDN_TO_OVN | crate::OVN_TO_SDN => {
+                    json!({"reboot_by": {"openstack": {"cloud": "X1"}}})
+                }
+                crate::OVN_CENTRAL_REPLACE => {
+                    json!({"node": "a", "with": "b", "terms": {"access": ssh}})
+                }
                 _ => json!({"node": "a", "terms": {"access": ssh}}),
             };
             let input = Json::of(&input).unwrap();
             let listed = LocalUse::of(workflow, &input).lines().join("\n");
             assert!(!listed.contains("can't read"), "{listed}");
-            for value in input.as_str().split('"').filter(|value| value.starts_with('X')) {
-                assert!(listed.contains(value), "{workflow}: {value} is not in\n{listed}");
+            for value in input
+                .as_str()
+                .split('"')
+                .filter(|value| value.starts_with('X'))
+            {
+                assert!(
+                    listed.contains(value),
+                    "{workflow}: {value} is not in\n{listed}"
+                );
             }
         }
     }

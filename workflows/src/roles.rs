@@ -1,4 +1,5 @@
-//! The roles of each workflow: one for what every run needs, and one for each option that needs more.
+//! The roles of each workflow: one for what every run needs, and one for each option that needs
+//! more.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,12 +27,19 @@ pub fn of(workflow: &str, kube_ovn: &OvnNamespace) -> Option<Roles> {
     for group in workflow.groups() {
         let permissions = group.cards().flat_map(|card| card.permissions()).collect();
         let purpose = group.purpose();
-        roles.entry(purpose).or_default().extend(scoped(permissions, workflow.scope, purpose, kube_ovn));
+        roles.entry(purpose).or_default().extend(scoped(
+            permissions,
+            workflow.scope,
+            purpose,
+            kube_ovn,
+        ));
     }
     let mut always = roles.remove(&Purpose::Always).unwrap_or_default();
     if matches!(workflow.scope, RoleScope::KubeOvn) {
         // The same activities reach a host through a privileged pod or over ssh.
-        let (hosts, rest): (BTreeSet<_>, _) = always.into_iter().partition(|one| (one.verb, one.resource) == ("create", "pods"));
+        let (hosts, rest): (BTreeSet<_>, _) = always
+            .into_iter()
+            .partition(|one| (one.verb, one.resource) == ("create", "pods"));
         roles.entry(Purpose::Hosts).or_default().extend(hosts);
         always = rest;
         always.insert(IDENTIFY);
@@ -56,17 +64,29 @@ fn scoped(
         RoleScope::KubeOvn => in_namespace(permissions, kube_ovn),
         RoleScope::Migration { from, to } => {
             // Only adopting a migration reads objects of the new plugin.
-            let to = if purpose == Purpose::AdoptProcedure { to } else { from };
-            permissions.into_iter().flat_map(|one| narrowed(one, from, to)).collect()
+            let to = if purpose == Purpose::AdoptProcedure {
+                to
+            } else {
+                from
+            };
+            permissions
+                .into_iter()
+                .flat_map(|one| narrowed(one, from, to))
+                .collect()
         }
     }
 }
 
-/// Adds the main role and those for Secrets and the replica. The others keep only what the main role does not grant.
+/// Adds the main role and those for Secrets and the replica. The others keep only what the main
+/// role does not grant.
 fn complete(mut always: BTreeSet<Permission>, mut roles: Roles) -> Roles {
     always.insert(CONNECT);
-    let (secrets, always): (_, BTreeSet<_>) = always.into_iter().partition(Permission::is_on_secrets);
-    roles.extend([(Purpose::Secrets, secrets), (Purpose::Mirror, MIRROR.into())]);
+    let (secrets, always): (_, BTreeSet<_>) =
+        always.into_iter().partition(Permission::is_on_secrets);
+    roles.extend([
+        (Purpose::Secrets, secrets),
+        (Purpose::Mirror, MIRROR.into()),
+    ]);
     for more in roles.values_mut() {
         more.retain(|one| !always.iter().any(|given| given.covers(one)));
     }
@@ -85,12 +105,24 @@ pub async fn missing(
     let Some(needed) = of(workflow, kube_ovn).and_then(|mut roles| roles.remove(&purpose)) else {
         return Ok(None);
     };
-    let lacking: Vec<String> = lacking(cluster, &needed).await?.iter().map(ToString::to_string).collect();
-    let with = if purpose == Purpose::Canary { " --with canary" } else { "" };
-    let elsewhere =
-        if *kube_ovn == OvnNamespace::default() { String::new() } else { format!(" --kube-ovn-namespace {kube_ovn}") };
+    let lacking: Vec<String> = lacking(cluster, &needed)
+        .await?
+        .iter()
+        .map(ToString::to_string)
+        .collect();
+    let with = if purpose == Purpose::Canary {
+        " --with canary"
+    } else {
+        ""
+    };
+    let elsewhere = if *kube_ovn == OvnNamespace::default() {
+        String::new()
+    } else {
+        format!(" --kube-ovn-namespace {kube_ovn}")
+    };
     let blocker = format!(
-        "permissions: this login may not {}; `windlass rbac {workflow}{with}{elsewhere}` prints the roles",
+        "permissions: this login may not {}; `windlass rbac {workflow}{with}{elsewhere}` prints \
+         the roles",
         lacking.join(", ")
     );
     Ok((!lacking.is_empty()).then_some(blocker))

@@ -2,12 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use windlass_activities::update::canary::{AwaitWaveDissolved, DeleteWavePool, ReadWave, UnlabelWave, Wave, WaveState};
+use windlass_activities::update::canary::{
+    AwaitWaveDissolved, DeleteWavePool, ReadWave, UnlabelWave, Wave, WaveState,
+};
 use windlass_activities::update::machine_health::{
     HealthCheckResumed, ListHealthChecks, PauseHealthCheck, ResumeHealthCheck, is_ours,
 };
-use windlass_activities::update::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck};
-use windlass_activities::update::pool::{ListPools, PausePool, PoolPause, PoolReturned, PoolState, ReturnPool};
+use windlass_activities::update::node_health::{
+    ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck,
+};
+use windlass_activities::update::pool::{
+    ListPools, PausePool, PoolPause, PoolReturned, PoolState, ReturnPool,
+};
 use windlass_cluster::{HealthCheckName, NodeName, PoolName};
 use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
 
@@ -15,8 +21,16 @@ use crate::declaration::{Activities, cards};
 use crate::limits::{WAIT_RETRIES, WAVE_MOVE_LIMIT};
 
 pub(crate) const HEALTH_CHECK_ACTIVITIES: &[Activities] = &[
-    Activities::Always(cards![ListHealthChecks, PauseHealthCheck, ResumeHealthCheck]),
-    Activities::Conditional(cards![ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck]),
+    Activities::Always(cards![
+        ListHealthChecks,
+        PauseHealthCheck,
+        ResumeHealthCheck
+    ]),
+    Activities::Conditional(cards![
+        ListNodeHealthChecks,
+        PauseNodeHealthCheck,
+        ResumeNodeHealthCheck
+    ]),
 ];
 
 /// The pool of the control plane.
@@ -51,12 +65,28 @@ pub(crate) struct TemporaryChanges {
 impl TemporaryChanges {
     /// Sets the command that continues the update. Any windows must be passed to it again.
     pub(crate) fn continued_by(command: &str, has_windows: bool) -> Self {
-        let windows = if has_windows { ", with the same windows" } else { "" };
-        Self { continue_hint: format!("To continue with the pools that are still paused{windows}: {command}"), ..Self::default() }
+        let windows = if has_windows {
+            ", with the same windows"
+        } else {
+            ""
+        };
+        Self {
+            continue_hint: format!(
+                "To continue with the pools that are still paused{windows}: {command}"
+            ),
+            ..Self::default()
+        }
     }
 
-    /// Pauses the health checks, then every non-empty pool that the control plane does not need. Returns those pools, smallest first. Skips health checks on a single-node cluster, where no machine can be replaced while the node is down. Adopts pools that an earlier run `left` paused.
-    pub(crate) async fn pause_for_update(&mut self, ctx: &WorkflowContext, left: &[PoolName]) -> WorkflowResult<Vec<PoolState>> {
+    /// Pauses the health checks, then every non-empty pool that the control plane does not need.
+    /// Returns those pools, smallest first. Skips health checks on a single-node cluster, where no
+    /// machine can be replaced while the node is down. Adopts pools that an earlier run `left`
+    /// paused.
+    pub(crate) async fn pause_for_update(
+        &mut self,
+        ctx: &WorkflowContext,
+        left: &[PoolName],
+    ) -> WorkflowResult<Vec<PoolState>> {
         ctx.status("pausing the other pools and the health checks");
         let pools = if ctx.patched("pools-before-health-checks") {
             let pools = ctx.run(ListPools {}).await?;
@@ -76,13 +106,22 @@ impl TemporaryChanges {
             if found_paused {
                 self.found_paused.insert(pool.name.clone());
             }
-            ctx.run(PausePool { pool: pool.name.clone(), even_required: false }).await?;
+            ctx.run(PausePool {
+                pool: pool.name.clone(),
+                even_required: false,
+            })
+            .await?;
         }
         Ok(pools)
     }
 
-    /// Adopts all paused pools that lag the control plane, regardless of who paused them. Does not change the cluster.
-    pub(crate) fn take_over(&mut self, ctx: &WorkflowContext, pools: Vec<PoolState>) -> WorkflowResult<Vec<PoolState>> {
+    /// Adopts all paused pools that lag the control plane, regardless of who paused them. Does not
+    /// change the cluster.
+    pub(crate) fn take_over(
+        &mut self,
+        ctx: &WorkflowContext,
+        pools: Vec<PoolState>,
+    ) -> WorkflowResult<Vec<PoolState>> {
         let mut behind = pools_to_pause(pools);
         behind.retain(PoolState::waits_for_update);
         for pool in &behind {
@@ -93,17 +132,27 @@ impl TemporaryChanges {
     }
 
     /// Pauses only the health checks, for pools that roll out in turn.
-    pub(crate) async fn pause_health_checks_for_rollout(&mut self, ctx: &WorkflowContext) -> WorkflowResult<()> {
+    pub(crate) async fn pause_health_checks_for_rollout(
+        &mut self,
+        ctx: &WorkflowContext,
+    ) -> WorkflowResult<()> {
         self.pause_health_checks(ctx, Reboots::Rolling).await
     }
 
     /// Pauses only the health checks, for nodes that all reboot at once.
-    pub(crate) async fn pause_health_checks_for_reboot(&mut self, ctx: &WorkflowContext) -> WorkflowResult<()> {
+    pub(crate) async fn pause_health_checks_for_reboot(
+        &mut self,
+        ctx: &WorkflowContext,
+    ) -> WorkflowResult<()> {
         self.pause_health_checks(ctx, Reboots::AtOnce).await
     }
 
-    /// The same for an adopted procedure. Checks that an ended run left paused are resumed when this one finishes.
-    pub(crate) async fn adopt_health_checks(&mut self, ctx: &WorkflowContext) -> WorkflowResult<()> {
+    /// The same for an adopted procedure. Checks that an ended run left paused are resumed when
+    /// this one finishes.
+    pub(crate) async fn adopt_health_checks(
+        &mut self,
+        ctx: &WorkflowContext,
+    ) -> WorkflowResult<()> {
         for check in ctx.run(ListHealthChecks {}).await? {
             let is_left = check.paused.as_deref().is_some_and(is_ours);
             if check.paused.is_none() || is_left {
@@ -113,7 +162,11 @@ impl TemporaryChanges {
         self.pause_node_health_checks(ctx, Reboots::AtOnce).await
     }
 
-    async fn pause_health_checks(&mut self, ctx: &WorkflowContext, reboots: Reboots) -> WorkflowResult<()> {
+    async fn pause_health_checks(
+        &mut self,
+        ctx: &WorkflowContext,
+        reboots: Reboots,
+    ) -> WorkflowResult<()> {
         for check in ctx.run(ListHealthChecks {}).await? {
             if check.paused.is_none() {
                 self.pause(ctx, check.name, None).await?;
@@ -122,7 +175,11 @@ impl TemporaryChanges {
         self.pause_node_health_checks(ctx, reboots).await
     }
 
-    async fn pause_node_health_checks(&mut self, ctx: &WorkflowContext, reboots: Reboots) -> WorkflowResult<()> {
+    async fn pause_node_health_checks(
+        &mut self,
+        ctx: &WorkflowContext,
+        reboots: Reboots,
+    ) -> WorkflowResult<()> {
         if !ctx.patched("node-health-checks") {
             return Ok(());
         }
@@ -130,28 +187,51 @@ impl TemporaryChanges {
             if check.spares_updates && reboots == Reboots::Rolling {
                 continue;
             }
-            ctx.hold(node_health_key(&check.name), node_health_text(&check.name), &check.pause_requests)?;
+            ctx.hold(
+                node_health_key(&check.name),
+                node_health_text(&check.name),
+                &check.pause_requests,
+            )?;
             self.node_health_checks.insert(check.name.clone());
             ctx.run(PauseNodeHealthCheck { name: check.name }).await?;
         }
         Ok(())
     }
 
-    async fn pause(&mut self, ctx: &WorkflowContext, name: HealthCheckName, left_by: Option<String>) -> WorkflowResult<()> {
+    async fn pause(
+        &mut self,
+        ctx: &WorkflowContext,
+        name: HealthCheckName,
+        left_by: Option<String>,
+    ) -> WorkflowResult<()> {
         ctx.hold(health_key(&name), health_text(&name), &None::<String>)?;
         self.health_checks.insert(name.clone());
         ctx.run(PauseHealthCheck { name, left_by }).await.map(drop)
     }
 
-    /// Pauses pools, including the control plane's. Records `advice` in place of the unpause command.
-    pub(crate) async fn pause_pools(&mut self, ctx: &WorkflowContext, pools: &[PoolState], advice: &str) -> WorkflowResult<()> {
+    /// Pauses pools, including the control plane's. Records `advice` in place of the unpause
+    /// command.
+    pub(crate) async fn pause_pools(
+        &mut self,
+        ctx: &WorkflowContext,
+        pools: &[PoolState],
+        advice: &str,
+    ) -> WorkflowResult<()> {
         for PoolState { name, paused, .. } in pools {
-            ctx.hold(pool_key(name), format!("pool {name} is paused. {advice}"), paused)?;
+            ctx.hold(
+                pool_key(name),
+                format!("pool {name} is paused. {advice}"),
+                paused,
+            )?;
             self.pools.insert(name.clone());
             if *paused {
                 self.found_paused.insert(name.clone());
             } else {
-                ctx.run(PausePool { pool: name.clone(), even_required: true }).await?;
+                ctx.run(PausePool {
+                    pool: name.clone(),
+                    even_required: true,
+                })
+                .await?;
             }
         }
         Ok(())
@@ -184,7 +264,10 @@ impl TemporaryChanges {
     }
 
     /// Resumes the health checks that this run paused.
-    pub(crate) async fn resume_health_checks(&mut self, ctx: &WorkflowContext) -> WorkflowResult<()> {
+    pub(crate) async fn resume_health_checks(
+        &mut self,
+        ctx: &WorkflowContext,
+    ) -> WorkflowResult<()> {
         while let Some(name) = self.health_checks.first().cloned() {
             let outcome = ctx.run(ResumeHealthCheck { name: name.clone() }).await?;
             self.health_checks.remove(&name);
@@ -196,7 +279,8 @@ impl TemporaryChanges {
             }
         }
         while let Some(name) = self.node_health_checks.first().cloned() {
-            ctx.run(ResumeNodeHealthCheck { name: name.clone() }).await?;
+            ctx.run(ResumeNodeHealthCheck { name: name.clone() })
+                .await?;
             self.node_health_checks.remove(&name);
             ctx.mark_reverted(node_health_key(&name));
         }
@@ -205,14 +289,24 @@ impl TemporaryChanges {
 
     /// Keeps this run's health checks paused and recorded. `why` is reported when the run ends.
     pub(crate) fn keep_health_checks(&mut self, why: &str) {
-        let names: Vec<&str> = self.health_checks.iter().chain(&self.node_health_checks).map(HealthCheckName::as_str).collect();
-        let names = if names.is_empty() { String::new() } else { format!(" ({})", names.join(", ")) };
+        let names: Vec<&str> = self
+            .health_checks
+            .iter()
+            .chain(&self.node_health_checks)
+            .map(HealthCheckName::as_str)
+            .collect();
+        let names = if names.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", names.join(", "))
+        };
         self.kept.push(format!("{why}{names}"));
         self.health_checks.clear();
         self.node_health_checks.clear();
     }
 
-    /// Reverts everything that needs no reboot; the rest stays recorded. Returns notes that the record does not cover.
+    /// Reverts everything that needs no reboot; the rest stays recorded. Returns notes that the
+    /// record does not cover.
     async fn revert(&mut self, ctx: &WorkflowContext) -> WorkflowResult<Vec<String>> {
         if self.keeps_pools {
             self.pools.clear();
@@ -226,12 +320,16 @@ impl TemporaryChanges {
         for pool in std::mem::take(&mut self.pools) {
             if self.found_paused.contains(&pool) && ctx.patched("found-paused-stays-paused") {
                 ctx.mark_reverted(pool_key(&pool));
-                notes.push(format!("Pool {pool} is still paused, as it was before this run."));
+                notes.push(format!(
+                    "Pool {pool} is still paused, as it was before this run."
+                ));
                 behind = true;
                 continue;
             }
             match ctx.run(ReturnPool { pool: pool.clone() }).await? {
-                PoolReturned::Returned | PoolReturned::AlreadyReturned | PoolReturned::Gone => ctx.mark_reverted(pool_key(&pool)),
+                PoolReturned::Returned | PoolReturned::AlreadyReturned | PoolReturned::Gone => {
+                    ctx.mark_reverted(pool_key(&pool))
+                }
                 PoolReturned::Owed { .. } => behind = true,
             }
         }
@@ -244,7 +342,11 @@ impl TemporaryChanges {
     }
 
     /// Ends a run on any outcome: reverts what it can, and appends notes for the user to the error.
-    pub(crate) async fn end<T>(mut self, ctx: &WorkflowContext, outcome: WorkflowResult<T>) -> WorkflowResult<T> {
+    pub(crate) async fn end<T>(
+        mut self,
+        ctx: &WorkflowContext,
+        outcome: WorkflowResult<T>,
+    ) -> WorkflowResult<T> {
         let mut notes = self.revert(ctx).await?;
         notes.append(&mut self.kept);
         let notes = notes.join("\n");
@@ -263,10 +365,16 @@ impl TemporaryChanges {
             let state = ctx.run(ReadWave { wave: wave.clone() }).await?;
             match revert_wave(ctx, state).await {
                 Ok(None) => ctx.mark_reverted(wave_key(&pool)),
-                Ok(Some(why)) => notes.push(format!("The nodes of wave {} stay in pool {pool}: {why}.", wave.name)),
+                Ok(Some(why)) => notes.push(format!(
+                    "The nodes of wave {} stay in pool {pool}: {why}.",
+                    wave.name
+                )),
                 // Still revert the rest.
                 Err(WorkflowError::Activity { error, .. }) => {
-                    notes.push(format!("The nodes of wave {} stay in pool {pool}: {error}.", wave.name));
+                    notes.push(format!(
+                        "The nodes of wave {} stay in pool {pool}: {error}.",
+                        wave.name
+                    ));
                 }
                 Err(other) => return Err(other),
             }
@@ -275,8 +383,12 @@ impl TemporaryChanges {
     }
 }
 
-/// Dissolves a wave in the only safe order: remove the label, move nodes back, delete the pool. If that would reboot nodes, returns the pending revert instead.
-pub(crate) async fn revert_wave(ctx: &WorkflowContext, state: WaveState) -> WorkflowResult<Option<String>> {
+/// Dissolves a wave in the only safe order: remove the label, move nodes back, delete the pool. If
+/// that would reboot nodes, returns the pending revert instead.
+pub(crate) async fn revert_wave(
+    ctx: &WorkflowContext,
+    state: WaveState,
+) -> WorkflowResult<Option<String>> {
     let (uid, wave) = match state {
         WaveState::Gone => return Ok(None),
         WaveState::Owed { why } => return Ok(Some(why)),
@@ -284,17 +396,30 @@ pub(crate) async fn revert_wave(ctx: &WorkflowContext, state: WaveState) -> Work
     };
     ctx.run(UnlabelWave { wave: wave.clone() }).await?;
     if let Some(uid) = uid {
-        let back = ctx.run(AwaitWaveDissolved { wave: wave.clone() }).timeout(WAVE_MOVE_LIMIT).retry(WAIT_RETRIES).await?;
-        ctx.run(DeleteWavePool { pool: wave.pool.clone(), uid }).await?;
+        let back = ctx
+            .run(AwaitWaveDissolved { wave: wave.clone() })
+            .timeout(WAVE_MOVE_LIMIT)
+            .retry(WAIT_RETRIES)
+            .await?;
+        ctx.run(DeleteWavePool {
+            pool: wave.pool.clone(),
+            uid,
+        })
+        .await?;
         if !back.rebooted.is_empty() {
             let nodes: Vec<&str> = back.rebooted.iter().map(NodeName::as_str).collect();
-            ctx.status(format!("canary wave {}: {} rebooted unexpectedly while moving back", wave.name, nodes.join(", ")));
+            ctx.status(format!(
+                "canary wave {}: {} rebooted unexpectedly while moving back",
+                wave.name,
+                nodes.join(", ")
+            ));
         }
     }
     Ok(None)
 }
 
-/// The pools that an update pauses, in release order: smallest first, to limit the impact of a bad release.
+/// The pools that an update pauses, in release order: smallest first, to limit the impact of a bad
+/// release.
 pub(crate) fn pools_to_pause(mut pools: Vec<PoolState>) -> Vec<PoolState> {
     pools.retain(|pool| pool.name.as_str() != MASTER && !pool.required && pool.nodes > 0);
     pools.sort_by(|a, b| (a.nodes, &a.name).cmp(&(b.nodes, &b.name)));
@@ -304,7 +429,10 @@ pub(crate) fn pools_to_pause(mut pools: Vec<PoolState>) -> Vec<PoolState> {
 /// Whether the only node is a control-plane node.
 fn is_single_node(pools: &[PoolState]) -> bool {
     let mut with_nodes = pools.iter().filter(|pool| pool.nodes > 0);
-    with_nodes.next().is_some_and(|pool| pool.name.as_str() == MASTER && pool.nodes == 1) && with_nodes.next().is_none()
+    with_nodes
+        .next()
+        .is_some_and(|pool| pool.name.as_str() == MASTER && pool.nodes == 1)
+        && with_nodes.next().is_none()
 }
 
 fn pool_key(pool: &PoolName) -> String {
@@ -319,13 +447,17 @@ pub fn paused_pool(key: &str) -> Option<&str> {
 fn pool_text(pool: &PoolState) -> String {
     let PoolState { name, pause, .. } = pool;
     let found = match pause {
-        Some(PoolPause { by, since }) => format!(" (by {by} since {})", since.to_datetime().format("%Y-%m-%d %H:%M UTC")),
+        Some(PoolPause { by, since }) => format!(
+            " (by {by} since {})",
+            since.to_datetime().format("%Y-%m-%d %H:%M UTC")
+        ),
         None if pool.paused => " (since before this run)".to_owned(),
         None => String::new(),
     };
     format!(
-        "pool {name} is paused{found}. To unpause it by hand, which reboots its nodes if an update is waiting: \
-         oc patch mcp/{name} --type=merge -p '{{\"spec\":{{\"paused\":false}}}}'"
+        "pool {name} is paused{found}. To unpause it by hand, which reboots its nodes if an \
+         update is waiting: oc patch mcp/{name} --type=merge -p \
+         '{{\"spec\":{{\"paused\":false}}}}'"
     )
 }
 
@@ -334,7 +466,11 @@ fn wave_key(pool: &PoolName) -> String {
 }
 
 fn wave_text(wave: &Wave) -> String {
-    format!("pool {} exists for this run's canary wave. To remove it by hand, {}", wave.pool, wave.by_hand())
+    format!(
+        "pool {} exists for this run's canary wave. To remove it by hand, {}",
+        wave.pool,
+        wave.by_hand()
+    )
 }
 
 fn health_key(check: &HealthCheckName) -> String {
@@ -343,7 +479,8 @@ fn health_key(check: &HealthCheckName) -> String {
 
 fn health_text(check: &HealthCheckName) -> String {
     format!(
-        "machine health check {check} is paused. To resume it by hand: oc -n openshift-machine-api annotate mhc/{check} cluster.x-k8s.io/paused-"
+        "machine health check {check} is paused. To resume it by hand: oc -n \
+         openshift-machine-api annotate mhc/{check} cluster.x-k8s.io/paused-"
     )
 }
 
@@ -353,7 +490,8 @@ fn node_health_key(check: &HealthCheckName) -> String {
 
 fn node_health_text(check: &HealthCheckName) -> String {
     format!(
-        "node health check {check} is paused. To resume it by hand: oc edit nodehealthcheck {check}, and remove windlass/… from pauseRequests"
+        "node health check {check} is paused. To resume it by hand: oc edit nodehealthcheck \
+         {check}, and remove windlass/… from pauseRequests"
     )
 }
 
@@ -388,7 +526,10 @@ mod tests {
             pool("infra", 3, false),
             pool("empty", 0, false),
         ];
-        let changes: Vec<PoolName> = pools_to_pause(pools).into_iter().map(|pool| pool.name).collect();
+        let changes: Vec<PoolName> = pools_to_pause(pools)
+            .into_iter()
+            .map(|pool| pool.name)
+            .collect();
         assert_eq!(changes, ["infra".into(), "worker".into()]);
     }
 }

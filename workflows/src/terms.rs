@@ -11,7 +11,8 @@ use windlass_activities::windows::{Blackout, Calendar};
 use windlass_cluster::PoolName;
 use windlass_engine::Timestamp;
 
-/// The terms of an update. An absent term keeps the behaviour from before it existed, so that old runs replay.
+/// The terms of an update. An absent term keeps the behaviour from before it existed, so that old
+/// runs replay.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Terms {
@@ -63,10 +64,10 @@ impl Terms {
 
     /// The checks to run before any change.
     pub fn preflight(&self, target: Minor, pause_days: u32, now: Timestamp) -> Preflight {
-        let longest_step = self
-            .windows
-            .as_ref()
-            .map(|_| LongestStep { name: "update the control plane".to_owned(), p90_seconds: self.estimates().hop.p90_seconds });
+        let longest_step = self.windows.as_ref().map(|_| LongestStep {
+            name: "update the control plane".to_owned(),
+            p90_seconds: self.estimates().hop.p90_seconds,
+        });
         Preflight {
             accepted_risks: self.accepted_risks.clone(),
             accepted_checks: self.accepted_checks.clone(),
@@ -74,7 +75,11 @@ impl Terms {
             window_seconds: self.longest_window_seconds,
             longest_step,
             prometheus: self.probes.prometheus.clone(),
-            blackout: self.windows.as_ref().and_then(|calendar| calendar.blackout_at(now)).map(Blackout::to_string),
+            blackout: self
+                .windows
+                .as_ref()
+                .and_then(|calendar| calendar.blackout_at(now))
+                .map(Blackout::to_string),
             ..Preflight::new(target, pause_days)
         }
     }
@@ -92,22 +97,36 @@ mod tests {
 
     #[test]
     fn preflight_includes_alerts_windows_and_blackout() {
-        let windows = json!({"zone": "UTC", "slots": [{"days": ["sat"], "from": "22:00", "until": "06:00"}],
-            "blackouts": [{"day": "2026-12-24", "reason": "shops"}]});
-        let terms: Terms = serde_json::from_value(json!({"windows": windows, "longest_window_seconds": 28800,
+        let windows = json!({
+            "zone": "UTC",
+            "slots": [{"days": ["sat"], "from": "22:00", "until": "06:00"}],
+            "blackouts": [{"day": "2026-12-24", "reason": "shops"}],
+        });
+        let terms: Terms =
+            serde_json::from_value(json!({"windows": windows, "longest_window_seconds": 28800,
             "probes": {"prometheus": {"url": "https://prometheus.example.com"}}}))
-        .unwrap();
+            .unwrap();
         // Noon of 24 December 2026, and of the day before.
         let noon = 1_798_113_600;
         let day_before = 1_798_027_200;
         let check = |terms: &Terms, seconds: i64| {
-            terms.preflight("4.18".parse().unwrap(), 14, Timestamp::from_micros(seconds * 1_000_000))
+            terms.preflight(
+                "4.18".parse().unwrap(),
+                14,
+                Timestamp::from_micros(seconds * 1_000_000),
+            )
         };
         let before = check(&terms, day_before);
         assert_eq!(before.prometheus.as_ref(), terms.probes.prometheus.as_ref());
         assert!(before.prometheus.is_some() && before.longest_step.is_some());
-        assert_eq!((before.window_seconds, before.blackout.as_deref()), (Some(28800), None));
-        assert_eq!(check(&terms, noon).blackout.as_deref(), Some("2026-12-24 (shops)"));
+        assert_eq!(
+            (before.window_seconds, before.blackout.as_deref()),
+            (Some(28800), None)
+        );
+        assert_eq!(
+            check(&terms, noon).blackout.as_deref(),
+            Some("2026-12-24 (shops)")
+        );
         let plain = check(&Terms::default(), noon);
         assert_eq!(plain, Preflight::new("4.18".parse().unwrap(), 14));
     }

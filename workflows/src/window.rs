@@ -17,7 +17,8 @@ pub struct Override {
     pub reason: String,
 }
 
-/// Waits until the step would finish inside a window. Returns the latest start time; `None` if overridden.
+/// Waits until the step would finish inside a window. Returns the latest start time; `None` if
+/// overridden.
 ///
 /// `name` is the step's name in gates, `what` its description, and `needs` its P90 duration.
 pub(crate) async fn in_window(
@@ -27,16 +28,23 @@ pub(crate) async fn in_window(
     what: &str,
     needs: Duration,
 ) -> WorkflowResult<Option<Timestamp>> {
-    let find = FindWindow { calendar: calendar.clone(), step: what.to_owned(), need_seconds: needs.as_secs() };
+    let find = FindWindow {
+        calendar: calendar.clone(),
+        step: what.to_owned(),
+        need_seconds: needs.as_secs(),
+    };
     loop {
         let found: Placement = match ctx.run(find.clone()).await {
             Err(WorkflowError::Activity { error, .. }) => {
                 // The calendar has run out, which only a person can change.
                 let question = format!(
-                    "No maintenance window is left. {error}\nApprove to {what} outside of any window, as soon as the cluster is \
-                     healthy. Rejecting ends the run."
+                    "No maintenance window is left. {error}\nApprove to {what} outside of any \
+                     window, as soon as the cluster is healthy. Rejecting ends the run."
                 );
-                return ctx.gate(Gate::new(format!("window-{name}"), question)).await.map(|_| None);
+                return ctx
+                    .gate(Gate::new(format!("window-{name}"), question))
+                    .await
+                    .map(|_| None);
             }
             outcome => outcome?,
         };
@@ -46,7 +54,13 @@ pub(crate) async fn in_window(
         let window = reason_to_wait(what);
         ctx.status(format!("waiting for {window}"));
         // A machine that wakes after the window looks for the next one.
-        match ctx.race(ctx.sleep_until(found.begin_at).because(window), ctx.signal::<Override>(WINDOW_SIGNAL)).await {
+        match ctx
+            .race(
+                ctx.sleep_until(found.begin_at).because(window),
+                ctx.signal::<Override>(WINDOW_SIGNAL),
+            )
+            .await
+        {
             Either::First(slept) => slept?,
             Either::Second(signal) => {
                 if signal?.step == what {

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use windlass_cluster::views::{ClusterOperator, ClusterVersion, Condition, Conditions as _, HistoryState, Status, View as _};
+use windlass_cluster::views::{
+    ClusterOperator, ClusterVersion, Condition, Conditions as _, HistoryState, Status, View as _,
+};
 use windlass_cluster::{PoolName, Snapshot};
 use windlass_engine::Timestamp;
 
@@ -20,28 +22,45 @@ const RETRY_LIMIT: Duration = Duration::from_secs(15 * 60);
 /// An etcd backup takes minutes; after an hour it needs investigating.
 const PREPARATION_LIMIT: Duration = Duration::from_secs(60 * 60);
 
-/// Whether the control plane is fully at a release: the cluster version, all the release's operators, and the pools included in the update. Other pools are ignored, and `Completed` alone is not enough.
+/// Whether the control plane is fully at a release: the cluster version, all the release's
+/// operators, and the pools included in the update. Other pools are ignored, and `Completed` alone
+/// is not enough.
 pub fn control_plane_done(snapshot: &Snapshot, release: &Release) -> Verdict {
     let Some(version) = snapshot.version() else {
         return Verdict::not_yet(Reason::waiting("the cluster", "shows no ClusterVersion"));
     };
-    if let Some(verdict) = not_ours(version, release).or_else(|| not_accepted(version, release, snapshot)) {
+    if let Some(verdict) =
+        not_ours(version, release).or_else(|| not_accepted(version, release, snapshot))
+    {
         return verdict;
     }
     let mut reasons = progress_of(version, release);
     // For an image requested by digest only, the cluster reports the version once it is accepted.
-    let wanted = if release.is_named() { release.version.to_string() } else { version.status.desired.version.clone() };
+    let wanted = if release.is_named() {
+        release.version.to_string()
+    } else {
+        version.status.desired.version.clone()
+    };
     let rolled_out = |operator: &&ClusterOperator| operator.rolled_out() == Some(wanted.as_str());
     let operators = || snapshot.release_operators();
-    let behind: Vec<&ClusterOperator> = operators().filter(|operator| !rolled_out(operator)).collect();
+    let behind: Vec<&ClusterOperator> = operators()
+        .filter(|operator| !rolled_out(operator))
+        .collect();
     // During the update, report only unhealthy operators, not those awaiting their turn.
     let under_way = !reasons.is_empty();
     let troubles = operators().flat_map(|operator| operator_troubles(operator, snapshot.now));
     reasons.extend(troubles.filter(|trouble| !under_way || trouble.concern != Concern::Waiting));
     if let [first, ..] = behind.as_slice() {
-        let (verb, among) = if behind.len() == 1 { ("is", ":") } else { ("are", ", among them") };
+        let (verb, among) = if behind.len() == 1 {
+            ("is", ":")
+        } else {
+            ("are", ", among them")
+        };
         let what = format!("{verb} not at {wanted} yet{among} {}", first.name());
-        reasons.push(Reason::waiting(format!("{} of {} operators", behind.len(), operators().count()), what));
+        reasons.push(Reason::waiting(
+            format!("{} of {} operators", behind.len(), operators().count()),
+            what,
+        ));
     }
     if snapshot.operators.is_empty() {
         reasons.push(Reason::waiting("the cluster", "shows no operators"));
@@ -56,14 +75,21 @@ pub fn control_plane_done(snapshot: &Snapshot, release: &Release) -> Verdict {
     }
     Verdict::from_reasons(reasons, || {
         let pools: Vec<String> = pools.iter().map(|pool| format!("pool {pool}")).collect();
-        format!("{wanted} applied: {} operators and {} are up to date", operators().count(), pools.join(", "))
+        format!(
+            "{wanted} applied: {} operators and {} are up to date",
+            operators().count(),
+            pools.join(", ")
+        )
     })
 }
 
 /// `master` comes first and is always required.
 fn required_pools(snapshot: &Snapshot) -> Vec<PoolName> {
     let master = PoolName::new("master");
-    let others = snapshot.required_pools().map(|pool| PoolName::new(pool.name())).filter(|pool| *pool != master);
+    let others = snapshot
+        .required_pools()
+        .map(|pool| PoolName::new(pool.name()))
+        .filter(|pool| *pool != master);
     std::iter::once(master.clone()).chain(others).collect()
 }
 
@@ -72,29 +98,45 @@ fn not_ours(version: &ClusterVersion, release: &Release) -> Option<Verdict> {
     let asked = version.spec.desired_update.as_ref();
     let other = match asked {
         Some(asked) if asked.image == release.image => return None,
-        Some(asked) if asked.image.is_empty() && asked.version == release.version.to_string() => return None,
+        Some(asked) if asked.image.is_empty() && asked.version == release.version.to_string() => {
+            return None;
+        }
         Some(asked) => format!("{} {}", asked.version, asked.image),
         // Withdrawn after acceptance: the cluster continues the update.
         None if version.status.desired.image == release.image => return None,
         None => "no update".to_owned(),
     };
     let message = format!(
-        "the update was changed outside this run: spec.desiredUpdate now names {}, this run requested {}; \
-         find out who changed it, then start a new run",
+        "the update was changed outside this run: spec.desiredUpdate now names {}, this run \
+         requested {}; find out who changed it, then start a new run",
         other.trim(),
         wish(release)
     );
-    Some(Verdict::Failed { code: "retargeted", message })
+    Some(Verdict::Failed {
+        code: "retargeted",
+        message,
+    })
 }
 
 fn wish(release: &Release) -> String {
-    if release.is_named() { format!("{} {}", release.version, release.image) } else { release.image.clone() }
+    if release.is_named() {
+        format!("{} {}", release.version, release.image)
+    } else {
+        release.image.clone()
+    }
 }
 
-fn not_accepted(version: &ClusterVersion, release: &Release, snapshot: &Snapshot) -> Option<Verdict> {
+fn not_accepted(
+    version: &ClusterVersion,
+    release: &Release,
+    snapshot: &Snapshot,
+) -> Option<Verdict> {
     const SUBJECT: &str = "the update";
     if !version.is_observed() {
-        return Some(Verdict::not_yet(Reason::waiting(SUBJECT, "has not been observed by the cluster-version operator yet")));
+        return Some(Verdict::not_yet(Reason::waiting(
+            SUBJECT,
+            "has not been observed by the cluster-version operator yet",
+        )));
     }
     if version.status.desired.image == release.image {
         return None;
@@ -102,30 +144,57 @@ fn not_accepted(version: &ClusterVersion, release: &Release, snapshot: &Snapshot
     let accepted = version.condition("ReleaseAccepted");
     let Some(refused) = accepted.filter(|accepted| accepted.status == Status::False) else {
         let what = accepted.map_or("", |accepted| accepted.message.as_str());
-        return Some(Verdict::not_yet(Reason::waiting(SUBJECT, format!("is being checked: {what}"))));
+        return Some(Verdict::not_yet(Reason::waiting(
+            SUBJECT,
+            format!("is being checked: {what}"),
+        )));
     };
-    let lasted = refused.since().map(|since| snapshot.now.since(since)).unwrap_or_default();
+    let lasted = refused
+        .since()
+        .map(|since| snapshot.now.since(since))
+        .unwrap_or_default();
     let ReleaseRejection { outlook, cause } = refusal(refused);
     let (what, concern) = match outlook {
         RejectionOutlook::Passes => (format!("is not accepted yet: {cause}"), Concern::Waiting),
-        RejectionOutlook::Retried => (format!("is not accepted yet, the cluster is retrying: {cause}"), Concern::Broken),
-        RejectionOutlook::Final if lasted < REFUSAL_LIMIT => (format!("is refused so far: {cause}"), Concern::Broken),
+        RejectionOutlook::Retried => (
+            format!("is not accepted yet, the cluster is retrying: {cause}"),
+            Concern::Broken,
+        ),
+        RejectionOutlook::Final if lasted < REFUSAL_LIMIT => {
+            (format!("is refused so far: {cause}"), Concern::Broken)
+        }
         RejectionOutlook::Final => return Some(permanently_refused(refused, release)),
     };
-    Some(Verdict::not_yet(Reason::waiting(SUBJECT, what).since(refused.since()).graded(concern)))
+    Some(Verdict::not_yet(
+        Reason::waiting(SUBJECT, what)
+            .since(refused.since())
+            .graded(concern),
+    ))
 }
 
 fn permanently_refused(refused: &Condition, release: &Release) -> Verdict {
     let release = release.title();
     let reason = &refused.reason;
     let cause = refusal(refused).cause;
-    let message = format!("the cluster refuses the update to {release} ({reason}): {cause}; fix the cause, then retry");
-    Verdict::Failed { code: "update-refused", message }
+    let message = format!(
+        "the cluster refuses the update to {release} ({reason}): {cause}; fix the cause, then \
+         retry"
+    );
+    Verdict::Failed {
+        code: "update-refused",
+        message,
+    }
 }
 
 /// How long the cluster may take to accept a requested release, and the verdict on timeout.
-pub fn acceptance_limit(version: &ClusterVersion, release: &Release, now: Timestamp) -> (Duration, Verdict) {
-    let accepted = version.condition("ReleaseAccepted").filter(|_| version.is_observed());
+pub fn acceptance_limit(
+    version: &ClusterVersion,
+    release: &Release,
+    now: Timestamp,
+) -> (Duration, Verdict) {
+    let accepted = version
+        .condition("ReleaseAccepted")
+        .filter(|_| version.is_observed());
     if let Some(refused) = accepted.filter(|accepted| accepted.status == Status::False) {
         let limit = match refusal(refused).outlook {
             RejectionOutlook::Passes => PREPARATION_LIMIT,
@@ -134,34 +203,53 @@ pub fn acceptance_limit(version: &ClusterVersion, release: &Release, now: Timest
         return (limit, permanently_refused(refused, release));
     }
     // While the cluster retries the fetch, the previous attempt's reason is cleared.
-    let fetching = accepted.filter(|accepted| accepted.status == Status::Unknown).and_then(Condition::since);
+    let fetching = accepted
+        .filter(|accepted| accepted.status == Status::Unknown)
+        .and_then(Condition::since);
     let is_at_it = fetching.is_some_and(|since| now.since(since) < UNHEARD_LIMIT);
-    let limit = if is_at_it { PREPARATION_LIMIT } else { UNHEARD_LIMIT };
+    let limit = if is_at_it {
+        PREPARATION_LIMIT
+    } else {
+        UNHEARD_LIMIT
+    };
     let message = format!(
-        "the cluster did not start the update to {} within {} min and is still at {}; \
-         check `oc -n openshift-cluster-version logs deployment/cluster-version-operator`, then retry",
+        "the cluster did not start the update to {} within {} min and is still at {}; check `oc \
+         -n openshift-cluster-version logs deployment/cluster-version-operator`, then retry",
         release.title(),
         limit.as_secs() / 60,
         version.status.desired.version
     );
-    (limit, Verdict::Failed { code: "update-refused", message })
+    (
+        limit,
+        Verdict::Failed {
+            code: "update-refused",
+            message,
+        },
+    )
 }
 
 fn progress_of(version: &ClusterVersion, release: &Release) -> Vec<Reason> {
     const SUBJECT: &str = "the update";
     let mut reasons = Vec::new();
-    let head = version.status.history.first().filter(|head| head.image == release.image);
+    let head = version
+        .status
+        .history
+        .first()
+        .filter(|head| head.image == release.image);
     let progressing = version.condition("Progressing");
     let since = head.and_then(|head| head.started_time).map(Timestamp::from);
     match head {
         Some(head) if head.state == HistoryState::Completed => {
-            if let Some(condition) = progressing.filter(|condition| condition.status != Status::False) {
+            if let Some(condition) =
+                progressing.filter(|condition| condition.status != Status::False)
+            {
                 let what = format!("is still settling: {}", condition.explanation());
                 reasons.push(Reason::waiting(SUBJECT, what).since(condition.since()));
             }
         }
         Some(_) => {
-            let told = progressing.map_or("no progress reported", |condition| condition.explanation());
+            let told =
+                progressing.map_or("no progress reported", |condition| condition.explanation());
             reasons.push(Reason::waiting(SUBJECT, format!("is under way: {told}")).since(since));
         }
         None => reasons.push(Reason::waiting(SUBJECT, "is accepted but has not started")),
@@ -169,22 +257,41 @@ fn progress_of(version: &ClusterVersion, release: &Release) -> Vec<Reason> {
     let failing = version.condition("Failing");
     if let Some(failing) = failing.filter(|failing| failing.status == Status::True) {
         let what = format!("is failing: {}", failing.explanation());
-        reasons.push(Reason::waiting(SUBJECT, what).since(failing.since()).graded(Concern::Broken));
+        reasons.push(
+            Reason::waiting(SUBJECT, what)
+                .since(failing.since())
+                .graded(Concern::Broken),
+        );
     }
-    if let Some(slow) = failing.filter(|failing| failing.status == Status::Unknown && failing.reason == "SlowClusterOperator") {
+    if let Some(slow) = failing.filter(|failing| {
+        failing.status == Status::Unknown && failing.reason == "SlowClusterOperator"
+    }) {
         let what = format!("waits for a slow operator: {}", slow.explanation());
-        reasons.push(Reason::waiting(SUBJECT, what).since(slow.since()).graded(Concern::Slow));
+        reasons.push(
+            Reason::waiting(SUBJECT, what)
+                .since(slow.since())
+                .graded(Concern::Slow),
+        );
     }
-    if let Some(refused) = version.condition("ReleaseAccepted").filter(|accepted| accepted.status != Status::True) {
+    if let Some(refused) = version
+        .condition("ReleaseAccepted")
+        .filter(|accepted| accepted.status != Status::True)
+    {
         let what = format!("is no longer accepted: {}", refused.explanation());
-        reasons.push(Reason::waiting(SUBJECT, what).since(refused.since()).graded(Concern::Broken));
+        reasons.push(
+            Reason::waiting(SUBJECT, what)
+                .since(refused.since())
+                .graded(Concern::Broken),
+        );
     }
     reasons
 }
 
 #[cfg(test)]
 mod tests {
-    use windlass_cluster::testing::fixtures::{at, condition, healthy, node, operator, pool, version};
+    use windlass_cluster::testing::fixtures::{
+        at, condition, healthy, node, operator, pool, version,
+    };
     use windlass_cluster::views::{DesiredUpdate, HistoryEntry};
 
     use super::*;
@@ -194,12 +301,24 @@ mod tests {
         let mut snapshot = healthy();
         updated_to(&mut snapshot, &release("4.17.9"));
         edit(&mut snapshot);
-        assert_eq!(control_plane_done(&snapshot, &release("4.17.9")).to_string(), expect);
+        assert_eq!(
+            control_plane_done(&snapshot, &release("4.17.9")).to_string(),
+            expect
+        );
     }
 
-    fn report_progress(snapshot: &mut Snapshot, kind: &str, status: Status, reason: &str, message: &str) {
+    fn report_progress(
+        snapshot: &mut Snapshot,
+        kind: &str,
+        status: Status,
+        reason: &str,
+        message: &str,
+    ) {
         version(snapshot, |version| {
-            version.status.conditions.retain(|condition| condition.kind != kind);
+            version
+                .status
+                .conditions
+                .retain(|condition| condition.kind != kind);
             let mut condition = condition(kind, status, message);
             condition.reason = reason.to_owned();
             version.status.conditions.push(condition);
@@ -216,7 +335,10 @@ mod tests {
 
     #[test]
     fn done_is_version_operators_and_master_pool() {
-        check(|_| {}, "4.17.9 applied: 4 operators and pool master are up to date");
+        check(
+            |_| {},
+            "4.17.9 applied: 4 operators and pool master are up to date",
+        );
     }
 
     #[test]
@@ -226,27 +348,52 @@ mod tests {
             "the update has not been observed by the cluster-version operator yet",
         );
         check(
-            |snapshot| report_progress(snapshot, "Progressing", Status::True, "", "Working towards 4.17.9: 2 of 900 done"),
-            "the update is still settling: Working towards 4.17.9: 2 of 900 done (since 2026-03-01 10:00:00Z)",
+            |snapshot| {
+                report_progress(
+                    snapshot,
+                    "Progressing",
+                    Status::True,
+                    "",
+                    "Working towards 4.17.9: 2 of 900 done",
+                )
+            },
+            "the update is still settling: Working towards 4.17.9: 2 of 900 done (since \
+             2026-03-01 10:00:00Z)",
         );
         check(
-            |snapshot| operator(snapshot, "dns", |dns| dns.status.versions[0].version = "4.16.20".to_owned()),
+            |snapshot| {
+                operator(snapshot, "dns", |dns| {
+                    dns.status.versions[0].version = "4.16.20".to_owned()
+                })
+            },
             "1 of 4 operators is not at 4.17.9 yet: dns",
         );
         check(
-            |snapshot| pool(snapshot, "master", |master| master.status.updated_machine_count = 2),
-            "pool master is moving to rendered-master-r0: 2 of 3 nodes updated, 3 ready (since 2026-03-01 10:00:00Z)",
+            |snapshot| {
+                pool(snapshot, "master", |master| {
+                    master.status.updated_machine_count = 2
+                })
+            },
+            "pool master is moving to rendered-master-r0: 2 of 3 nodes updated, 3 ready (since \
+             2026-03-01 10:00:00Z)",
         );
         check(
-            |snapshot| node(snapshot, "master-1", |node| node.status.conditions[0].status = Status::False),
-            "node master-1 is not ready: kubelet is posting ready status (since 2026-03-01 10:00:00Z)",
+            |snapshot| {
+                node(snapshot, "master-1", |node| {
+                    node.status.conditions[0].status = Status::False
+                })
+            },
+            "node master-1 is not ready: kubelet is posting ready status (since 2026-03-01 \
+             10:00:00Z)",
         );
         check(
             |snapshot| report_progress(snapshot, "Failing", Status::True, "", "etcd is unhealthy"),
             "!! the update is failing: etcd is unhealthy (since 2026-03-01 10:00:00Z)",
         );
         check(
-            |snapshot| report_progress(snapshot, "ReleaseAccepted", Status::Unknown, "", "fetching"),
+            |snapshot| {
+                report_progress(snapshot, "ReleaseAccepted", Status::Unknown, "", "fetching")
+            },
             "!! the update is no longer accepted: fetching (since 2026-03-01 10:00:00Z)",
         );
     }
@@ -256,20 +403,34 @@ mod tests {
     fn operator_outside_the_release_is_not_awaited() {
         let with_aro = |owned: bool| {
             move |snapshot: &mut Snapshot| {
-                let owner = serde_json::json!([{"apiVersion": "config.openshift.io/v1", "kind": "ClusterVersion", "name": "version", "uid": "u"}]);
+                let owner = serde_json::json!([{
+                    "apiVersion": "config.openshift.io/v1",
+                    "kind": "ClusterVersion",
+                    "name": "version",
+                    "uid": "u",
+                }]);
                 for name in snapshot.operators.keys().cloned().collect::<Vec<_>>() {
                     let owners = owned.then(|| serde_json::from_value(owner.clone()).unwrap());
-                    operator(snapshot, &name, |operator| operator.metadata.owner_references = owners);
+                    operator(snapshot, &name, |operator| {
+                        operator.metadata.owner_references = owners
+                    });
                 }
                 let mut aro = (**snapshot.operators.get("dns").unwrap()).clone();
                 (aro.metadata.name, aro.metadata.owner_references) = (Some("aro".to_owned()), None);
                 aro.status.versions[0].version = "3f2a9c1".to_owned();
-                std::sync::Arc::make_mut(&mut snapshot.operators).insert("aro".to_owned(), std::sync::Arc::new(aro));
+                std::sync::Arc::make_mut(&mut snapshot.operators)
+                    .insert("aro".to_owned(), std::sync::Arc::new(aro));
             }
         };
-        check(with_aro(true), "4.17.9 applied: 4 operators and pool master are up to date");
+        check(
+            with_aro(true),
+            "4.17.9 applied: 4 operators and pool master are up to date",
+        );
         // Without owner references they are indistinguishable.
-        check(with_aro(false), "1 of 5 operators is not at 4.17.9 yet: aro");
+        check(
+            with_aro(false),
+            "1 of 5 operators is not at 4.17.9 yet: aro",
+        );
     }
 
     /// upstream: arbiter-required-for-upgrade
@@ -281,20 +442,30 @@ mod tests {
                 arbiter.metadata.name = Some("arbiter".to_owned());
                 let label = "operator.machineconfiguration.openshift.io/required-for-upgrade";
                 arbiter.metadata.labels = Some([(label.to_owned(), String::new())].into());
-                arbiter.spec.node_selector.get_or_insert_default().match_labels =
+                arbiter
+                    .spec
+                    .node_selector
+                    .get_or_insert_default()
+                    .match_labels =
                     [("node-role.kubernetes.io/arbiter".to_owned(), String::new())].into();
                 edit(&mut arbiter);
-                std::sync::Arc::make_mut(&mut snapshot.pools).insert("arbiter".to_owned(), std::sync::Arc::new(arbiter));
+                std::sync::Arc::make_mut(&mut snapshot.pools)
+                    .insert("arbiter".to_owned(), std::sync::Arc::new(arbiter));
             }
         };
-        check(arbiter(|_| {}), "4.17.9 applied: 4 operators and pool master, pool arbiter are up to date");
+        check(
+            arbiter(|_| {}),
+            "4.17.9 applied: 4 operators and pool master, pool arbiter are up to date",
+        );
         check(
             arbiter(|pool| pool.status.updated_machine_count = 0),
-            "pool arbiter is moving to rendered-worker-r0: 0 of 2 nodes updated, 2 ready (since 2026-03-01 10:00:00Z)",
+            "pool arbiter is moving to rendered-worker-r0: 0 of 2 nodes updated, 2 ready (since \
+             2026-03-01 10:00:00Z)",
         );
         check(
             arbiter(|pool| pool.spec.paused = true),
-            "pool arbiter is paused and will not update; find out who paused it, unpause it, then retry",
+            "pool arbiter is paused and will not update; find out who paused it, unpause it, then \
+             retry",
         );
     }
 
@@ -305,7 +476,13 @@ mod tests {
                 version.status.history[0].state = HistoryState::Partial;
                 version.status.history[0].completion_time = None;
             });
-            report_progress(snapshot, "Progressing", Status::True, "", "Working towards 4.17.9: 139 of 900 done");
+            report_progress(
+                snapshot,
+                "Progressing",
+                Status::True,
+                "",
+                "Working towards 4.17.9: 139 of 900 done",
+            );
             operator(snapshot, "dns", |dns| {
                 dns.status.versions[0].version = "4.16.20".to_owned();
                 dns.status.conditions[1].status = Status::True;
@@ -314,17 +491,23 @@ mod tests {
         };
         check(
             under_way,
-            "the update is under way: Working towards 4.17.9: 139 of 900 done (since 2026-03-01 11:00:00Z); \
-             1 of 4 operators is not at 4.17.9 yet: dns",
+            "the update is under way: Working towards 4.17.9: 139 of 900 done (since 2026-03-01 \
+             11:00:00Z); 1 of 4 operators is not at 4.17.9 yet: dns",
         );
         check(
             |snapshot| {
                 under_way(snapshot);
-                report_progress(snapshot, "Failing", Status::Unknown, "SlowClusterOperator", "waiting on dns over 30 minutes");
+                report_progress(
+                    snapshot,
+                    "Failing",
+                    Status::Unknown,
+                    "SlowClusterOperator",
+                    "waiting on dns over 30 minutes",
+                );
             },
-            "slow: the update waits for a slow operator: waiting on dns over 30 minutes (since 2026-03-01 10:00:00Z); \
-             the update is under way: Working towards 4.17.9: 139 of 900 done (since 2026-03-01 11:00:00Z); \
-             1 of 4 operators is not at 4.17.9 yet: dns",
+            "slow: the update waits for a slow operator: waiting on dns over 30 minutes (since \
+             2026-03-01 10:00:00Z); the update is under way: Working towards 4.17.9: 139 of 900 \
+             done (since 2026-03-01 11:00:00Z); 1 of 4 operators is not at 4.17.9 yet: dns",
         );
     }
 
@@ -334,7 +517,8 @@ mod tests {
             move |snapshot: &mut Snapshot| {
                 not_picked_up(snapshot);
                 report_progress(snapshot, "ReleaseAccepted", Status::False, reason, message);
-                let since = Timestamp::from_micros(snapshot.now.as_micros() - seconds_ago * 1_000_000);
+                let since =
+                    Timestamp::from_micros(snapshot.now.as_micros() - seconds_ago * 1_000_000);
                 version(snapshot, |version| {
                     let last = version.status.conditions.last_mut().unwrap();
                     last.last_transition_time = Some(since.to_datetime());
@@ -343,20 +527,26 @@ mod tests {
         };
         let reason = "VerifyPayloadVersion";
         let wrong = "it is 4.17.8";
-        check(refused(59, reason, wrong), "!! the update is refused so far: it is 4.17.8 (since 2026-03-01 11:59:01Z)");
+        check(
+            refused(59, reason, wrong),
+            "!! the update is refused so far: it is 4.17.8 (since 2026-03-01 11:59:01Z)",
+        );
         check(
             refused(61, reason, wrong),
-            "the cluster refuses the update to 4.17.9 (VerifyPayloadVersion): it is 4.17.8; fix the cause, then retry",
+            "the cluster refuses the update to 4.17.9 (VerifyPayloadVersion): it is 4.17.8; fix \
+             the cause, then retry",
         );
         check(
             refused(600, "RetrievePayload", "deadline exceeded"),
-            "!! the update is not accepted yet, the cluster is retrying: deadline exceeded (since 2026-03-01 11:50:00Z)",
+            "!! the update is not accepted yet, the cluster is retrying: deadline exceeded (since \
+             2026-03-01 11:50:00Z)",
         );
-        let backup = "Precondition \"EtcdRecentBackup\" failed because of \"UpgradeBackupInProgress\": backup is running";
+        let backup = "Precondition \"EtcdRecentBackup\" failed because of \
+             \"UpgradeBackupInProgress\": backup is running";
         check(
             refused(600, "PreconditionChecks", backup),
-            "the update is not accepted yet: the cluster is taking an etcd backup first: backup is running \
-             (since 2026-03-01 11:50:00Z)",
+            "the update is not accepted yet: the cluster is taking an etcd backup first: backup \
+             is running (since 2026-03-01 11:50:00Z)",
         );
         check(not_picked_up, "the update is being checked: ");
     }
@@ -367,12 +557,16 @@ mod tests {
         check(
             |snapshot| {
                 version(snapshot, |version| {
-                    version.spec.desired_update = Some(DesiredUpdate { version: "4.17.10".to_owned(), ..Default::default() });
+                    version.spec.desired_update = Some(DesiredUpdate {
+                        version: "4.17.10".to_owned(),
+                        ..Default::default()
+                    });
                 });
             },
             &format!(
-                "the update was changed outside this run: spec.desiredUpdate now names 4.17.10, this run requested 4.17.9 \
-                 {digest}; find out who changed it, then start a new run"
+                "the update was changed outside this run: spec.desiredUpdate now names 4.17.10, \
+                 this run requested 4.17.9 {digest}; find out who changed it, then start a new \
+                 run"
             ),
         );
         check(
@@ -385,8 +579,9 @@ mod tests {
                 version(snapshot, |version| version.spec.desired_update = None);
             },
             &format!(
-                "the update was changed outside this run: spec.desiredUpdate now names no update, this run requested 4.17.9 \
-                 {digest}; find out who changed it, then start a new run"
+                "the update was changed outside this run: spec.desiredUpdate now names no update, \
+                 this run requested 4.17.9 {digest}; find out who changed it, then start a new \
+                 run"
             ),
         );
     }
@@ -396,7 +591,10 @@ mod tests {
         check(
             |snapshot| {
                 version(snapshot, |version| {
-                    let newer = HistoryEntry { image: release("4.17.10").image, ..version.status.history[0].clone() };
+                    let newer = HistoryEntry {
+                        image: release("4.17.10").image,
+                        ..version.status.history[0].clone()
+                    };
                     version.status.history.insert(0, newer);
                 });
             },

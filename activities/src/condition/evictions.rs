@@ -1,4 +1,6 @@
-//! Finds what blocks the remaining pods on a draining node. Sources: the eviction API, and the drain rules of the machine-config operator, which reports nothing for an hour and then retries indefinitely.
+//! Finds what blocks the remaining pods on a draining node. Sources: the eviction API, and the
+//! drain rules of the machine-config operator, which reports nothing for an hour and then retries
+//! indefinitely.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -49,8 +51,16 @@ impl fmt::Display for BlockedEvictions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let pods = named("pod", &self.pods);
         match self.budgets.as_slice() {
-            [budget] => write!(f, "PDB {budget} allows no eviction of {pods} ({})", self.state),
-            several => write!(f, "PDBs {} all cover {pods}, so every eviction fails", several.join(", ")),
+            [budget] => write!(
+                f,
+                "PDB {budget} allows no eviction of {pods} ({})",
+                self.state
+            ),
+            several => write!(
+                f,
+                "PDBs {} all cover {pods}, so every eviction fails",
+                several.join(", ")
+            ),
         }
     }
 }
@@ -58,7 +68,11 @@ impl fmt::Display for BlockedEvictions {
 impl BlockedEvictions {
     /// The reason to report for a drain blocked by these pods.
     fn reason(&self, subject: String, verb: &str) -> Reason {
-        let namespace = self.budgets.first().and_then(|budget| budget.split_once('/')).map_or("", |(namespace, _)| namespace);
+        let namespace = self
+            .budgets
+            .first()
+            .and_then(|budget| budget.split_once('/'))
+            .map_or("", |(namespace, _)| namespace);
         Reason::waiting(subject, format!("{verb} not drain: {self}"))
             .look(format!("oc -n {} get pdb,pods -o wide", quote(namespace)))
             .remedy(self.remedy.clone())
@@ -70,22 +84,46 @@ pub fn held_together(drains: &[(&NodeName, &BlockedEvictions, Timestamp)]) -> Op
     let (first, held, _) = drains.first()?;
     let since = drains.iter().map(|(_, _, since)| *since).min()?;
     let nodes: Vec<String> = drains.iter().map(|(node, _, _)| node.to_string()).collect();
-    let pods = drains.iter().flat_map(|(_, held, _)| held.pods.iter().cloned()).collect();
-    let all = BlockedEvictions { pods, ..(*held).clone() };
+    let pods = drains
+        .iter()
+        .flat_map(|(_, held, _)| held.pods.iter().cloned())
+        .collect();
+    let all = BlockedEvictions {
+        pods,
+        ..(*held).clone()
+    };
     let concern = Concern::BlockedDrain((*first).clone());
-    Some(all.reason(named("node", &nodes), "do").since(Some(since)).graded(concern))
+    Some(
+        all.reason(named("node", &nodes), "do")
+            .since(Some(since))
+            .graded(concern),
+    )
 }
 
 /// Finds the pods and PDBs blocking a drain that started at `since`.
-pub fn evictions(node: &NodeName, since: Timestamp, pods: &[Pod], budgets: &[Budget], now: Timestamp) -> Evictions {
-    let here = |pod: &&Pod| pod.spec.node_name.as_deref() == Some(node.as_str()) && pod.must_be_evicted();
+pub fn evictions(
+    node: &NodeName,
+    since: Timestamp,
+    pods: &[Pod],
+    budgets: &[Budget],
+    now: Timestamp,
+) -> Evictions {
+    let here =
+        |pod: &&Pod| pod.spec.node_name.as_deref() == Some(node.as_str()) && pod.must_be_evicted();
     let left: Vec<&Pod> = pods.iter().filter(here).collect();
     let ending = left.iter().filter_map(|pod| deadline(pod));
     let look_again_at = ending.filter(|at| *at > now).min();
     let subject = || format!("node {node}");
     let mut held = held(&left, budgets);
-    let causes = held.iter().map(|held| held.reason(subject(), "does")).chain(stuck(subject(), &left, now));
-    let blocked = |reason: Reason| reason.since(Some(since)).graded(Concern::BlockedDrain(node.clone()));
+    let causes = held
+        .iter()
+        .map(|held| held.reason(subject(), "does"))
+        .chain(stuck(subject(), &left, now));
+    let blocked = |reason: Reason| {
+        reason
+            .since(Some(since))
+            .graded(Concern::BlockedDrain(node.clone()))
+    };
     let mut reasons: Vec<Reason> = causes.map(blocked).collect();
     let held = held.pop().filter(|_| reasons.len() == 1);
     if reasons.is_empty() && !left.is_empty() && now.since(since) >= SLOW_DRAIN {
@@ -93,14 +131,24 @@ pub fn evictions(node: &NodeName, since: Timestamp, pods: &[Pod], budgets: &[Bud
         let is = if names.len() == 1 { "is" } else { "are" };
         let what = format!("drains slowly: {} {is} still on it", named("pod", &names));
         let look = format!("oc get pods -A -o wide --field-selector spec.nodeName={node}");
-        reasons.push(Reason::waiting(subject(), what).since(Some(since)).graded(Concern::Slow).look(look));
+        reasons.push(
+            Reason::waiting(subject(), what)
+                .since(Some(since))
+                .graded(Concern::Slow)
+                .look(look),
+        );
     }
-    Evictions { reasons, held, look_again_at }
+    Evictions {
+        reasons,
+        held,
+        look_again_at,
+    }
 }
 
 /// Namespaces whose PDBs may cover pods on the node.
 pub fn namespaces_left<'a>(node: &NodeName, pods: &'a [Pod]) -> Vec<&'a str> {
-    let here = |pod: &&Pod| pod.spec.node_name.as_deref() == Some(node.as_str()) && pod.must_be_evicted();
+    let here =
+        |pod: &&Pod| pod.spec.node_name.as_deref() == Some(node.as_str()) && pod.must_be_evicted();
     let mut namespaces: Vec<&str> = pods.iter().filter(here).map(View::namespace_name).collect();
     namespaces.sort_unstable();
     namespaces.dedup();
@@ -111,15 +159,27 @@ pub fn namespaces_left<'a>(node: &NodeName, pods: &'a [Pod]) -> Vec<&'a str> {
 fn held(left: &[&Pod], budgets: &[Budget]) -> Vec<BlockedEvictions> {
     let mut held: BTreeMap<Vec<String>, BlockedEvictions> = BTreeMap::new();
     for pod in left {
-        let on_it = budgets.iter().filter(|budget| budget.namespace_name() == pod.namespace_name());
-        let on_it: Vec<&Budget> = on_it.filter(|budget| budget.covers(pod.metadata.labels.as_ref())).collect();
+        let on_it = budgets
+            .iter()
+            .filter(|budget| budget.namespace_name() == pod.namespace_name());
+        let on_it: Vec<&Budget> = on_it
+            .filter(|budget| budget.covers(pod.metadata.labels.as_ref()))
+            .collect();
         if on_it.len() > 1 || on_it.iter().any(|budget| budget.blocks_now()) {
             let budgets: Vec<String> = on_it.iter().map(|budget| full_name(*budget)).collect();
             let new = || {
                 let (state, remedy) = described(&on_it);
-                BlockedEvictions { budgets: budgets.clone(), pods: Vec::new(), state, remedy }
+                BlockedEvictions {
+                    budgets: budgets.clone(),
+                    pods: Vec::new(),
+                    state,
+                    remedy,
+                }
             };
-            held.entry(budgets.clone()).or_insert_with(new).pods.push(full_name(*pod));
+            held.entry(budgets.clone())
+                .or_insert_with(new)
+                .pods
+                .push(full_name(*pod));
         }
     }
     held.into_values().collect()
@@ -128,17 +188,30 @@ fn held(left: &[&Pod], budgets: &[Budget]) -> Vec<BlockedEvictions> {
 /// Describes a PDB's state and the remedy.
 fn described(budgets: &[&Budget]) -> (String, String) {
     let [budget] = budgets else {
-        return (String::new(), "keep only one PDB for these pods: a pod with two can't be evicted".to_owned());
+        return (
+            String::new(),
+            "keep only one PDB for these pods: a pod with two can't be evicted".to_owned(),
+        );
     };
     if let Some(why) = budget.sync_failure() {
         let remedy = "correct the PDB's selector, or the workload that it covers".to_owned();
         return (format!("it can't count its pods: {why}"), remedy);
     }
     let status = &budget.status;
-    let state = format!("{} healthy, {} required", status.current_healthy, status.desired_healthy);
-    let relax = format!("relax the PDB (oc -n {} edit pdb {})", quote(budget.namespace_name()), quote(budget.name()));
+    let state = format!(
+        "{} healthy, {} required",
+        status.current_healthy, status.desired_healthy
+    );
+    let relax = format!(
+        "relax the PDB (oc -n {} edit pdb {})",
+        quote(budget.namespace_name()),
+        quote(budget.name())
+    );
     let remedy = if budget.blocks_indefinitely() {
-        format!("{relax}, or add a replica that can run on another node: as it is, the PDB never allows an eviction")
+        format!(
+            "{relax}, or add a replica that can run on another node: as it is, the PDB never \
+             allows an eviction"
+        )
     } else {
         format!("get the PDB's other pods healthy, or {relax}")
     };
@@ -147,27 +220,38 @@ fn described(budgets: &[&Budget]) -> (String, String) {
 
 /// Pods stuck terminating.
 fn stuck(subject: String, left: &[&Pod], now: Timestamp) -> Option<Reason> {
-    let late = left.iter().filter(|pod| deadline(pod).is_some_and(|at| at <= now));
+    let late = left
+        .iter()
+        .filter(|pod| deadline(pod).is_some_and(|at| at <= now));
     let late: Vec<&Pod> = late.copied().collect();
     let first = late.first()?;
     let pods: Vec<String> = late
         .iter()
         .map(|pod| {
             let finalizers = pod.metadata.finalizers.as_deref().unwrap_or_default();
-            let held = if finalizers.is_empty() { String::new() } else { format!(" (finalizers {})", finalizers.join(", ")) };
+            let held = if finalizers.is_empty() {
+                String::new()
+            } else {
+                format!(" (finalizers {})", finalizers.join(", "))
+            };
             format!("{}{held}", full_name(*pod))
         })
         .collect();
     let is = if pods.len() == 1 { "is" } else { "are" };
     let minutes = STUCK.as_secs() / 60;
-    let what =
-        format!("does not drain: {} {is} still terminating, {minutes} min or more past the grace period", named("pod", &pods));
+    let what = format!(
+        "does not drain: {} {is} still terminating, {minutes} min or more past the grace period",
+        named("pod", &pods)
+    );
     let reason = Reason::waiting(subject, what).look(format!(
         "oc -n {} describe pod {}",
         quote(first.namespace_name()),
         quote(first.name())
     ));
-    Some(reason.remedy("find out what keeps the pod: a finalizer, a volume that doesn't unmount, or the node's kubelet"))
+    Some(reason.remedy(
+        "find out what keeps the pod: a finalizer, a volume that doesn't unmount, or the node's \
+         kubelet",
+    ))
 }
 
 /// When a terminating pod counts as stuck. The deletion timestamp includes the grace period.
@@ -197,8 +281,14 @@ mod tests {
     fn pod(name: &str, app: &str, owner: &str) -> Pod {
         let owners = json!([{"apiVersion": "apps/v1", "kind": owner, "name": app, "uid": "u"}]);
         serde_json::from_value(json!({
-            "metadata": {"name": name, "namespace": "shop", "labels": {"app": app}, "ownerReferences": owners},
-            "spec": {"nodeName": "worker-0"}, "status": {"phase": "Running"}
+            "metadata": {
+                "name": name,
+                "namespace": "shop",
+                "labels": {"app": app},
+                "ownerReferences": owners,
+            },
+            "spec": {"nodeName": "worker-0"},
+            "status": {"phase": "Running"},
         }))
         .unwrap()
     }
@@ -215,13 +305,24 @@ mod tests {
         serde_json::from_value(json!({
             "metadata": {"name": name, "namespace": "shop"},
             "spec": {"minAvailable": 2, "selector": {"matchLabels": {"app": "cart"}}},
-            "status": {"disruptionsAllowed": allowed, "currentHealthy": healthy, "desiredHealthy": 2, "expectedPods": 3}
+            "status": {
+                "disruptionsAllowed": allowed,
+                "currentHealthy": healthy,
+                "desiredHealthy": 2,
+                "expectedPods": 3,
+            },
         }))
         .unwrap()
     }
 
     fn look(pods: &[Pod], budgets: &[Budget], minutes: i64) -> Evictions {
-        evictions(&NodeName::new("worker-0"), at(-minutes), pods, budgets, at(0))
+        evictions(
+            &NodeName::new("worker-0"),
+            at(-minutes),
+            pods,
+            budgets,
+            at(0),
+        )
     }
 
     /// upstream: pdb-sync-failed
@@ -229,54 +330,85 @@ mod tests {
     fn the_budget_and_the_pod_are_named_from_the_first_minute_on() {
         let check = |pods: &[Pod], budgets: &[Budget], minutes: i64, expect: &[&str]| {
             let reasons = look(pods, budgets, minutes).reasons;
-            assert_eq!(reasons.iter().map(ToString::to_string).collect::<Vec<_>>(), expect);
+            assert_eq!(
+                reasons.iter().map(ToString::to_string).collect::<Vec<_>>(),
+                expect
+            );
         };
         let cart = || pod("cart-1", "cart", "ReplicaSet");
-        check(&[cart(), pod("log-1", "log", "DaemonSet")], &[budget("cart", 1, 3)], 1, &[]);
+        check(
+            &[cart(), pod("log-1", "log", "DaemonSet")],
+            &[budget("cart", 1, 3)],
+            1,
+            &[],
+        );
         check(&[], &[budget("cart", 0, 2)], 30, &[]);
         check(
             &[cart(), pod("log-1", "log", "DaemonSet")],
             &[budget("cart", 0, 2)],
             1,
-            &["!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod shop/cart-1 (2 healthy, 2 required) \
-               (since 2026-03-01 11:59:00Z)"],
+            &[
+                "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
+                 shop/cart-1 (2 healthy, 2 required) (since 2026-03-01 11:59:00Z)",
+            ],
         );
         check(
             &[cart()],
             &[budget("cart", 0, 3)],
             1,
-            &["!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod shop/cart-1 (3 healthy, 2 required) \
-               (since 2026-03-01 11:59:00Z)"],
+            &[
+                "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
+                 shop/cart-1 (3 healthy, 2 required) (since 2026-03-01 11:59:00Z)",
+            ],
         );
         let mut uncounted = budget("cart", 0, 0);
         uncounted.status.expected_pods = 0;
-        let failed = json!({"type": "DisruptionAllowed", "status": "False", "reason": "SyncFailed", "message": "found no controllers for pod \"cart-1\""});
+        let failed = json!({
+            "type": "DisruptionAllowed",
+            "status": "False",
+            "reason": "SyncFailed",
+            "message": "found no controllers for pod \"cart-1\"",
+        });
         uncounted.status.conditions = vec![serde_json::from_value(failed).unwrap()];
         check(
             &[cart()],
             &[uncounted],
             1,
             &[
-                "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod shop/cart-1 (it can't count its pods: found \
-               no controllers for pod \"cart-1\") (since 2026-03-01 11:59:00Z)",
+                "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
+                 shop/cart-1 (it can't count its pods: found no controllers for pod \"cart-1\") \
+                 (since 2026-03-01 11:59:00Z)",
             ],
         );
         check(
             &[cart()],
             &[budget("a", 1, 3), budget("b", 1, 3)],
             1,
-            &["!! node worker-0 does not drain: PDBs shop/a, shop/b all cover pod shop/cart-1, so every eviction fails \
-               (since 2026-03-01 11:59:00Z)"],
+            &[
+                "!! node worker-0 does not drain: PDBs shop/a, shop/b all cover pod shop/cart-1, \
+                 so every eviction fails (since 2026-03-01 11:59:00Z)",
+            ],
         );
-        let many: Vec<Pod> = (1..=5).map(|number| pod(&format!("cart-{number}"), "cart", "ReplicaSet")).collect();
-        let told = look(&many, &[budget("cart", 0, 2)], 1).reasons.remove(0).what;
-        assert!(told.contains("pods shop/cart-1, shop/cart-2, shop/cart-3 and 2 more"), "{told}");
+        let many: Vec<Pod> = (1..=5)
+            .map(|number| pod(&format!("cart-{number}"), "cart", "ReplicaSet"))
+            .collect();
+        let told = look(&many, &[budget("cart", 0, 2)], 1)
+            .reasons
+            .remove(0)
+            .what;
+        assert!(
+            told.contains("pods shop/cart-1, shop/cart-2, shop/cart-3 and 2 more"),
+            "{told}"
+        );
         check(&[cart()], &[], 9, &[]);
         check(
             &[cart()],
             &[],
             11,
-            &["slow: node worker-0 drains slowly: pod shop/cart-1 is still on it (since 2026-03-01 11:49:00Z)"],
+            &[
+                "slow: node worker-0 drains slowly: pod shop/cart-1 is still on it (since \
+                 2026-03-01 11:49:00Z)",
+            ],
         );
     }
 
@@ -284,15 +416,18 @@ mod tests {
     fn stuck_terminating_pod_is_reported_with_its_finalizers() {
         let check = |pod: Pod, expect: Option<&str>, again: Option<Timestamp>| {
             let found = look(&[pod], &[], 8);
-            assert_eq!(found.reasons.first().map(|reason| reason.what.as_str()), expect);
+            assert_eq!(
+                found.reasons.first().map(|reason| reason.what.as_str()),
+                expect
+            );
             assert_eq!(found.look_again_at, again);
         };
         check(ending("cart-1", 4, &[]), None, Some(at(1)));
         check(
             ending("cart-1", 6, &["example.com/hold"]),
             Some(
-                "does not drain: pod shop/cart-1 (finalizers example.com/hold) is still terminating, 5 min or more past \
-                 the grace period",
+                "does not drain: pod shop/cart-1 (finalizers example.com/hold) is still \
+                 terminating, 5 min or more past the grace period",
             ),
             None,
         );
@@ -300,7 +435,10 @@ mod tests {
 
     #[test]
     fn each_cause_has_a_line_a_diagnostic_command_and_a_remedy() {
-        let pods = [pod("cart-1", "cart", "ReplicaSet"), ending("till-1", 9, &[])];
+        let pods = [
+            pod("cart-1", "cart", "ReplicaSet"),
+            ending("till-1", 9, &[]),
+        ];
         let pods = pods.map(|mut pod| {
             if pod.metadata.name.as_deref() == Some("till-1") {
                 pod.metadata.labels = None;
@@ -308,11 +446,23 @@ mod tests {
             pod
         });
         let found = look(&pods, &[budget("cart", 0, 2)], 8);
-        let seen = |reason: &Reason| (reason.look.clone().unwrap_or_default(), reason.remedy.clone().unwrap_or_default());
+        let seen = |reason: &Reason| {
+            (
+                reason.look.clone().unwrap_or_default(),
+                reason.remedy.clone().unwrap_or_default(),
+            )
+        };
         let (looks, remedies): (Vec<_>, Vec<_>) = found.reasons.iter().map(seen).unzip();
-        assert_eq!(looks, ["oc -n shop get pdb,pods -o wide", "oc -n shop describe pod till-1"]);
+        assert_eq!(
+            looks,
+            [
+                "oc -n shop get pdb,pods -o wide",
+                "oc -n shop describe pod till-1"
+            ]
+        );
         assert!(
-            remedies[0].contains("relax the PDB (oc -n shop edit pdb cart)") && remedies[1].contains("finalizer"),
+            remedies[0].contains("relax the PDB (oc -n shop edit pdb cart)")
+                && remedies[1].contains("finalizer"),
             "{remedies:?}"
         );
         assert_eq!(found.held, None);
@@ -324,7 +474,15 @@ mod tests {
         other.metadata.namespace = Some("bank".to_owned());
         let mut elsewhere = pod("b", "b", "ReplicaSet");
         elsewhere.spec.node_name = Some("worker-1".to_owned());
-        let pods = [pod("cart-1", "cart", "ReplicaSet"), other, elsewhere, pod("cart-2", "cart", "ReplicaSet")];
-        assert_eq!(namespaces_left(&NodeName::new("worker-0"), &pods), ["bank", "shop"]);
+        let pods = [
+            pod("cart-1", "cart", "ReplicaSet"),
+            other,
+            elsewhere,
+            pod("cart-2", "cart", "ReplicaSet"),
+        ];
+        assert_eq!(
+            namespaces_left(&NodeName::new("worker-0"), &pods),
+            ["bank", "shop"]
+        );
     }
 }

@@ -1,6 +1,8 @@
 //! Cluster conditions: pure functions over one snapshot that return met, failed, or why not yet.
 //!
-//! A condition never trusts a status older than its spec: generation, target and observed generation are compared first. Sources: the ClusterVersion, ClusterOperator and MachineConfigPool APIs, and the thresholds of `oc adm upgrade status`.
+//! A condition never trusts a status older than its spec: generation, target and observed
+//! generation are compared first. Sources: the ClusterVersion, ClusterOperator and
+//! MachineConfigPool APIs, and the thresholds of `oc adm upgrade status`.
 
 mod control_plane;
 mod diagnostics;
@@ -20,6 +22,8 @@ pub(crate) use nodes::{configuring, not_ready};
 pub use nodes::{drains_blocked, nodes_healthy};
 pub use operators::{operator_troubles, operators_healthy};
 pub use pools::{pool_paused, pool_rolled_out, pool_troubles};
-pub use report::{Finding, HELD_UP, NodePhase, NodeRollout, PoolRollout, Severity, WaitReport, rollouts};
+pub use report::{
+    Finding, HELD_UP, NodePhase, NodeRollout, PoolRollout, Severity, WaitReport, rollouts,
+};
 pub use updates::{offers_minor, updates_retrieved};
 pub use verdict::{Concern, Reason, Verdict, summarize_reasons};

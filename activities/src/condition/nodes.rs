@@ -7,7 +7,8 @@ use windlass_cluster::{NodeName, Snapshot};
 
 use super::{Concern, Reason, Verdict};
 
-/// Longer drains are investigated: most take two to four minutes, and the operator reports nothing for an hour.
+/// Longer drains are investigated: most take two to four minutes, and the operator reports nothing
+/// for an hour.
 const DRAIN_LIMIT: Duration = Duration::from_secs(10 * 60);
 
 /// Whether every node is ready, schedulable and settled on its configuration.
@@ -15,8 +16,17 @@ pub fn nodes_healthy(snapshot: &Snapshot) -> Verdict {
     if snapshot.nodes.is_empty() {
         return Verdict::not_yet(Reason::waiting("the cluster", "shows no nodes"));
     }
-    let reasons = snapshot.nodes.values().filter_map(|node| not_settled(node)).collect();
-    Verdict::from_reasons(reasons, || format!("{} nodes ready, schedulable and settled", snapshot.nodes.len()))
+    let reasons = snapshot
+        .nodes
+        .values()
+        .filter_map(|node| not_settled(node))
+        .collect();
+    Verdict::from_reasons(reasons, || {
+        format!(
+            "{} nodes ready, schedulable and settled",
+            snapshot.nodes.len()
+        )
+    })
 }
 
 fn not_settled(node: &Node) -> Option<Reason> {
@@ -40,10 +50,17 @@ pub(crate) fn not_ready(node: &Node) -> Option<Reason> {
     }
     match node.condition("Ready") {
         Some(ready) if ready.status == Status::True => None,
-        Some(ready) => {
-            Some(Reason::waiting(subject(node), format!("is not ready: {}", ready.explanation())).since(ready.since()))
-        }
-        None => Some(Reason::waiting(subject(node), "does not report whether it is ready")),
+        Some(ready) => Some(
+            Reason::waiting(
+                subject(node),
+                format!("is not ready: {}", ready.explanation()),
+            )
+            .since(ready.since()),
+        ),
+        None => Some(Reason::waiting(
+            subject(node),
+            "does not report whether it is ready",
+        )),
     }
 }
 
@@ -58,32 +75,54 @@ pub(crate) fn configuring(node: &Node) -> Option<Reason> {
     match node.config_state() {
         // After an hour the daemon reports a failure, but the operator keeps draining.
         "Degraded" if node.is_draining() && cause.contains("drain") => {
-            let blocked = Reason::waiting(subject(node), format!("does not drain: {cause}")).since(node.cordoned_at());
+            let blocked = Reason::waiting(subject(node), format!("does not drain: {cause}"))
+                .since(node.cordoned_at());
             Some(blocked.graded(Concern::BlockedDrain(NodeName::new(node.name()))))
         }
         "Degraded" | "Unreconcilable" => {
-            let cause = if cause.is_empty() { "no reason given" } else { cause };
+            let cause = if cause.is_empty() {
+                "no reason given"
+            } else {
+                cause
+            };
             let what = format!("cannot apply its configuration: {cause}");
             Some(Reason::waiting(subject(node), what).graded(Concern::Broken))
         }
         "Done" if current == desired => None,
-        "Done" if current.is_empty() => {
-            Some(Reason::waiting(subject(node), "has no configuration yet; the machine-config daemon is setting it up"))
-        }
-        "Done" => Some(Reason::waiting(subject(node), format!("has not started to move from {current} to {desired}"))),
-        "Rebooting" => Some(Reason::waiting(subject(node), format!("is rebooting into {desired}"))),
+        "Done" if current.is_empty() => Some(Reason::waiting(
+            subject(node),
+            "has no configuration yet; the machine-config daemon is setting it up",
+        )),
+        "Done" => Some(Reason::waiting(
+            subject(node),
+            format!("has not started to move from {current} to {desired}"),
+        )),
+        "Rebooting" => Some(Reason::waiting(
+            subject(node),
+            format!("is rebooting into {desired}"),
+        )),
         "Working" if node.is_draining() => {
-            let drained = Reason::waiting(subject(node), "is being drained").since(node.cordoned_at());
+            let drained =
+                Reason::waiting(subject(node), "is being drained").since(node.cordoned_at());
             Some(drained.graded(Concern::Draining(NodeName::new(node.name()))))
         }
-        "" => Some(Reason::waiting(subject(node), "is not managed by a machine-config daemon yet")),
-        state => Some(Reason::waiting(subject(node), format!("is moving to {desired} ({})", state.to_lowercase()))),
+        "" => Some(Reason::waiting(
+            subject(node),
+            "is not managed by a machine-config daemon yet",
+        )),
+        state => Some(Reason::waiting(
+            subject(node),
+            format!("is moving to {desired} ({})", state.to_lowercase()),
+        )),
     }
 }
 
 /// Drains still running after ten minutes, whose PDBs should be checked.
 pub fn drains_blocked(snapshot: &Snapshot) -> Vec<Reason> {
-    let draining = snapshot.draining_since.iter().filter(|(_, since)| snapshot.now.since(**since) >= DRAIN_LIMIT);
+    let draining = snapshot
+        .draining_since
+        .iter()
+        .filter(|(_, since)| snapshot.now.since(**since) >= DRAIN_LIMIT);
     draining
         .map(|(name, since)| {
             Reason::waiting(format!("node {name}"), "does not drain")
@@ -113,19 +152,38 @@ mod tests {
         let annotate = |key: &'static str, value: &'static str| {
             move |node: &mut Node| {
                 let annotations = node.metadata.annotations.get_or_insert_default();
-                annotations.insert(format!("machineconfiguration.openshift.io/{key}"), value.to_owned());
+                annotations.insert(
+                    format!("machineconfiguration.openshift.io/{key}"),
+                    value.to_owned(),
+                );
             }
         };
         check(&|_| {}, "5 nodes ready, schedulable and settled");
-        check(&|node| node.spec.unschedulable = true, "node worker-1 is cordoned");
+        check(
+            &|node| node.spec.unschedulable = true,
+            "node worker-1 is cordoned",
+        );
         check(
             &|node| node.status.conditions[0].status = Status::Unknown,
-            "node worker-1 is not ready: kubelet is posting ready status (since 2026-03-01 10:00:00Z)",
+            "node worker-1 is not ready: kubelet is posting ready status (since 2026-03-01 \
+             10:00:00Z)",
         );
-        check(&|node| node.status.conditions.clear(), "node worker-1 does not report whether it is ready");
-        check(&annotate("state", "Working"), "node worker-1 is moving to rendered-worker-r0 (working)");
-        check(&annotate("state", "Rebooting"), "node worker-1 is rebooting into rendered-worker-r0");
-        check(&annotate("state", "Degraded"), "!! node worker-1 cannot apply its configuration: no reason given");
+        check(
+            &|node| node.status.conditions.clear(),
+            "node worker-1 does not report whether it is ready",
+        );
+        check(
+            &annotate("state", "Working"),
+            "node worker-1 is moving to rendered-worker-r0 (working)",
+        );
+        check(
+            &annotate("state", "Rebooting"),
+            "node worker-1 is rebooting into rendered-worker-r0",
+        );
+        check(
+            &annotate("state", "Degraded"),
+            "!! node worker-1 cannot apply its configuration: no reason given",
+        );
         check(
             &annotate("currentConfig", ""),
             "node worker-1 has no configuration yet; the machine-config daemon is setting it up",
@@ -142,19 +200,32 @@ mod tests {
         let check = |edit: &dyn Fn(&mut Node), expect: &str| {
             let mut snapshot = healthy();
             node(&mut snapshot, "worker-1", |node| {
-                node.metadata.labels.get_or_insert_default().insert("kubernetes.io/os".to_owned(), "windows".to_owned());
+                node.metadata
+                    .labels
+                    .get_or_insert_default()
+                    .insert("kubernetes.io/os".to_owned(), "windows".to_owned());
                 node.metadata.annotations = None;
                 edit(node);
             });
             assert_eq!(nodes_healthy(&snapshot).to_string(), expect);
             let worker = snapshot.pool(&"worker".into()).unwrap();
-            assert_eq!(snapshot.nodes_of(worker).map(windlass_cluster::views::View::name).collect::<Vec<_>>(), ["worker-0"]);
+            assert_eq!(
+                snapshot
+                    .nodes_of(worker)
+                    .map(windlass_cluster::views::View::name)
+                    .collect::<Vec<_>>(),
+                ["worker-0"]
+            );
         };
         check(&|_| {}, "5 nodes ready, schedulable and settled");
-        check(&|node| node.spec.unschedulable = true, "5 nodes ready, schedulable and settled");
+        check(
+            &|node| node.spec.unschedulable = true,
+            "5 nodes ready, schedulable and settled",
+        );
         check(
             &|node| node.status.conditions[0].status = Status::False,
-            "node worker-1 is not ready: kubelet is posting ready status (since 2026-03-01 10:00:00Z)",
+            "node worker-1 is not ready: kubelet is posting ready status (since 2026-03-01 \
+             10:00:00Z)",
         );
     }
 
@@ -162,11 +233,18 @@ mod tests {
     fn a_drain_is_blocked_after_ten_minutes() {
         let check = |minutes: i64, expect: &[&str]| {
             let mut snapshot = healthy();
-            snapshot.draining_since = std::sync::Arc::new([("worker-0".to_owned(), at(-minutes))].into());
-            let blocked: Vec<String> = drains_blocked(&snapshot).iter().map(ToString::to_string).collect();
+            snapshot.draining_since =
+                std::sync::Arc::new([("worker-0".to_owned(), at(-minutes))].into());
+            let blocked: Vec<String> = drains_blocked(&snapshot)
+                .iter()
+                .map(ToString::to_string)
+                .collect();
             assert_eq!(blocked, expect);
         };
         check(9, &[]);
-        check(11, &["!! node worker-0 does not drain (since 2026-03-01 11:49:00Z)"]);
+        check(
+            11,
+            &["!! node worker-0 does not drain (since 2026-03-01 11:49:00Z)"],
+        );
     }
 }

@@ -19,23 +19,57 @@ const ROLLOUT_LIMIT: Duration = Duration::from_secs(20 * 60);
 /// The same for `machine-config`, which reboots nodes.
 const MACHINE_CONFIG_LIMIT: Duration = Duration::from_secs(90 * 60);
 
-/// Whether all the release's operators are available, not degraded and not progressing in one snapshot.
+/// Whether all the release's operators are available, not degraded and not progressing in one
+/// snapshot.
 pub fn operators_healthy(snapshot: &Snapshot) -> Verdict {
     if snapshot.operators.is_empty() {
         return Verdict::not_yet(Reason::waiting("the cluster", "shows no operators"));
     }
     let operators = snapshot.release_operators();
-    let reasons = operators.clone().flat_map(|operator| operator_troubles(operator, snapshot.now)).collect();
-    Verdict::from_reasons(reasons, || format!("{} operators available, not progressing, not degraded", operators.count()))
+    let reasons = operators
+        .clone()
+        .flat_map(|operator| operator_troubles(operator, snapshot.now))
+        .collect();
+    Verdict::from_reasons(reasons, || {
+        format!(
+            "{} operators available, not progressing, not degraded",
+            operators.count()
+        )
+    })
 }
 
 /// An operator's health problems, graded by duration.
 pub fn operator_troubles(operator: &ClusterOperator, now: Timestamp) -> Vec<Reason> {
-    let rollout = if operator.name() == "machine-config" { MACHINE_CONFIG_LIMIT } else { ROLLOUT_LIMIT };
+    let rollout = if operator.name() == "machine-config" {
+        MACHINE_CONFIG_LIMIT
+    } else {
+        ROLLOUT_LIMIT
+    };
     let wrong = [
-        trouble(operator, now, "Available", Status::True, "is not available", (NOTEWORTHY, UNAVAILABLE_LIMIT)),
-        trouble(operator, now, "Degraded", Status::False, "is degraded", (NOTEWORTHY, DEGRADED_LIMIT)),
-        trouble(operator, now, "Progressing", Status::False, "is progressing", (rollout, Duration::MAX)),
+        trouble(
+            operator,
+            now,
+            "Available",
+            Status::True,
+            "is not available",
+            (NOTEWORTHY, UNAVAILABLE_LIMIT),
+        ),
+        trouble(
+            operator,
+            now,
+            "Degraded",
+            Status::False,
+            "is degraded",
+            (NOTEWORTHY, DEGRADED_LIMIT),
+        ),
+        trouble(
+            operator,
+            now,
+            "Progressing",
+            Status::False,
+            "is progressing",
+            (rollout, Duration::MAX),
+        ),
     ];
     wrong.into_iter().flatten().collect()
 }
@@ -55,13 +89,20 @@ fn trouble(
     if condition.status == good {
         return None;
     }
-    let lasted = condition.since().map(|since| now.since(since)).unwrap_or_default();
+    let lasted = condition
+        .since()
+        .map(|since| now.since(since))
+        .unwrap_or_default();
     let concern = match lasted {
         lasted if lasted >= broken => Concern::Broken,
         lasted if lasted >= slow => Concern::Slow,
         _ => Concern::Waiting,
     };
-    Some(Reason::waiting(subject, format!("{what}: {}", condition.explanation())).since(condition.since()).graded(concern))
+    Some(
+        Reason::waiting(subject, format!("{what}: {}", condition.explanation()))
+            .since(condition.since())
+            .graded(concern),
+    )
 }
 
 #[cfg(test)]
@@ -75,25 +116,60 @@ mod tests {
         let check = |kind: &str, status: Status, minutes_ago: i64, expect: &str| {
             let mut snapshot = healthy();
             operator(&mut snapshot, "dns", |dns| {
-                let condition = dns.status.conditions.iter_mut().find(|c| c.kind == kind).unwrap();
+                let condition = dns
+                    .status
+                    .conditions
+                    .iter_mut()
+                    .find(|c| c.kind == kind)
+                    .unwrap();
                 condition.status = status;
                 condition.message = "pods are missing".to_owned();
                 condition.last_transition_time = Some(at(-minutes_ago).to_datetime());
             });
             assert_eq!(operators_healthy(&snapshot).to_string(), expect);
         };
-        check("Available", Status::True, 50, "4 operators available, not progressing, not degraded");
-        check("Available", Status::False, 1, "operator dns is not available: pods are missing (since 2026-03-01 11:59:00Z)");
+        check(
+            "Available",
+            Status::True,
+            50,
+            "4 operators available, not progressing, not degraded",
+        );
+        check(
+            "Available",
+            Status::False,
+            1,
+            "operator dns is not available: pods are missing (since 2026-03-01 11:59:00Z)",
+        );
         check(
             "Available",
             Status::Unknown,
             6,
             "slow: operator dns is not available: pods are missing (since 2026-03-01 11:54:00Z)",
         );
-        check("Available", Status::False, 21, "!! operator dns is not available: pods are missing (since 2026-03-01 11:39:00Z)");
-        check("Degraded", Status::True, 21, "slow: operator dns is degraded: pods are missing (since 2026-03-01 11:39:00Z)");
-        check("Degraded", Status::True, 41, "!! operator dns is degraded: pods are missing (since 2026-03-01 11:19:00Z)");
-        check("Progressing", Status::True, 19, "operator dns is progressing: pods are missing (since 2026-03-01 11:41:00Z)");
+        check(
+            "Available",
+            Status::False,
+            21,
+            "!! operator dns is not available: pods are missing (since 2026-03-01 11:39:00Z)",
+        );
+        check(
+            "Degraded",
+            Status::True,
+            21,
+            "slow: operator dns is degraded: pods are missing (since 2026-03-01 11:39:00Z)",
+        );
+        check(
+            "Degraded",
+            Status::True,
+            41,
+            "!! operator dns is degraded: pods are missing (since 2026-03-01 11:19:00Z)",
+        );
+        check(
+            "Progressing",
+            Status::True,
+            19,
+            "operator dns is progressing: pods are missing (since 2026-03-01 11:41:00Z)",
+        );
         check(
             "Progressing",
             Status::True,
@@ -107,7 +183,12 @@ mod tests {
         let check = |minutes_ago: i64, expect: Concern| {
             let mut snapshot = healthy();
             operator(&mut snapshot, "machine-config", |operator| {
-                let condition = operator.status.conditions.iter_mut().find(|c| c.kind == "Progressing").unwrap();
+                let condition = operator
+                    .status
+                    .conditions
+                    .iter_mut()
+                    .find(|c| c.kind == "Progressing")
+                    .unwrap();
                 condition.status = Status::True;
                 condition.last_transition_time = Some(at(-minutes_ago).to_datetime());
             });

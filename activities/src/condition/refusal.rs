@@ -1,6 +1,7 @@
 //! Why the cluster rejected a release, and whether that is transient.
 //!
-//! Source: `syncPayload` and the preconditions of the cluster-version operator. It retries every two to four minutes, so a transient cause needs no new request.
+//! Source: `syncPayload` and the preconditions of the cluster-version operator. It retries every
+//! two to four minutes, so a transient cause needs no new request.
 
 use windlass_cluster::views::Condition;
 
@@ -23,9 +24,13 @@ pub enum RejectionOutlook {
 
 /// Interprets the `ReleaseAccepted` condition of a rejected release.
 pub fn refusal(accepted: &Condition) -> ReleaseRejection {
-    let whole = |outlook| ReleaseRejection { outlook, cause: accepted.explanation().to_owned() };
+    let whole = |outlook| ReleaseRejection {
+        outlook,
+        cause: accepted.explanation().to_owned(),
+    };
     match accepted.reason.as_str() {
-        "PreconditionChecks" => worst(&preconditions(&accepted.message)).unwrap_or_else(|| whole(RejectionOutlook::Retried)),
+        "PreconditionChecks" => worst(&preconditions(&accepted.message))
+            .unwrap_or_else(|| whole(RejectionOutlook::Retried)),
         // The release is broken, or does not have the requested version.
         "LoadPayload" | "VerifyPayloadVersion" => whole(RejectionOutlook::Final),
         "RetrievePayload" if is_unsigned(&accepted.message) => whole(RejectionOutlook::Final),
@@ -36,7 +41,10 @@ pub fn refusal(accepted: &Condition) -> ReleaseRejection {
 
 /// Every store responded and none has a matching signature, as opposed to an unreachable store.
 fn is_unsigned(message: &str) -> bool {
-    message.contains("cannot be verified") && !["deadline", "timeout", "connect", "dial tcp"].iter().any(|s| message.contains(s))
+    message.contains("cannot be verified")
+        && !["deadline", "timeout", "connect", "dial tcp"]
+            .iter()
+            .any(|s| message.contains(s))
 }
 
 /// A precondition that is not met.
@@ -52,23 +60,40 @@ fn preconditions(message: &str) -> Vec<UnmetPrecondition<'_>> {
     let unmet = parts.filter_map(|part| {
         let (name, rest) = part.split_once("\" failed because of \"")?;
         let (reason, message) = rest.split_once("\": ")?;
-        Some(UnmetPrecondition { name, reason, message: message.trim_end_matches(['\n', '*', ' ']) })
+        Some(UnmetPrecondition {
+            name,
+            reason,
+            message: message.trim_end_matches(['\n', '*', ' ']),
+        })
     });
     unmet.collect()
 }
 
 fn worst(unmet: &[UnmetPrecondition<'_>]) -> Option<ReleaseRejection> {
-    unmet.iter().filter_map(judged).max_by_key(|refusal| refusal.outlook)
+    unmet
+        .iter()
+        .filter_map(judged)
+        .max_by_key(|refusal| refusal.outlook)
 }
 
 /// Classifies a precondition; `None` for warnings, which appear in the same list.
 fn judged(unmet: &UnmetPrecondition<'_>) -> Option<ReleaseRejection> {
-    let UnmetPrecondition { name, reason, message } = unmet;
+    let UnmetPrecondition {
+        name,
+        reason,
+        message,
+    } = unmet;
     let plain = format!("{reason}: {message}");
     let (outlook, cause) = match (*name, *reason) {
         ("ClusterVersionRecommendedUpdate", _) => return None,
-        ("EtcdRecentBackup", "UpgradeBackupFailed") => (RejectionOutlook::Retried, format!("the etcd backup failed: {message}")),
-        ("EtcdRecentBackup", _) => (RejectionOutlook::Passes, format!("the cluster is taking an etcd backup first: {message}")),
+        ("EtcdRecentBackup", "UpgradeBackupFailed") => (
+            RejectionOutlook::Retried,
+            format!("the etcd backup failed: {message}"),
+        ),
+        ("EtcdRecentBackup", _) => (
+            RejectionOutlook::Passes,
+            format!("the cluster is taking an etcd backup first: {message}"),
+        ),
         ("ClusterVersionUpgradeable", "UpdateInProgress") => (RejectionOutlook::Passes, plain),
         (_, "UnknownError") => (RejectionOutlook::Retried, plain),
         ("ClusterVersionUpgradeable" | "ClusterVersionRollback" | "ClusterVersionGiantHop", _) => {
@@ -87,35 +112,110 @@ mod tests {
     #[test]
     fn reason_determines_whether_a_rejection_is_transient() {
         let check = |reason: &str, message: &str, outlook: RejectionOutlook, cause: &str| {
-            let accepted = Condition { reason: reason.to_owned(), message: message.to_owned(), ..Condition::default() };
-            assert_eq!(refusal(&accepted), ReleaseRejection { outlook, cause: cause.to_owned() });
+            let accepted = Condition {
+                reason: reason.to_owned(),
+                message: message.to_owned(),
+                ..Condition::default()
+            };
+            assert_eq!(
+                refusal(&accepted),
+                ReleaseRejection {
+                    outlook,
+                    cause: cause.to_owned()
+                }
+            );
         };
         let unmet = |name: &str, reason: &str, message: &str| {
             format!("Precondition \"{name}\" failed because of \"{reason}\": {message}")
         };
-        let one =
-            |unmet: &str| format!("Preconditions failed for payload loaded version=\"4.13.9\" image=\"r@sha256:1\": {unmet}");
-        let backup = unmet("EtcdRecentBackup", "UpgradeBackupInProgress", "RecentBackup: Backup pod phase: \"Running\"");
-        let risky =
-            unmet("ClusterVersionRecommendedUpdate", "SlowBoot", "Update from 4.12.40 to 4.13.9 is not recommended:\n\nslow");
-        let objection = unmet("ClusterVersionUpgradeable", "AdminAckRequired", "read https://example.com first");
-        let running = "the cluster is taking an etcd backup first: RecentBackup: Backup pod phase: \"Running\"";
-        check("PreconditionChecks", &one(&backup), RejectionOutlook::Passes, running);
-        let several = |all: &[&str]| one(&format!("Multiple precondition checks failed:\n* {}", all.join("\n* ")));
-        check("PreconditionChecks", &several(&[&backup, &risky]), RejectionOutlook::Passes, running);
+        let one = |unmet: &str| {
+            format!(
+                "Preconditions failed for payload loaded version=\"4.13.9\" image=\"r@sha256:1\": \
+                 {unmet}"
+            )
+        };
+        let backup = unmet(
+            "EtcdRecentBackup",
+            "UpgradeBackupInProgress",
+            "RecentBackup: Backup pod phase: \"Running\"",
+        );
+        let risky = unmet(
+            "ClusterVersionRecommendedUpdate",
+            "SlowBoot",
+            "Update from 4.12.40 to 4.13.9 is not recommended:\n\nslow",
+        );
+        let objection = unmet(
+            "ClusterVersionUpgradeable",
+            "AdminAckRequired",
+            "read https://example.com first",
+        );
+        let running = "the cluster is taking an etcd backup first: RecentBackup: Backup pod phase: \
+             \"Running\"";
+        check(
+            "PreconditionChecks",
+            &one(&backup),
+            RejectionOutlook::Passes,
+            running,
+        );
+        let several = |all: &[&str]| {
+            one(&format!(
+                "Multiple precondition checks failed:\n* {}",
+                all.join("\n* ")
+            ))
+        };
+        check(
+            "PreconditionChecks",
+            &several(&[&backup, &risky]),
+            RejectionOutlook::Passes,
+            running,
+        );
         let acknowledge = "AdminAckRequired: read https://example.com first";
-        check("PreconditionChecks", &several(&[&objection, &backup]), RejectionOutlook::Final, acknowledge);
-        let failed = unmet("EtcdRecentBackup", "UpgradeBackupFailed", "RecentBackup: pod failed");
-        check("PreconditionChecks", &one(&failed), RejectionOutlook::Retried, "the etcd backup failed: RecentBackup: pod failed");
-        let in_progress = unmet("ClusterVersionUpgradeable", "UpdateInProgress", "see Progressing");
-        check("PreconditionChecks", &one(&in_progress), RejectionOutlook::Passes, "UpdateInProgress: see Progressing");
-        check("PreconditionChecks", "something new", RejectionOutlook::Retried, "something new");
-        let away = "Retrieving payload failed version=\"4.13.9\" image=\"r@sha256:1\" failure=Unable to download and prepare the update: \
-                    context deadline exceeded";
+        check(
+            "PreconditionChecks",
+            &several(&[&objection, &backup]),
+            RejectionOutlook::Final,
+            acknowledge,
+        );
+        let failed = unmet(
+            "EtcdRecentBackup",
+            "UpgradeBackupFailed",
+            "RecentBackup: pod failed",
+        );
+        check(
+            "PreconditionChecks",
+            &one(&failed),
+            RejectionOutlook::Retried,
+            "the etcd backup failed: RecentBackup: pod failed",
+        );
+        let in_progress = unmet(
+            "ClusterVersionUpgradeable",
+            "UpdateInProgress",
+            "see Progressing",
+        );
+        check(
+            "PreconditionChecks",
+            &one(&in_progress),
+            RejectionOutlook::Passes,
+            "UpdateInProgress: see Progressing",
+        );
+        check(
+            "PreconditionChecks",
+            "something new",
+            RejectionOutlook::Retried,
+            "something new",
+        );
+        let away = "Retrieving payload failed version=\"4.13.9\" image=\"r@sha256:1\" \
+             failure=Unable to download and prepare the update: context deadline exceeded";
         check("RetrievePayload", away, RejectionOutlook::Retried, away);
-        let unsigned = "Retrieving payload failed version=\"4.13.9\" image=\"r@sha256:1\" failure=The update cannot be verified: unable to \
-                        verify sha256:1 against keyrings: verifier-public-key-redhat";
-        check("RetrievePayload", unsigned, RejectionOutlook::Final, unsigned);
+        let unsigned = "Retrieving payload failed version=\"4.13.9\" image=\"r@sha256:1\" \
+             failure=The update cannot be verified: unable to verify sha256:1 against keyrings: \
+             verifier-public-key-redhat";
+        check(
+            "RetrievePayload",
+            unsigned,
+            RejectionOutlook::Final,
+            unsigned,
+        );
         check(
             "VerifyPayloadVersion",
             "release image version 4.13.8 does not match",

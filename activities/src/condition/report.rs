@@ -1,4 +1,5 @@
-//! A wait's structured progress for display: individual findings, and the nodes of pools that are rolling out.
+//! A wait's structured progress for display: individual findings, and the nodes of pools that are
+//! rolling out.
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Snapshot;
@@ -98,7 +99,11 @@ impl WaitReport {
     /// `reasons` must already be sorted.
     pub fn of(reasons: &[Reason]) -> Self {
         let findings = reasons.iter().take(FINDINGS).map(Finding::of).collect();
-        Self { findings, more: reasons.len().saturating_sub(FINDINGS), rollouts: Vec::new() }
+        Self {
+            findings,
+            more: reasons.len().saturating_sub(FINDINGS),
+            rollouts: Vec::new(),
+        }
     }
 }
 
@@ -128,31 +133,45 @@ fn usual_look(subject: &str) -> Option<String> {
         ("node", name) => format!("oc describe node {}", quote(name)),
         ("pool", name) => format!("oc describe mcp {}", quote(name)),
         ("operator", name) => format!("oc describe co {}", quote(name)),
-        ("machine", name) => format!("oc -n openshift-machine-api get machine {} -o wide", quote(name)),
+        ("machine", name) => format!(
+            "oc -n openshift-machine-api get machine {} -o wide",
+            quote(name)
+        ),
         _ => return None,
     })
 }
 
 /// The pools that are rolling out, with `reasons` attached to their nodes.
 pub fn rollouts(snapshot: &Snapshot, reasons: &[Reason]) -> Vec<PoolRollout> {
-    let pools = snapshot.pools.values().filter(|pool| !pool.spec.paused && is_rolling(pool));
-    pools.map(|pool| rollout(snapshot, pool, reasons)).filter(|rollout| rollout.updated < rollout.total).collect()
+    let pools = snapshot
+        .pools
+        .values()
+        .filter(|pool| !pool.spec.paused && is_rolling(pool));
+    pools
+        .map(|pool| rollout(snapshot, pool, reasons))
+        .filter(|rollout| rollout.updated < rollout.total)
+        .collect()
 }
 
 fn is_rolling(pool: &MachineConfigPool) -> bool {
     let status = &pool.status;
-    status.configuration.name != pool.spec.configuration.name || status.updated_machine_count < status.machine_count
+    status.configuration.name != pool.spec.configuration.name
+        || status.updated_machine_count < status.machine_count
 }
 
 fn rollout(snapshot: &Snapshot, pool: &MachineConfigPool, reasons: &[Reason]) -> PoolRollout {
     let target = &pool.spec.configuration.name;
     let is_trouble = |reason: &&Reason| reason.concern < Concern::Odd;
-    let troubled: Vec<&str> =
-        reasons.iter().filter(is_trouble).filter_map(|reason| reason.subject.strip_prefix("node ")).collect();
+    let troubled: Vec<&str> = reasons
+        .iter()
+        .filter(is_trouble)
+        .filter_map(|reason| reason.subject.strip_prefix("node "))
+        .collect();
     let mut total = 0;
     let mut updated = 0;
     let mut waiting = 0;
-    // This runs for every change of every node, so only the few that are shown are kept and described.
+    // This runs for every change of every node, so only the few that are shown are kept and
+    // described.
     let mut first: Vec<(_, &Node)> = Vec::with_capacity(NODES + 1);
     for node in snapshot.nodes_of(pool) {
         let name = node.name();
@@ -164,23 +183,47 @@ fn rollout(snapshot: &Snapshot, pool: &MachineConfigPool, reasons: &[Reason]) ->
         // By length first, so that worker-10 comes after worker-9.
         let rank = (is_fine, phase, name.len(), name);
         if first.get(NODES - 1).is_none_or(|(last, _)| rank < *last) {
-            first.insert(first.partition_point(|(other, _)| *other < rank), (rank, node));
+            first.insert(
+                first.partition_point(|(other, _)| *other < rank),
+                (rank, node),
+            );
             first.truncate(NODES);
         }
     }
-    let nodes = first.into_iter().map(|(_, node)| of_node(snapshot, node, target, reasons)).collect();
-    PoolRollout { pool: pool.name().to_owned(), total, updated, waiting, nodes }
+    let nodes = first
+        .into_iter()
+        .map(|(_, node)| of_node(snapshot, node, target, reasons))
+        .collect();
+    PoolRollout {
+        pool: pool.name().to_owned(),
+        total,
+        updated,
+        waiting,
+        nodes,
+    }
 }
 
 fn phase_of(snapshot: &Snapshot, node: &Node, target: &str) -> (NodePhase, Option<Timestamp>) {
     if node.is_at_rest() {
-        return (if node.current_config() == target { NodePhase::Updated } else { NodePhase::Waiting }, None);
+        return (
+            if node.current_config() == target {
+                NodePhase::Updated
+            } else {
+                NodePhase::Waiting
+            },
+            None,
+        );
     }
     let name = node.name();
     match (node.config_state(), not_ready(node)) {
-        _ if node.is_draining() => {
-            (NodePhase::Draining, snapshot.draining_since.get(name).copied().or_else(|| node.cordoned_at()))
-        }
+        _ if node.is_draining() => (
+            NodePhase::Draining,
+            snapshot
+                .draining_since
+                .get(name)
+                .copied()
+                .or_else(|| node.cordoned_at()),
+        ),
         (_, Some(away)) => (NodePhase::Rebooting, away.since),
         ("Rebooting", None) => (NodePhase::Rebooting, None),
         ("Done", None) if node.desired_config() != target => (NodePhase::Waiting, None),
@@ -193,8 +236,16 @@ fn of_node(snapshot: &Snapshot, node: &Node, target: &str, reasons: &[Reason]) -
     let name = node.name();
     let (phase, since) = phase_of(snapshot, node, target);
     let is_about = |reason: &&Reason| reason.subject.strip_prefix("node ") == Some(name);
-    let trouble = reasons.iter().filter(is_about).find(|reason| reason.concern < Concern::Odd);
-    NodeRollout { name: name.to_owned(), phase, since, trouble: trouble.map(|reason| reason.what.clone()) }
+    let trouble = reasons
+        .iter()
+        .filter(is_about)
+        .find(|reason| reason.concern < Concern::Odd);
+    NodeRollout {
+        name: name.to_owned(),
+        phase,
+        since,
+        trouble: trouble.map(|reason| reason.what.clone()),
+    }
 }
 
 #[cfg(test)]
@@ -211,16 +262,33 @@ mod tests {
             let report = WaitReport::of(&[reason]);
             assert_eq!(report.findings[0].look.as_deref(), look, "{report:?}");
         };
-        check(Reason::waiting("node a", "is not ready"), Some("oc describe node a"));
-        check(Reason::waiting("operator dns", "is degraded"), Some("oc describe co dns"));
-        check(Reason::waiting("the update", "is failing"), Some("oc adm upgrade"));
-        check(Reason::waiting("3 of 4 operators", "are not there yet"), None);
-        check(Reason::waiting("node a", "does not drain").look("oc get pdb".to_owned()), Some("oc get pdb"));
+        check(
+            Reason::waiting("node a", "is not ready"),
+            Some("oc describe node a"),
+        );
+        check(
+            Reason::waiting("operator dns", "is degraded"),
+            Some("oc describe co dns"),
+        );
+        check(
+            Reason::waiting("the update", "is failing"),
+            Some("oc adm upgrade"),
+        );
+        check(
+            Reason::waiting("3 of 4 operators", "are not there yet"),
+            None,
+        );
+        check(
+            Reason::waiting("node a", "does not drain").look("oc get pdb".to_owned()),
+            Some("oc get pdb"),
+        );
     }
 
     #[test]
     fn many_findings_are_counted() {
-        let reasons: Vec<Reason> = (0..11).map(|number| Reason::waiting(format!("node {number}"), "is not ready")).collect();
+        let reasons: Vec<Reason> = (0..11)
+            .map(|number| Reason::waiting(format!("node {number}"), "is not ready"))
+            .collect();
         let report = WaitReport::of(&reasons);
         assert_eq!((report.findings.len(), report.more), (8, 3));
     }
@@ -231,29 +299,77 @@ mod tests {
             node(snapshot, name, |node| {
                 let annotations = node.metadata.annotations.get_or_insert_default();
                 for (key, value) in values {
-                    annotations.insert(format!("machineconfiguration.openshift.io/{key}"), (*value).to_owned());
+                    annotations.insert(
+                        format!("machineconfiguration.openshift.io/{key}"),
+                        (*value).to_owned(),
+                    );
                 }
             });
         };
         let mut snapshot = healthy();
         assert_eq!(rollouts(&snapshot, &[]), []);
-        pool(&mut snapshot, "worker", |pool| pool.spec.configuration.name = "r1".to_owned());
-        pool(&mut snapshot, "master", |pool| pool.spec.configuration.name = "r1".to_owned());
-        annotate(&mut snapshot, "master-0", &[("currentConfig", "r1"), ("desiredConfig", "r1")]);
-        annotate(&mut snapshot, "master-1", &[("desiredConfig", "r1"), ("state", "Working")]);
-        node(&mut snapshot, "master-1", |node| node.status.conditions[0].status = Status::Unknown);
-        annotate(&mut snapshot, "worker-1", &[("desiredConfig", "r1"), ("desiredDrain", "drain-r1"), ("state", "Working")]);
+        pool(&mut snapshot, "worker", |pool| {
+            pool.spec.configuration.name = "r1".to_owned()
+        });
+        pool(&mut snapshot, "master", |pool| {
+            pool.spec.configuration.name = "r1".to_owned()
+        });
+        annotate(
+            &mut snapshot,
+            "master-0",
+            &[("currentConfig", "r1"), ("desiredConfig", "r1")],
+        );
+        annotate(
+            &mut snapshot,
+            "master-1",
+            &[("desiredConfig", "r1"), ("state", "Working")],
+        );
+        node(&mut snapshot, "master-1", |node| {
+            node.status.conditions[0].status = Status::Unknown
+        });
+        annotate(
+            &mut snapshot,
+            "worker-1",
+            &[
+                ("desiredConfig", "r1"),
+                ("desiredDrain", "drain-r1"),
+                ("state", "Working"),
+            ],
+        );
         snapshot.draining_since = std::sync::Arc::new([("worker-1".to_owned(), at(-9))].into());
-        let blocked =
-            Reason::waiting("node worker-1", "does not drain: PDB").graded(Concern::BlockedDrain(NodeName::new("worker-1")));
+        let blocked = Reason::waiting("node worker-1", "does not drain: PDB")
+            .graded(Concern::BlockedDrain(NodeName::new("worker-1")));
         let seen = |rollout: &PoolRollout| -> Vec<String> {
-            let row = |node: &NodeRollout| format!("{} {:?} {:?}", node.name, node.phase, node.trouble.as_deref().unwrap_or("-"));
+            let row = |node: &NodeRollout| {
+                format!(
+                    "{} {:?} {:?}",
+                    node.name,
+                    node.phase,
+                    node.trouble.as_deref().unwrap_or("-")
+                )
+            };
             rollout.nodes.iter().map(row).collect()
         };
         let found = rollouts(&snapshot, &[blocked]);
-        assert_eq!(seen(&found[0]), [r#"master-1 Rebooting "-""#, r#"master-2 Waiting "-""#, r#"master-0 Updated "-""#]);
-        assert_eq!((found[0].total, found[0].updated, found[0].waiting), (3, 1, 1));
-        assert_eq!(seen(&found[1]), [r#"worker-1 Draining "does not drain: PDB""#, r#"worker-0 Waiting "-""#]);
+        assert_eq!(
+            seen(&found[0]),
+            [
+                r#"master-1 Rebooting "-""#,
+                r#"master-2 Waiting "-""#,
+                r#"master-0 Updated "-""#
+            ]
+        );
+        assert_eq!(
+            (found[0].total, found[0].updated, found[0].waiting),
+            (3, 1, 1)
+        );
+        assert_eq!(
+            seen(&found[1]),
+            [
+                r#"worker-1 Draining "does not drain: PDB""#,
+                r#"worker-0 Waiting "-""#
+            ]
+        );
         assert_eq!(found[1].nodes[0].since, Some(at(-9)));
         pool(&mut snapshot, "worker", |pool| pool.spec.paused = true);
         assert_eq!(rollouts(&snapshot, &[]).len(), 1);

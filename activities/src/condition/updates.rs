@@ -7,13 +7,26 @@ use super::{Concern, Reason, Verdict};
 use crate::update::release::{Minor, Release};
 
 /// Update service reasons for which a retry will not help.
-const FINAL: [&str; 7] =
-    ["NoUpstream", "InvalidURI", "InvalidID", "NoArchitecture", "NoChannel", "InvalidCurrentVersion", "VersionNotFound"];
+const FINAL: [&str; 7] = [
+    "NoUpstream",
+    "InvalidURI",
+    "InvalidID",
+    "NoArchitecture",
+    "NoChannel",
+    "InvalidCurrentVersion",
+    "VersionNotFound",
+];
 
 /// Whether the offered updates belong to the channel and include `offers`, if given.
 ///
-/// The list is briefly stale after a channel change. A conditional update counts if all its risks are `accepted` by name.
-pub fn updates_retrieved(snapshot: &Snapshot, channel: &Channel, offers: Option<&Release>, accepted: &[String]) -> Verdict {
+/// The list is briefly stale after a channel change. A conditional update counts if all its risks
+/// are `accepted` by name.
+pub fn updates_retrieved(
+    snapshot: &Snapshot,
+    channel: &Channel,
+    offers: Option<&Release>,
+    accepted: &[String],
+) -> Verdict {
     const SUBJECT: &str = "the list of updates";
     let Some(version) = snapshot.version() else {
         return Verdict::not_yet(Reason::waiting("the cluster", "shows no ClusterVersion"));
@@ -24,10 +37,16 @@ pub fn updates_retrieved(snapshot: &Snapshot, channel: &Channel, offers: Option<
              set it with `oc adm upgrade channel {channel}`, then retry",
             version.spec.channel
         );
-        return Verdict::Failed { code: "channel-changed", message };
+        return Verdict::Failed {
+            code: "channel-changed",
+            message,
+        };
     }
     if !version.is_observed() {
-        return Verdict::not_yet(Reason::waiting(SUBJECT, "has not been refreshed for the new channel yet"));
+        return Verdict::not_yet(Reason::waiting(
+            SUBJECT,
+            "has not been refreshed for the new channel yet",
+        ));
     }
     if let Some(verdict) = not_retrieved(version) {
         return verdict;
@@ -36,44 +55,105 @@ pub fn updates_retrieved(snapshot: &Snapshot, channel: &Channel, offers: Option<
         return Verdict::not_yet(Reason::waiting(SUBJECT, "has not been retrieved yet"));
     }
     let foreign = |release: &&PublishedRelease| {
-        !release.channels.is_empty() && !release.channels.iter().any(|name| name == channel.as_str())
+        !release.channels.is_empty()
+            && !release.channels.iter().any(|name| name == channel.as_str())
     };
-    let conditional = version.status.conditional_updates.iter().map(|update| &update.release);
+    let conditional = version
+        .status
+        .conditional_updates
+        .iter()
+        .map(|update| &update.release);
     if let Some(release) = version.plain_updates().chain(conditional).find(foreign) {
-        return Verdict::not_yet(Reason::waiting(SUBJECT, format!("is still another channel's: it has {}", release.version)));
+        return Verdict::not_yet(Reason::waiting(
+            SUBJECT,
+            format!("is still another channel's: it has {}", release.version),
+        ));
     }
     let already = |wanted: &&Release| version.status.desired.image == wanted.image;
     match offers.filter(|wanted| !already(wanted)) {
-        Some(wanted) if !version.acceptable(accepted).any(|release| release.image == wanted.image) => {
-            Verdict::not_yet(Reason::waiting(SUBJECT, not_offered(version, wanted, accepted)).graded(Concern::Slow))
+        Some(wanted)
+            if !version
+                .acceptable(accepted)
+                .any(|release| release.image == wanted.image) =>
+        {
+            Verdict::not_yet(
+                Reason::waiting(SUBJECT, not_offered(version, wanted, accepted))
+                    .graded(Concern::Slow),
+            )
         }
-        Some(wanted) => Verdict::Met { evidence: format!("{channel} offers {}", wanted.title()) },
-        None => Verdict::Met { evidence: format!("{channel} offers {} updates", version.acceptable(accepted).count()) },
+        Some(wanted) => Verdict::Met {
+            evidence: format!("{channel} offers {}", wanted.title()),
+        },
+        None => Verdict::Met {
+            evidence: format!(
+                "{channel} offers {} updates",
+                version.acceptable(accepted).count()
+            ),
+        },
     }
 }
 
-/// Holds back a hop whose release is not chosen yet: after an update, the list is still the previous release's for a while.
-pub fn offers_minor(snapshot: &Snapshot, minor: Option<Minor>, accepted: &[String]) -> Option<Verdict> {
+/// Holds back a hop whose release is not chosen yet: after an update, the list is still the
+/// previous release's for a while.
+pub fn offers_minor(
+    snapshot: &Snapshot,
+    minor: Option<Minor>,
+    accepted: &[String],
+) -> Option<Verdict> {
     let version = snapshot.version()?;
     let minor = minor?;
-    let of_minor = |release: &PublishedRelease| release.version.parse().is_ok_and(|version| Minor::of(&version) == minor);
-    let reason =
-        || Reason::waiting("the list of updates", format!("has no release of {minor} yet, or only with unaccepted risks"));
-    (!version.acceptable(accepted).any(of_minor)).then(|| Verdict::not_yet(reason().graded(Concern::Slow)))
+    let of_minor = |release: &PublishedRelease| {
+        release
+            .version
+            .parse()
+            .is_ok_and(|version| Minor::of(&version) == minor)
+    };
+    let reason = || {
+        Reason::waiting(
+            "the list of updates",
+            format!("has no release of {minor} yet, or only with unaccepted risks"),
+        )
+    };
+    (!version.acceptable(accepted).any(of_minor))
+        .then(|| Verdict::not_yet(reason().graded(Concern::Slow)))
 }
 
 /// Why a release is not offered: it is missing, or has an unaccepted risk.
 fn not_offered(version: &ClusterVersion, wanted: &Release, accepted: &[String]) -> String {
-    let conditional = version.status.conditional_updates.iter().find(|update| update.release.image == wanted.image);
+    let conditional = version
+        .status
+        .conditional_updates
+        .iter()
+        .find(|update| update.release.image == wanted.image);
     if let Some(update) = conditional {
-        let open = update.risks.iter().filter(|risk| !accepted.contains(&risk.name));
+        let open = update
+            .risks
+            .iter()
+            .filter(|risk| !accepted.contains(&risk.name));
         let open = open.filter(|risk| update.recommended_despite(risk) != Status::True);
-        let told: Vec<String> = open.map(|risk| format!("{}: {}", risk.name, risk.message)).collect();
-        let state = if update.recommended() == Status::False { "applies to this cluster" } else { "could not be evaluated" };
-        return format!("has {} with a risk that {state} and was not accepted ({})", wanted.title(), told.join("; "));
+        let told: Vec<String> = open
+            .map(|risk| format!("{}: {}", risk.name, risk.message))
+            .collect();
+        let state = if update.recommended() == Status::False {
+            "applies to this cluster"
+        } else {
+            "could not be evaluated"
+        };
+        return format!(
+            "has {} with a risk that {state} and was not accepted ({})",
+            wanted.title(),
+            told.join("; ")
+        );
     }
-    let offered: Vec<&str> = version.acceptable(accepted).map(|release| release.version.as_str()).collect();
-    format!("does not have {} (offered: {})", wanted.title(), join(&offered))
+    let offered: Vec<&str> = version
+        .acceptable(accepted)
+        .map(|release| release.version.as_str())
+        .collect();
+    format!(
+        "does not have {} (offered: {})",
+        wanted.title(),
+        join(&offered)
+    )
 }
 
 fn not_retrieved(version: &ClusterVersion) -> Option<Verdict> {
@@ -83,17 +163,33 @@ fn not_retrieved(version: &ClusterVersion) -> Option<Verdict> {
     }
     if FINAL.contains(&retrieved.reason.as_str()) {
         let message = format!(
-            "the updates of {} cannot be retrieved ({}): {}; choose another channel or wait until the release is in it",
+            "the updates of {} cannot be retrieved ({}): {}; choose another channel or wait until \
+             the release is in it",
             version.spec.channel, retrieved.reason, retrieved.message
         );
-        return Some(Verdict::Failed { code: "no-updates", message });
+        return Some(Verdict::Failed {
+            code: "no-updates",
+            message,
+        });
     }
-    let what = format!("cannot be retrieved ({}): {}", retrieved.reason, retrieved.explanation());
-    Some(Verdict::not_yet(Reason::waiting("the list of updates", what).since(retrieved.since()).graded(Concern::Slow)))
+    let what = format!(
+        "cannot be retrieved ({}): {}",
+        retrieved.reason,
+        retrieved.explanation()
+    );
+    Some(Verdict::not_yet(
+        Reason::waiting("the list of updates", what)
+            .since(retrieved.since())
+            .graded(Concern::Slow),
+    ))
 }
 
 fn join(offered: &[&str]) -> String {
-    if offered.is_empty() { "none".to_owned() } else { offered.join(", ") }
+    if offered.is_empty() {
+        "none".to_owned()
+    } else {
+        offered.join(", ")
+    }
 }
 
 #[cfg(test)]
@@ -108,10 +204,16 @@ mod tests {
         let mut snapshot = healthy();
         version(&mut snapshot, |version| {
             version.spec.channel = "eus-4.18".to_owned();
-            version.status.available_updates = Some(vec![offer("4.17.9", &["eus-4.18", "stable-4.17"])]);
+            version.status.available_updates =
+                Some(vec![offer("4.17.9", &["eus-4.18", "stable-4.17"])]);
             edit(version);
         });
-        let verdict = updates_retrieved(&snapshot, &"eus-4.18".into(), Some(&release("4.17.9")), &["Known".to_owned()]);
+        let verdict = updates_retrieved(
+            &snapshot,
+            &"eus-4.18".into(),
+            Some(&release("4.17.9")),
+            &["Known".to_owned()],
+        );
         assert_eq!(verdict.to_string(), expect);
     }
 
@@ -130,49 +232,68 @@ mod tests {
         let retrieved = |status: Status| {
             move |version: &mut ClusterVersion| {
                 version.status.available_updates = None;
-                version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates");
-                version.status.conditions.push(condition("RetrievedUpdates", status, ""));
+                version
+                    .status
+                    .conditions
+                    .retain(|condition| condition.kind != "RetrievedUpdates");
+                version
+                    .status
+                    .conditions
+                    .push(condition("RetrievedUpdates", status, ""));
             }
         };
         let none = "slow: the list of updates does not have 4.17.9 (offered: none)";
-        check(&retrieved(Status::Unknown), "the list of updates has not been retrieved yet");
+        check(
+            &retrieved(Status::Unknown),
+            "the list of updates has not been retrieved yet",
+        );
         check(&retrieved(Status::True), none);
         check(
-            &|version| version.status.available_updates = Some(vec![offer("4.16.30", &["stable-4.16"])]),
+            &|version| {
+                version.status.available_updates = Some(vec![offer("4.16.30", &["stable-4.16"])])
+            },
             "the list of updates is still another channel's: it has 4.16.30",
         );
-        check(&|version| version.status.available_updates = Some(Vec::new()), none);
+        check(
+            &|version| version.status.available_updates = Some(Vec::new()),
+            none,
+        );
         let risky = |risk: &'static str| {
             move |version: &mut ClusterVersion| {
                 retrieved(Status::True)(version);
-                version.status.conditional_updates = vec![windlass_cluster::views::ConditionalUpdate {
-                    release: offer("4.17.9", &["eus-4.18"]),
-                    risks: vec![windlass_cluster::views::ConditionalRisk {
-                        name: risk.to_owned(),
-                        message: "It boots slowly.".to_owned(),
-                        ..Default::default()
-                    }],
-                    conditions: vec![condition("Recommended", Status::False, "")],
-                }];
+                version.status.conditional_updates =
+                    vec![windlass_cluster::views::ConditionalUpdate {
+                        release: offer("4.17.9", &["eus-4.18"]),
+                        risks: vec![windlass_cluster::views::ConditionalRisk {
+                            name: risk.to_owned(),
+                            message: "It boots slowly.".to_owned(),
+                            ..Default::default()
+                        }],
+                        conditions: vec![condition("Recommended", Status::False, "")],
+                    }];
             }
         };
         check(&risky("Known"), "eus-4.18 offers 4.17.9");
         check(
             &risky("SlowBoot"),
-            "slow: the list of updates has 4.17.9 with a risk that applies to this cluster and was not accepted \
-             (SlowBoot: It boots slowly.)",
+            "slow: the list of updates has 4.17.9 with a risk that applies to this cluster and \
+             was not accepted (SlowBoot: It boots slowly.)",
         );
         let unretrieved = |reason: &'static str| {
             move |version: &mut ClusterVersion| {
                 let mut said = condition("RetrievedUpdates", Status::False, "not in the graph");
                 said.reason = reason.to_owned();
-                version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates");
+                version
+                    .status
+                    .conditions
+                    .retain(|condition| condition.kind != "RetrievedUpdates");
                 version.status.conditions.push(said);
             }
         };
         check(
             &unretrieved("RemoteFailed"),
-            "slow: the list of updates cannot be retrieved (RemoteFailed): not in the graph (since 2026-03-01 10:00:00Z)",
+            "slow: the list of updates cannot be retrieved (RemoteFailed): not in the graph \
+             (since 2026-03-01 10:00:00Z)",
         );
         check(
             &unretrieved("VersionNotFound"),

@@ -68,7 +68,14 @@ impl Concern {
 impl Reason {
     /// A reason for normal progress.
     pub fn waiting(subject: impl Into<String>, what: impl Into<String>) -> Self {
-        Self { subject: subject.into(), what: what.into(), since: None, concern: Concern::Waiting, look: None, remedy: None }
+        Self {
+            subject: subject.into(),
+            what: what.into(),
+            since: None,
+            concern: Concern::Waiting,
+            look: None,
+            remedy: None,
+        }
     }
 
     #[must_use]
@@ -105,7 +112,13 @@ impl fmt::Display for Reason {
             Concern::Draining(_) | Concern::Waiting => "",
         };
         write!(f, "{mark}{} {}", self.subject, self.what)?;
-        self.since.iter().try_for_each(|since| write!(f, " (since {})", since.to_datetime().format("%Y-%m-%d %H:%M:%SZ")))
+        self.since.iter().try_for_each(|since| {
+            write!(
+                f,
+                " (since {})",
+                since.to_datetime().format("%Y-%m-%d %H:%M:%SZ")
+            )
+        })
     }
 }
 
@@ -121,14 +134,18 @@ impl Verdict {
     /// Met if `reasons` is empty.
     pub fn from_reasons(mut reasons: Vec<Reason>, evidence: impl FnOnce() -> String) -> Self {
         if reasons.is_empty() {
-            return Self::Met { evidence: evidence() };
+            return Self::Met {
+                evidence: evidence(),
+            };
         }
         reasons.sort_by(|a, b| a.concern.cmp(&b.concern));
         Self::NotYet { reasons }
     }
 
     pub fn not_yet(reason: Reason) -> Self {
-        Self::NotYet { reasons: vec![reason] }
+        Self::NotYet {
+            reasons: vec![reason],
+        }
     }
 
     pub fn is_met(&self) -> bool {
@@ -136,7 +153,11 @@ impl Verdict {
     }
 
     pub fn reasons(&self) -> &[Reason] {
-        if let Self::NotYet { reasons } = self { reasons } else { &[] }
+        if let Self::NotYet { reasons } = self {
+            reasons
+        } else {
+            &[]
+        }
     }
 }
 

@@ -38,7 +38,9 @@ impl Activity for CheckDrains {
 
     /// The preflight already checked the current PDBs.
     fn assumed(&self) -> Option<DrainsChecked> {
-        Some(DrainsChecked { blocked: Vec::new() })
+        Some(DrainsChecked {
+            blocked: Vec::new(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<DrainsChecked, ActivityError> {
@@ -46,9 +48,13 @@ impl Activity for CheckDrains {
         let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
         let pods: Vec<Pod> = cx.world().list(&Query::default()).await?;
         let budgets: Vec<Budget> = cx.world().list(&Query::default()).await?;
-        let is_inside = |node: &&Node| membership(node, pools.iter()).is_some_and(|pool| pool.name() == self.pool.as_str());
+        let is_inside = |node: &&Node| {
+            membership(node, pools.iter()).is_some_and(|pool| pool.name() == self.pool.as_str())
+        };
         let inside: Vec<&str> = nodes.iter().filter(is_inside).map(Node::name).collect();
-        Ok(DrainsChecked { blocked: blocked(&inside, &pods, &budgets) })
+        Ok(DrainsChecked {
+            blocked: blocked(&inside, &pods, &budgets),
+        })
     }
 }
 
@@ -57,7 +63,12 @@ impl ClusterActivity for CheckDrains {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![LIST_POOLS, on("list", "", "nodes"), on("list", "", "pods"), on("list", "policy", "poddisruptionbudgets")]
+        vec![
+            LIST_POOLS,
+            on("list", "", "nodes"),
+            on("list", "", "pods"),
+            on("list", "policy", "poddisruptionbudgets"),
+        ]
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -70,22 +81,38 @@ fn blocked(nodes: &[&str], pods: &[Pod], budgets: &[Budget]) -> Vec<String> {
     let all = BudgetIndex::new(budgets, pods);
     let mut found: BTreeMap<String, String> = BTreeMap::new();
     for pod in pods {
-        let Some(node) = pod.spec.node_name.as_deref().filter(|node| nodes.contains(node) && pod.must_be_evicted()) else {
+        let Some(node) = pod
+            .spec
+            .node_name
+            .as_deref()
+            .filter(|node| nodes.contains(node) && pod.must_be_evicted())
+        else {
             continue;
         };
         let on_it = all.on(pod);
-        let names: Vec<String> = on_it.iter().map(|budget| format!("{}/{}", budget.namespace_name(), budget.name())).collect();
+        let names: Vec<String> = on_it
+            .iter()
+            .map(|budget| format!("{}/{}", budget.namespace_name(), budget.name()))
+            .collect();
         let names = names.join(" and ");
         let why = match on_it.as_slice() {
             [] => continue,
             [budget] => match all.judge(budget) {
                 Allowance::Never => format!("PDB {names} never allows an eviction"),
-                Allowance::Failed(_) => format!("PDB {names} can't count its pods and allows no eviction"),
+                Allowance::Failed(_) => {
+                    format!("PDB {names} can't count its pods and allows no eviction")
+                }
                 Allowance::Allowed | Allowance::NotNow => continue,
             },
             _ => format!("PDBs {names} cover the same pods, so every eviction fails"),
         };
-        found.entry(names).or_insert_with(|| format!("node {node}: {why} (pod {}/{})", pod.namespace_name(), pod.name()));
+        found.entry(names).or_insert_with(|| {
+            format!(
+                "node {node}: {why} (pod {}/{})",
+                pod.namespace_name(),
+                pod.name()
+            )
+        });
     }
     let more = found.len().saturating_sub(MAX_LISTED);
     let more = (more > 0).then(|| format!("and {more} more: `windlass preflight` lists them"));
@@ -102,10 +129,17 @@ mod tests {
     #[test]
     fn budgets_that_never_allow_an_eviction_are_named() {
         let pod = |name: &str, node: &str| -> Pod {
-            let owners = json!([{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name, "uid": "u"}]);
+            let owners =
+                json!([{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": name, "uid": "u"}]);
             serde_json::from_value(json!({
-                "metadata": {"name": name, "namespace": "shop", "labels": {"app": name}, "ownerReferences": owners},
-                "spec": {"nodeName": node}, "status": {"phase": "Running"}
+                "metadata": {
+                    "name": name,
+                    "namespace": "shop",
+                    "labels": {"app": name},
+                    "ownerReferences": owners,
+                },
+                "spec": {"nodeName": node},
+                "status": {"phase": "Running"},
             }))
             .unwrap()
         };
@@ -113,18 +147,37 @@ mod tests {
             serde_json::from_value(json!({
                 "metadata": {"name": name, "namespace": "shop"},
                 "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": app}}},
-                "status": {"disruptionsAllowed": pods - 1, "currentHealthy": pods, "desiredHealthy": 1, "expectedPods": pods}
+                "status": {
+                    "disruptionsAllowed": pods - 1,
+                    "currentHealthy": pods,
+                    "desiredHealthy": 1,
+                    "expectedPods": pods,
+                },
             }))
             .unwrap()
         };
-        let pods = [pod("till", "worker-0"), pod("cart", "worker-1"), pod("mail", "infra-0")];
-        let budgets = [budget("till", "till", 1), budget("cart", "cart", 2), budget("mail", "mail", 1)];
+        let pods = [
+            pod("till", "worker-0"),
+            pod("cart", "worker-1"),
+            pod("mail", "infra-0"),
+        ];
+        let budgets = [
+            budget("till", "till", 1),
+            budget("cart", "cart", 2),
+            budget("mail", "mail", 1),
+        ];
         let found = blocked(&["worker-0", "worker-1"], &pods, &budgets);
-        assert_eq!(found, ["node worker-0: PDB shop/till never allows an eviction (pod shop/till)"]);
+        assert_eq!(
+            found,
+            ["node worker-0: PDB shop/till never allows an eviction (pod shop/till)"]
+        );
         let twice = [budget("till", "till", 2), budget("all", "till", 2)];
         let found = blocked(&["worker-0"], &pods, &twice);
         assert_eq!(found.len(), 1);
         assert!(found[0].contains("cover the same pods"), "{found:?}");
-        assert_eq!(blocked(&["worker-1"], &pods, &budgets), Vec::<String>::new());
+        assert_eq!(
+            blocked(&["worker-1"], &pods, &budgets),
+            Vec::<String>::new()
+        );
     }
 }

@@ -33,13 +33,21 @@ const MAX_LISTED: usize = 3;
 
 impl fmt::Display for BlockedDrain {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let left = if self.left == 1 { "1 pod is".to_owned() } else { format!("{} pods are", self.left) };
+        let left = if self.left == 1 {
+            "1 pod is".to_owned()
+        } else {
+            format!("{} pods are", self.left)
+        };
         write!(f, "{left} left on node {}", self.node)?;
         for held in &self.held {
             let pods = named(&held.pods);
             match held.budgets.as_slice() {
                 [budget] => write!(f, ", PDB {budget} allows no eviction of {pods}")?,
-                several => write!(f, ", PDBs {} all cover {pods}, so every eviction fails", several.join(", "))?,
+                several => write!(
+                    f,
+                    ", PDBs {} all cover {pods}, so every eviction fails",
+                    several.join(", ")
+                )?,
             }
         }
         if !self.terminating.is_empty() {
@@ -54,15 +62,24 @@ fn named(pods: &[String]) -> String {
 }
 
 /// Inspects a node's pods and the PDBs in their namespaces.
-pub async fn explain_blocked_drain(cluster: &Cluster, node: &NodeName) -> Result<BlockedDrain, CallError> {
-    let pods: Vec<Pod> = cluster.list(&Query { fields: Some(format!("spec.nodeName={node}")), ..Query::default() }).await?;
+pub async fn explain_blocked_drain(
+    cluster: &Cluster,
+    node: &NodeName,
+) -> Result<BlockedDrain, CallError> {
+    let pods: Vec<Pod> = cluster
+        .list(&Query {
+            fields: Some(format!("spec.nodeName={node}")),
+            ..Query::default()
+        })
+        .await?;
     let budgets: Vec<Budget> = cluster.list(&Query::default()).await?;
     Ok(blocked(node, &pods, &budgets))
 }
 
 /// Finds the pods and PDBs that block the node's drain.
 pub fn blocked(node: &NodeName, pods: &[Pod], budgets: &[Budget]) -> BlockedDrain {
-    let here = |pod: &&Pod| pod.spec.node_name.as_deref() == Some(node.as_str()) && pod.must_be_evicted();
+    let here =
+        |pod: &&Pod| pod.spec.node_name.as_deref() == Some(node.as_str()) && pod.must_be_evicted();
     let left: Vec<&Pod> = pods.iter().filter(here).collect();
     let mut held: BTreeMap<Vec<String>, Vec<String>> = BTreeMap::new();
     for pod in &left {
@@ -76,11 +93,16 @@ pub fn blocked(node: &NodeName, pods: &[Pod], budgets: &[Budget]) -> BlockedDrai
             held.entry(names).or_default().push(full_name(*pod));
         }
     }
-    let terminating = left.iter().filter(|pod| pod.metadata.deletion_timestamp.is_some());
+    let terminating = left
+        .iter()
+        .filter(|pod| pod.metadata.deletion_timestamp.is_some());
     BlockedDrain {
         node: node.clone(),
         left: left.len(),
-        held: held.into_iter().map(|(budgets, pods)| BlockedPods { budgets, pods }).collect(),
+        held: held
+            .into_iter()
+            .map(|(budgets, pods)| BlockedPods { budgets, pods })
+            .collect(),
         terminating: terminating.map(|pod| full_name(*pod)).collect(),
     }
 }
@@ -98,8 +120,14 @@ mod tests {
     fn pod(name: &str, app: &str, owner: &str) -> Pod {
         let owners = json!([{"apiVersion": "apps/v1", "kind": owner, "name": app, "uid": "u"}]);
         serde_json::from_value(json!({
-            "metadata": {"name": name, "namespace": "shop", "labels": {"app": app}, "ownerReferences": owners},
-            "spec": {"nodeName": "worker-0"}, "status": {"phase": "Running"}
+            "metadata": {
+                "name": name,
+                "namespace": "shop",
+                "labels": {"app": app},
+                "ownerReferences": owners,
+            },
+            "spec": {"nodeName": "worker-0"},
+            "status": {"phase": "Running"},
         }))
         .unwrap()
     }
@@ -108,7 +136,12 @@ mod tests {
         serde_json::from_value(json!({
             "metadata": {"name": name, "namespace": "shop"},
             "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": app}}},
-            "status": {"disruptionsAllowed": allowed, "currentHealthy": 1, "desiredHealthy": 1, "expectedPods": 1}
+            "status": {
+                "disruptionsAllowed": allowed,
+                "currentHealthy": 1,
+                "desiredHealthy": 1,
+                "expectedPods": 1,
+            },
         }))
         .unwrap()
     }
@@ -116,10 +149,17 @@ mod tests {
     #[test]
     fn the_budget_and_the_pod_are_named() {
         let check = |pods: &[Pod], budgets: &[Budget], expect: &str| {
-            assert_eq!(blocked(&NodeName::new("worker-0"), pods, budgets).to_string(), expect);
+            assert_eq!(
+                blocked(&NodeName::new("worker-0"), pods, budgets).to_string(),
+                expect
+            );
         };
         let cart = || pod("cart-1", "cart", "ReplicaSet");
-        check(&[cart()], &[budget("cart", "cart", 1)], "1 pod is left on node worker-0");
+        check(
+            &[cart()],
+            &[budget("cart", "cart", 1)],
+            "1 pod is left on node worker-0",
+        );
         check(
             &[cart(), pod("log-1", "log", "DaemonSet")],
             &[budget("cart", "cart", 0), budget("other", "other", 0)],
@@ -128,10 +168,16 @@ mod tests {
         check(
             &[cart()],
             &[budget("a", "cart", 1), budget("b", "cart", 1)],
-            "1 pod is left on node worker-0, PDBs shop/a, shop/b all cover shop/cart-1, so every eviction fails",
+            "1 pod is left on node worker-0, PDBs shop/a, shop/b all cover shop/cart-1, so every \
+             eviction fails",
         );
         let mut ending = cart();
-        ending.metadata.deletion_timestamp = Some(serde_json::from_value(json!("2026-03-01T12:00:00Z")).unwrap());
-        check(&[ending], &[], "1 pod is left on node worker-0, still terminating: shop/cart-1");
+        ending.metadata.deletion_timestamp =
+            Some(serde_json::from_value(json!("2026-03-01T12:00:00Z")).unwrap());
+        check(
+            &[ending],
+            &[],
+            "1 pod is left on node worker-0, still terminating: shop/cart-1",
+        );
     }
 }

@@ -30,9 +30,15 @@ const ROLES: [&str; 2] = ["cnpg.io/instanceRole", "role"];
 
 impl<'a> BudgetIndex<'a> {
     pub(crate) fn new(budgets: &'a [Budget], pods: &'a [Pod]) -> Self {
-        let mut all = Self { budgets: BTreeMap::new(), pods: BTreeMap::new() };
+        let mut all = Self {
+            budgets: BTreeMap::new(),
+            pods: BTreeMap::new(),
+        };
         for budget in budgets {
-            all.budgets.entry(budget.namespace_name()).or_default().push(budget);
+            all.budgets
+                .entry(budget.namespace_name())
+                .or_default()
+                .push(budget);
         }
         for pod in pods {
             all.pods.entry(pod.namespace_name()).or_default().push(pod);
@@ -46,7 +52,9 @@ impl<'a> BudgetIndex<'a> {
             return Vec::new();
         }
         let same = self.budgets.get(pod.namespace_name()).into_iter().flatten();
-        same.filter(|budget| budget.covers(pod.metadata.labels.as_ref())).copied().collect()
+        same.filter(|budget| budget.covers(pod.metadata.labels.as_ref()))
+            .copied()
+            .collect()
     }
 
     pub(crate) fn judge(&self, budget: &'a Budget) -> Allowance<'a> {
@@ -63,31 +71,59 @@ impl<'a> BudgetIndex<'a> {
 
     /// Whether drains skip all the PDB's pods, as with a DaemonSet.
     fn is_not_met(&self, budget: &Budget) -> bool {
-        let mut under = self.beside(budget).filter(|pod| budget.covers(pod.metadata.labels.as_ref())).peekable();
+        let mut under = self
+            .beside(budget)
+            .filter(|pod| budget.covers(pod.metadata.labels.as_ref()))
+            .peekable();
         under.peek().is_some() && !under.any(Pod::must_be_evicted)
     }
 
-    /// Whether the PDB covers a database primary whose operator switches over once the node is cordoned. That needs an instance running elsewhere.
+    /// Whether the PDB covers a database primary whose operator switches over once the node is
+    /// cordoned. That needs an instance running elsewhere.
     fn is_handed_over(&self, budget: &Budget) -> bool {
-        let Some(labels) = budget.spec.selector.as_ref().map(|selector| &selector.match_labels) else { return false };
-        let role = ROLES.into_iter().find(|role| labels.get(*role).is_some_and(|role| role == "primary"));
-        let (Some(database), Some(key)) = (labels.get(DATABASE), role) else { return false };
+        let Some(labels) = budget
+            .spec
+            .selector
+            .as_ref()
+            .map(|selector| &selector.match_labels)
+        else {
+            return false;
+        };
+        let role = ROLES
+            .into_iter()
+            .find(|role| labels.get(*role).is_some_and(|role| role == "primary"));
+        let (Some(database), Some(key)) = (labels.get(DATABASE), role) else {
+            return false;
+        };
         let instances = |role| {
-            let all = self.beside(budget).filter(|pod| pod.label(DATABASE) == Some(database.as_str()));
+            let all = self
+                .beside(budget)
+                .filter(|pod| pod.label(DATABASE) == Some(database.as_str()));
             all.filter(move |pod| pod.label(key) == Some(role))
         };
-        let primary = instances("primary").next().and_then(|pod| pod.spec.node_name.as_deref());
+        let primary = instances("primary")
+            .next()
+            .and_then(|pod| pod.spec.node_name.as_deref());
         instances("replica").any(|pod| pod.is_ready() && pod.spec.node_name.as_deref() != primary)
     }
 
     fn beside(&self, budget: &Budget) -> impl Iterator<Item = &'a Pod> {
-        self.pods.get(budget.namespace_name()).into_iter().flatten().copied()
+        self.pods
+            .get(budget.namespace_name())
+            .into_iter()
+            .flatten()
+            .copied()
     }
 }
 
 /// Whether a pod or PDB belongs to a VM.
 pub(crate) fn is_of_machine<K: View>(object: &K) -> bool {
-    object.meta().owner_references.iter().flatten().any(|owner| owner.kind == "VirtualMachineInstance")
+    object
+        .meta()
+        .owner_references
+        .iter()
+        .flatten()
+        .any(|owner| owner.kind == "VirtualMachineInstance")
 }
 
 #[cfg(test)]
@@ -100,7 +136,12 @@ mod tests {
         let mut object = json!({
             "metadata": {"name": "till", "namespace": "shop"},
             "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": "till"}}},
-            "status": {"disruptionsAllowed": 0, "currentHealthy": 1, "desiredHealthy": 1, "expectedPods": 1}
+            "status": {
+                "disruptionsAllowed": 0,
+                "currentHealthy": 1,
+                "desiredHealthy": 1,
+                "expectedPods": 1,
+            },
         });
         json_patch::merge(&mut object, patch);
         serde_json::from_value(object).unwrap()
@@ -114,21 +155,56 @@ mod tests {
     /// upstream: pdb-sync-failed
     #[test]
     fn pdb_that_failed_to_sync_allows_no_eviction() {
-        let failed = json!({"status": {"expectedPods": 0, "conditions": [{"type": "DisruptionAllowed", "status": "False",
-            "reason": "SyncFailed", "message": "found no controllers for pod \"till\""}]}});
-        check(&failed, &[], Allowance::Failed("found no controllers for pod \"till\""));
-        let short = json!({"status": {"currentHealthy": 1, "expectedPods": 2, "conditions": [{"type": "DisruptionAllowed",
-            "status": "False", "reason": "InsufficientPods"}]}});
+        let failed = json!({
+            "status": {
+                "expectedPods": 0,
+                "conditions": [{
+                    "type": "DisruptionAllowed",
+                    "status": "False",
+                    "reason": "SyncFailed",
+                    "message": "found no controllers for pod \"till\"",
+                }],
+            },
+        });
+        check(
+            &failed,
+            &[],
+            Allowance::Failed("found no controllers for pod \"till\""),
+        );
+        let short = json!({
+            "status": {
+                "currentHealthy": 1,
+                "expectedPods": 2,
+                "conditions": [{
+                    "type": "DisruptionAllowed",
+                    "status": "False",
+                    "reason": "InsufficientPods",
+                }],
+            },
+        });
         check(&short, &[], Allowance::NotNow);
         check(&json!({}), &[], Allowance::Never);
-        check(&json!({"status": {"disruptionsAllowed": 1, "currentHealthy": 2, "expectedPods": 2}}), &[], Allowance::Allowed);
+        check(
+            &json!({"status": {"disruptionsAllowed": 1, "currentHealthy": 2, "expectedPods": 2}}),
+            &[],
+            Allowance::Allowed,
+        );
     }
 
     /// upstream: migratable-vm-budget
     #[test]
     fn vm_is_migrated_regardless_of_its_pdb() {
-        let owned = json!([{"apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance", "name": "till", "uid": "u"}]);
-        check(&json!({"metadata": {"ownerReferences": owned}}), &[], Allowance::Allowed);
+        let owned = json!([{
+            "apiVersion": "kubevirt.io/v1",
+            "kind": "VirtualMachineInstance",
+            "name": "till",
+            "uid": "u",
+        }]);
+        check(
+            &json!({"metadata": {"ownerReferences": owned}}),
+            &[],
+            Allowance::Allowed,
+        );
     }
 
     /// upstream: database-operator-budget
@@ -137,16 +213,36 @@ mod tests {
         let labels = json!({"cnpg.io/cluster": "ledger", "cnpg.io/instanceRole": "primary"});
         let of_primary = json!({"spec": {"selector": {"matchLabels": labels}}});
         let pod = |labels: &Value, node: &str, ready: &str| -> Pod {
-            let object = json!({"metadata": {"name": node, "namespace": "shop", "labels": labels}, "spec": {"nodeName": node},
-                "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": ready}]}});
+            let object = json!({
+                "metadata": {"name": node, "namespace": "shop", "labels": labels},
+                "spec": {"nodeName": node},
+                "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": ready}]},
+            });
             serde_json::from_value(object).unwrap()
         };
         let primary = || pod(&labels, "worker-0", "True");
-        let replica =
-            |node: &str, ready: &str| pod(&json!({"cnpg.io/cluster": "ledger", "cnpg.io/instanceRole": "replica"}), node, ready);
-        check(&of_primary, &[primary(), replica("worker-1", "True")], Allowance::Allowed);
+        let replica = |node: &str, ready: &str| {
+            pod(
+                &json!({"cnpg.io/cluster": "ledger", "cnpg.io/instanceRole": "replica"}),
+                node,
+                ready,
+            )
+        };
+        check(
+            &of_primary,
+            &[primary(), replica("worker-1", "True")],
+            Allowance::Allowed,
+        );
         check(&of_primary, &[primary()], Allowance::Never);
-        check(&of_primary, &[primary(), replica("worker-0", "True")], Allowance::Never);
-        check(&of_primary, &[primary(), replica("worker-1", "False")], Allowance::Never);
+        check(
+            &of_primary,
+            &[primary(), replica("worker-0", "True")],
+            Allowance::Never,
+        );
+        check(
+            &of_primary,
+            &[primary(), replica("worker-1", "False")],
+            Allowance::Never,
+        );
     }
 }

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use windlass_cluster::views::{Node, NodeSelector, PersistentVolume, Pod, Quantity, Status, Taint, View as _};
+use windlass_cluster::views::{
+    Node, NodeSelector, PersistentVolume, Pod, Quantity, Status, Taint, View as _,
+};
 
 /// The resources considered, in the order of [`Amounts`].
 const RESOURCES: [&str; 3] = ["cpu", "memory", "pods"];
@@ -38,36 +40,70 @@ impl<'a> ClusterCapacity<'a> {
     pub(crate) fn new(nodes: &'a [Node], pods: &'a [Pod], volumes: &'a [PersistentVolume]) -> Self {
         let mut used: BTreeMap<&str, Amounts> = BTreeMap::new();
         for pod in pods.iter().filter(|pod| !pod.has_ended()) {
-            let sum = used.entry(pod.spec.node_name.as_deref().unwrap_or_default()).or_default();
-            sum.iter_mut().zip(needs(pod)).for_each(|(sum, need)| *sum += need);
+            let sum = used
+                .entry(pod.spec.node_name.as_deref().unwrap_or_default())
+                .or_default();
+            sum.iter_mut()
+                .zip(needs(pod))
+                .for_each(|(sum, need)| *sum += need);
         }
         let place = |node: &'a Node| {
             let taken = used.get(node.name()).copied().unwrap_or_default();
             let mut free = allocatable(node);
-            free.iter_mut().zip(taken).for_each(|(free, taken)| *free = free.saturating_sub(taken));
-            NodeCapacity { node, open: is_open(node), free }
+            free.iter_mut()
+                .zip(taken)
+                .for_each(|(free, taken)| *free = free.saturating_sub(taken));
+            NodeCapacity {
+                node,
+                open: is_open(node),
+                free,
+            }
         };
-        let ties = volumes.iter().filter_map(|volume| Some((volume.claim()?, volume.tie()?))).collect();
-        Self { nodes: nodes.iter().map(place).collect(), ties }
+        let ties = volumes
+            .iter()
+            .filter_map(|volume| Some((volume.claim()?, volume.tie()?)))
+            .collect();
+        Self {
+            nodes: nodes.iter().map(place).collect(),
+            ties,
+        }
     }
 
     /// The pods that are unschedulable with `gone` down, and why. Places first-fit, largest first.
-    pub(crate) fn lacking<'p>(&self, gone: &BTreeSet<&str>, pods: &[&'p Pod]) -> Vec<(&'p Pod, SchedulingFailure)> {
+    pub(crate) fn lacking<'p>(
+        &self,
+        gone: &BTreeSet<&str>,
+        pods: &[&'p Pod],
+    ) -> Vec<(&'p Pod, SchedulingFailure)> {
         let mut free: Vec<Amounts> = self.nodes.iter().map(|place| place.free).collect();
         let mut by_size: Vec<&Pod> = pods.to_vec();
-        by_size.sort_by_key(|pod| (std::cmp::Reverse(needs(pod)), pod.namespace_name(), pod.name()));
+        by_size.sort_by_key(|pod| {
+            (
+                std::cmp::Reverse(needs(pod)),
+                pod.namespace_name(),
+                pod.name(),
+            )
+        });
         let mut lacking = Vec::new();
         for pod in by_size {
             let tie = self.tie(pod);
             let fit = self.nodes.iter().zip(&mut free).find(|(place, free)| {
                 place.open
                     && !gone.contains(place.node.name())
-                    && needs(pod).iter().zip(free.iter()).all(|(need, free)| need <= free)
+                    && needs(pod)
+                        .iter()
+                        .zip(free.iter())
+                        .all(|(need, free)| need <= free)
                     && may_run(pod, place.node)
-                    && tie.is_none_or(|tie| tie.selects(place.node.name(), place.node.metadata.labels.as_ref()))
+                    && tie.is_none_or(|tie| {
+                        tie.selects(place.node.name(), place.node.metadata.labels.as_ref())
+                    })
             });
             match fit {
-                Some((_, free)) => free.iter_mut().zip(needs(pod)).for_each(|(free, need)| *free -= need),
+                Some((_, free)) => free
+                    .iter_mut()
+                    .zip(needs(pod))
+                    .for_each(|(free, need)| *free -= need),
                 None => lacking.push((pod, self.why(pod, tie))),
             }
         }
@@ -76,20 +112,39 @@ impl<'a> ClusterCapacity<'a> {
 
     /// Distinguishes placement constraints from lack of capacity.
     fn why(&self, pod: &Pod, tie: Option<&NodeSelector>) -> SchedulingFailure {
-        let elsewhere =
-            || self.nodes.iter().map(|place| place.node).filter(|node| Some(node.name()) != pod.spec.node_name.as_deref());
+        let elsewhere = || {
+            self.nodes
+                .iter()
+                .map(|place| place.node)
+                .filter(|node| Some(node.name()) != pod.spec.node_name.as_deref())
+        };
         match tie {
-            Some(tie) if !elsewhere().any(|node| tie.selects(node.name(), node.metadata.labels.as_ref())) => {
+            Some(tie)
+                if !elsewhere()
+                    .any(|node| tie.selects(node.name(), node.metadata.labels.as_ref())) =>
+            {
                 SchedulingFailure::Volume
             }
-            Some(_) | None if !elsewhere().any(|node| may_run(pod, node)) => SchedulingFailure::Node,
+            Some(_) | None if !elsewhere().any(|node| may_run(pod, node)) => {
+                SchedulingFailure::Node
+            }
             Some(_) | None => SchedulingFailure::Room,
         }
     }
 
     fn tie(&self, pod: &Pod) -> Option<&'a NodeSelector> {
-        let claims = pod.spec.volumes.iter().filter_map(|volume| volume.persistent_volume_claim.as_ref());
-        claims.filter_map(|claim| self.ties.get(&(pod.namespace_name(), claim.claim_name.as_str()))).copied().next()
+        let claims = pod
+            .spec
+            .volumes
+            .iter()
+            .filter_map(|volume| volume.persistent_volume_claim.as_ref());
+        claims
+            .filter_map(|claim| {
+                self.ties
+                    .get(&(pod.namespace_name(), claim.claim_name.as_str()))
+            })
+            .copied()
+            .next()
     }
 }
 
@@ -98,7 +153,13 @@ fn needs(pod: &Pod) -> Amounts {
 }
 
 fn allocatable(node: &Node) -> Amounts {
-    RESOURCES.map(|resource| node.status.allocatable.get(resource).and_then(Quantity::milli).unwrap_or(i128::MAX))
+    RESOURCES.map(|resource| {
+        node.status
+            .allocatable
+            .get(resource)
+            .and_then(Quantity::milli)
+            .unwrap_or(i128::MAX)
+    })
 }
 
 fn is_open(node: &Node) -> bool {
@@ -109,12 +170,24 @@ fn is_open(node: &Node) -> bool {
 /// Whether a pod's selector, affinity and tolerations allow a node, ignoring capacity.
 fn may_run(pod: &Pod, node: &Node) -> bool {
     let labels = node.metadata.labels.as_ref();
-    let has = |(key, value): (&String, &String)| labels.and_then(|labels| labels.get(key)) == Some(value);
+    let has =
+        |(key, value): (&String, &String)| labels.and_then(|labels| labels.get(key)) == Some(value);
     // Cordons and transient pressure are taints too; current schedulability is checked separately.
     let keeps_away = |taint: &&Taint| {
-        matches!(taint.effect.as_str(), "NoSchedule" | "NoExecute") && !taint.key.starts_with("node.kubernetes.io/")
+        matches!(taint.effect.as_str(), "NoSchedule" | "NoExecute")
+            && !taint.key.starts_with("node.kubernetes.io/")
     };
     pod.spec.node_selector.iter().all(has)
-        && pod.spec.affinity.node_affinity.required.selects(node.name(), labels)
-        && node.spec.taints.iter().filter(keeps_away).all(|taint| pod.spec.tolerations.iter().any(|one| one.bears(taint)))
+        && pod
+            .spec
+            .affinity
+            .node_affinity
+            .required
+            .selects(node.name(), labels)
+        && node
+            .spec
+            .taints
+            .iter()
+            .filter(keeps_away)
+            .all(|taint| pod.spec.tolerations.iter().any(|one| one.bears(taint)))
 }

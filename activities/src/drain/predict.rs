@@ -75,7 +75,9 @@ impl fmt::Display for BlockCause {
             Self::SeveralBudgets => "is covered by several PDBs: every eviction fails",
             Self::BudgetForbids => "its PDB never allows an eviction",
             Self::BudgetFailed => "its PDB can't count its pods and allows no eviction",
-            Self::BudgetWithoutPlace => "its PDB waits for replacement pods, and no other node can run them",
+            Self::BudgetWithoutPlace => {
+                "its PDB waits for replacement pods, and no other node can run them"
+            }
             Self::BudgetShort => "its PDB allows no eviction now",
             Self::VirtualMachine => "is a virtual machine that can't be live-migrated",
             Self::Terminating => "is stuck terminating",
@@ -115,13 +117,26 @@ pub fn predict(facts: &Facts) -> Vec<PredictedDrain> {
 }
 
 /// Pods that are unschedulable when the pool's `maxUnavailable` largest nodes are down.
-pub(crate) fn homeless<'a>(facts: &'a Facts, pool: &MachineConfigPool) -> Vec<(&'a Pod, SchedulingFailure)> {
+pub(crate) fn homeless<'a>(
+    facts: &'a Facts,
+    pool: &MachineConfigPool,
+) -> Vec<(&'a Pod, SchedulingFailure)> {
     let look = DrainPredictor::at(facts);
     let members = facts.members(pool);
-    let mut by_load: Vec<(i128, &str)> = members.iter().map(|node| (load(look.on(node)), node.name())).collect();
+    let mut by_load: Vec<(i128, &str)> = members
+        .iter()
+        .map(|node| (load(look.on(node)), node.name()))
+        .collect();
     by_load.sort_by(|a, b| b.cmp(a));
-    let gone: BTreeSet<&str> = by_load.into_iter().take(pool.at_once(members.len())).map(|(_, name)| name).collect();
-    let pods: Vec<&Pod> = gone.iter().flat_map(|name| look.by_node.get(name).into_iter().flatten().copied()).collect();
+    let gone: BTreeSet<&str> = by_load
+        .into_iter()
+        .take(pool.at_once(members.len()))
+        .map(|(_, name)| name)
+        .collect();
+    let pods: Vec<&Pod> = gone
+        .iter()
+        .flat_map(|name| look.by_node.get(name).into_iter().flatten().copied())
+        .collect();
     look.places.lacking(&gone, &pods)
 }
 
@@ -157,11 +172,20 @@ impl<'a> DrainPredictor<'a> {
             .map(|vm| (vm.namespace_name(), vm.name()))
             .collect();
         let places = ClusterCapacity::new(&facts.nodes, &facts.pods, facts.volumes.all());
-        Self { now: facts.now, by_node, budgets, fixed, places }
+        Self {
+            now: facts.now,
+            by_node,
+            budgets,
+            fixed,
+            places,
+        }
     }
 
     fn on(&self, node: &Node) -> &[&'a Pod] {
-        self.by_node.get(node.name()).map(Vec::as_slice).unwrap_or_default()
+        self.by_node
+            .get(node.name())
+            .map(Vec::as_slice)
+            .unwrap_or_default()
     }
 
     fn drain(&self, node: &Node) -> PredictedDrain {
@@ -170,23 +194,44 @@ impl<'a> DrainPredictor<'a> {
         let mut found: Vec<Blocker> = pods.iter().filter_map(|pod| self.held(pod)).collect();
         found.extend(self.without_place(&lacking));
         let is_lost = |pod: &&&Pod| !pod.has_controller() && !is_guard(pod);
-        found.extend(pods.iter().filter(is_lost).map(|pod| blocker(pod, BlockCause::Bare, false)));
-        found.sort_by(|a, b| (b.for_ever, a.cause, &a.namespace, &a.pod).cmp(&(a.for_ever, b.cause, &b.namespace, &b.pod)));
+        found.extend(
+            pods.iter()
+                .filter(is_lost)
+                .map(|pod| blocker(pod, BlockCause::Bare, false)),
+        );
+        found.sort_by(|a, b| {
+            (b.for_ever, a.cause, &a.namespace, &a.pod).cmp(&(
+                a.for_ever,
+                b.cause,
+                &b.namespace,
+                &b.pod,
+            ))
+        });
         let more = found.len().saturating_sub(LISTED);
         found.truncate(LISTED);
         let seconds = self.seconds(pods);
-        PredictedDrain { node: NodeName::new(node.name()), pods: pods.len(), blockers: found, more, seconds }
+        PredictedDrain {
+            node: NodeName::new(node.name()),
+            pods: pods.len(),
+            blockers: found,
+            more,
+            seconds,
+        }
     }
 
     /// A pod's blocker that is independent of capacity.
     fn held(&self, pod: &Pod) -> Option<Blocker> {
         if let Some(told) = &pod.metadata.deletion_timestamp {
             // The timestamp marks the end of the grace period.
-            let lasts = self.now.since(Timestamp::from_micros(told.0.as_microsecond())) > STUCK;
+            let lasts = self
+                .now
+                .since(Timestamp::from_micros(told.0.as_microsecond()))
+                > STUCK;
             return lasts.then(|| blocker(pod, BlockCause::Terminating, true));
         }
         if is_of_machine(pod) {
-            let fixed = machine_of(pod).is_some_and(|name| self.fixed.contains(&(pod.namespace_name(), name)));
+            let fixed = machine_of(pod)
+                .is_some_and(|name| self.fixed.contains(&(pod.namespace_name(), name)));
             // A migratable VM is migrated regardless of its PDB.
             return fixed.then(|| blocker(pod, BlockCause::VirtualMachine, true));
         }
@@ -202,7 +247,10 @@ impl<'a> DrainPredictor<'a> {
             _ => (BlockCause::SeveralBudgets, true),
         };
         let names: Vec<&str> = budgets.iter().map(|budget| budget.name()).collect();
-        Some(Blocker { budget: Some(names.join(", ")), ..blocker(pod, cause, for_ever) })
+        Some(Blocker {
+            budget: Some(names.join(", ")),
+            ..blocker(pod, cause, for_ever)
+        })
     }
 
     /// Unschedulable pods. A PDB that allows fewer disruptions blocks the last one indefinitely.
@@ -213,7 +261,9 @@ impl<'a> DrainPredictor<'a> {
             _ => None,
         };
         for budget in lacking.iter().filter_map(|(pod, _)| one_budget(pod)) {
-            *under.entry((budget.namespace_name(), budget.name())).or_default() += 1;
+            *under
+                .entry((budget.namespace_name(), budget.name()))
+                .or_default() += 1;
         }
         let describe = |(pod, lack): &(&Pod, SchedulingFailure)| {
             let cause = match lack {
@@ -227,9 +277,10 @@ impl<'a> DrainPredictor<'a> {
                     .is_some_and(|count| *count > budget.status.disruptions_allowed)
             });
             match holding {
-                Some(budget) => {
-                    Blocker { budget: Some(budget.name().to_owned()), ..blocker(pod, BlockCause::BudgetWithoutPlace, true) }
-                }
+                Some(budget) => Blocker {
+                    budget: Some(budget.name().to_owned()),
+                    ..blocker(pod, BlockCause::BudgetWithoutPlace, true)
+                },
                 None => blocker(pod, cause, false),
             }
         };
@@ -241,37 +292,62 @@ impl<'a> DrainPredictor<'a> {
         let mut rounds: BTreeMap<(&str, &str), (u64, u64)> = BTreeMap::new();
         let mut longest = 0;
         for pod in pods {
-            let grace = pod.spec.termination_grace_period_seconds.unwrap_or(GRACE_SECONDS);
+            let grace = pod
+                .spec
+                .termination_grace_period_seconds
+                .unwrap_or(GRACE_SECONDS);
             longest = longest.max(grace);
             if let [one] = self.budgets.on(pod).as_slice() {
-                let (round, left) = rounds.entry((one.namespace_name(), one.name())).or_default();
+                let (round, left) = rounds
+                    .entry((one.namespace_name(), one.name()))
+                    .or_default();
                 if *left == 0 {
-                    *left = u64::try_from(one.status.disruptions_allowed).unwrap_or(0).max(1);
+                    *left = u64::try_from(one.status.disruptions_allowed)
+                        .unwrap_or(0)
+                        .max(1);
                     *round += grace + READY_SECONDS;
                 }
                 *left -= 1;
             }
         }
-        rounds.values().map(|(seconds, _)| *seconds).chain([longest]).max().unwrap_or(0)
+        rounds
+            .values()
+            .map(|(seconds, _)| *seconds)
+            .chain([longest])
+            .max()
+            .unwrap_or(0)
     }
 }
 
-/// Whether this is a guard for a control-plane static pod. It has no controller, but its operator recreates it.
+/// Whether this is a guard for a control-plane static pod. It has no controller, but its operator
+/// recreates it.
 fn is_guard(pod: &Pod) -> bool {
     pod.namespace_name().starts_with("openshift-") && pod.label("app") == Some("guard")
 }
 
 fn blocker(pod: &Pod, cause: BlockCause, for_ever: bool) -> Blocker {
-    Blocker { pod: pod.name().to_owned(), namespace: pod.namespace_name().to_owned(), cause, budget: None, for_ever }
+    Blocker {
+        pod: pod.name().to_owned(),
+        namespace: pod.namespace_name().to_owned(),
+        cause,
+        budget: None,
+        for_ever,
+    }
 }
 
 /// The virtual machine that a launcher pod runs.
 fn machine_of(pod: &Pod) -> Option<&str> {
     let owners = pod.metadata.owner_references.as_deref().unwrap_or_default();
-    owners.iter().find(|owner| owner.kind == "VirtualMachineInstance").map(|owner| owner.name.as_str())
+    owners
+        .iter()
+        .find(|owner| owner.kind == "VirtualMachineInstance")
+        .map(|owner| owner.name.as_str())
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
 fn is_zero(count: &usize) -> bool {
     *count == 0
 }

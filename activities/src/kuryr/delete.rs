@@ -5,9 +5,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
-use windlass_cluster::openstack::{Balancer, Cloud, CloudError, Network, Resource, Router, SecurityGroup, SubnetPool};
+use windlass_cluster::openstack::{
+    Balancer, Cloud, CloudError, Network, Resource, Router, SecurityGroup, SubnetPool,
+};
 use windlass_cluster::shell::quote;
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
+};
 
 use super::capture::{namespace_networks, needed_for, routed_by};
 use super::inventory::carries;
@@ -65,7 +69,8 @@ impl fmt::Display for CloudKind {
     }
 }
 
-/// Deletes a cloud resource with this cluster's tag and waits until it is gone. A router in use is kept.
+/// Deletes a cloud resource with this cluster's tag and waits until it is gone. A router in use is
+/// kept.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct DeleteCloudObject {
     /// The cloud's name in `clouds.yaml`.
@@ -102,16 +107,32 @@ impl Activity for DeleteCloudObject {
     type Output = CloudObjectGone;
 
     fn summary(&self) -> String {
-        let unless = if self.kind == CloudKind::Router { ", unless it is in use" } else { "" };
-        format!("delete {} {} ({}) in cloud {}{unless}", self.kind, self.name, self.id, self.cloud)
+        let unless = if self.kind == CloudKind::Router {
+            ", unless it is in use"
+        } else {
+            ""
+        };
+        format!(
+            "delete {} {} ({}) in cloud {}{unless}",
+            self.kind, self.name, self.id, self.cloud
+        )
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("DELETE {}/{}{}", self.kind.path(), self.id, self.query())]
+        vec![format!(
+            "DELETE {}/{}{}",
+            self.kind.path(),
+            self.id,
+            self.query()
+        )]
     }
 
     fn assumed(&self) -> Option<CloudObjectGone> {
-        Some(CloudObjectGone { kept: false, already: false, evidence: ASSUMED.to_owned() })
+        Some(CloudObjectGone {
+            kept: false,
+            already: false,
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CloudObjectGone, ActivityError> {
@@ -128,7 +149,8 @@ impl Activity for DeleteCloudObject {
             };
             already = false;
             if look.state.starts_with("PENDING") {
-                // It accepts no request until the previous one finishes, and may show no tags: Octavia reads them last, and finds none if it was just deleted.
+                // It accepts no request until the previous one finishes, and may show no tags:
+                // Octavia reads them last, and finds none if it was just deleted.
                 cx.progress(format!("{} {} is {}", self.kind, self.name, look.state));
             } else if !look.is_ours {
                 return Err(self.not_ours());
@@ -137,20 +159,25 @@ impl Activity for DeleteCloudObject {
             } else if self.kind == CloudKind::Router
                 && let Some(why) = needed_for(routed_by(&cloud, &self.id).await?.iter())
             {
-                // Kuryr's subnets are detached by now. An earlier release listed the router without checking for others.
+                // Kuryr's subnets are detached by now. An earlier release listed the router without
+                // checking for others.
                 return Ok(self.kept(&why));
             } else {
                 match self.ask(&cloud).await {
                     Ok(()) if self.kind == CloudKind::LoadBalancer => asked = true,
                     Ok(()) => continue,
                     Err(CloudError::Conflict(said)) if self.kind == CloudKind::Router => {
-                        return Ok(
-                            self.kept(&format!("it is in use ({said}), and the nodes may depend on it; leave it as it is"))
-                        );
+                        return Ok(self.kept(&format!(
+                            "it is in use ({said}), and the nodes may depend on it; leave it as \
+                             it is"
+                        )));
                     }
                     Err(CloudError::Conflict(said)) => {
                         self.check_no_network_was_missed(&cloud).await?;
-                        cx.progress(format!("{} {} is still in use: {said}", self.kind, self.name));
+                        cx.progress(format!(
+                            "{} {} is still in use: {said}",
+                            self.kind, self.name
+                        ));
                     }
                     Err(CloudError::Other(error)) => return Err(error),
                 }
@@ -159,16 +186,30 @@ impl Activity for DeleteCloudObject {
         }
     }
 
-    async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<CloudObjectGone>, ActivityError> {
+    async fn check_outcome(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<OutcomeCheck<CloudObjectGone>, ActivityError> {
         let evidence = format!("{} {} does not exist", self.kind, self.id);
-        Ok(match self.look(&cx.world().cloud(&self.cloud).await?).await? {
-            None => OutcomeCheck::Happened {
-                output: CloudObjectGone { kept: false, already: false, evidence: evidence.clone() },
-                evidence,
+        Ok(
+            match self.look(&cx.world().cloud(&self.cloud).await?).await? {
+                None => OutcomeCheck::Happened {
+                    output: CloudObjectGone {
+                        kept: false,
+                        already: false,
+                        evidence: evidence.clone(),
+                    },
+                    evidence,
+                },
+                Some(look) if look.state.is_empty() => {
+                    OutcomeCheck::DidNotHappen(format!("{} {} still exists", self.kind, self.id))
+                }
+                Some(look) => OutcomeCheck::DidNotHappen(format!(
+                    "{} {} is {}",
+                    self.kind, self.id, look.state
+                )),
             },
-            Some(look) if look.state.is_empty() => OutcomeCheck::DidNotHappen(format!("{} {} still exists", self.kind, self.id)),
-            Some(look) => OutcomeCheck::DidNotHappen(format!("{} {} is {}", self.kind, self.id, look.state)),
-        })
+        )
     }
 }
 
@@ -188,15 +229,25 @@ impl ClusterActivity for DeleteCloudObject {
 impl DeleteCloudObject {
     /// A load balancer is deleted with its listeners, pools and members.
     fn query(&self) -> &'static str {
-        if self.kind == CloudKind::LoadBalancer { "?cascade=true" } else { "" }
+        if self.kind == CloudKind::LoadBalancer {
+            "?cascade=true"
+        } else {
+            ""
+        }
     }
 
     async fn look(&self, cloud: &Cloud<'_>) -> Result<Option<DeletionStatus>, ActivityError> {
         let tag = self.tag.as_str();
         match self.kind {
             CloudKind::LoadBalancer => {
-                let found = cloud.get::<Balancer>(&self.id).await?.filter(|found| found.provisioning_status != "DELETED");
-                Ok(found.map(|found| DeletionStatus { is_ours: found.carries(tag), state: found.provisioning_status }))
+                let found = cloud
+                    .get::<Balancer>(&self.id)
+                    .await?
+                    .filter(|found| found.provisioning_status != "DELETED");
+                Ok(found.map(|found| DeletionStatus {
+                    is_ours: found.carries(tag),
+                    state: found.provisioning_status,
+                }))
             }
             CloudKind::Network => tagged::<Network>(cloud, &self.id, tag).await,
             CloudKind::SecurityGroup => tagged::<SecurityGroup>(cloud, &self.id, tag).await,
@@ -217,7 +268,8 @@ impl DeleteCloudObject {
         deleted.map(drop)
     }
 
-    /// Security groups and subnet pools are deleted after the networks using them, so waiting is pointless if one remains.
+    /// Security groups and subnet pools are deleted after the networks using them, so waiting is
+    /// pointless if one remains.
     async fn check_no_network_was_missed(&self, cloud: &Cloud<'_>) -> Result<(), ActivityError> {
         if !matches!(self.kind, CloudKind::SecurityGroup | CloudKind::SubnetPool) {
             return Ok(());
@@ -226,10 +278,14 @@ impl DeleteCloudObject {
         if missed.is_empty() {
             return Ok(());
         }
-        let missed: Vec<String> = missed.iter().map(|net| format!("{} ({})", net.id, net.name)).collect();
+        let missed: Vec<String> = missed
+            .iter()
+            .map(|net| format!("{} ({})", net.id, net.name))
+            .collect();
         let message = format!(
-            "{} {} is still in use, and Kuryr has networks that this run did not delete: {}; end this run, then list and delete them \
-             with `windlass adopt-procedure kuryr-to-ovn --os-cloud {}`",
+            "{} {} is still in use, and Kuryr has networks that this run did not delete: {}; end \
+             this run, then list and delete them with `windlass adopt-procedure kuryr-to-ovn \
+             --os-cloud {}`",
             self.kind,
             self.name,
             missed.join(", "),
@@ -248,7 +304,8 @@ impl DeleteCloudObject {
 
     fn not_ours(&self) -> ActivityError {
         let message = format!(
-            "{} {} ({}) does not have the tag {}, so it is not this cluster's; nothing was deleted; check `openstack {} show {}`",
+            "{} {} ({}) does not have the tag {}, so it is not this cluster's; nothing was \
+             deleted; check `openstack {} show {}`",
             self.kind,
             self.id,
             self.name,
@@ -263,15 +320,22 @@ impl DeleteCloudObject {
         let kind = self.kind;
         let id = &self.id;
         let message = format!(
-            "{kind} {id} ({}) went into ERROR instead of being deleted; a cloud administrator can fix that with `openstack \
-             loadbalancer failover {id}`, then retry",
+            "{kind} {id} ({}) went into ERROR instead of being deleted; a cloud administrator can \
+             fix that with `openstack loadbalancer failover {id}`, then retry",
             self.name
         );
         ActivityError::permanent("balancer-error", message)
     }
 }
 
-async fn tagged<R: Resource>(cloud: &Cloud<'_>, id: &str, tag: &str) -> Result<Option<DeletionStatus>, ActivityError> {
+async fn tagged<R: Resource>(
+    cloud: &Cloud<'_>,
+    id: &str,
+    tag: &str,
+) -> Result<Option<DeletionStatus>, ActivityError> {
     let object = cloud.get::<R>(id).await?;
-    Ok(object.map(|object| DeletionStatus { is_ours: carries(&object, tag), state: String::new() }))
+    Ok(object.map(|object| DeletionStatus {
+        is_ours: carries(&object, tag),
+        state: String::new(),
+    }))
 }

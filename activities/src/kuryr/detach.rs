@@ -4,7 +4,9 @@ use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::Cluster;
-use windlass_cluster::openstack::{CloudError, Network, Port, Resource as _, Router, Subnet, Trunk};
+use windlass_cluster::openstack::{
+    CloudError, Network, Port, Resource as _, Router, Subnet, Trunk,
+};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::inventory::carries;
@@ -38,11 +40,19 @@ impl Activity for DetachSubnet {
     type Output = Detached;
 
     fn summary(&self) -> String {
-        format!("detach subnet {} from router {} in cloud {}", self.subnet, self.router, self.cloud)
+        format!(
+            "detach subnet {} from router {} in cloud {}",
+            self.subnet, self.router, self.cloud
+        )
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("PUT {}/{}/remove_router_interface {{\"subnet_id\":\"{}\"}}", Router::PATH, self.router, self.subnet)]
+        vec![format!(
+            "PUT {}/{}/remove_router_interface {{\"subnet_id\":\"{}\"}}",
+            Router::PATH,
+            self.router,
+            self.subnet
+        )]
     }
 
     fn assumed(&self) -> Option<Detached> {
@@ -51,31 +61,45 @@ impl Activity for DetachSubnet {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Detached, ActivityError> {
         let cloud = cx.world().cloud(&self.cloud).await?;
-        let (Some(network), Some(subnet)) =
-            (cloud.get::<Network>(&self.network).await?, cloud.get::<Subnet>(&self.subnet).await?)
-        else {
+        let (Some(network), Some(subnet)) = (
+            cloud.get::<Network>(&self.network).await?,
+            cloud.get::<Subnet>(&self.subnet).await?,
+        ) else {
             return Ok(Detached { already: true });
         };
         if !carries(&network, &self.tag) || subnet.network_id != network.id {
             let id = &self.subnet;
             let net = &network.id;
             let tag = &self.tag;
-            let message = format!("subnet {id} does not belong to network {net} with the tag {tag}; nothing was changed");
+            let message = format!(
+                "subnet {id} does not belong to network {net} with the tag {tag}; nothing was \
+                 changed"
+            );
             return Err(ActivityError::permanent("not-ours", message));
         }
-        let ports: Vec<Port> = cloud.list(&[("network_id", &self.network), ("device_id", &self.router)]).await?;
+        let ports: Vec<Port> = cloud
+            .list(&[("network_id", &self.network), ("device_id", &self.router)])
+            .await?;
         if !ports.iter().any(Port::is_router_interface) {
             return Ok(Detached { already: true });
         }
         let body = json!({"subnet_id": self.subnet});
-        match cloud.change::<Router>(Method::PUT, &self.router, "remove_router_interface", &body).await {
+        match cloud
+            .change::<Router>(Method::PUT, &self.router, "remove_router_interface", &body)
+            .await
+        {
             Ok(_) => Ok(Detached { already: false }),
             Err(CloudError::Conflict(said)) => {
-                let message = format!("subnet {} can't be detached from router {}: {said}", self.subnet, self.router);
+                let message = format!(
+                    "subnet {} can't be detached from router {}: {said}",
+                    self.subnet, self.router
+                );
                 Err(ActivityError::transient("in-use", message))
             }
             // The network has several subnets, and this one was already detached.
-            Err(CloudError::Other(error)) if error.code == "not-found" => Ok(Detached { already: true }),
+            Err(CloudError::Other(error)) if error.code == "not-found" => {
+                Ok(Detached { already: true })
+            }
             Err(CloudError::Other(error)) => Err(error),
         }
     }
@@ -120,33 +144,59 @@ impl Activity for RemoveSubPorts {
     type Output = SubPortsRemoved;
 
     fn summary(&self) -> String {
-        format!("remove Kuryr's ports from trunk {} in cloud {}", self.name, self.cloud)
+        format!(
+            "remove Kuryr's ports from trunk {} in cloud {}",
+            self.name, self.cloud
+        )
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("PUT {}/{}/remove_subports of {} ports", Trunk::PATH, self.trunk, self.ports.len())]
+        vec![format!(
+            "PUT {}/{}/remove_subports of {} ports",
+            Trunk::PATH,
+            self.trunk,
+            self.ports.len()
+        )]
     }
 
     fn assumed(&self) -> Option<SubPortsRemoved> {
-        Some(SubPortsRemoved { removed: self.ports.len() })
+        Some(SubPortsRemoved {
+            removed: self.ports.len(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<SubPortsRemoved, ActivityError> {
         let cloud = cx.world().cloud(&self.cloud).await?;
-        let Some(trunk) = cloud.get::<Trunk>(&self.trunk).await? else { return Ok(SubPortsRemoved { removed: 0 }) };
+        let Some(trunk) = cloud.get::<Trunk>(&self.trunk).await? else {
+            return Ok(SubPortsRemoved { removed: 0 });
+        };
         if !carries(&trunk, &self.tag) {
-            let message = format!("trunk {} does not have the tag {}; nothing was changed", self.trunk, self.tag);
+            let message = format!(
+                "trunk {} does not have the tag {}; nothing was changed",
+                self.trunk, self.tag
+            );
             return Err(ActivityError::permanent("not-ours", message));
         }
-        // Pods may have started since the capture. Every tagged subport is Kuryr's, as the node's own port is not a subport.
+        // Pods may have started since the capture. Every tagged subport is Kuryr's, as the node's
+        // own port is not a subport.
         let tagged: Vec<Port> = cloud.list(&[("tags", &self.tag)]).await?;
-        let is_ours = |id: &String| self.ports.contains(id) || tagged.iter().any(|port| port.id == *id);
+        let is_ours =
+            |id: &String| self.ports.contains(id) || tagged.iter().any(|port| port.id == *id);
         let there = trunk.sub_ports.iter().filter(|sub| is_ours(&sub.port_id));
         let bodies: Vec<_> = there.map(|sub| json!({"port_id": sub.port_id})).collect();
         if !bodies.is_empty() {
-            cloud.change::<Trunk>(Method::PUT, &self.trunk, "remove_subports", &json!({"sub_ports": bodies})).await?;
+            cloud
+                .change::<Trunk>(
+                    Method::PUT,
+                    &self.trunk,
+                    "remove_subports",
+                    &json!({"sub_ports": bodies}),
+                )
+                .await?;
         }
-        Ok(SubPortsRemoved { removed: bodies.len() })
+        Ok(SubPortsRemoved {
+            removed: bodies.len(),
+        })
     }
 }
 

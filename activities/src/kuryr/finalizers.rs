@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{
-    KuryrLoadBalancer, KuryrNetwork, KuryrNetworkPolicy, KuryrPort, NetworkPolicy, Pod, Service, View,
+    KuryrLoadBalancer, KuryrNetwork, KuryrNetworkPolicy, KuryrPort, NetworkPolicy, Pod, Service,
+    View,
 };
 use windlass_cluster::{CallError, Cluster, Patch, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
@@ -42,7 +43,9 @@ impl Finalized {
             Self::LoadBalancers => "kuryr.openstack.org/kuryrloadbalancer-finalizers",
             Self::Pods => "kuryr.openstack.org/pod-finalizer",
             Self::Ports => "kuryr.openstack.org/kuryrport-finalizer",
-            Self::NetworkPolicies | Self::KuryrNetworkPolicies => "kuryr.openstack.org/networkpolicy-finalizer",
+            Self::NetworkPolicies | Self::KuryrNetworkPolicies => {
+                "kuryr.openstack.org/networkpolicy-finalizer"
+            }
             Self::Networks => "kuryrnetwork.finalizers.kuryr.openstack.org",
         }
     }
@@ -81,16 +84,26 @@ impl Activity for RemoveFinalizers {
     type Output = FinalizersRemoved;
 
     fn summary(&self) -> String {
-        format!("remove the finalizer {} from all {}", self.of.finalizer(), self.of.plural())
+        format!(
+            "remove the finalizer {} from all {}",
+            self.of.finalizer(),
+            self.of.plural()
+        )
     }
 
     fn requests(&self) -> Vec<String> {
         let operation = "[{\"op\":\"remove\",\"path\":\"/metadata/finalizers/N\"}]";
-        vec![format!("PATCH each of {} json {operation}", self.of.plural())]
+        vec![format!(
+            "PATCH each of {} json {operation}",
+            self.of.plural()
+        )]
     }
 
     fn assumed(&self) -> Option<FinalizersRemoved> {
-        Some(FinalizersRemoved { removed: 0, evidence: crate::text::requests::ASSUMED.to_owned() })
+        Some(FinalizersRemoved {
+            removed: 0,
+            evidence: crate::text::requests::ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<FinalizersRemoved, ActivityError> {
@@ -104,7 +117,10 @@ impl Activity for RemoveFinalizers {
             Finalized::KuryrNetworkPolicies => strip::<KuryrNetworkPolicy>(&cx, finalizer).await?,
             Finalized::Networks => strip::<KuryrNetwork>(&cx, finalizer).await?,
         };
-        let evidence = format!("{removed} {} had {finalizer} removed; none has it any more", self.of.plural());
+        let evidence = format!(
+            "{removed} {} had {finalizer} removed; none has it any more",
+            self.of.plural()
+        );
         Ok(FinalizersRemoved { removed, evidence })
     }
 }
@@ -143,7 +159,10 @@ impl ClusterActivity for RemoveFinalizers {
 }
 
 /// Repeats until no listed object has the finalizer, since objects come and go.
-async fn strip<K: View>(cx: &ActivityContext<Cluster>, finalizer: &str) -> Result<usize, ActivityError> {
+async fn strip<K: View>(
+    cx: &ActivityContext<Cluster>,
+    finalizer: &str,
+) -> Result<usize, ActivityError> {
     let cluster = cx.world();
     let mut removed = 0;
     for _ in 0..ROUNDS {
@@ -151,8 +170,10 @@ async fn strip<K: View>(cx: &ActivityContext<Cluster>, finalizer: &str) -> Resul
             Err(error) if error.is_not_found() => return Ok(removed),
             listed => listed?,
         };
-        let held: Vec<(K, Patch)> =
-            objects.into_iter().filter_map(|object| without(&object, finalizer).map(|patch| (object, patch))).collect();
+        let held: Vec<(K, Patch)> = objects
+            .into_iter()
+            .filter_map(|object| without(&object, finalizer).map(|patch| (object, patch)))
+            .collect();
         if held.is_empty() {
             return Ok(removed);
         }
@@ -161,14 +182,20 @@ async fn strip<K: View>(cx: &ActivityContext<Cluster>, finalizer: &str) -> Resul
             if done % REPORT_EVERY == 0 {
                 cx.progress(format!("{done} of {count} {} are done", K::RESOURCE.plural));
             }
-            match cluster.patch::<K>(Some(object.namespace_name()), object.name(), &patch).await {
+            match cluster
+                .patch::<K>(Some(object.namespace_name()), object.name(), &patch)
+                .await
+            {
                 Ok(_) => removed += 1,
                 Err(error) if is_overtaken(&error) => {}
                 Err(error) => return Err(error.into()),
             }
         }
     }
-    let message = format!("{} with {finalizer} keep appearing; find out what creates them, then retry", K::RESOURCE.plural);
+    let message = format!(
+        "{} with {finalizer} keep appearing; find out what creates them, then retry",
+        K::RESOURCE.plural
+    );
     Err(ActivityError::transient("keep-coming", message))
 }
 
@@ -179,7 +206,12 @@ fn is_overtaken(error: &CallError) -> bool {
 
 /// A patch that removes the finalizer, if present, provided the object is unchanged.
 fn without<K: View>(object: &K, finalizer: &str) -> Option<Patch> {
-    let at = object.meta().finalizers.as_ref()?.iter().position(|own| own == finalizer)?;
+    let at = object
+        .meta()
+        .finalizers
+        .as_ref()?
+        .iter()
+        .position(|own| own == finalizer)?;
     let path = format!("/metadata/finalizers/{at}");
     Some(Patch::Json(json!([
         {"op": "test", "path": "/metadata/uid", "value": object.uid_text()},
@@ -214,7 +246,10 @@ impl Activity for DeleteGatewayService {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("DELETE {}/{GATEWAY}", Service::RESOURCE.path(Some(NAMESPACE)))]
+        vec![format!(
+            "DELETE {}/{GATEWAY}",
+            Service::RESOURCE.path(Some(NAMESPACE))
+        )]
     }
 
     fn assumed(&self) -> Option<GatewayServiceGone> {
@@ -226,7 +261,11 @@ impl Activity for DeleteGatewayService {
         let Some(found) = found.filter(|found| found.metadata.deletion_timestamp.is_none()) else {
             return Ok(GatewayServiceGone { already: true });
         };
-        match cx.world().delete::<Service>(Some(NAMESPACE), GATEWAY, found.uid_text()).await {
+        match cx
+            .world()
+            .delete::<Service>(Some(NAMESPACE), GATEWAY, found.uid_text())
+            .await
+        {
             Err(error) if !error.is_not_found() => Err(error.into()),
             Ok(()) | Err(_) => Ok(GatewayServiceGone { already: false }),
         }
@@ -256,16 +295,32 @@ mod tests {
     #[test]
     fn removes_only_kuryrs_finalizer_and_only_if_unchanged() {
         let pod = |finalizers: &[&str]| -> Pod {
-            let metadata = json!({"name": "p", "namespace": "n", "uid": "u1", "resourceVersion": "7", "finalizers": finalizers});
+            let metadata = json!({
+                "name": "p",
+                "namespace": "n",
+                "uid": "u1",
+                "resourceVersion": "7",
+                "finalizers": finalizers,
+            });
             serde_json::from_value(json!({"metadata": metadata})).unwrap()
         };
         let finalizer = Finalized::Pods.finalizer();
         assert_eq!(without(&pod(&[]), finalizer), None);
         assert_eq!(without(&pod(&["other.example.com/f"]), finalizer), None);
-        let Some(Patch::Json(patch)) = without(&pod(&["other.example.com/f", finalizer]), finalizer) else { panic!("no patch") };
+        let Some(Patch::Json(patch)) =
+            without(&pod(&["other.example.com/f", finalizer]), finalizer)
+        else {
+            panic!("no patch")
+        };
         assert_eq!(patch[0]["value"], "u1");
         assert_eq!(patch[1]["value"], "7");
-        assert_eq!(patch[2], json!({"op": "test", "path": "/metadata/finalizers/1", "value": finalizer}));
-        assert_eq!(patch[3], json!({"op": "remove", "path": "/metadata/finalizers/1"}));
+        assert_eq!(
+            patch[2],
+            json!({"op": "test", "path": "/metadata/finalizers/1", "value": finalizer})
+        );
+        assert_eq!(
+            patch[3],
+            json!({"op": "remove", "path": "/metadata/finalizers/1"})
+        );
     }
 }

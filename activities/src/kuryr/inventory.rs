@@ -26,7 +26,8 @@ pub struct KuryrInventory {
     pub balancers: Vec<CloudObjectRef>,
     pub groups: Vec<CloudObjectRef>,
     pub pools: Vec<CloudObjectRef>,
-    /// Resources that have the cluster's tag or were created by Kuryr, but not both. One line each; left alone.
+    /// Resources that have the cluster's tag or were created by Kuryr, but not both. One line each;
+    /// left alone.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_ours: Vec<String>,
     /// The ranges of the subnet pools.
@@ -80,10 +81,21 @@ impl KuryrInventory {
     /// The union of two captures.
     #[must_use]
     pub fn and(mut self, later: Self) -> Self {
-        self.networks = union(self.networks, later.networks, |net| net.id.clone(), merge_nets);
+        self.networks = union(
+            self.networks,
+            later.networks,
+            |net| net.id.clone(),
+            merge_nets,
+        );
         let services = self.services.into_iter().collect();
-        self.services =
-            union(services, later.services.into_iter().collect(), |net| net.id.clone(), merge_nets).into_iter().next();
+        self.services = union(
+            services,
+            later.services.into_iter().collect(),
+            |net| net.id.clone(),
+            merge_nets,
+        )
+        .into_iter()
+        .next();
         let carries = |a: &mut KuryrTrunk, b: KuryrTrunk| merge_ids(&mut a.ports, b.ports);
         self.trunks = union(self.trunks, later.trunks, |trunk| trunk.id.clone(), carries);
         let same = |_: &mut CloudObjectRef, _: CloudObjectRef| {};
@@ -92,12 +104,21 @@ impl KuryrInventory {
         self.pools = union(self.pools, later.pools, |one| one.id.clone(), same);
         // The later capture wins: the router may have gained a description.
         self.router = later.router.or(self.router);
-        self.not_ours = self.not_ours.into_iter().chain(later.not_ours).collect::<BTreeSet<_>>().into_iter().collect();
+        self.not_ours = self
+            .not_ours
+            .into_iter()
+            .chain(later.not_ours)
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .collect();
         merge_ids(&mut self.pod_ranges, later.pod_ranges);
         let mut addresses = self.remains.addresses_before();
         self.remains = later.remains;
         for service in &mut self.remains.exposed {
-            service.before = service.before.take().or_else(|| addresses.remove(&service.name));
+            service.before = service
+                .before
+                .take()
+                .or_else(|| addresses.remove(&service.name));
         }
         self
     }
@@ -105,8 +126,15 @@ impl KuryrInventory {
     /// A summary: `14 networks with 320 ports, 9 load balancers, …`.
     pub fn describe(&self) -> String {
         let nets = self.networks.len() + usize::from(self.services.is_some());
-        let ports: usize = self.networks.iter().chain(&self.services).map(|net| net.ports.len()).sum();
-        let counted = |count: usize, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
+        let ports: usize = self
+            .networks
+            .iter()
+            .chain(&self.services)
+            .map(|net| net.ports.len())
+            .sum();
+        let counted = |count: usize, what: &str| {
+            format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+        };
         format!(
             "{} with {}, {}, {} and {}",
             counted(nets, "network"),
@@ -125,7 +153,10 @@ impl KuryrInventory {
             && self.balancers.is_empty()
             && self.groups.is_empty()
             && self.pools.is_empty()
-            && self.router.as_ref().is_none_or(|router| router.stays.is_some())
+            && self
+                .router
+                .as_ref()
+                .is_none_or(|router| router.stays.is_some())
     }
 }
 
@@ -144,8 +175,14 @@ fn merge_ids(a: &mut Vec<String>, b: Vec<String>) {
     a.extend(all);
 }
 
-fn union<T>(a: Vec<T>, b: Vec<T>, id: impl Fn(&T) -> String, mut merge: impl FnMut(&mut T, T)) -> Vec<T> {
-    let mut all: std::collections::BTreeMap<String, T> = a.into_iter().map(|one| (id(&one), one)).collect();
+fn union<T>(
+    a: Vec<T>,
+    b: Vec<T>,
+    id: impl Fn(&T) -> String,
+    mut merge: impl FnMut(&mut T, T),
+) -> Vec<T> {
+    let mut all: std::collections::BTreeMap<String, T> =
+        a.into_iter().map(|one| (id(&one), one)).collect();
     for one in b {
         match all.entry(id(&one)) {
             std::collections::btree_map::Entry::Vacant(entry) => _ = entry.insert(one),
@@ -162,7 +199,8 @@ pub struct KuryrRemains {
     pub exposed: Vec<ExposedService>,
     /// Kuryr's floating IPs that nothing else uses or requests, each named by its address.
     pub floating_ips: Vec<CloudObjectRef>,
-    /// The ids of the rules that admit Kuryr's pods and load balancers, by the name of their security group.
+    /// The ids of the rules that admit Kuryr's pods and load balancers, by the name of their
+    /// security group.
     pub rules: BTreeMap<String, Vec<String>>,
 }
 
@@ -173,7 +211,10 @@ impl KuryrRemains {
 
     /// The address that each service had under Kuryr.
     pub fn addresses_before(&self) -> BTreeMap<String, String> {
-        self.exposed.iter().filter_map(|service| Some((service.name.clone(), service.before.clone()?))).collect()
+        self.exposed
+            .iter()
+            .filter_map(|service| Some((service.name.clone(), service.before.clone()?)))
+            .collect()
     }
 }
 
@@ -188,11 +229,19 @@ mod tests {
 
     fn net(id: &str, ports: &[&str]) -> KuryrNet {
         let ports = ports.iter().map(|port| (*port).to_owned()).collect();
-        KuryrNet { id: id.to_owned(), name: format!("ns/{id}-net"), subnets: vec![format!("sub-{id}")], ports }
+        KuryrNet {
+            id: id.to_owned(),
+            name: format!("ns/{id}-net"),
+            subnets: vec![format!("sub-{id}")],
+            ports,
+        }
     }
 
     fn named(id: &str) -> CloudObjectRef {
-        CloudObjectRef { id: id.to_owned(), name: id.to_owned() }
+        CloudObjectRef {
+            id: id.to_owned(),
+            name: id.to_owned(),
+        }
     }
 
     #[test]
@@ -208,11 +257,17 @@ mod tests {
             cluster: "ocp-1".to_owned(),
             networks: vec![net("a", &["2", "3"]), net("c", &["4"])],
             balancers: vec![named("lb-0"), named("lb-1")],
-            router: Some(KuryrRouter { id: "r".to_owned(), ..KuryrRouter::default() }),
+            router: Some(KuryrRouter {
+                id: "r".to_owned(),
+                ..KuryrRouter::default()
+            }),
             ..KuryrInventory::default()
         };
         let both = first.and(later);
-        assert_eq!(both.networks, [net("a", &["1", "2", "3"]), net("b", &[]), net("c", &["4"])]);
+        assert_eq!(
+            both.networks,
+            [net("a", &["1", "2", "3"]), net("b", &[]), net("c", &["4"])]
+        );
         assert_eq!(both.balancers, [named("lb-0"), named("lb-1")]);
         assert_eq!(both.services, Some(net("s", &["9"])));
         assert_eq!(both.router.unwrap().id, "r");

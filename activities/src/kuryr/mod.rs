@@ -1,6 +1,8 @@
-//! Cleans up Kuryr's cloud and cluster resources after a migration. IDs are recorded before anything that references them is deleted; resources are then deleted in dependency order.
+//! Cleans up Kuryr's cloud and cluster resources after a migration. IDs are recorded before
+//! anything that references them is deleted; resources are then deleted in dependency order.
 //!
-//! Nothing is deleted by name, description or filter: only by captured ID, and only if it still carries this cluster's tag.
+//! Nothing is deleted by name, description or filter: only by captured ID, and only if it still
+//! carries this cluster's tag.
 
 pub mod capture;
 pub mod delete;
@@ -13,4 +15,6 @@ mod rbac;
 pub mod remains;
 pub mod sweep;
 
-pub use inventory::{CloudObjectRef, KuryrInventory, KuryrNet, KuryrRemains, KuryrRouter, KuryrTrunk};
+pub use inventory::{
+    CloudObjectRef, KuryrInventory, KuryrNet, KuryrRemains, KuryrRouter, KuryrTrunk,
+};

@@ -48,24 +48,39 @@ impl Activity for DeletePorts {
     type Output = PortsDeleted;
 
     fn summary(&self) -> String {
-        format!("delete the {} ports of network {} in cloud {}", self.ports, self.name, self.cloud)
+        format!(
+            "delete the {} ports of network {} in cloud {}",
+            self.ports, self.name, self.cloud
+        )
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("DELETE {}/… of {} ports of network {}", Port::PATH, self.ports, self.network)]
+        vec![format!(
+            "DELETE {}/… of {} ports of network {}",
+            Port::PATH,
+            self.ports,
+            self.network
+        )]
     }
 
     fn assumed(&self) -> Option<PortsDeleted> {
-        Some(PortsDeleted { deleted: self.ports })
+        Some(PortsDeleted {
+            deleted: self.ports,
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PortsDeleted, ActivityError> {
         let cloud = cx.world().cloud(&self.cloud).await?;
         let mut deleted = 0;
         loop {
-            let Some(network) = cloud.get::<Network>(&self.network).await? else { return Ok(PortsDeleted { deleted }) };
+            let Some(network) = cloud.get::<Network>(&self.network).await? else {
+                return Ok(PortsDeleted { deleted });
+            };
             if !carries(&network, &self.tag) {
-                let message = format!("network {} does not have the tag {}; nothing was deleted", self.network, self.tag);
+                let message = format!(
+                    "network {} does not have the tag {}; nothing was deleted",
+                    self.network, self.tag
+                );
                 return Err(ActivityError::permanent("not-ours", message));
             }
             let ports: Vec<Port> = cloud.list(&[("network_id", &self.network)]).await?;
@@ -88,7 +103,10 @@ impl Activity for DeletePorts {
                 }
             }
             if let Some(said) = held {
-                cx.progress(format!("some of the {count} ports of network {} are still in use: {said}", self.name));
+                cx.progress(format!(
+                    "some of the {count} ports of network {} are still in use: {said}",
+                    self.name
+                ));
                 cx.sleep(PAUSE).await;
             }
         }
@@ -108,18 +126,23 @@ impl ClusterActivity for DeletePorts {
     }
 }
 
-/// The ports to delete. A foreign port is an error: the network cannot be deleted and needs investigating.
+/// The ports to delete. A foreign port is an error: the network cannot be deleted and needs
+/// investigating.
 fn ours(network: &str, ports: Vec<Port>, tag: &str) -> Result<Vec<Port>, ActivityError> {
-    let to_go = ports.into_iter().filter(|port| !port.is_router_interface() && !port.is_networks_own());
+    let to_go = ports
+        .into_iter()
+        .filter(|port| !port.is_router_interface() && !port.is_networks_own());
     let (ours, others): (Vec<Port>, Vec<Port>) = to_go.partition(|port| carries(port, tag));
     if others.is_empty() {
         return Ok(ours);
     }
-    let named: Vec<String> =
-        others.iter().map(|port| format!("{} ({:?}, of {:?})", port.id, port.name, port.device_owner)).collect();
+    let named: Vec<String> = others
+        .iter()
+        .map(|port| format!("{} ({:?}, of {:?})", port.id, port.name, port.device_owner))
+        .collect();
     let message = format!(
-        "{} ports of network {network} do not have the tag {tag}: {}; nothing was deleted; check them with `openstack \
-         port show`, delete or tag them, then retry",
+        "{} ports of network {network} do not have the tag {tag}: {}; nothing was deleted; check \
+         them with `openstack port show`, delete or tag them, then retry",
         others.len(),
         list::with_ellipsis(&named, MAX_LISTED)
     );
@@ -144,10 +167,21 @@ mod tests {
             port("3", "network:dhcp", &[]),
             port("4", "", &["t", "u"]),
         ];
-        let ids: Vec<String> = ours("n", ours_and_network.clone(), "t").unwrap().into_iter().map(|port| port.id).collect();
+        let ids: Vec<String> = ours("n", ours_and_network.clone(), "t")
+            .unwrap()
+            .into_iter()
+            .map(|port| port.id)
+            .collect();
         assert_eq!(ids, ["1", "4"]);
-        let foreign = [ours_and_network, vec![port("5", "compute:nova", &["other"])]].concat();
+        let foreign = [
+            ours_and_network,
+            vec![port("5", "compute:nova", &["other"])],
+        ]
+        .concat();
         let error = ours("n", foreign, "t").unwrap_err();
-        assert!(error.message.contains("5 (\"\", of \"compute:nova\")"), "{error}");
+        assert!(
+            error.message.contains("5 (\"\", of \"compute:nova\")"),
+            "{error}"
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Permissions that several Kuryr activities share. In the cloud they need the project's member role.
+//! Permissions that several Kuryr activities share. In the cloud they need the project's member
+//! role.
 
 use crate::rbac::{CONFIG, Permission, on};
 

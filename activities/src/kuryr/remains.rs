@@ -1,4 +1,5 @@
-//! Resources that the cleanup keeps: floating IPs, which cannot be recovered once released, and rules in the nodes' security groups, which have no ownership tag.
+//! Resources that the cleanup keeps: floating IPs, which cannot be recovered once released, and
+//! rules in the nodes' security groups, which have no ownership tag.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,8 +21,15 @@ use crate::rbac::Permission;
 const ALLOCATED_BY_KURYR: &str = "kuryr_lb";
 
 /// The ports of nodes that the network operator opens to Kuryr's pods: DNS, etcd and metrics.
-const FROM_PODS: [(u16, u16); 7] =
-    [(53, 53), (1936, 1936), (2379, 2379), (9000, 9999), (10250, 10250), (10257, 10257), (10259, 10259)];
+const FROM_PODS: [(u16, u16); 7] = [
+    (53, 53),
+    (1936, 1936),
+    (2379, 2379),
+    (9000, 9999),
+    (10250, 10250),
+    (10257, 10257),
+    (10259, 10259),
+];
 
 /// The ports that it opens to Kuryr's load balancers: etcd and the API.
 const FROM_SERVICES: [(u16, u16); 2] = [(2379, 2379), (6443, 6443)];
@@ -31,7 +39,8 @@ const ADDRESS_MINUTES: u64 = 10;
 
 const PAUSE: Duration = Duration::from_secs(20);
 
-/// Waits a limited time for services to get their addresses, and reports them with what the clean-up did not delete.
+/// Waits a limited time for services to get their addresses, and reports them with what the
+/// clean-up did not delete.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ReportRemains {
     /// The cloud's name in `clouds.yaml`.
@@ -51,7 +60,11 @@ impl Activity for ReportRemains {
     type Output = KuryrRemains;
 
     fn summary(&self) -> String {
-        format!("wait up to {ADDRESS_MINUTES} minutes for load balancer addresses, and list what stays in cloud {}", self.cloud)
+        format!(
+            "wait up to {ADDRESS_MINUTES} minutes for load balancer addresses, and list what \
+             stays in cloud {}",
+            self.cloud
+        )
     }
 
     fn assumed(&self) -> Option<KuryrRemains> {
@@ -72,11 +85,22 @@ impl Activity for ReportRemains {
             let services: Vec<Service> = cluster.list(&Query::default()).await?;
             let ips: Vec<FloatingIp> = cloud.list(&[]).await?;
             let exposed = exposed(&services, &self.addresses, &ips, &kuryr_ports);
-            let pending: Vec<&str> = exposed.iter().filter(|one| one.after.is_none()).map(|one| one.name.as_str()).collect();
+            let pending: Vec<&str> = exposed
+                .iter()
+                .filter(|one| one.after.is_none())
+                .map(|one| one.name.as_str())
+                .collect();
             if pending.is_empty() || cx.now() >= deadline {
-                return Ok(KuryrRemains { floating_ips: unused_ips(&ips, &tag, &exposed, &kuryr_ports), exposed, rules });
+                return Ok(KuryrRemains {
+                    floating_ips: unused_ips(&ips, &tag, &exposed, &kuryr_ports),
+                    exposed,
+                    rules,
+                });
             }
-            cx.progress(format!("services without a working external address: {}", pending.join(", ")));
+            cx.progress(format!(
+                "services without a working external address: {}",
+                pending.join(", ")
+            ));
             cx.sleep(PAUSE).await;
         }
     }
@@ -106,33 +130,62 @@ pub(super) fn unused_ips(
         .iter()
         .filter(|ip| carries(*ip, tag) && ip.description == ALLOCATED_BY_KURYR)
         .filter(|ip| ip.port_id.is_empty() || kuryr_ports.contains(ip.port_id.as_str()))
-        .filter(|ip| !exposed.iter().any(|service| service.needs(&ip.floating_ip_address)))
-        .map(|ip| CloudObjectRef { id: ip.id.clone(), name: ip.floating_ip_address.clone() })
+        .filter(|ip| {
+            !exposed
+                .iter()
+                .any(|service| service.needs(&ip.floating_ip_address))
+        })
+        .map(|ip| CloudObjectRef {
+            id: ip.id.clone(),
+            name: ip.floating_ip_address.clone(),
+        })
         .collect();
     unused.sort();
     unused
 }
 
-/// The rules that the network operator added to the nodes' security groups for Kuryr's pods and load balancers.
+/// The rules that the network operator added to the nodes' security groups for Kuryr's pods and
+/// load balancers.
 ///
-/// It also added two for etcd from the nodes' own subnet. They replaced the installer's, so they must stay and are never listed.
+/// It also added two for etcd from the nodes' own subnet. They replaced the installer's, so they
+/// must stay and are never listed.
 pub(super) fn node_rules<'a>(
     cluster: &str,
     groups: impl Iterator<Item = &'a SecurityGroup>,
     pod_ranges: &[String],
     network: &ClusterNetwork,
 ) -> BTreeMap<String, Vec<String>> {
-    let present: Vec<String> = network.spec.cluster_network.iter().map(|range| range.cidr.clone()).collect();
-    let pods = if pod_ranges.is_empty() { &present } else { pod_ranges };
-    // In the cloud the services' range is twice as large, to have room for the load balancers' own ports.
+    let present: Vec<String> = network
+        .spec
+        .cluster_network
+        .iter()
+        .map(|range| range.cidr.clone())
+        .collect();
+    let pods = if pod_ranges.is_empty() {
+        &present
+    } else {
+        pod_ranges
+    };
+    // In the cloud the services' range is twice as large, to have room for the load balancers' own
+    // ports.
     let doubled = |range: &String| Some(range.parse::<IpNet>().ok()?.supernet()?.to_string());
-    let services: Vec<String> = network.spec.service_network.iter().filter_map(doubled).collect();
-    let is_kuryrs = |rule: &&GroupRule| admits(rule, pods, &FROM_PODS) || admits(rule, &services, &FROM_SERVICES);
+    let services: Vec<String> = network
+        .spec
+        .service_network
+        .iter()
+        .filter_map(doubled)
+        .collect();
+    let is_kuryrs = |rule: &&GroupRule| {
+        admits(rule, pods, &FROM_PODS) || admits(rule, &services, &FROM_SERVICES)
+    };
     let names = [format!("{cluster}-master"), format!("{cluster}-worker")];
     let mut rules: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for group in groups.filter(|group| names.contains(&group.name)) {
         for rule in group.rules.iter().filter(is_kuryrs) {
-            rules.entry(group.name.clone()).or_default().push(rule.id.clone());
+            rules
+                .entry(group.name.clone())
+                .or_default()
+                .push(rule.id.clone());
         }
     }
     rules
@@ -140,6 +193,12 @@ pub(super) fn node_rules<'a>(
 
 fn admits(rule: &GroupRule, sources: &[String], ports: &[(u16, u16)]) -> bool {
     rule.direction == "ingress"
-        && rule.remote_ip_prefix.as_ref().is_some_and(|source| sources.contains(source))
-        && rule.port_range_min.zip(rule.port_range_max).is_some_and(|range| ports.contains(&range))
+        && rule
+            .remote_ip_prefix
+            .as_ref()
+            .is_some_and(|source| sources.contains(source))
+        && rule
+            .port_range_min
+            .zip(rule.port_range_max)
+            .is_some_and(|range| ports.contains(&range))
 }

@@ -40,13 +40,18 @@ impl Activity for SweepKuryr {
     }
 
     fn assumed(&self) -> Option<KuryrSwept> {
-        Some(KuryrSwept { evidence: crate::text::requests::ASSUMED.to_owned() })
+        Some(KuryrSwept {
+            evidence: crate::text::requests::ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<KuryrSwept, ActivityError> {
         let named = InCluster::read(cx.world()).await?;
         let cloud = cx.world().cloud(&self.cloud).await?;
-        let mut left = judge(&named, &InCloud::read(&cloud, &tag_of(&named.cluster), &named).await?)?;
+        let mut left = judge(
+            &named,
+            &InCloud::read(&cloud, &tag_of(&named.cluster), &named).await?,
+        )?;
         // The router is deleted last.
         let router = left.router.take();
         if !left.is_empty() {
@@ -60,9 +65,17 @@ impl Activity for SweepKuryr {
         }
         let stays = router.map(|router| format!("router {} ({})", router.id, router.name));
         let stays = stays.into_iter().chain(left.not_ours).collect::<Vec<_>>();
-        let stays = if stays.is_empty() { String::new() } else { format!("; left alone: {}", stays.join("; ")) };
+        let stays = if stays.is_empty() {
+            String::new()
+        } else {
+            format!("; left alone: {}", stays.join("; "))
+        };
         Ok(KuryrSwept {
-            evidence: format!("{DELETED} with the tag {} are gone from cloud {}{stays}", tag_of(&named.cluster), self.cloud),
+            evidence: format!(
+                "{DELETED} with the tag {} are gone from cloud {}{stays}",
+                tag_of(&named.cluster),
+                self.cloud
+            ),
         })
     }
 }
@@ -81,14 +94,33 @@ impl ClusterActivity for SweepKuryr {
 }
 
 fn describe(left: &KuryrInventory) -> Vec<String> {
-    let nets = left.networks.iter().chain(&left.services).map(|net| net.id.as_str()).collect();
-    let trunks = left.trunks.iter().filter(|trunk| !trunk.ports.is_empty()).map(|trunk| trunk.id.as_str()).collect();
+    let nets = left
+        .networks
+        .iter()
+        .chain(&left.services)
+        .map(|net| net.id.as_str())
+        .collect();
+    let trunks = left
+        .trunks
+        .iter()
+        .filter(|trunk| !trunk.ports.is_empty())
+        .map(|trunk| trunk.id.as_str())
+        .collect();
     let kinds: [(&str, Vec<&str>); 5] = [
         ("networks", nets),
         ("trunks with its ports", trunks),
-        ("load balancers", left.balancers.iter().map(|one| one.id.as_str()).collect()),
-        ("security groups", left.groups.iter().map(|one| one.id.as_str()).collect()),
-        ("subnet pools", left.pools.iter().map(|one| one.id.as_str()).collect()),
+        (
+            "load balancers",
+            left.balancers.iter().map(|one| one.id.as_str()).collect(),
+        ),
+        (
+            "security groups",
+            left.groups.iter().map(|one| one.id.as_str()).collect(),
+        ),
+        (
+            "subnet pools",
+            left.pools.iter().map(|one| one.id.as_str()).collect(),
+        ),
     ];
     let words = |(kind, ids): (&str, Vec<&str>)| {
         let named = list::with_ellipsis(&ids, MAX_LISTED);

@@ -1,4 +1,5 @@
-//! Backs up both network objects and the old plugin's objects before any change. Stored locally next to the journal.
+//! Backs up both network objects and the old plugin's objects before any change. Stored locally
+//! next to the journal.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,9 @@ use crate::text::requests::ASSUMED;
 pub struct BackUpNetwork {
     /// The run's directory under [`Cluster::files`]; created with mode 0700 if missing.
     pub folder: String,
-    /// Also backs up this plugin's egress IPs and firewalls, which are deleted when the migration ends. During a migration the other plugin's are included, because the operator may have moved some.
+    /// Also backs up this plugin's egress IPs and firewalls, which are deleted when the migration
+    /// ends. During a migration the other plugin's are included, because the operator may have
+    /// moved some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress_of: Option<NetworkPlugin>,
 }
@@ -46,19 +49,32 @@ impl Activity for BackUpNetwork {
     }
 
     fn assumed(&self) -> Option<NetworkCopy> {
-        Some(NetworkCopy { path: self.folder.clone(), sha256: String::new(), evidence: ASSUMED.to_owned() })
+        Some(NetworkCopy {
+            path: self.folder.clone(),
+            sha256: String::new(),
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NetworkCopy, ActivityError> {
         let config: RawClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
         let operator: RawNetworkOperator = cx.world().must_get(None, CLUSTER).await?;
-        let is_migrating = operator.rest.get("spec").is_some_and(|spec| spec["migration"].is_object());
-        let plugins =
-            NetworkPlugin::ALL.into_iter().filter(|plugin| self.egress_of.is_some_and(|old| old == *plugin || is_migrating));
+        let is_migrating = operator
+            .rest
+            .get("spec")
+            .is_some_and(|spec| spec["migration"].is_object());
+        let plugins = NetworkPlugin::ALL.into_iter().filter(|plugin| {
+            self.egress_of
+                .is_some_and(|old| old == *plugin || is_migrating)
+        });
         let kinds: Vec<_> = plugins.flat_map(EgressObjects::kinds).collect();
         let mut items = vec![
             object("config.openshift.io/v1", &config.metadata, config.rest),
-            object("operator.openshift.io/v1", &operator.metadata, operator.rest),
+            object(
+                "operator.openshift.io/v1",
+                &operator.metadata,
+                operator.rest,
+            ),
         ];
         for (api_version, plural, kind) in kinds {
             let take = |mut object: Value| {
@@ -66,16 +82,30 @@ impl Activity for BackUpNetwork {
                 object["kind"] = json!(kind);
                 items.push(object);
             };
-            cx.world().each_object(ApiResource { api_version, plural }, None, take).await?;
+            cx.world()
+                .each_object(
+                    ApiResource {
+                        api_version,
+                        plural,
+                    },
+                    None,
+                    take,
+                )
+                .await?;
         }
         let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
         let text = format!("{list:#}\n");
         let kept = cx.world().keep_copy(&self.folder, "network", &text).await?;
         let evidence = format!(
-            "both network objects are in {}; compare with `oc get network.config,network.operator cluster -o json`",
+            "both network objects are in {}; compare with `oc get network.config,network.operator \
+             cluster -o json`",
             kept.path
         );
-        Ok(NetworkCopy { path: kept.path, sha256: kept.sha256, evidence })
+        Ok(NetworkCopy {
+            path: kept.path,
+            sha256: kept.sha256,
+            evidence,
+        })
     }
 }
 

@@ -1,6 +1,9 @@
-//! Network plugin migration: check for blockers, prepare the nodes, switch the plugin, reboot each node once, and clean up.
+//! Network plugin migration: check for blockers, prepare the nodes, switch the plugin, reboot each
+//! node once, and clean up.
 //!
-//! In migration order: [`check`], [`tunnels`], [`backup`], [`policies`], [`operator`], [`prepared`], [`switch`], [`reboot`], [`stranded`], [`egress`], [`remove`]. For an externally started migration: [`infer`]. For the operator-driven one: [`live`].
+//! In migration order: [`check`], [`tunnels`], [`backup`], [`policies`], [`operator`],
+//! [`prepared`], [`switch`], [`reboot`], [`stranded`], [`egress`], [`remove`]. For an externally
+//! started migration: [`infer`]. For the operator-driven one: [`live`].
 
 pub mod backup;
 pub mod check;

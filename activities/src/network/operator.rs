@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::views::{
-    ClusterNetwork, ClusterOperator, Condition, Conditions as _, MachineConfigPool, NetworkOperator, RawNetworkOperator,
-    View as _,
+    ClusterNetwork, ClusterOperator, Condition, Conditions as _, MachineConfigPool,
+    NetworkOperator, RawNetworkOperator, View as _,
 };
 use windlass_cluster::{Cluster, Patch, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
@@ -26,9 +26,11 @@ const PAUSE: Duration = Duration::from_secs(3);
 const SILENCE: Duration = Duration::from_secs(45);
 
 /// Some operator errors, including egress conversion errors, appear only here.
-pub(super) const OPERATOR_LOG: &str = "oc -n openshift-network-operator logs deployment/network-operator";
+pub(super) const OPERATOR_LOG: &str =
+    "oc -n openshift-network-operator logs deployment/network-operator";
 
-/// Requests the migration with all settings in one patch. Each node gets a new machine config, drains and reboots once, in turn within its pool.
+/// Requests the migration with all settings in one patch. Each node gets a new machine config,
+/// drains and reboots once, in turn within its pool.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PrepareMigration {
     /// The plugin to migrate to.
@@ -70,39 +72,64 @@ impl Activity for PrepareMigration {
 
     fn summary(&self) -> String {
         if self.to.is_prepared_after_switch() {
-            return format!("request the migration to {}; the paused pools keep the nodes as they are", self.to);
+            return format!(
+                "request the migration to {}; the paused pools keep the nodes as they are",
+                self.to
+            );
         }
         format!("prepare all nodes for {}: each drains and reboots", self.to)
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![patch_line::<NetworkOperator>(None, CLUSTER, &Patch::Merge(self.patch()))]
+        vec![patch_line::<NetworkOperator>(
+            None,
+            CLUSTER,
+            &Patch::Merge(self.patch()),
+        )]
     }
 
     fn assumed(&self) -> Option<MigrationRequested> {
-        Some(MigrationRequested { generation: 0, already: false })
+        Some(MigrationRequested {
+            generation: 0,
+            already: false,
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationRequested, ActivityError> {
         let found: Value = whole(cx.world()).await?;
         let patch = self.patch();
-        let generation = |object: &Value| object["metadata"]["generation"].as_i64().unwrap_or_default();
+        let generation = |object: &Value| {
+            object["metadata"]["generation"]
+                .as_i64()
+                .unwrap_or_default()
+        };
         if contains(&found["spec"], &patch["spec"]) {
-            return Ok(MigrationRequested { generation: generation(&found), already: true });
+            return Ok(MigrationRequested {
+                generation: generation(&found),
+                already: true,
+            });
         }
-        let other = found["spec"]["migration"]["networkType"].as_str().filter(|other| *other != self.to.name());
+        let other = found["spec"]["migration"]["networkType"]
+            .as_str()
+            .filter(|other| *other != self.to.name());
         if let Some(other) = other {
             let message = format!(
-                "a migration to {other} was already requested; find out who requested it, end it, then plan \
-                                   again"
+                "a migration to {other} was already requested; find out who requested it, end it, \
+                 then plan again"
             );
             return Err(ActivityError::permanent("other-migration", message));
         }
         if self.to.is_prepared_after_switch() {
             refuse_unpaused_pools(cx.world()).await?;
         }
-        let set: NetworkOperator = cx.world().patch(None, CLUSTER, &Patch::Merge(patch)).await?;
-        Ok(MigrationRequested { generation: set.metadata.generation.unwrap_or_default(), already: false })
+        let set: NetworkOperator = cx
+            .world()
+            .patch(None, CLUSTER, &Patch::Merge(patch))
+            .await?;
+        Ok(MigrationRequested {
+            generation: set.metadata.generation.unwrap_or_default(),
+            already: false,
+        })
     }
 }
 
@@ -111,7 +138,11 @@ impl ClusterActivity for PrepareMigration {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![READ_OPERATOR, PATCH_OPERATOR, on("list", MACHINE_CONFIG, "machineconfigpools")]
+        vec![
+            READ_OPERATOR,
+            PATCH_OPERATOR,
+            on("list", MACHINE_CONFIG, "machineconfigpools"),
+        ]
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -122,10 +153,16 @@ impl ClusterActivity for PrepareMigration {
 /// Also stops runs that an earlier build started, which did not pause the pools.
 async fn refuse_unpaused_pools(cluster: &Cluster) -> Result<(), ActivityError> {
     let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
-    let Some(pool) = pools.iter().find(|pool| pool.status.machine_count > 0 && !pool.spec.paused) else { return Ok(()) };
+    let Some(pool) = pools
+        .iter()
+        .find(|pool| pool.status.machine_count > 0 && !pool.spec.paused)
+    else {
+        return Ok(());
+    };
     let message = format!(
-        "pool {} is not paused: its nodes would lose the bridge br-ex while OVN-Kubernetes still needs it, so the migration was not \
-         requested; start a new run with `windlass start ovn-to-sdn`",
+        "pool {} is not paused: its nodes would lose the bridge br-ex while OVN-Kubernetes still \
+         needs it, so the migration was not requested; start a new run with `windlass start \
+         ovn-to-sdn`",
         pool.name()
     );
     Err(ActivityError::permanent(POOL_NOT_PAUSED, message))
@@ -143,7 +180,9 @@ pub struct ConfigurePlugin {
 
 impl ConfigurePlugin {
     fn patch(&self) -> Value {
-        json!({"spec": {"defaultNetwork": {self.plugin.settings_field(): self.settings.to_config()}}})
+        json!({
+            "spec": {"defaultNetwork": {self.plugin.settings_field(): self.settings.to_config()}},
+        })
     }
 }
 
@@ -158,20 +197,33 @@ impl Activity for ConfigurePlugin {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![patch_line::<NetworkOperator>(None, CLUSTER, &Patch::Merge(self.patch()))]
+        vec![patch_line::<NetworkOperator>(
+            None,
+            CLUSTER,
+            &Patch::Merge(self.patch()),
+        )]
     }
 
     fn assumed(&self) -> Option<MigrationRequested> {
-        Some(MigrationRequested { generation: 0, already: false })
+        Some(MigrationRequested {
+            generation: 0,
+            already: false,
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationRequested, ActivityError> {
         let mut found: RawNetworkOperator = cx.world().must_get(None, CLUSTER).await?;
         let already = contains(found.spec(), &self.patch()["spec"]);
         if !already {
-            found = cx.world().patch(None, CLUSTER, &Patch::Merge(self.patch())).await?;
+            found = cx
+                .world()
+                .patch(None, CLUSTER, &Patch::Merge(self.patch()))
+                .await?;
         }
-        Ok(MigrationRequested { generation: found.metadata.generation.unwrap_or_default(), already })
+        Ok(MigrationRequested {
+            generation: found.metadata.generation.unwrap_or_default(),
+            already,
+        })
     }
 }
 
@@ -197,14 +249,15 @@ async fn whole(cluster: &Cluster) -> Result<Value, ActivityError> {
 /// Whether an object has all that a merge patch would set.
 fn contains(object: &Value, patch: &Value) -> bool {
     match (object, patch) {
-        (Value::Object(object), Value::Object(patch)) => {
-            patch.iter().all(|(key, value)| object.get(key).is_some_and(|found| contains(found, value)))
-        }
+        (Value::Object(object), Value::Object(patch)) => patch
+            .iter()
+            .all(|(key, value)| object.get(key).is_some_and(|found| contains(found, value))),
         (object, patch) => object == patch,
     }
 }
 
-/// Removes the migration from the operator's config. Before the switch this reverts every node; afterwards it does not affect them.
+/// Removes the migration from the operator's config. Before the switch this reverts every node;
+/// afterwards it does not affect them.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct EndMigration {
     /// The plugin that must be applied for this to be safe.
@@ -245,8 +298,8 @@ impl Activity for EndMigration {
         let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
         if network.status.network_type != self.applied.name() {
             let message = format!(
-                "the applied network is {}, not {}: ending the migration now would roll back every node; check `oc get \
-                 network.config cluster -o yaml`",
+                "the applied network is {}, not {}: ending the migration now would roll back \
+                 every node; check `oc get network.config cluster -o yaml`",
                 network.status.network_type,
                 self.applied.name()
             );
@@ -263,7 +316,9 @@ impl Activity for EndMigration {
                 return Err(ActivityError::permanent("egress-ips-lost", why));
             }
         }
-        cx.world().patch::<NetworkOperator>(None, CLUSTER, &Self::patch()).await?;
+        cx.world()
+            .patch::<NetworkOperator>(None, CLUSTER, &Self::patch())
+            .await?;
         Ok(MigrationEnded { was: Some(was) })
     }
 }
@@ -281,7 +336,8 @@ impl ClusterActivity for EndMigration {
     }
 }
 
-/// Waits until the network operator has applied a plugin and a migration. A rejection fails the wait immediately, with the operator's message.
+/// Waits until the network operator has applied a plugin and a migration. A rejection fails the
+/// wait immediately, with the operator's message.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitNetworkOperator {
     /// The plugin it must have applied.
@@ -304,14 +360,18 @@ impl Activity for AwaitNetworkOperator {
 
     fn summary(&self) -> String {
         match self.migration {
-            Some(to) if to != self.applied => format!("wait until the network operator accepts a migration to {to}"),
+            Some(to) if to != self.applied => {
+                format!("wait until the network operator accepts a migration to {to}")
+            }
             Some(_) => format!("wait until the network operator applies {}", self.applied),
             None => "wait until the network operator has dropped the migration".to_owned(),
         }
     }
 
     fn assumed(&self) -> Option<NetworkApplied> {
-        Some(NetworkApplied { evidence: ASSUMED.to_owned() })
+        Some(NetworkApplied {
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NetworkApplied, ActivityError> {
@@ -322,17 +382,30 @@ impl Activity for AwaitNetworkOperator {
             let migration = network.status.migration.network_type;
             let seen = format!(
                 "status.networkType is {plugin}, status.migration {}",
-                if migration.is_empty() { "empty" } else { &migration }
+                if migration.is_empty() {
+                    "empty"
+                } else {
+                    &migration
+                }
             );
-            if plugin == self.applied.name() && migration == self.migration.map_or("", NetworkPlugin::name) {
+            if plugin == self.applied.name()
+                && migration == self.migration.map_or("", NetworkPlugin::name)
+            {
                 return Ok(NetworkApplied { evidence: seen });
             }
             let operator: ClusterOperator = cx.world().must_get(None, "network").await?;
             if let Some(refused) = refusal(&operator) {
-                return Err(ActivityError::permanent("refused-by-operator", refused.message.clone()));
+                return Err(ActivityError::permanent(
+                    "refused-by-operator",
+                    refused.message.clone(),
+                ));
             }
             cx.progress(match operator.holds("Degraded") {
-                Some(found) => format!("!! the network operator is degraded ({}): {}; {seen}", found.reason, found.explanation()),
+                Some(found) => format!(
+                    "!! the network operator is degraded ({}): {}; {seen}",
+                    found.reason,
+                    found.explanation()
+                ),
                 None if cx.now().since(started) >= SILENCE => {
                     format!("{seen}; the operator gives no reason, see `{OPERATOR_LOG}`")
                 }
@@ -348,7 +421,10 @@ impl ClusterActivity for AwaitNetworkOperator {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![READ_CONFIG, on("get", CONFIG, "clusteroperators").named("network")]
+        vec![
+            READ_CONFIG,
+            on("get", CONFIG, "clusteroperators").named("network"),
+        ]
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -356,8 +432,15 @@ impl ClusterActivity for AwaitNetworkOperator {
     }
 }
 
-/// An error that needs a manual config change. The operator retries other errors, and stopping for one after the switch would prolong the outage.
+/// An error that needs a manual config change. The operator retries other errors, and stopping for
+/// one after the switch would prolong the outage.
 pub(super) fn refusal(operator: &ClusterOperator) -> Option<&Condition> {
-    let reasons = ["InvalidOperatorConfig", "InvalidClusterConfig", "NetworkTypeMigrationFailed"];
-    operator.holds("Degraded").filter(|found| reasons.contains(&found.reason.as_str()))
+    let reasons = [
+        "InvalidOperatorConfig",
+        "InvalidClusterConfig",
+        "NetworkTypeMigrationFailed",
+    ];
+    operator
+        .holds("Degraded")
+        .filter(|found| reasons.contains(&found.reason.as_str()))
 }

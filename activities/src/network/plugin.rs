@@ -16,7 +16,8 @@ pub enum NetworkPlugin {
 }
 
 impl NetworkPlugin {
-    /// Whether its machine config must wait until after the switch: OpenShift SDN's removes the OVN-Kubernetes bridges.
+    /// Whether its machine config must wait until after the switch: OpenShift SDN's removes the
+    /// OVN-Kubernetes bridges.
     pub fn is_prepared_after_switch(self) -> bool {
         self == Self::OpenShiftSdn
     }

@@ -1,4 +1,5 @@
-//! Finds, backs up and deletes (by name and UID) host network policies that manage the interface needed for the new plugin's bridge. Deleting a policy does not change the hosts.
+//! Finds, backs up and deletes (by name and UID) host network policies that manage the interface
+//! needed for the new plugin's bridge. Deleting a policy does not change the hosts.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::Cluster;
 use windlass_cluster::shell::quote;
-use windlass_cluster::views::{HostInterface, NodeNetworkPolicy, NodeNetworkState, RawNodeNetworkPolicy, View as _};
+use windlass_cluster::views::{
+    HostInterface, NodeNetworkPolicy, NodeNetworkState, RawNodeNetworkPolicy, View as _,
+};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
@@ -25,28 +28,50 @@ pub struct HostPolicy {
 }
 
 /// The policies that conflict with the bridge, by name.
-pub(super) fn in_the_way(policies: &[NodeNetworkPolicy], states: &[NodeNetworkState]) -> Vec<HostPolicy> {
+pub(super) fn in_the_way(
+    policies: &[NodeNetworkPolicy],
+    states: &[NodeNetworkState],
+) -> Vec<HostPolicy> {
     let taken = taken_interfaces(states);
     let mut found: Vec<HostPolicy> = policies
         .iter()
         .filter_map(|policy| {
-            let why = policy.spec.desired_state.interfaces.iter().find_map(|interface| reason(interface, &taken))?;
-            Some(HostPolicy { name: policy.name().to_owned(), uid: policy.uid_text().to_owned(), why })
+            let why = policy
+                .spec
+                .desired_state
+                .interfaces
+                .iter()
+                .find_map(|interface| reason(interface, &taken))?;
+            Some(HostPolicy {
+                name: policy.name().to_owned(),
+                uid: policy.uid_text().to_owned(),
+                why,
+            })
         })
         .collect();
     found.sort_by(|a, b| a.name.cmp(&b.name));
     found
 }
 
-/// The interfaces with a default route on any host, and those below them: the ports of a bond or a bridge, the base of a VLAN.
+/// The interfaces with a default route on any host, and those below them: the ports of a bond or a
+/// bridge, the base of a VLAN.
 pub(super) fn taken_interfaces(states: &[NodeNetworkState]) -> BTreeSet<&str> {
     let mut taken = BTreeSet::new();
     for state in states.iter().map(|state| &state.status.current_state) {
-        let routes = state.routes.running.iter().filter(|route| ["0.0.0.0/0", "::/0"].contains(&route.destination.as_str()));
-        let mut open: Vec<&str> = routes.map(|route| route.next_hop_interface.as_str()).collect();
+        let routes = state
+            .routes
+            .running
+            .iter()
+            .filter(|route| ["0.0.0.0/0", "::/0"].contains(&route.destination.as_str()));
+        let mut open: Vec<&str> = routes
+            .map(|route| route.next_hop_interface.as_str())
+            .collect();
         while let Some(name) = open.pop() {
             if taken.insert(name) {
-                let interface = state.interfaces.iter().find(|interface| interface.name == name);
+                let interface = state
+                    .interfaces
+                    .iter()
+                    .find(|interface| interface.name == name);
                 open.extend(interface.into_iter().flat_map(HostInterface::below));
             }
         }
@@ -54,18 +79,24 @@ pub(super) fn taken_interfaces(states: &[NodeNetworkState]) -> BTreeSet<&str> {
     taken
 }
 
-/// Why a policy's interface conflicts, if it does. If no host reports routes, any interface that could have one counts, as does one whose name is resolved only on the hosts.
+/// Why a policy's interface conflicts, if it does. If no host reports routes, any interface that
+/// could have one counts, as does one whose name is resolved only on the hosts.
 fn reason(interface: &HostInterface, taken: &BTreeSet<&str>) -> Option<String> {
     let name = interface.name.as_str();
     if taken.contains(name) || name == "br-ex" {
-        return Some(format!("it configures {name}, which has the hosts' default route"));
+        return Some(format!(
+            "it configures {name}, which has the hosts' default route"
+        ));
     }
     if name.contains("{{") {
-        return Some(format!("it configures {name}, which can only be checked on the hosts"));
+        return Some(format!(
+            "it configures {name}, which can only be checked on the hosts"
+        ));
     }
     let may_be = matches!(interface.kind.as_str(), "" | "ethernet" | "bond" | "vlan");
-    (taken.is_empty() && may_be)
-        .then(|| format!("it configures {name}, and no host reports which interface has its default route"))
+    (taken.is_empty() && may_be).then(|| {
+        format!("it configures {name}, and no host reports which interface has its default route")
+    })
 }
 
 /// Backs up policies before they are deleted.
@@ -93,30 +124,56 @@ impl Activity for BackUpHostPolicies {
     type Output = PoliciesCopy;
 
     fn summary(&self) -> String {
-        format!("back up the {} host network policies that block the migration", self.policies.len())
+        format!(
+            "back up the {} host network policies that block the migration",
+            self.policies.len()
+        )
     }
 
     fn assumed(&self) -> Option<PoliciesCopy> {
-        Some(PoliciesCopy { path: self.folder.clone(), sha256: String::new(), evidence: ASSUMED.to_owned() })
+        Some(PoliciesCopy {
+            path: self.folder.clone(),
+            sha256: String::new(),
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoliciesCopy, ActivityError> {
         let mut items = Vec::new();
         for policy in &self.policies {
             let found: Option<RawNodeNetworkPolicy> = cx.world().get(None, &policy.name).await?;
-            items.extend(found.filter(|found| found.uid_text() == policy.uid).map(|found| found.to_create()));
+            items.extend(
+                found
+                    .filter(|found| found.uid_text() == policy.uid)
+                    .map(|found| found.to_create()),
+            );
         }
-        let text = format!("{:#}\n", json!({"apiVersion": "v1", "kind": "List", "items": items}));
-        let kept = cx.world().keep_copy(&self.folder, "host-policies", &text).await?;
-        let names: Vec<&str> = self.policies.iter().map(|policy| policy.name.as_str()).collect();
+        let text = format!(
+            "{:#}\n",
+            json!({"apiVersion": "v1", "kind": "List", "items": items})
+        );
+        let kept = cx
+            .world()
+            .keep_copy(&self.folder, "host-policies", &text)
+            .await?;
+        let names: Vec<&str> = self
+            .policies
+            .iter()
+            .map(|policy| policy.name.as_str())
+            .collect();
         let evidence = format!(
-            "policies {} are saved in {} (sha256 {}); they are not restored automatically; `oc create -f {}` restores them",
+            "policies {} are saved in {} (sha256 {}); they are not restored automatically; `oc \
+             create -f {}` restores them",
             names.join(", "),
             kept.path,
             kept.sha256,
             quote(&kept.path)
         );
-        Ok(PoliciesCopy { path: kept.path, sha256: kept.sha256, evidence })
+        Ok(PoliciesCopy {
+            path: kept.path,
+            sha256: kept.sha256,
+            evidence,
+        })
     }
 }
 
@@ -157,11 +214,17 @@ impl Activity for DeleteHostPolicy {
     type Output = HostPolicyDeleted;
 
     fn summary(&self) -> String {
-        format!("delete host network policy {}; the hosts' network stays as it is", self.policy.name)
+        format!(
+            "delete host network policy {}; the hosts' network stays as it is",
+            self.policy.name
+        )
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("DELETE /apis/nmstate.io/v1/nodenetworkconfigurationpolicies/{}", self.policy.name)]
+        vec![format!(
+            "DELETE /apis/nmstate.io/v1/nodenetworkconfigurationpolicies/{}",
+            self.policy.name
+        )]
     }
 
     fn assumed(&self) -> Option<HostPolicyDeleted> {
@@ -170,11 +233,15 @@ impl Activity for DeleteHostPolicy {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<HostPolicyDeleted, ActivityError> {
         let HostPolicy { name, uid, .. } = &self.policy;
-        let Some(found) = cx.world().get::<NodeNetworkPolicy>(None, name).await? else { return Ok(HostPolicyDeleted::Gone) };
+        let Some(found) = cx.world().get::<NodeNetworkPolicy>(None, name).await? else {
+            return Ok(HostPolicyDeleted::Gone);
+        };
         if found.uid_text() != uid {
             return Ok(HostPolicyDeleted::Another);
         }
-        cx.world().delete::<NodeNetworkPolicy>(None, name, uid).await?;
+        cx.world()
+            .delete::<NodeNetworkPolicy>(None, name, uid)
+            .await?;
         Ok(HostPolicyDeleted::Deleted)
     }
 }
@@ -200,7 +267,8 @@ mod tests {
     fn only_policies_on_the_default_interface_conflict() {
         let policy = |name: &str, interfaces: serde_json::Value| -> NodeNetworkPolicy {
             let spec = json!({"desiredState": {"interfaces": interfaces}});
-            serde_json::from_value(json!({"metadata": {"name": name, "uid": name}, "spec": spec})).unwrap()
+            serde_json::from_value(json!({"metadata": {"name": name, "uid": name}, "spec": spec}))
+                .unwrap()
         };
         let state: NodeNetworkState = serde_json::from_value(json!({"status": {"currentState": {
             "interfaces": [
@@ -215,35 +283,74 @@ mod tests {
         }}}))
         .unwrap();
         let check = |interfaces: serde_json::Value, known: bool, expect: Option<&str>| {
-            let states = if known { std::slice::from_ref(&state) } else { &[] };
+            let states = if known {
+                std::slice::from_ref(&state)
+            } else {
+                &[]
+            };
             let found = in_the_way(&[policy("p", interfaces.clone())], states);
-            assert_eq!(found.first().is_some_and(|found| expect.is_some_and(|part| found.why.contains(part))), expect.is_some());
+            assert_eq!(
+                found
+                    .first()
+                    .is_some_and(|found| expect.is_some_and(|part| found.why.contains(part))),
+                expect.is_some()
+            );
             assert_eq!(found.len(), usize::from(expect.is_some()), "{interfaces}");
         };
-        check(json!([{"name": "bond0.7", "type": "vlan"}]), true, Some("which has the hosts' default route"));
-        check(json!([{"name": "eno9"}, {"name": "eno2", "type": "ethernet"}]), true, Some("eno2"));
-        check(json!([{"name": "br-ex", "type": "ovs-bridge"}]), true, Some("br-ex"));
-        check(json!([{"name": "br1", "type": "linux-bridge"}, {"name": "eno3", "type": "ethernet"}]), true, None);
+        check(
+            json!([{"name": "bond0.7", "type": "vlan"}]),
+            true,
+            Some("which has the hosts' default route"),
+        );
+        check(
+            json!([{"name": "eno9"}, {"name": "eno2", "type": "ethernet"}]),
+            true,
+            Some("eno2"),
+        );
+        check(
+            json!([{"name": "br-ex", "type": "ovs-bridge"}]),
+            true,
+            Some("br-ex"),
+        );
+        check(
+            json!([{"name": "br1", "type": "linux-bridge"}, {"name": "eno3", "type": "ethernet"}]),
+            true,
+            None,
+        );
         check(
             json!([{"name": "{{ capture.primary.interfaces.0.name }}", "type": "ethernet"}]),
             true,
             Some("can only be checked on the hosts"),
         );
-        check(json!([{"name": "eno9", "type": "ethernet"}]), false, Some("no host reports"));
-        check(json!([{"name": "br1", "type": "linux-bridge"}]), false, None);
+        check(
+            json!([{"name": "eno9", "type": "ethernet"}]),
+            false,
+            Some("no host reports"),
+        );
+        check(
+            json!([{"name": "br1", "type": "linux-bridge"}]),
+            false,
+            None,
+        );
     }
 
     #[test]
     fn policy_can_be_recreated_from_its_backup() {
         let whole: RawNodeNetworkPolicy = serde_json::from_value(json!({
             "metadata": {"name": "p", "uid": "u", "resourceVersion": "7", "labels": {"a": "b"}},
-            "spec": {"nodeSelector": {"x": "y"}, "desiredState": {"interfaces": [{"name": "eno1", "mtu": 9000}]}},
+            "spec": {
+                "nodeSelector": {"x": "y"},
+                "desiredState": {"interfaces": [{"name": "eno1", "mtu": 9000}]},
+            },
             "status": {"conditions": []},
         }))
         .unwrap();
         let object = whole.to_create();
         assert_eq!(object["spec"]["desiredState"]["interfaces"][0]["mtu"], 9000);
-        assert_eq!(object["metadata"], json!({"name": "p", "labels": {"a": "b"}, "annotations": null}));
+        assert_eq!(
+            object["metadata"],
+            json!({"name": "p", "labels": {"a": "b"}, "annotations": null})
+        );
         assert!(object["status"].is_null() && object["kind"] == "NodeNetworkConfigurationPolicy");
     }
 }

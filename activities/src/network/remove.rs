@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use windlass_cluster::views::{Condition, Conditions as _, Namespace, NetworkOperator, Status, View as _};
+use windlass_cluster::views::{
+    Condition, Conditions as _, Namespace, NetworkOperator, Status, View as _,
+};
 use windlass_cluster::{Cluster, Patch};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
@@ -41,7 +43,10 @@ impl Activity for ClearPluginSettings {
     type Output = SettingsCleared;
 
     fn summary(&self) -> String {
-        format!("remove the settings of {} from the network operator's configuration", self.plugin)
+        format!(
+            "remove the settings of {} from the network operator's configuration",
+            self.plugin
+        )
     }
 
     fn requests(&self) -> Vec<String> {
@@ -56,7 +61,10 @@ impl Activity for ClearPluginSettings {
         let operator: NetworkOperator = cx.world().must_get(None, CLUSTER).await?;
         let network = &operator.spec.default_network;
         if network.kind == self.plugin.name() {
-            let message = format!("{} is the active network, so its settings were kept; plan again", self.plugin);
+            let message = format!(
+                "{} is the active network, so its settings were kept; plan again",
+                self.plugin
+            );
             return Err(ActivityError::permanent("in-use", message));
         }
         let there = match self.plugin {
@@ -65,7 +73,9 @@ impl Activity for ClearPluginSettings {
             NetworkPlugin::Kuryr => network.kuryr.is_some(),
         };
         if there {
-            cx.world().patch::<NetworkOperator>(None, CLUSTER, &self.patch()).await?;
+            cx.world()
+                .patch::<NetworkOperator>(None, CLUSTER, &self.patch())
+                .await?;
         }
         Ok(SettingsCleared { already: !there })
     }
@@ -121,12 +131,16 @@ impl Activity for DeleteNamespace {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NamespaceDeleted, ActivityError> {
-        let Some(found) = cx.world().get::<Namespace>(None, &self.name).await? else { return Ok(NamespaceDeleted::Gone) };
+        let Some(found) = cx.world().get::<Namespace>(None, &self.name).await? else {
+            return Ok(NamespaceDeleted::Gone);
+        };
         if found.uid_text() != self.uid {
             return Ok(NamespaceDeleted::Another);
         }
         if found.metadata.deletion_timestamp.is_none() {
-            cx.world().delete::<Namespace>(None, &self.name, &self.uid).await?;
+            cx.world()
+                .delete::<Namespace>(None, &self.name, &self.uid)
+                .await?;
         }
         Ok(NamespaceDeleted::Deleted)
     }
@@ -155,11 +169,26 @@ pub struct AwaitNamespaceGone {
 
 /// The namespace controller's explanation of what blocks deletion.
 fn what_holds(found: &Namespace) -> String {
-    let finalizers = found.metadata.finalizers.iter().flatten().map(|one| format!("held by {one}"));
-    let remaining = |condition: &&Condition| condition.kind.starts_with("Namespace") && condition.status == Status::True;
-    let said = found.conditions().iter().filter(remaining).map(|condition| condition.message.clone());
+    let finalizers = found
+        .metadata
+        .finalizers
+        .iter()
+        .flatten()
+        .map(|one| format!("held by {one}"));
+    let remaining = |condition: &&Condition| {
+        condition.kind.starts_with("Namespace") && condition.status == Status::True
+    };
+    let said = found
+        .conditions()
+        .iter()
+        .filter(remaining)
+        .map(|condition| condition.message.clone());
     let all: Vec<String> = finalizers.chain(said).collect();
-    if all.is_empty() { String::new() } else { format!(": {}", all.join("; ")) }
+    if all.is_empty() {
+        String::new()
+    } else {
+        format!(": {}", all.join("; "))
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -178,16 +207,24 @@ impl Activity for AwaitNamespaceGone {
     }
 
     fn assumed(&self) -> Option<NamespaceGone> {
-        Some(NamespaceGone { evidence: ASSUMED.to_owned() })
+        Some(NamespaceGone {
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NamespaceGone, ActivityError> {
         loop {
             let found: Option<Namespace> = cx.world().get(None, &self.name).await?;
             let Some(found) = found.filter(|found| found.uid_text() == self.uid) else {
-                return Ok(NamespaceGone { evidence: format!("namespace {} does not exist", self.name) });
+                return Ok(NamespaceGone {
+                    evidence: format!("namespace {} does not exist", self.name),
+                });
             };
-            cx.progress(format!("namespace {} is being deleted{}", self.name, what_holds(&found)));
+            cx.progress(format!(
+                "namespace {} is being deleted{}",
+                self.name,
+                what_holds(&found)
+            ));
             cx.sleep(PAUSE).await;
         }
     }

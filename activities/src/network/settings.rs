@@ -103,7 +103,11 @@ impl Features {
     /// The value for `spec.migration.features`.
     pub(super) fn to_config(self) -> Value {
         let mut config = json!({});
-        let named = [("egressIP", self.egress_ip), ("egressFirewall", self.egress_firewall), ("multicast", self.multicast)];
+        let named = [
+            ("egressIP", self.egress_ip),
+            ("egressFirewall", self.egress_firewall),
+            ("multicast", self.multicast),
+        ];
         for (name, kept) in named {
             if let Some(kept) = kept {
                 config[name] = json!(kept);
@@ -119,13 +123,29 @@ mod tests {
 
     #[test]
     fn only_explicit_settings_are_sent() {
-        let settings: OvnSettings = serde_json::from_value(json!({"mtu": 1200, "v4_internal_subnet": "100.68.0.0/16"})).unwrap();
-        assert_eq!(settings.to_config(), json!({"mtu": 1200, "v4InternalSubnet": "100.68.0.0/16"}));
+        let settings: OvnSettings =
+            serde_json::from_value(json!({"mtu": 1200, "v4_internal_subnet": "100.68.0.0/16"}))
+                .unwrap();
+        assert_eq!(
+            settings.to_config(),
+            json!({"mtu": 1200, "v4InternalSubnet": "100.68.0.0/16"})
+        );
         assert_eq!(OvnSettings::default().to_config(), json!({}));
-        let features = Features { egress_ip: Some(false), ..Features::default() };
+        let features = Features {
+            egress_ip: Some(false),
+            ..Features::default()
+        };
         assert_eq!(features.to_config(), json!({"egressIP": false}));
         // A typo from the vendor's own page, and an invalid number.
-        assert!(serde_json::from_value::<OvnSettings>(json!({"v4_internal_subnet": "10064.0.0/16"})).is_err());
-        assert!(serde_json::from_value::<ClusterRange>(json!({"cidr": "10.128.0.0/14", "hostPrefix": "23"})).is_err());
+        assert!(
+            serde_json::from_value::<OvnSettings>(json!({"v4_internal_subnet": "10064.0.0/16"}))
+                .is_err()
+        );
+        assert!(
+            serde_json::from_value::<ClusterRange>(
+                json!({"cidr": "10.128.0.0/14", "hostPrefix": "23"})
+            )
+            .is_err()
+        );
     }
 }

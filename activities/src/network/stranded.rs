@@ -1,4 +1,5 @@
-//! Finds nodes whose pods have no network after the reboots. The vendor advises another reboot, which is left to the user.
+//! Finds nodes whose pods have no network after the reboots. The vendor advises another reboot,
+//! which is left to the user.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -55,17 +56,26 @@ impl Activity for AwaitPods {
     type Output = PodsObservation;
 
     fn summary(&self) -> String {
-        format!("wait up to {} minutes for pods to come up on every node", self.minutes)
+        format!(
+            "wait up to {} minutes for pods to come up on every node",
+            self.minutes
+        )
     }
 
     fn assumed(&self) -> Option<PodsObservation> {
-        Some(PodsObservation { stranded: Vec::new(), evidence: ASSUMED.to_owned() })
+        Some(PodsObservation {
+            stranded: Vec::new(),
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PodsObservation, ActivityError> {
         let limit = Duration::from_secs(u64::from(self.minutes) * 60);
         let begun = cx.now();
-        let query = Query { fields: Some("status.phase!=Succeeded".to_owned()), ..Query::default() };
+        let query = Query {
+            fields: Some("status.phase!=Succeeded".to_owned()),
+            ..Query::default()
+        };
         loop {
             let pods: Vec<Pod> = cx.world().list(&query).await?;
             let seen = judge(&pods);
@@ -95,20 +105,40 @@ fn judge(pods: &[Pod]) -> PodsObservation {
     let mut nodes: BTreeMap<&str, NodePodCounts> = BTreeMap::new();
     for pod in pods {
         // Host-network pods start regardless of the pod network.
-        let Some(node) = pod.spec.node_name.as_deref().filter(|_| !pod.spec.host_network) else { continue };
-        if pod.metadata.deletion_timestamp.is_some() || matches!(pod.status.phase.as_deref(), Some("Succeeded" | "Failed")) {
+        let Some(node) = pod
+            .spec
+            .node_name
+            .as_deref()
+            .filter(|_| !pod.spec.host_network)
+        else {
+            continue;
+        };
+        if pod.metadata.deletion_timestamp.is_some()
+            || matches!(pod.status.phase.as_deref(), Some("Succeeded" | "Failed"))
+        {
             continue;
         }
         let here = nodes.entry(node).or_default();
         here.all += 1;
         if !pod.is_ready() {
-            here.down.push(format!("{}/{}", pod.metadata.namespace.as_deref().unwrap_or_default(), pod.name()));
+            here.down.push(format!(
+                "{}/{}",
+                pod.metadata.namespace.as_deref().unwrap_or_default(),
+                pod.name()
+            ));
         }
     }
-    let stranded: Vec<Stranded> = nodes.iter().filter_map(|(node, here)| here.stranded(node)).collect();
+    let stranded: Vec<Stranded> = nodes
+        .iter()
+        .filter_map(|(node, here)| here.stranded(node))
+        .collect();
     let evidence = match stranded.as_slice() {
         [] => format!("pods are up on {} nodes", nodes.len()),
-        [..] => stranded.iter().map(|one| format!("{}: {}", one.node, one.why)).collect::<Vec<_>>().join("; "),
+        [..] => stranded
+            .iter()
+            .map(|one| format!("{}: {}", one.node, one.why))
+            .collect::<Vec<_>>()
+            .join("; "),
     };
     PodsObservation { stranded, evidence }
 }
@@ -116,8 +146,17 @@ fn judge(pods: &[Pod]) -> PodsObservation {
 impl NodePodCounts {
     fn stranded(&self, node: &str) -> Option<Stranded> {
         let down = self.down.len();
-        let example = self.down.first().filter(|_| down >= FEWEST && down * 2 > self.all)?;
-        Some(Stranded { node: node.into(), why: format!("{down} of {} pods are not ready, such as {example}", self.all) })
+        let example = self
+            .down
+            .first()
+            .filter(|_| down >= FEWEST && down * 2 > self.all)?;
+        Some(Stranded {
+            node: node.into(),
+            why: format!(
+                "{down} of {} pods are not ready, such as {example}",
+                self.all
+            ),
+        })
     }
 }
 
@@ -131,9 +170,15 @@ mod tests {
     #[test]
     fn a_node_is_stranded_if_most_of_its_pods_are() {
         let pod = |node: &str, ready: bool, more: serde_json::Value| {
-            let status =
-                json!({"phase": "Running", "conditions": [{"type": "Ready", "status": if ready { "True" } else { "False" }}]});
-            let mut pod = json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {"nodeName": node}, "status": status});
+            let status = json!({
+                "phase": "Running",
+                "conditions": [{"type": "Ready", "status": if ready { "True" } else { "False" }}],
+            });
+            let mut pod = json!({
+                "metadata": {"namespace": "shop", "name": "web"},
+                "spec": {"nodeName": node},
+                "status": status,
+            });
             json_patch::merge(&mut pod, &more);
             serde_json::from_value::<Pod>(pod).unwrap()
         };
@@ -141,12 +186,24 @@ mod tests {
         let up = |node| pod(node, true, json!({}));
         let down = |node| pod(node, false, json!({}));
         check(&[up("a"), down("a"), down("b")], "pods are up on 2 nodes");
-        check(&[up("a"), down("a"), down("a")], "a: 2 of 3 pods are not ready, such as shop/web");
-        check(&[up("a"), up("a"), down("a"), down("a")], "pods are up on 1 nodes");
+        check(
+            &[up("a"), down("a"), down("a")],
+            "a: 2 of 3 pods are not ready, such as shop/web",
+        );
+        check(
+            &[up("a"), up("a"), down("a"), down("a")],
+            "pods are up on 1 nodes",
+        );
         let on_host = |ready| pod("a", ready, json!({"spec": {"hostNetwork": true}}));
         check(&[on_host(false), on_host(false)], "pods are up on 0 nodes");
-        check(&[on_host(true), on_host(true), down("a"), down("a")], "a: 2 of 2 pods are not ready, such as shop/web");
+        check(
+            &[on_host(true), on_host(true), down("a"), down("a")],
+            "a: 2 of 2 pods are not ready, such as shop/web",
+        );
         let over = |phase: &str| pod("a", false, json!({"status": {"phase": phase}}));
-        check(&[over("Succeeded"), over("Failed"), over("Failed")], "pods are up on 0 nodes");
+        check(
+            &[over("Succeeded"), over("Failed"), over("Failed")],
+            "pods are up on 0 nodes",
+        );
     }
 }

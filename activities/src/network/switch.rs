@@ -1,4 +1,5 @@
-//! The switch to the other plugin, after which only reboots bring the network back, and the wait for multus that follows it.
+//! The switch to the other plugin, after which only reboots bring the network back, and the wait
+//! for multus that follows it.
 
 use std::time::Duration;
 
@@ -6,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::views::{ClusterNetwork, DaemonSet, View as _};
 use windlass_cluster::{Cluster, Patch};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
+};
 
 use super::settings::ClusterRange;
 use super::{CLUSTER, NetworkPlugin};
@@ -15,7 +18,8 @@ use crate::network::rbac::{PATCH_CONFIG, READ_CONFIG};
 use crate::rbac::{Permission, within};
 use crate::text::requests::{ASSUMED, patch_line};
 
-/// Switches the cluster to another plugin: from here on pods reach each other only where both nodes have rebooted.
+/// Switches the cluster to another plugin: from here on pods reach each other only where both nodes
+/// have rebooted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SwitchPlugin {
     /// The current plugin.
@@ -41,7 +45,11 @@ impl SwitchPlugin {
             json!({"op": "replace", "path": "/spec/networkType", "value": self.to.name()}),
         ];
         if !self.cluster_network.is_empty() {
-            operations.push(json!({"op": "replace", "path": "/spec/clusterNetwork", "value": self.cluster_network}));
+            operations.push(json!({
+                "op": "replace",
+                "path": "/spec/clusterNetwork",
+                "value": self.cluster_network,
+            }));
         }
         Patch::Json(Value::Array(operations))
     }
@@ -54,7 +62,11 @@ impl Activity for SwitchPlugin {
     type Output = PluginSwitched;
 
     fn summary(&self) -> String {
-        format!("switch the network from {} to {}: pods have no network until their nodes have rebooted", self.from, self.to)
+        format!(
+            "switch the network from {} to {}: pods have no network until their nodes have \
+             rebooted",
+            self.from, self.to
+        )
     }
 
     fn requests(&self) -> Vec<String> {
@@ -62,19 +74,24 @@ impl Activity for SwitchPlugin {
     }
 
     fn assumed(&self) -> Option<PluginSwitched> {
-        Some(PluginSwitched { network_type: self.to.name().to_owned() })
+        Some(PluginSwitched {
+            network_type: self.to.name().to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PluginSwitched, ActivityError> {
         let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
         let wished = network.spec.network_type.as_str();
         if wished == self.to.name() {
-            return Ok(PluginSwitched { network_type: wished.to_owned() });
+            return Ok(PluginSwitched {
+                network_type: wished.to_owned(),
+            });
         }
         if wished != self.from.name() || network.status.migration.network_type != self.to.name() {
             let message = format!(
-                "spec.networkType is {wished} and the accepted migration leads to {:?}, not from {} to {}; someone changed \
-                 that; check `oc get network.config cluster -o yaml`, then plan again",
+                "spec.networkType is {wished} and the accepted migration leads to {:?}, not from \
+                 {} to {}; someone changed that; check `oc get network.config cluster -o yaml`, \
+                 then plan again",
                 network.status.migration.network_type,
                 self.from.name(),
                 self.to.name()
@@ -82,15 +99,23 @@ impl Activity for SwitchPlugin {
             return Err(ActivityError::permanent("network-changed", message));
         }
         let set: ClusterNetwork = cx.world().patch(None, CLUSTER, &self.patch()).await?;
-        Ok(PluginSwitched { network_type: set.spec.network_type })
+        Ok(PluginSwitched {
+            network_type: set.spec.network_type,
+        })
     }
 
-    async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<PluginSwitched>, ActivityError> {
+    async fn check_outcome(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<OutcomeCheck<PluginSwitched>, ActivityError> {
         let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
         let network_type = network.spec.network_type;
         let seen = format!("spec.networkType is {network_type}");
         Ok(if network_type == self.to.name() {
-            OutcomeCheck::Happened { output: PluginSwitched { network_type }, evidence: seen }
+            OutcomeCheck::Happened {
+                output: PluginSwitched { network_type },
+                evidence: seen,
+            }
         } else if network_type == self.from.name() {
             OutcomeCheck::DidNotHappen(seen)
         } else {
@@ -118,7 +143,8 @@ const MULTUS: (&str, &str) = ("openshift-multus", "multus");
 /// Poll interval.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// Waits a limited time for the Multus rollout. It cannot finish on nodes without a network, and proves nothing.
+/// Waits a limited time for the Multus rollout. It cannot finish on nodes without a network, and
+/// proves nothing.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitMultus {
     /// Timeout.
@@ -144,7 +170,10 @@ impl Activity for AwaitMultus {
     }
 
     fn assumed(&self) -> Option<MultusObservation> {
-        Some(MultusObservation { complete: true, evidence: ASSUMED.to_owned() })
+        Some(MultusObservation {
+            complete: true,
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MultusObservation, ActivityError> {
@@ -153,14 +182,20 @@ impl Activity for AwaitMultus {
         loop {
             let evidence = match cx.world().get::<DaemonSet>(Some(MULTUS.0), MULTUS.1).await {
                 Ok(Some(set)) if is_rolled_out(&set) => {
-                    return Ok(MultusObservation { complete: true, evidence: describe(&set) });
+                    return Ok(MultusObservation {
+                        complete: true,
+                        evidence: describe(&set),
+                    });
                 }
                 Ok(Some(set)) => describe(&set),
                 Ok(None) => "there is no multus".to_owned(),
                 Err(error) => format!("the cluster can't be reached: {error}"),
             };
             if cx.now().since(begun) >= limit {
-                return Ok(MultusObservation { complete: false, evidence: format!("{evidence}; stopped waiting") });
+                return Ok(MultusObservation {
+                    complete: false,
+                    evidence: format!("{evidence}; stopped waiting"),
+                });
             }
             cx.progress(evidence);
             cx.sleep(PAUSE).await;

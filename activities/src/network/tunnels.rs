@@ -55,30 +55,47 @@ impl Activity for CheckTunnels {
     type Output = TunnelsObservation;
 
     fn summary(&self) -> String {
-        format!("check that cloud {} allows UDP {} between all nodes", self.cloud, self.port())
+        format!(
+            "check that cloud {} allows UDP {} between all nodes",
+            self.cloud,
+            self.port()
+        )
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<TunnelsObservation, ActivityError> {
         let mut nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
         nodes.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
         let cloud = cx.world().cloud(&self.cloud).await?;
-        let reads: Vec<_> = nodes.iter().map(|node| TunnelEndpoint::read(&cloud, Boot::of(node)).boxed()).collect();
-        let places: Vec<Result<TunnelEndpoint, ActivityError>> =
-            futures::stream::iter(reads).buffered(CONCURRENCY).collect().await;
-        let places = places.into_iter().collect::<Result<Vec<TunnelEndpoint>, _>>()?;
+        let reads: Vec<_> = nodes
+            .iter()
+            .map(|node| TunnelEndpoint::read(&cloud, Boot::of(node)).boxed())
+            .collect();
+        let places: Vec<Result<TunnelEndpoint, ActivityError>> = futures::stream::iter(reads)
+            .buffered(CONCURRENCY)
+            .collect()
+            .await;
+        let places = places
+            .into_iter()
+            .collect::<Result<Vec<TunnelEndpoint>, _>>()?;
         let mut groups = BTreeMap::new();
-        for id in places.iter().flat_map(|place| place.groups.iter().flatten()) {
+        for id in places
+            .iter()
+            .flat_map(|place| place.groups.iter().flatten())
+        {
             if !groups.contains_key(id) {
                 let group: Option<SecurityGroup> = cloud.get(id).await?;
                 groups.insert(id.clone(), group.unwrap_or_default().rules);
             }
         }
-        Ok(TunnelsObservation { blockers: self.judge(&places, &groups) })
+        Ok(TunnelsObservation {
+            blockers: self.judge(&places, &groups),
+        })
     }
 }
 
 impl ClusterActivity for CheckTunnels {
-    const PLANNING: Planning<Self> = Planning::Check(|tunnels: &mut TunnelsObservation| &mut tunnels.blockers);
+    const PLANNING: Planning<Self> =
+        Planning::Check(|tunnels: &mut TunnelsObservation| &mut tunnels.blockers);
     card!();
 
     fn permissions() -> Vec<Permission> {
@@ -92,13 +109,28 @@ impl ClusterActivity for CheckTunnels {
 
 impl TunnelEndpoint {
     async fn read(cloud: &Cloud<'_>, boot: Boot) -> Result<Self, ActivityError> {
-        let place = Self { name: boot.node.to_string(), address: boot.addresses.first().copied(), groups: None };
+        let place = Self {
+            name: boot.node.to_string(),
+            address: boot.addresses.first().copied(),
+            groups: None,
+        };
         // A node outside this cloud is not subject to its firewall.
-        let Some(server) = boot.server else { return Ok(place) };
+        let Some(server) = boot.server else {
+            return Ok(place);
+        };
         let ports: Vec<Port> = cloud.list(&[("device_id", server.as_str())]).await?;
-        let is_open = ports.is_empty() || ports.iter().any(|port| port.port_security_enabled == Some(false));
-        let groups = ports.into_iter().flat_map(|port| port.security_groups).collect();
-        Ok(Self { groups: (!is_open).then_some(groups), ..place })
+        let is_open = ports.is_empty()
+            || ports
+                .iter()
+                .any(|port| port.port_security_enabled == Some(false));
+        let groups = ports
+            .into_iter()
+            .flat_map(|port| port.security_groups)
+            .collect();
+        Ok(Self {
+            groups: (!is_open).then_some(groups),
+            ..place
+        })
     }
 }
 
@@ -107,24 +139,40 @@ impl CheckTunnels {
         self.port.unwrap_or(GENEVE_PORT)
     }
 
-    fn judge(&self, places: &[TunnelEndpoint], groups: &BTreeMap<String, Vec<GroupRule>>) -> Vec<String> {
+    fn judge(
+        &self,
+        places: &[TunnelEndpoint],
+        groups: &BTreeMap<String, Vec<GroupRule>>,
+    ) -> Vec<String> {
         let port = self.port();
         let hears = |to: &TunnelEndpoint, from: &TunnelEndpoint| {
             let Some(own) = &to.groups else { return true };
             let rules = own.iter().filter_map(|id| groups.get(id)).flatten();
-            rules.into_iter().any(|rule| lets_in(rule, port) && comes_from(rule, from))
+            rules
+                .into_iter()
+                .any(|rule| lets_in(rule, port) && comes_from(rule, from))
         };
         let deaf = |to: &TunnelEndpoint| {
-            places.iter().find(|from| from.name != to.name && !hears(to, from)).map(|from| (to.clone(), from))
+            places
+                .iter()
+                .find(|from| from.name != to.name && !hears(to, from))
+                .map(|from| (to.clone(), from))
         };
         let deaf: Vec<(TunnelEndpoint, &TunnelEndpoint)> = places.iter().filter_map(deaf).collect();
-        let Some((first, from)) = deaf.first() else { return Vec::new() };
+        let Some((first, from)) = deaf.first() else {
+            return Vec::new();
+        };
         let names: Vec<&str> = deaf.iter().map(|(to, _)| to.name.as_str()).collect();
-        let group = first.groups.iter().flatten().next().map_or("GROUP", String::as_str);
+        let group = first
+            .groups
+            .iter()
+            .flatten()
+            .next()
+            .map_or("GROUP", String::as_str);
         vec![format!(
-            "cloud {} blocks UDP {port} to {} from some nodes, such as from {}: OVN-Kubernetes needs it; run `openstack \
-             security group rule create --protocol udp --dst-port {port} --remote-ip RANGE {group}` with the nodes' CIDR as \
-             RANGE",
+            "cloud {} blocks UDP {port} to {} from some nodes, such as from {}: OVN-Kubernetes \
+             needs it; run `openstack security group rule create --protocol udp --dst-port \
+             {port} --remote-ip RANGE {group}` with the nodes' CIDR as RANGE",
             self.cloud,
             list::with_ellipsis(&names, MAX_LISTED),
             from.name
@@ -148,7 +196,9 @@ fn comes_from(rule: &GroupRule, from: &TunnelEndpoint) -> bool {
             (Ok(range), Some(address)) => range.contains(&address),
             _ => false,
         },
-        (None, None) => from.address.is_none_or(|address| rule.ethertype != if address.is_ipv4() { "IPv6" } else { "IPv4" }),
+        (None, None) => from.address.is_none_or(|address| {
+            rule.ethertype != if address.is_ipv4() { "IPv6" } else { "IPv4" }
+        }),
     }
 }
 
@@ -166,15 +216,40 @@ mod tests {
             address: Some([10, 0, 0, last].into()),
             groups: groups.map(|groups| groups.iter().map(|&id| id.to_owned()).collect()),
         };
-        let places = [place("a", 1, Some(&["masters"])), place("b", 2, Some(&["workers"])), place("c", 3, None)];
-        let check = |masters: serde_json::Value, workers: serde_json::Value, expect: Option<&str>| {
-            let rules = |rule: serde_json::Value| serde_json::from_value::<Vec<GroupRule>>(json!([rule])).unwrap();
-            let groups = BTreeMap::from([("masters".to_owned(), rules(masters)), ("workers".to_owned(), rules(workers))]);
-            let found = CheckTunnels { cloud: "prod".to_owned(), port: None }.judge(&places, &groups);
-            assert_eq!(found.first().map(|line| line.split(" from some").next().unwrap_or_default()), expect);
-        };
+        let places = [
+            place("a", 1, Some(&["masters"])),
+            place("b", 2, Some(&["workers"])),
+            place("c", 3, None),
+        ];
+        let check =
+            |masters: serde_json::Value, workers: serde_json::Value, expect: Option<&str>| {
+                let rules = |rule: serde_json::Value| {
+                    serde_json::from_value::<Vec<GroupRule>>(json!([rule])).unwrap()
+                };
+                let groups = BTreeMap::from([
+                    ("masters".to_owned(), rules(masters)),
+                    ("workers".to_owned(), rules(workers)),
+                ]);
+                let found = CheckTunnels {
+                    cloud: "prod".to_owned(),
+                    port: None,
+                }
+                .judge(&places, &groups);
+                assert_eq!(
+                    found
+                        .first()
+                        .map(|line| line.split(" from some").next().unwrap_or_default()),
+                    expect
+                );
+            };
         let udp = |more: serde_json::Value| {
-            let mut rule = json!({"direction": "ingress", "ethertype": "IPv4", "protocol": "udp", "port_range_min": 6081, "port_range_max": 6081});
+            let mut rule = json!({
+                "direction": "ingress",
+                "ethertype": "IPv4",
+                "protocol": "udp",
+                "port_range_min": 6081,
+                "port_range_max": 6081,
+            });
             json_patch::merge(&mut rule, &more);
             rule
         };
@@ -182,12 +257,20 @@ mod tests {
         check(udp(nodes.clone()), udp(json!({})), None);
         check(udp(nodes.clone()), json!({"direction": "ingress"}), None);
         let nothing = |names: &str| format!("cloud prod blocks UDP 6081 to {names}");
-        check(udp(nodes.clone()), udp(json!({"protocol": "tcp"})), Some(&nothing("b")));
+        check(
+            udp(nodes.clone()),
+            udp(json!({"protocol": "tcp"})),
+            Some(&nothing("b")),
+        );
         check(
             udp(json!({"port_range_max": 6080, "port_range_min": 6080})),
             udp(json!({"direction": "egress"})),
             Some(&nothing("a, b")),
         );
-        check(udp(json!({"remote_group_id": "workers"})), udp(nodes), Some(&nothing("a")));
+        check(
+            udp(json!({"remote_group_id": "workers"})),
+            udp(nodes),
+            Some(&nothing("a")),
+        );
     }
 }

@@ -30,7 +30,8 @@ const MAX_BYTES: u64 = 1 << 30;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct BackUpDatabase {
     pub database: Database,
-    /// The run's directory under [`Cluster::files`] on the machine taking the backup; created with mode 0700 if missing.
+    /// The run's directory under [`Cluster::files`] on the machine taking the backup; created with
+    /// mode 0700 if missing.
     pub folder: String,
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub namespace: OvnNamespace,
@@ -73,7 +74,10 @@ impl Activity for BackUpDatabase {
         let sources = central.raft(self.database).map(sources).unwrap_or_default();
         let mut failures = Vec::new();
         for source in sources {
-            cx.progress(format!("copying the {} database from pod {}", self.database, source.pod));
+            cx.progress(format!(
+                "copying the {} database from pod {}",
+                self.database, source.pod
+            ));
             match self.fetch(&cx, &folder, &source).await? {
                 Ok(copy) => return self.keep(&folder, copy, &source).await,
                 Err(why) => failures.push(format!("pod {}: {why}", source.pod)),
@@ -82,7 +86,11 @@ impl Activity for BackUpDatabase {
         if failures.is_empty() {
             failures.push("no member that follows a leader answers".to_owned());
         }
-        let message = format!("the {} database can't be copied: {}; fix that, then retry", self.database, failures.join("; "));
+        let message = format!(
+            "the {} database can't be copied: {}; fix that, then retry",
+            self.database,
+            failures.join("; ")
+        );
         Err(ActivityError::transient("not-backed-up", message))
     }
 }
@@ -110,11 +118,18 @@ struct BackupSource {
 
 /// Backup sources, a caught-up follower first because the leader is busier.
 fn sources(raft: &Raft) -> Vec<BackupSource> {
-    let caught_up = |server: &&RaftMember| server.standing == RaftMemberState::Follower && server.behind.unwrap_or_default() == 0;
+    let caught_up = |server: &&RaftMember| {
+        server.standing == RaftMemberState::Follower && server.behind.unwrap_or_default() == 0
+    };
     let of = |server: &RaftMember, role| server.pod.clone().map(|pod| BackupSource { pod, role });
-    let followers = raft.voters().filter(caught_up).filter_map(|server| of(server, "follower"));
-    let leaders =
-        raft.voters().filter(|server| server.standing == RaftMemberState::Leader).filter_map(|server| of(server, "leader"));
+    let followers = raft
+        .voters()
+        .filter(caught_up)
+        .filter_map(|server| of(server, "follower"));
+    let leaders = raft
+        .voters()
+        .filter(|server| server.standing == RaftMemberState::Leader)
+        .filter_map(|server| of(server, "leader"));
     followers.chain(leaders).collect()
 }
 
@@ -128,11 +143,22 @@ impl BackUpDatabase {
     ) -> Result<Result<Copy, String>, ActivityError> {
         let attempt = cx.attempt();
         let schema = self.database.schema();
-        let path = folder.join(format!(".{}-{}.part", self.database.file(), attempt.command.0));
+        let path = folder.join(format!(
+            ".{}-{}.part",
+            self.database.file(),
+            attempt.command.0
+        ));
         let mut file = copy::create(&path).await?;
         let socket = format!("unix:{}", self.database.socket());
         // Per its documentation, the client may otherwise skip followers; this one is caught up.
-        let words = ["ovsdb-client", "--no-leader-only", COMMAND_LIMIT, "backup", socket.as_str(), schema];
+        let words = [
+            "ovsdb-client",
+            "--no-leader-only",
+            COMMAND_LIMIT,
+            "backup",
+            socket.as_str(),
+            schema,
+        ];
         let exec = Exec {
             namespace: self.namespace.as_str(),
             pod: &source.pod,
@@ -144,19 +170,34 @@ impl BackUpDatabase {
         };
         let ended = match cx.world().exec_into(&exec, &mut file).await {
             Ok(ended) => ended,
-            Err(error) if error.is_unauthorized() || error.is_forbidden() => return Err(error.into()),
+            Err(error) if error.is_unauthorized() || error.is_forbidden() => {
+                return Err(error.into());
+            }
             Err(error) => return Ok(Err(error.to_string())),
         };
         if ended.code != 0 {
-            return Ok(Err(format!("ovsdb-client ended with {}: {}", ended.code, ended.describe())));
+            return Ok(Err(format!(
+                "ovsdb-client ended with {}: {}",
+                ended.code,
+                ended.describe()
+            )));
         }
         copy::close(file, &path).await?;
         copy::examine(path, schema).await
     }
 
     /// Renames a backup to include its hash prefix, which deduplicates identical copies.
-    async fn keep(&self, folder: &Path, copy: Copy, source: &BackupSource) -> Result<DatabaseCopy, ActivityError> {
-        let path = folder.join(format!("{}-{}.db", self.database.schema(), &copy.sha256[..16]));
+    async fn keep(
+        &self,
+        folder: &Path,
+        copy: Copy,
+        source: &BackupSource,
+    ) -> Result<DatabaseCopy, ActivityError> {
+        let path = folder.join(format!(
+            "{}-{}.db",
+            self.database.schema(),
+            &copy.sha256[..16]
+        ));
         if copy::is_same(&path, &copy).await {
             // A leftover file is harmless and easy to spot.
             let _ = fs::remove_file(&copy.path).await;
@@ -164,7 +205,12 @@ impl BackUpDatabase {
             copy::publish(&copy.path, &path, folder).await?;
         }
         let evidence = self.evidence(&path, source);
-        Ok(DatabaseCopy { path: path.display().to_string(), bytes: copy.bytes, sha256: copy.sha256, evidence })
+        Ok(DatabaseCopy {
+            path: path.display().to_string(),
+            bytes: copy.bytes,
+            sha256: copy.sha256,
+            evidence,
+        })
     }
 
     fn evidence(&self, path: &Path, source: &BackupSource) -> String {
@@ -174,9 +220,10 @@ impl BackUpDatabase {
         let port = self.database.raft_port();
         let path = path.display();
         format!(
-            "copied from pod {} ({}); to restore it into the running database: kubectl exec -i -n {namespace} POD-OF-THE-LEADER \
-             -c {CONTAINER} -- ovsdb-client restore unix:{socket} {schema} < {path}; to create a new database from it: \
-             ovsdb-tool create-cluster NEW-FILE {path} tcp:[ADDRESS]:{port}",
+            "copied from pod {} ({}); to restore it into the running database: kubectl exec -i -n \
+             {namespace} POD-OF-THE-LEADER -c {CONTAINER} -- ovsdb-client restore unix:{socket} \
+             {schema} < {path}; to create a new database from it: ovsdb-tool create-cluster \
+             NEW-FILE {path} tcp:[ADDRESS]:{port}",
             source.pod, source.role
         )
     }

@@ -39,7 +39,10 @@ pub(super) async fn permitted(
     let mut looks = 1;
     loop {
         let look = look(cx.world(), namespace).await?;
-        match Database::BOTH.into_iter().try_for_each(|database| allowed(&look.central, database, act)) {
+        match Database::BOTH
+            .into_iter()
+            .try_for_each(|database| allowed(&look.central, database, act))
+        {
             Ok(()) => return Ok(look),
             Err(refusal) if looks == POLLS => return Err(refusal),
             Err(refusal) => cx.progress(refusal.to_string()),
@@ -49,8 +52,17 @@ pub(super) async fn permitted(
     }
 }
 
-fn allowed(central: &Central, database: Database, act: DisruptiveAction) -> Result<(), ActivityError> {
-    let unseen = || ActivityError::transient("quorum-guard", format!("the {database} database was not found; check ovn-central"));
+fn allowed(
+    central: &Central,
+    database: Database,
+    act: DisruptiveAction,
+) -> Result<(), ActivityError> {
+    let unseen = || {
+        ActivityError::transient(
+            "quorum-guard",
+            format!("the {database} database was not found; check ovn-central"),
+        )
+    };
     allow(central.raft(database).ok_or_else(unseen)?, act)?;
     Ok(())
 }
@@ -58,7 +70,10 @@ fn allowed(central: &Central, database: Database, act: DisruptiveAction) -> Resu
 /// `NODE_IPS` from the pod template.
 fn told(deployment: &Deployment) -> Result<AddressVariable, ActivityError> {
     AddressVariable::read(&deployment.spec.template.spec, CONTAINER, NODE_IPS).map_err(|why| {
-        let message = format!("the members of ovn-central can't be read from its Deployment: {why}; check it, then plan again");
+        let message = format!(
+            "the members of ovn-central can't be read from its Deployment: {why}; check it, then \
+             plan again"
+        );
         ActivityError::permanent("addresses-unreadable", message)
     })
 }
@@ -66,7 +81,7 @@ fn told(deployment: &Deployment) -> Result<AddressVariable, ActivityError> {
 fn changed(found: &[IpAddr], was: &[IpAddr], wished: &[IpAddr]) -> String {
     let [found, was, wished] = [found, was, wished].map(super::list);
     format!(
-        "NODE_IPS of ovn-central is {found}; it was {was} when this was planned and should become {wished}: someone else \
-         changed it; find out who, then plan again"
+        "NODE_IPS of ovn-central is {found}; it was {was} when this was planned and should become \
+         {wished}: someone else changed it; find out who, then plan again"
     )
 }

@@ -50,14 +50,32 @@ pub struct CentralReport {
 
 impl CentralReport {
     pub fn namespace(&self) -> OvnNamespace {
-        self.installation.as_ref().map(|found| found.namespace.clone()).unwrap_or_default()
+        self.installation
+            .as_ref()
+            .map(|found| found.namespace.clone())
+            .unwrap_or_default()
     }
 
     /// How to keep the next Kube-OVN upgrade from undoing the change.
     pub fn upgrade_advice(&self) -> Option<String> {
-        let stays = |member: &IpAddr| self.leaving.as_ref().is_none_or(|leaving| leaving.address != *member);
-        let members: Vec<IpAddr> = self.central.node_ips.iter().copied().filter(stays).chain(self.joining).collect();
-        Some(self.installation.as_ref()?.upgrade_advice(&members, self.central.version.as_ref()))
+        let stays = |member: &IpAddr| {
+            self.leaving
+                .as_ref()
+                .is_none_or(|leaving| leaving.address != *member)
+        };
+        let members: Vec<IpAddr> = self
+            .central
+            .node_ips
+            .iter()
+            .copied()
+            .filter(stays)
+            .chain(self.joining)
+            .collect();
+        Some(
+            self.installation
+                .as_ref()?
+                .upgrade_advice(&members, self.central.version.as_ref()),
+        )
     }
 }
 
@@ -79,8 +97,17 @@ pub struct Leaving {
 impl Leaving {
     /// Its node and its address.
     pub fn describe(&self) -> String {
-        let Self { node, address, gone, .. } = self;
-        if *gone { format!("{address} (its node is gone)") } else { format!("{node} ({address})") }
+        let Self {
+            node,
+            address,
+            gone,
+            ..
+        } = self;
+        if *gone {
+            format!("{address} (its node is gone)")
+        } else {
+            format!("{node} ({address})")
+        }
     }
 }
 

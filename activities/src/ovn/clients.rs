@@ -27,7 +27,8 @@ use workload::ClientWorkload;
 /// The variable that lists the addresses.
 const OVN_DB_IPS: &str = "OVN_DB_IPS";
 
-/// Update order: ovs-ovn, which programs each node's datapath, then the controller. The rest can wait.
+/// Update order: ovs-ovn, which programs each node's datapath, then the controller. The rest can
+/// wait.
 const FIRST: [&str; 2] = ["ovs-ovn", CONTROLLER];
 const CONTROLLER: &str = "kube-ovn-controller";
 
@@ -45,7 +46,8 @@ pub struct OvnClient {
     pub on_delete: bool,
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub namespace: OvnNamespace,
-    /// Whether it runs one replica on each member's node, as the install script's controller does; its replicas then follow the members.
+    /// Whether it runs one replica on each member's node, as the install script's controller does;
+    /// its replicas then follow the members.
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
     pub per_member: bool,
 }
@@ -56,7 +58,8 @@ pub enum ClientKind {
     DaemonSet,
 }
 
-/// Lists the workloads that carry `OVN_DB_IPS`: ovs-ovn first, then the controller, then whatever else does.
+/// Lists the workloads that carry `OVN_DB_IPS`: ovs-ovn first, then the controller, then whatever
+/// else does.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ListClients {
     #[serde(default, skip_serializing_if = "crate::ovn::is_default")]
@@ -78,20 +81,51 @@ impl Activity for ListClients {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<OvnClient>, ActivityError> {
-        let query = Query { namespace: Some(self.namespace.to_string()), ..Query::default() };
+        let query = Query {
+            namespace: Some(self.namespace.to_string()),
+            ..Query::default()
+        };
         let sets: Vec<DaemonSet> = cx.world().list(&query).await?;
         let deployments: Vec<Deployment> = cx.world().list(&query).await?;
         let sets = sets.iter().map(|set| {
             let on_delete = set.spec.update_strategy.kind == "OnDelete";
-            clients(&self.namespace, ClientKind::DaemonSet, set.name(), &set.spec.template, on_delete)
+            clients(
+                &self.namespace,
+                ClientKind::DaemonSet,
+                set.name(),
+                &set.spec.template,
+                on_delete,
+            )
         });
         let deployments = deployments.iter().map(|one| {
-            let found = clients(&self.namespace, ClientKind::Deployment, one.name(), &one.spec.template, false)?;
-            Ok(found.into_iter().map(|client| OvnClient { per_member: runs_per_member(one, &client), ..client }).collect())
+            let found = clients(
+                &self.namespace,
+                ClientKind::Deployment,
+                one.name(),
+                &one.spec.template,
+                false,
+            )?;
+            Ok(found
+                .into_iter()
+                .map(|client| OvnClient {
+                    per_member: runs_per_member(one, &client),
+                    ..client
+                })
+                .collect())
         });
-        let mut found = sets.chain(deployments).collect::<Result<Vec<_>, _>>()?.concat();
-        let place = |name: &str| FIRST.iter().position(|first| *first == name).unwrap_or(FIRST.len());
-        found.sort_by(|a, b| (place(&a.name), &a.name, a.kind).cmp(&(place(&b.name), &b.name, b.kind)));
+        let mut found = sets
+            .chain(deployments)
+            .collect::<Result<Vec<_>, _>>()?
+            .concat();
+        let place = |name: &str| {
+            FIRST
+                .iter()
+                .position(|first| *first == name)
+                .unwrap_or(FIRST.len())
+        };
+        found.sort_by(|a, b| {
+            (place(&a.name), &a.name, a.kind).cmp(&(place(&b.name), &b.name, b.kind))
+        });
         Ok(found)
     }
 }
@@ -103,7 +137,10 @@ impl ClusterActivity for ListClients {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![within(NAMESPACE, "list", "apps", "deployments"), within(NAMESPACE, "list", "apps", "daemonsets")]
+        vec![
+            within(NAMESPACE, "list", "apps", "deployments"),
+            within(NAMESPACE, "list", "apps", "daemonsets"),
+        ]
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -111,7 +148,8 @@ impl ClusterActivity for ListClients {
     }
 }
 
-/// A workload's containers with configured addresses. An empty address list means they use the Services.
+/// A workload's containers with configured addresses. An empty address list means they use the
+/// Services.
 fn clients(
     namespace: &OvnNamespace,
     kind: ClientKind,
@@ -120,8 +158,14 @@ fn clients(
     on_delete: bool,
 ) -> Result<Vec<OvnClient>, ActivityError> {
     let mut told = Vec::new();
-    for container in template.spec.containers.iter().filter(|one| one.env.iter().any(|variable| variable.name == OVN_DB_IPS)) {
-        let read = AddressVariable::read(&template.spec, &container.name, OVN_DB_IPS).map_err(|why| unreadable(name, &why))?;
+    for container in template
+        .spec
+        .containers
+        .iter()
+        .filter(|one| one.env.iter().any(|variable| variable.name == OVN_DB_IPS))
+    {
+        let read = AddressVariable::read(&template.spec, &container.name, OVN_DB_IPS)
+            .map_err(|why| unreadable(name, &why))?;
         let name = name.to_owned();
         let container = container.name.clone();
         told.push(OvnClient {
@@ -140,14 +184,18 @@ fn clients(
 
 /// With more replicas than labelled nodes, such a controller's rollout never completes.
 fn runs_per_member(deployment: &Deployment, client: &OvnClient) -> bool {
-    let replicas = deployment.spec.replicas.and_then(|replicas| usize::try_from(replicas).ok());
+    let replicas = deployment
+        .spec
+        .replicas
+        .and_then(|replicas| usize::try_from(replicas).ok());
     client.name == CONTROLLER
         && replicas == Some(client.addresses.len())
         && required_label(&deployment.spec.template.spec).is_some()
 }
 
 fn unreadable(name: &str, why: &str) -> ActivityError {
-    let message = format!("the database addresses of {name} can't be read: {why}; check it, then plan again");
+    let message =
+        format!("the database addresses of {name} can't be read: {why}; check it, then plan again");
     ActivityError::permanent("addresses-unreadable", message)
 }
 
@@ -168,7 +216,9 @@ pub struct AddressesSet {
 impl SetDatabaseAddresses {
     fn patch(&self, mut operations: Vec<Value>) -> Patch {
         if self.client.per_member {
-            operations.push(json!({"op": "replace", "path": "/spec/replicas", "value": self.addresses.len()}));
+            operations.push(
+                json!({"op": "replace", "path": "/spec/replicas", "value": self.addresses.len()}),
+            );
         }
         Patch::Json(Value::Array(operations))
     }
@@ -181,8 +231,16 @@ impl Activity for SetDatabaseAddresses {
     type Output = AddressesSet;
 
     fn summary(&self) -> String {
-        let scale = if self.client.per_member { format!(", with {} replicas", self.addresses.len()) } else { String::new() };
-        format!("set the database addresses of {} to {}{scale}", self.client.name, super::list(&self.addresses))
+        let scale = if self.client.per_member {
+            format!(", with {} replicas", self.addresses.len())
+        } else {
+            String::new()
+        };
+        format!(
+            "set the database addresses of {} to {}{scale}",
+            self.client.name,
+            super::list(&self.addresses)
+        )
     }
 
     fn requests(&self) -> Vec<String> {
@@ -207,7 +265,10 @@ impl Activity for SetDatabaseAddresses {
             return Err(changed(client, &told.addresses, &self.addresses));
         }
         let patch = self.patch(told.change(&self.addresses));
-        found.patch(cx.world(), &patch).await.map_err(retry_on_conflict)?;
+        found
+            .patch(cx.world(), &patch)
+            .await
+            .map_err(retry_on_conflict)?;
         Ok(AddressesSet { already: false })
     }
 }
@@ -228,8 +289,8 @@ impl ClusterActivity for SetDatabaseAddresses {
 fn changed(client: &OvnClient, found: &[IpAddr], wished: &[IpAddr]) -> ActivityError {
     let [found, was, wished] = [found, &client.addresses, wished].map(super::list);
     let message = format!(
-        "{} has the database addresses {found}; they were {was} when this was planned and should become {wished}: someone else \
-         changed them; find out who, then plan again",
+        "{} has the database addresses {found}; they were {was} when this was planned and should \
+         become {wished}: someone else changed them; find out who, then plan again",
         client.name
     );
     ActivityError::permanent("changed-by-other", message)

@@ -1,4 +1,5 @@
-//! The observed state of ovn-central: objects, pods, and each database's Raft state across all servers.
+//! The observed state of ovn-central: objects, pods, and each database's Raft state across all
+//! servers.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -64,7 +65,8 @@ pub struct Raft {
     pub leader: Option<IpAddr>,
     /// Time without a leader before an election starts.
     pub election_timer_ms: u64,
-    /// The leader's member list or, without a leader, the union of all lists; plus any other server that responded.
+    /// The leader's member list or, without a leader, the union of all lists; plus any other server
+    /// that responded.
     pub servers: Vec<RaftMember>,
     /// Empty if healthy. Includes unparsable responses.
     pub troubles: Vec<RaftProblem>,
@@ -188,7 +190,9 @@ impl Raft {
 
     /// A one-line summary: cluster, term, leader and server states.
     pub fn describe(&self) -> String {
-        let cluster = self.cluster.map_or_else(|| "no cluster".to_owned(), |id| format!("cluster {id}"));
+        let cluster = self
+            .cluster
+            .map_or_else(|| "no cluster".to_owned(), |id| format!("cluster {id}"));
         let servers: Vec<String> = self.servers.iter().map(RaftMember::describe).collect();
         format!("{cluster}, term {}: {}", self.term, servers.join(", "))
     }
@@ -202,22 +206,35 @@ impl Raft {
 impl RaftMember {
     /// Address and ID prefix: `172.18.0.5 (d64b)`.
     pub fn label(&self) -> String {
-        if self.short.is_empty() { self.address.to_string() } else { format!("{} ({})", self.address, self.short) }
+        if self.short.is_empty() {
+            self.address.to_string()
+        } else {
+            format!("{} ({})", self.address, self.short)
+        }
     }
 
     /// Address, ID and state.
     pub fn describe(&self) -> String {
-        let behind =
-            self.behind.filter(|behind| *behind > 0).map(|behind| format!(", {behind} entries behind")).unwrap_or_default();
+        let behind = self
+            .behind
+            .filter(|behind| *behind > 0)
+            .map(|behind| format!(", {behind} entries behind"))
+            .unwrap_or_default();
         let vote = if self.votes { "" } else { ", no vote" };
         // The full reason is reported among the cluster's problems.
-        let stands =
-            if matches!(self.standing, RaftMemberState::Silent { .. }) { SILENT.to_owned() } else { self.standing.to_string() };
+        let stands = if matches!(self.standing, RaftMemberState::Silent { .. }) {
+            SILENT.to_owned()
+        } else {
+            self.standing.to_string()
+        };
         format!("{} {stands}{behind}{vote}", self.label())
     }
 
     /// Whether it currently participates in consensus.
     pub fn is_live(&self) -> bool {
-        matches!(self.standing, RaftMemberState::Leader | RaftMemberState::Follower)
+        matches!(
+            self.standing,
+            RaftMemberState::Leader | RaftMemberState::Follower
+        )
     }
 }

@@ -72,7 +72,9 @@ pub(crate) fn answers(members: &[MemberFixture]) -> Vec<StatusResponse> {
 
 /// Modifies a member's response.
 pub(crate) fn edit(answers: &mut [StatusResponse], member: u8, edit: impl FnOnce(&mut RaftStatus)) {
-    let PodReport::Status(status, _) = &mut answers[usize::from(member) - 1].said else { panic!("member {member} says nothing") };
+    let PodReport::Status(status, _) = &mut answers[usize::from(member) - 1].said else {
+        panic!("member {member} says nothing")
+    };
     edit(status);
 }
 
@@ -82,23 +84,36 @@ pub(crate) fn raft(members: &[MemberFixture]) -> Raft {
 
 fn status(member: u8, members: &[MemberFixture]) -> RaftStatus {
     let is = members[usize::from(member) - 1];
-    let leader = (1..).zip(members).find(|(_, is)| **is == MemberFixture::Leading).map(|(member, _)| member);
+    let leader = (1..)
+        .zip(members)
+        .find(|(_, is)| **is == MemberFixture::Leading)
+        .map(|(member, _)| member);
     let leads = is == MemberFixture::Leading;
     let (role, known) = match (is, leader) {
         (MemberFixture::Leading, _) => (Role::Leader, ServerRef::Oneself),
-        (MemberFixture::Following | MemberFixture::Lagging(_), Some(leader)) => (Role::Follower, ServerRef::Other(short(leader))),
+        (MemberFixture::Following | MemberFixture::Lagging(_), Some(leader)) => {
+            (Role::Follower, ServerRef::Other(short(leader)))
+        }
         (MemberFixture::Seeking | MemberFixture::Cut, _) => (Role::Candidate, ServerRef::Unknown),
         (_, _) => (Role::Follower, ServerRef::Unknown),
     };
     RaftStatus {
         database: "OVN_Northbound".to_owned(),
-        cluster: Some(if is == MemberFixture::Foreign { OTHER } else { CLUSTER }),
+        cluster: Some(if is == MemberFixture::Foreign {
+            OTHER
+        } else {
+            CLUSTER
+        }),
         server: id(member),
         address: raft_address(member),
         membership: membership(is),
         changes: Vec::new(),
         role,
-        term: if matches!(is, MemberFixture::Seeking | MemberFixture::Cut) { 6 } else { 5 },
+        term: if matches!(is, MemberFixture::Seeking | MemberFixture::Cut) {
+            6
+        } else {
+            5
+        },
         leader: known,
         vote: ServerRef::Unknown,
         election: None,
@@ -108,10 +123,17 @@ fn status(member: u8, members: &[MemberFixture]) -> RaftStatus {
         not_committed: 0,
         not_applied: 0,
         connections: others(member, members)
-            .map(|other| RaftConnection { server: short(other), outgoing: true, up: true })
+            .map(|other| RaftConnection {
+                server: short(other),
+                outgoing: true,
+                up: true,
+            })
             .collect(),
         disconnections: 0,
-        servers: (1..).zip(members).map(|(other, is)| server(other, *is, other == member, leads)).collect(),
+        servers: (1..)
+            .zip(members)
+            .map(|(other, is)| server(other, *is, other == member, leads))
+            .collect(),
     }
 }
 
@@ -129,13 +151,32 @@ fn membership(is: MemberFixture) -> Membership {
 }
 
 fn others(member: u8, members: &[MemberFixture]) -> impl Iterator<Item = u8> {
-    let heard = |is: &MemberFixture| !matches!(is, MemberFixture::Silent | MemberFixture::Cut | MemberFixture::Foreign);
-    (1..).zip(members).filter(move |(other, is)| *other != member && heard(is)).map(|(other, _)| other)
+    let heard = |is: &MemberFixture| {
+        !matches!(
+            is,
+            MemberFixture::Silent | MemberFixture::Cut | MemberFixture::Foreign
+        )
+    };
+    (1..)
+        .zip(members)
+        .filter(move |(other, is)| *other != member && heard(is))
+        .map(|(other, _)| other)
 }
 
 fn server(other: u8, is: MemberFixture, oneself: bool, by_leader: bool) -> RaftPeer {
-    let behind = if let MemberFixture::Lagging(behind) = is { behind } else { 0 };
-    let heard = if matches!(is, MemberFixture::Silent | MemberFixture::Cut | MemberFixture::Foreign) { 60_000 } else { 80 };
+    let behind = if let MemberFixture::Lagging(behind) = is {
+        behind
+    } else {
+        0
+    };
+    let heard = if matches!(
+        is,
+        MemberFixture::Silent | MemberFixture::Cut | MemberFixture::Foreign
+    ) {
+        60_000
+    } else {
+        80
+    };
     RaftPeer {
         id: short(other),
         address: raft_address(other),

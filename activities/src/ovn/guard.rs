@@ -1,6 +1,8 @@
-//! The quorum guard: decides whether an action that could lose a Raft voter is safe. Pure; called just before the action.
+//! The quorum guard: decides whether an action that could lose a Raft voter is safe. Pure; called
+//! just before the action.
 //!
-//! It uses every responding server and fails closed: an unresponsive server's vote does not count, and any problem not limited to the server being removed forbids the action.
+//! It uses every responding server and fails closed: an unresponsive server's vote does not count,
+//! and any problem not limited to the server being removed forbids the action.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -47,15 +49,25 @@ pub struct QuorumRefusal {
 
 impl fmt::Display for QuorumRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { act, database, why, seen } = self;
-        write!(f, "it is not safe to {act} ({database} database): {}; seen: {seen}", why.join("; "))
+        let Self {
+            act,
+            database,
+            why,
+            seen,
+        } = self;
+        write!(
+            f,
+            "it is not safe to {act} ({database} database): {}; seen: {seen}",
+            why.join("; ")
+        )
     }
 }
 
 impl std::error::Error for QuorumRefusal {}
 
 impl From<QuorumRefusal> for ActivityError {
-    /// Nothing was done and the blocker may be transient. If it persists, retries run out and the user decides.
+    /// Nothing was done and the blocker may be transient. If it persists, retries run out and the
+    /// user decides.
     fn from(refusal: QuorumRefusal) -> Self {
         Self::transient("quorum-guard", refusal.to_string())
     }
@@ -73,7 +85,8 @@ impl fmt::Display for DisruptiveAction {
     }
 }
 
-/// Checks an action against the Raft state. Call it for each database, with an observation only seconds old.
+/// Checks an action against the Raft state. Call it for each database, with an observation only
+/// seconds old.
 ///
 /// # Errors
 /// [`QuorumRefusal`] listing every blocker.
@@ -85,17 +98,32 @@ pub fn allow(raft: &Raft, act: DisruptiveAction) -> Result<Evidence, QuorumRefus
     if raft.leader.is_none() {
         why.push("no server leads with a majority".to_owned());
     }
-    why.extend(raft.troubles.iter().filter(|trouble| !tolerates(raft, act, trouble)).map(ToString::to_string));
+    why.extend(
+        raft.troubles
+            .iter()
+            .filter(|trouble| !tolerates(raft, act, trouble))
+            .map(ToString::to_string),
+    );
     let stops_writes = match act {
         DisruptiveAction::Kick { address } => kick(raft, address, &mut why),
         DisruptiveAction::RestartOne { address } => restart_one(raft, address, &mut why),
         DisruptiveAction::RestartAll => restart_all(raft, &mut why),
-        DisruptiveAction::Delete { address } | DisruptiveAction::MoveDirectory { address } => no_member(raft, address, &mut why),
+        DisruptiveAction::Delete { address } | DisruptiveAction::MoveDirectory { address } => {
+            no_member(raft, address, &mut why)
+        }
     };
     if why.is_empty() {
-        return Ok(Evidence { text: raft.describe(), stops_writes });
+        return Ok(Evidence {
+            text: raft.describe(),
+            stops_writes,
+        });
     }
-    Err(QuorumRefusal { act, database: raft.database, why, seen: raft.describe() })
+    Err(QuorumRefusal {
+        act,
+        database: raft.database,
+        why,
+        seen: raft.describe(),
+    })
 }
 
 pub(super) fn quorum(voters: usize) -> usize {
@@ -109,15 +137,26 @@ pub(super) fn counts(server: &RaftMember) -> bool {
 
 fn tolerates(raft: &Raft, act: DisruptiveAction, trouble: &RaftProblem) -> bool {
     match act {
-        // The server being removed may be broken in any way, but no other change may be in progress.
-        DisruptiveAction::Kick { address } => trouble.kind != RaftProblemKind::Changing && trouble.is_only_about(&[address]),
-        DisruptiveAction::Delete { address } | DisruptiveAction::MoveDirectory { address } => trouble.is_only_about(&[address]),
-        // A non-voter has nothing to lose, and the restarted server may itself be broken. A foreign or joining server must be handled first.
+        // The server being removed may be broken in any way, but no other change may be in
+        // progress.
+        DisruptiveAction::Kick { address } => {
+            trouble.kind != RaftProblemKind::Changing && trouble.is_only_about(&[address])
+        }
+        DisruptiveAction::Delete { address } | DisruptiveAction::MoveDirectory { address } => {
+            trouble.is_only_about(&[address])
+        }
+        // A non-voter has nothing to lose, and the restarted server may itself be broken. A foreign
+        // or joining server must be handled first.
         DisruptiveAction::RestartOne { .. } | DisruptiveAction::RestartAll => {
             let itself = |at: IpAddr| matches!(act, DisruptiveAction::RestartOne { address } if address == at);
             let voter = |at: IpAddr| raft.voters().any(|server| server.address == at);
-            let spared = !trouble.concerns.is_empty() && trouble.concerns.iter().all(|at| itself(*at) || !voter(*at));
-            spared && matches!(trouble.kind, RaftProblemKind::Amiss | RaftProblemKind::Disagree)
+            let spared = !trouble.concerns.is_empty()
+                && trouble.concerns.iter().all(|at| itself(*at) || !voter(*at));
+            spared
+                && matches!(
+                    trouble.kind,
+                    RaftProblemKind::Amiss | RaftProblemKind::Disagree
+                )
         }
     }
 }
@@ -131,7 +170,10 @@ fn kick(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
         why.push(UNKNOWN.to_owned());
         return false;
     }
-    let named = raft.voters().filter(|server| server.address == address).count();
+    let named = raft
+        .voters()
+        .filter(|server| server.address == address)
+        .count();
     if named != 1 {
         why.push(format!("{named} members have the address {address}"));
     }
@@ -140,9 +182,15 @@ fn kick(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
         why.push("it is the only member: it would leave its own cluster".to_owned());
     }
     let after = voters.saturating_sub(1);
-    let live = raft.voters().filter(|server| server.address != address && counts(server)).count();
+    let live = raft
+        .voters()
+        .filter(|server| server.address != address && counts(server))
+        .count();
     if voters > 1 && live < quorum(after) {
-        why.push(format!("{live} of {after} members would be alive and caught up afterwards, but {} are needed", quorum(after)));
+        why.push(format!(
+            "{live} of {after} members would be alive and caught up afterwards, but {} are needed",
+            quorum(after)
+        ));
     }
     let leaving = raft.voters().find(|server| server.address == address);
     if leaving.is_some_and(|server| server.standing == RaftMemberState::Leaving) {
@@ -156,10 +204,16 @@ fn restart_one(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
     if !raft.voters().any(|server| server.address == address) {
         why.push(format!("{address} is not a member"));
     }
-    let others = raft.voters().filter(|server| server.address != address && counts(server)).count();
+    let others = raft
+        .voters()
+        .filter(|server| server.address != address && counts(server))
+        .count();
     if voters > 2 {
         if others < quorum(voters) {
-            why.push(format!("{others} of {voters} members would be alive in the meantime, but {} are needed", quorum(voters)));
+            why.push(format!(
+                "{others} of {voters} members would be alive in the meantime, but {} are needed",
+                quorum(voters)
+            ));
         }
         return false;
     }
@@ -178,12 +232,22 @@ fn whole(raft: &Raft, why: &mut Vec<String>) {
         why.push(UNKNOWN.to_owned());
     }
     let lost = raft.voters().filter(|server| !counts(server));
-    why.extend(lost.map(|server| format!("every member must be alive and caught up, and {} is not", server.label())));
+    why.extend(lost.map(|server| {
+        format!(
+            "every member must be alive and caught up, and {} is not",
+            server.label()
+        )
+    }));
 }
 
 fn no_member(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
-    let listed = raft.servers.iter().filter(|server| server.address == address && server.votes);
-    why.extend(listed.map(|server| format!("{} is a member: it must be removed first", server.label())));
+    let listed = raft
+        .servers
+        .iter()
+        .filter(|server| server.address == address && server.votes);
+    why.extend(
+        listed.map(|server| format!("{} is a member: it must be removed first", server.label())),
+    );
     false
 }
 

@@ -1,4 +1,5 @@
-//! How Kube-OVN is installed. The charts and the install script differ, and all of it can be configured.
+//! How Kube-OVN is installed. The charts and the install script differ, and all of it can be
+//! configured.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -33,7 +34,9 @@ impl std::str::FromStr for OvnNamespace {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let is_plain = text.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
+        let is_plain = text
+            .chars()
+            .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
         if is_plain && (1..=63).contains(&text.len()) && text.trim_matches('-') == text {
             return Ok(Self(text.to_owned()));
         }
@@ -46,7 +49,8 @@ impl OvnNamespace {
         &self.0
     }
 
-    /// Finds ovn-central's namespace. Tries the default first, which needs no cluster-wide permission.
+    /// Finds ovn-central's namespace. Tries the default first, which needs no cluster-wide
+    /// permission.
     pub(super) async fn find(cluster: &Cluster) -> Result<Self, ActivityError> {
         let denied = match cluster.get::<Deployment>(Some(NAMESPACE), CENTRAL).await {
             Ok(Some(_)) => return Ok(Self::default()),
@@ -54,12 +58,17 @@ impl OvnNamespace {
             Err(error) if error.is_forbidden() => Some(error),
             Err(error) => return Err(error.into()),
         };
-        let query = Query { fields: Some(format!("metadata.name={CENTRAL}")), ..Query::default() };
+        let query = Query {
+            fields: Some(format!("metadata.name={CENTRAL}")),
+            ..Query::default()
+        };
         let found: Vec<Deployment> = match cluster.list(&query).await {
             Err(error) if error.is_forbidden() => {
                 let error = ActivityError::from(denied.unwrap_or(error));
-                let message =
-                    format!("{error}; if Kube-OVN is not in {NAMESPACE}, give `windlass rbac` its --kube-ovn-namespace");
+                let message = format!(
+                    "{error}; if Kube-OVN is not in {NAMESPACE}, give `windlass rbac` its \
+                     --kube-ovn-namespace"
+                );
                 return Err(ActivityError { message, ..error });
             }
             found => found?,
@@ -71,8 +80,9 @@ impl OvnNamespace {
             [only] => Ok(Self(only.to_owned())),
             _ => {
                 let message = format!(
-                    "the namespaces {} each have a Deployment ovn-central, so it is unclear which one serves this cluster; see \
-                     `kubectl get deployment -A --field-selector metadata.name=ovn-central`",
+                    "the namespaces {} each have a Deployment ovn-central, so it is unclear which \
+                     one serves this cluster; see `kubectl get deployment -A --field-selector \
+                     metadata.name=ovn-central`",
                     namespaces.join(", ")
                 );
                 Err(ActivityError::permanent("several-installations", message))
@@ -95,7 +105,12 @@ pub enum Installer {
 
 impl Installer {
     pub(super) fn of(deployment: &Deployment) -> Self {
-        if deployment.spec.selector.match_labels.contains_key("app.kubernetes.io/name") {
+        if deployment
+            .spec
+            .selector
+            .match_labels
+            .contains_key("app.kubernetes.io/name")
+        {
             Self::ChartV2
         } else if deployment.annotation("meta.helm.sh/release-name").is_some() {
             Self::Chart
@@ -120,8 +135,14 @@ pub struct Installation {
 
 impl fmt::Display for Installation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "namespace {}, databases in {}, nodes selected by {}", self.namespace, self.directory, self.selector)?;
-        self.placement.switch_to().map_or(Ok(()), |label| write!(f, ", afterwards by {label}"))
+        write!(
+            f,
+            "namespace {}, databases in {}, nodes selected by {}",
+            self.namespace, self.directory, self.selector
+        )?;
+        self.placement
+            .switch_to()
+            .map_or(Ok(()), |label| write!(f, ", afterwards by {label}"))
     }
 }
 
@@ -130,23 +151,33 @@ impl Installation {
     pub fn switch_notice(&self) -> Option<String> {
         let label = self.placement.switch_to()?;
         Some(format!(
-            "ovn-central selects its nodes by {}, which would not match the new members. Labels that are not Kube-OVN's are never \
-             added or removed, because other software depends on them. Instead the members get the label {label}, and it replaces \
-             the node selector and required node affinity of ovn-central and kube-ovn-monitor",
+            "ovn-central selects its nodes by {}, which would not match the new members. Labels \
+             that are not Kube-OVN's are never added or removed, because other software depends \
+             on them. Instead the members get the label {label}, and it replaces the node \
+             selector and required node affinity of ovn-central and kube-ovn-monitor",
             self.selector
         ))
     }
 
     /// How to keep the next Kube-OVN upgrade from undoing this membership.
-    pub(super) fn upgrade_advice(&self, members: &[IpAddr], version: Option<&semver::Version>) -> String {
+    pub(super) fn upgrade_advice(
+        &self,
+        members: &[IpAddr],
+        version: Option<&semver::Version>,
+    ) -> String {
         let has_count = version.is_some_and(|version| (version.major, version.minor) <= (1, 12));
-        let count = if has_count { format!(", replicaCount: {}", members.len()) } else { String::new() };
+        let count = if has_count {
+            format!(", replicaCount: {}", members.len())
+        } else {
+            String::new()
+        };
         let members = list(members);
         let label = self.placement.switch_to();
         let values = if self.installer == Installer::ChartV2 {
             let label = label.map(|label| {
                 format!(
-                    " and masterNodesLabels: {{{}: {:?}}} alone, with no required central.nodeAffinity",
+                    " and masterNodesLabels: {{{}: {:?}}} alone, with no required \
+                     central.nodeAffinity",
                     label.key,
                     label.value()
                 )
@@ -154,10 +185,19 @@ impl Installation {
             format!("masterNodes: [{members}]{}", label.unwrap_or_default())
         } else {
             let label = label.map(|label| format!(" and MASTER_NODES_LABEL: \"{label}\""));
-            format!("MASTER_NODES: \"{members}\"{count}{}", label.unwrap_or_default())
+            format!(
+                "MASTER_NODES: \"{members}\"{count}{}",
+                label.unwrap_or_default()
+            )
         };
-        let script =
-            if self.installer == Installer::Unmarked { " (in install.sh, set LABEL to kube-ovn/role=master)" } else { "" };
-        format!("set the Helm values {values}{script}, or the next upgrade of Kube-OVN can undo this change and cost the quorum")
+        let script = if self.installer == Installer::Unmarked {
+            " (in install.sh, set LABEL to kube-ovn/role=master)"
+        } else {
+            ""
+        };
+        format!(
+            "set the Helm values {values}{script}, or the next upgrade of Kube-OVN can undo this \
+             change and cost the quorum"
+        )
     }
 }

@@ -1,6 +1,9 @@
-//! Removes a server from a Raft cluster: once, after the quorum guard, with an outcome check if in doubt.
+//! Removes a server from a Raft cluster: once, after the quorum guard, with an outcome check if in
+//! doubt.
 //!
-//! The request goes to the leader. To remove the leader, it goes to a follower, which forwards it. Sent directly, it would make the leader start to *leave* and retry indefinitely, unguarded. A forwarded request takes effect immediately or is lost, and both are observable.
+//! The request goes to the leader. To remove the leader, it goes to a follower, which forwards it.
+//! Sent directly, it would make the leader start to *leave* and retry indefinitely, unguarded. A
+//! forwarded request takes effect immediately or is lost, and both are observable.
 
 use std::net::IpAddr;
 
@@ -9,7 +12,9 @@ use uuid::Uuid;
 use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::views::Node;
 use windlass_cluster::{Cluster, Query};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind, OutcomeCheck};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind, OutcomeCheck,
+};
 
 use super::guard::{self, DisruptiveAction, counts};
 use super::observe::{PAUSE, POLLS, deployment, exec, look_at};
@@ -60,22 +65,34 @@ impl Activity for KickServer {
     type Output = ServerKicked;
 
     fn summary(&self) -> String {
-        format!("remove {} ({}) from the {} database", self.address, self.short, self.database)
+        format!(
+            "remove {} ({}) from the {} database",
+            self.address, self.short, self.database
+        )
     }
 
     fn requests(&self) -> Vec<String> {
         let namespace = &self.namespace;
-        let id = self.id.map_or_else(|| format!("{} at {}", self.short, self.address), |id| id.to_string());
+        let id = self.id.map_or_else(
+            || format!("{} at {}", self.short, self.address),
+            |id| id.to_string(),
+        );
         let words = self.words(&id).join(" ");
-        vec![format!("POST /api/v1/namespaces/{namespace}/pods/(one that is not at {})/exec {words}", self.address)]
+        vec![format!(
+            "POST /api/v1/namespaces/{namespace}/pods/(one that is not at {})/exec {words}",
+            self.address
+        )]
     }
 
     fn assumed(&self) -> Option<ServerKicked> {
-        Some(ServerKicked { evidence: ASSUMED.to_owned() })
+        Some(ServerKicked {
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ServerKicked, ActivityError> {
-        // The first kick is the point of no return. Refusing the second would only leave the databases with different members.
+        // The first kick is the point of no return. Refusing the second would only leave the
+        // databases with different members.
         if self.database == Database::Northbound {
             self.check_placement(cx.world()).await?;
         }
@@ -84,36 +101,76 @@ impl Activity for KickServer {
             KickDecision::Kick(order) => order,
         };
         let words = self.words(&order.server);
-        let ended = cx.world().exec(&exec(&self.namespace, &order.pod, &words, CommandEffect::Write)).await;
+        let ended = cx
+            .world()
+            .exec(&exec(
+                &self.namespace,
+                &order.pod,
+                &words,
+                CommandEffect::Write,
+            ))
+            .await;
         let said = match ended {
             // The pod was replaced since the check; nothing was sent.
-            Err(error) if error.is_not_found() => return Err(ActivityError::transient("pod-gone", error.to_string())),
+            Err(error) if error.is_not_found() => {
+                return Err(ActivityError::transient("pod-gone", error.to_string()));
+            }
             ended => reply::read(&ended?),
         };
         let said = match said {
             KickReply::Under(said) => said,
-            KickReply::NotDone(said) => return Err(ActivityError::transient("kick-not-done", order.answered(&said))),
-            KickReply::Refused(said) => return Err(ActivityError::permanent("kick-refused", order.answered(&said))),
-            KickReply::Unclear(said) => return Err(ActivityError::unknown("kick-unclear", order.answered(&said))),
+            KickReply::NotDone(said) => {
+                return Err(ActivityError::transient(
+                    "kick-not-done",
+                    order.answered(&said),
+                ));
+            }
+            KickReply::Refused(said) => {
+                return Err(ActivityError::permanent(
+                    "kick-refused",
+                    order.answered(&said),
+                ));
+            }
+            KickReply::Unclear(said) => {
+                return Err(ActivityError::unknown(
+                    "kick-unclear",
+                    order.answered(&said),
+                ));
+            }
         };
         match self.settle(&cx).await {
-            Ok(KickOutcome::Gone(seen)) => Ok(ServerKicked { evidence: format!("{}; {seen}", order.answered(&said)) }),
+            Ok(KickOutcome::Gone(seen)) => Ok(ServerKicked {
+                evidence: format!("{}; {seen}", order.answered(&said)),
+            }),
             Ok(KickOutcome::Still(seen)) => {
-                let lost = format!("{}, and the removal was lost: {seen}", order.answered(&said));
+                let lost = format!(
+                    "{}, and the removal was lost: {seen}",
+                    order.answered(&said)
+                );
                 Err(ActivityError::transient("removal-lost", lost))
             }
-            Ok(KickOutcome::NotYet(seen)) => {
-                Err(ActivityError::unknown("kick-unsettled", format!("{}; {seen}", order.answered(&said))))
-            }
-            Err(error) => Err(ActivityError::unknown("kick-unseen", format!("{}; {error}", order.answered(&said)))),
+            Ok(KickOutcome::NotYet(seen)) => Err(ActivityError::unknown(
+                "kick-unsettled",
+                format!("{}; {seen}", order.answered(&said)),
+            )),
+            Err(error) => Err(ActivityError::unknown(
+                "kick-unseen",
+                format!("{}; {error}", order.answered(&said)),
+            )),
         }
     }
 
-    async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<ServerKicked>, ActivityError> {
+    async fn check_outcome(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<OutcomeCheck<ServerKicked>, ActivityError> {
         Ok(match self.settle(&cx).await? {
-            KickOutcome::Gone(evidence) => {
-                OutcomeCheck::Happened { output: ServerKicked { evidence: evidence.clone() }, evidence }
-            }
+            KickOutcome::Gone(evidence) => OutcomeCheck::Happened {
+                output: ServerKicked {
+                    evidence: evidence.clone(),
+                },
+                evidence,
+            },
             KickOutcome::Still(seen) => OutcomeCheck::DidNotHappen(seen),
             KickOutcome::NotYet(seen) => OutcomeCheck::CannotTell(seen),
         })
@@ -153,19 +210,38 @@ struct KickRequest {
 
 impl KickRequest {
     fn answered(&self, said: &str) -> String {
-        format!("told to remove {}, pod {} said {said:?}", self.server, self.pod)
+        format!(
+            "told to remove {}, pod {} said {said:?}",
+            self.server, self.pod
+        )
     }
 }
 
 impl KickServer {
     fn words<'a>(&self, server: &'a str) -> [&'a str; 6] {
-        ["ovn-appctl", "-t", self.database.control(), "cluster/kick", self.database.schema(), server]
+        [
+            "ovn-appctl",
+            "-t",
+            self.database.control(),
+            "cluster/kick",
+            self.database.schema(),
+            server,
+        ]
     }
 
     /// Refuses if the steps after the kick could not keep the pods on the remaining members.
     async fn check_placement(&self, cluster: &Cluster) -> Result<(), ActivityError> {
-        let template = deployment(cluster, &self.namespace).await?.spec.template.spec;
-        let rest: Vec<IpAddr> = self.voters.iter().copied().filter(|voter| *voter != self.address).collect();
+        let template = deployment(cluster, &self.namespace)
+            .await?
+            .spec
+            .template
+            .spec;
+        let rest: Vec<IpAddr> = self
+            .voters
+            .iter()
+            .copied()
+            .filter(|voter| *voter != self.address)
+            .collect();
         let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
         let nodes = self.placement.relabelled(&nodes, &[self.address], &rest);
         placement::guard(&template, self.placement.switch_to(), &nodes, &rest)
@@ -174,79 +250,167 @@ impl KickServer {
     /// Polls until the guard allows it or the refusal persists.
     async fn next(&self, cx: &ActivityContext<Cluster>) -> Result<KickDecision, ActivityError> {
         for _ in 1..POLLS {
-            match self.decide(&look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await?) {
+            match self.decide(
+                &look_at(
+                    cx.world(),
+                    &self.namespace,
+                    self.database,
+                    Some(self.cluster),
+                )
+                .await?,
+            ) {
                 Err(error) if error.kind == FailureKind::Transient => cx.progress(error.message),
                 decided => return decided,
             }
             cx.sleep(PAUSE).await;
         }
-        self.decide(&look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await?)
+        self.decide(
+            &look_at(
+                cx.world(),
+                &self.namespace,
+                self.database,
+                Some(self.cluster),
+            )
+            .await?,
+        )
     }
 
     /// Decides between no action, a removal request, and an error describing the mismatch.
     fn decide(&self, raft: &Raft) -> Result<KickDecision, ActivityError> {
-        let foreign = raft.troubles.iter().find(|trouble| trouble.kind == RaftProblemKind::Foreign);
+        let foreign = raft
+            .troubles
+            .iter()
+            .find(|trouble| trouble.kind == RaftProblemKind::Foreign);
         if let (None, Some(foreign)) = (raft.voters().next(), foreign) {
-            let text = format!("the {} database is no longer cluster {}: {foreign}; plan again", self.database, self.cluster);
+            let text = format!(
+                "the {} database is no longer cluster {}: {foreign}; plan again",
+                self.database, self.cluster
+            );
             return Err(ActivityError::permanent("other-cluster", text));
         }
-        let Some(leader) = raft.leader else { return Err(self.refused(raft)) };
-        let Some(target) = raft.voters().find(|server| server.address == self.address) else { return self.without(raft) };
+        let Some(leader) = raft.leader else {
+            return Err(self.refused(raft));
+        };
+        let Some(target) = raft.voters().find(|server| server.address == self.address) else {
+            return self.without(raft);
+        };
         let voters = addresses(raft.voters());
         if voters != sorted(&self.voters) {
-            return Err(self.drifted(&format!("its members were {} and are now {}", join(&sorted(&self.voters)), join(&voters))));
+            return Err(self.drifted(&format!(
+                "its members were {} and are now {}",
+                join(&sorted(&self.voters)),
+                join(&voters)
+            )));
         }
         let same = judge::is_pinned(self, target);
-        if !same || target.id.is_some_and(|now| self.id.is_some_and(|pinned| now != pinned)) {
+        if !same
+            || target
+                .id
+                .is_some_and(|now| self.id.is_some_and(|pinned| now != pinned))
+        {
             let was = self.pinned();
-            let is = target.id.map_or_else(|| target.short.clone(), |id| id.to_string());
-            return Err(self.drifted(&format!("the server at {} was {was} and is now {is}", self.address)));
+            let is = target
+                .id
+                .map_or_else(|| target.short.clone(), |id| id.to_string());
+            return Err(self.drifted(&format!(
+                "the server at {} was {was} and is now {is}",
+                self.address
+            )));
         }
-        guard::allow(raft, DisruptiveAction::Kick { address: self.address })?;
-        let teller = |server: &&RaftMember| server.address != self.address && counts(server) && server.pod.is_some();
+        guard::allow(
+            raft,
+            DisruptiveAction::Kick {
+                address: self.address,
+            },
+        )?;
+        let teller = |server: &&RaftMember| {
+            server.address != self.address && counts(server) && server.pod.is_some()
+        };
         // Prefer the leader, then the most up-to-date follower.
-        let teller = raft.voters().filter(teller).min_by_key(|server| (server.address != leader, server.behind, server.address));
-        let Some(pod) = teller.and_then(|server| server.pod.clone()) else { return Err(self.refused(raft)) };
+        let teller = raft
+            .voters()
+            .filter(teller)
+            .min_by_key(|server| (server.address != leader, server.behind, server.address));
+        let Some(pod) = teller.and_then(|server| server.pod.clone()) else {
+            return Err(self.refused(raft));
+        };
         let id = target.id.or(self.id).map(|id| id.to_string());
-        Ok(KickDecision::Kick(KickRequest { pod, server: id.unwrap_or_else(|| target.raft_address.clone()) }))
+        Ok(KickDecision::Kick(KickRequest {
+            pod,
+            server: id.unwrap_or_else(|| target.raft_address.clone()),
+        }))
     }
 
     /// The server is no longer listed: it left, or an earlier request removed it.
     fn without(&self, raft: &Raft) -> Result<KickDecision, ActivityError> {
-        let rest: Vec<IpAddr> = sorted(&self.voters).into_iter().filter(|voter| *voter != self.address).collect();
+        let rest: Vec<IpAddr> = sorted(&self.voters)
+            .into_iter()
+            .filter(|voter| *voter != self.address)
+            .collect();
         let voters = addresses(raft.voters());
         if voters != rest {
-            return Err(self.drifted(&format!("its members should be {}, and are {}", join(&rest), join(&voters))));
+            return Err(self.drifted(&format!(
+                "its members should be {}, and are {}",
+                join(&rest),
+                join(&voters)
+            )));
         }
         match judge::judge(self, raft) {
-            KickOutcome::Gone(seen) => Ok(KickDecision::Gone(format!("it was removed before anything was sent: {seen}"))),
-            KickOutcome::Still(seen) | KickOutcome::NotYet(seen) => Err(ActivityError::transient("kick-unsettled", seen)),
+            KickOutcome::Gone(seen) => Ok(KickDecision::Gone(format!(
+                "it was removed before anything was sent: {seen}"
+            ))),
+            KickOutcome::Still(seen) | KickOutcome::NotYet(seen) => {
+                Err(ActivityError::transient("kick-unsettled", seen))
+            }
         }
     }
 
     fn refused(&self, raft: &Raft) -> ActivityError {
-        match guard::allow(raft, DisruptiveAction::Kick { address: self.address }) {
+        match guard::allow(
+            raft,
+            DisruptiveAction::Kick {
+                address: self.address,
+            },
+        ) {
             Err(refusal) => refusal.into(),
-            Ok(_) => ActivityError::transient("nobody-to-tell", format!("no live member answers; seen: {}", raft.describe())),
+            Ok(_) => ActivityError::transient(
+                "nobody-to-tell",
+                format!("no live member answers; seen: {}", raft.describe()),
+            ),
         }
     }
 
     fn drifted(&self, what: &str) -> ActivityError {
-        ActivityError::permanent("members-changed", format!("the {} database has changed: {what}; plan again", self.database))
+        ActivityError::permanent(
+            "members-changed",
+            format!(
+                "the {} database has changed: {what}; plan again",
+                self.database
+            ),
+        )
     }
 
     fn pinned(&self) -> String {
-        self.id.map_or_else(|| self.short.clone(), |id| id.to_string())
+        self.id
+            .map_or_else(|| self.short.clone(), |id| id.to_string())
     }
 
     /// Polls for a limited time until the request's outcome is clear.
     async fn settle(&self, cx: &ActivityContext<Cluster>) -> Result<KickOutcome, ActivityError> {
         let mut settling = KickTracker::begun(cx.now());
         loop {
-            let looked = look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await;
+            let looked = look_at(
+                cx.world(),
+                &self.namespace,
+                self.database,
+                Some(self.cluster),
+            )
+            .await;
             let settled = match looked {
                 Ok(raft) => settling.take(self, &raft, cx.now()),
-                Err(error) if error.kind == FailureKind::Transient => settling.miss(error.message, cx.now()),
+                Err(error) if error.kind == FailureKind::Transient => {
+                    settling.miss(error.message, cx.now())
+                }
                 Err(error) => return Err(error),
             };
             if let Some(settled) = settled {
@@ -269,7 +433,11 @@ fn sorted(addresses: &[IpAddr]) -> Vec<IpAddr> {
 }
 
 fn join(addresses: &[IpAddr]) -> String {
-    addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+    addresses
+        .iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 #[cfg(test)]

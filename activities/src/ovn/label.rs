@@ -25,14 +25,19 @@ const ROLE: (&str, &str) = ("kube-ovn/role", "master");
 
 impl Default for NodeLabel {
     fn default() -> Self {
-        Self { key: ROLE.0.to_owned(), value: Some(ROLE.1.to_owned()) }
+        Self {
+            key: ROLE.0.to_owned(),
+            value: Some(ROLE.1.to_owned()),
+        }
     }
 }
 
 impl fmt::Display for NodeLabel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.key)?;
-        self.value.iter().try_for_each(|value| write!(f, "={value}"))
+        self.value
+            .iter()
+            .try_for_each(|value| write!(f, "={value}"))
     }
 }
 
@@ -43,7 +48,8 @@ impl NodeLabel {
     }
 
     pub(super) fn is_on(&self, node: &Node) -> bool {
-        node.label(&self.key).is_some_and(|found| self.value.as_ref().is_none_or(|value| value == found))
+        node.label(&self.key)
+            .is_some_and(|found| self.value.as_ref().is_none_or(|value| value == found))
     }
 
     /// The node as [`LabelNode`] would leave it.
@@ -77,7 +83,11 @@ pub struct NodeLabelled {
 
 impl LabelNode {
     fn patch(&self) -> Patch {
-        let value = if self.central { json!(self.label.value()) } else { Value::Null };
+        let value = if self.central {
+            json!(self.label.value())
+        } else {
+            Value::Null
+        };
         Patch::Merge(json!({"metadata": {"labels": {&self.label.key: value}}}))
     }
 }
@@ -89,7 +99,11 @@ impl Activity for LabelNode {
     type Output = NodeLabelled;
 
     fn summary(&self) -> String {
-        let Self { node, central, label } = self;
+        let Self {
+            node,
+            central,
+            label,
+        } = self;
         if *central {
             format!("label node {node} {}={}", label.key, label.value())
         } else {
@@ -107,11 +121,15 @@ impl Activity for LabelNode {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NodeLabelled, ActivityError> {
         let node: Option<Node> = cx.world().get(None, self.node.as_str()).await?;
-        let Some(node) = node else { return self.without_node() };
+        let Some(node) = node else {
+            return self.without_node();
+        };
         if self.label.is_on(&node) == self.central {
             return Ok(NodeLabelled { already: true });
         }
-        cx.world().patch::<Node>(None, self.node.as_str(), &self.patch()).await?;
+        cx.world()
+            .patch::<Node>(None, self.node.as_str(), &self.patch())
+            .await?;
         Ok(NodeLabelled { already: false })
     }
 }
@@ -135,7 +153,10 @@ impl LabelNode {
         if !self.central {
             return Ok(NodeLabelled { already: true });
         }
-        let message = format!("node {} does not exist on this cluster, so it can't be labelled; plan again", self.node);
+        let message = format!(
+            "node {} does not exist on this cluster, so it can't be labelled; plan again",
+            self.node
+        );
         Err(ActivityError::permanent("not-found", message))
     }
 }
@@ -154,7 +175,11 @@ mod tests {
         for fault in [Fault::ResetBefore, Fault::ResetAfter, Fault::Code(504)] {
             let server = FakeApiServer::healthy();
             let cluster = server.cluster().await;
-            let label = |central| LabelNode { node: "worker-0".into(), central, label: NodeLabel::default() };
+            let label = |central| LabelNode {
+                node: "worker-0".into(),
+                central,
+                label: NodeLabel::default(),
+            };
             for (central, expect) in [(true, json!("master")), (false, Value::Null)] {
                 let before = server.writes().len();
                 server.fail_next(&Method::PATCH, fault);
@@ -162,9 +187,18 @@ mod tests {
                 assert_eq!(error.kind, FailureKind::Unknown, "{error}");
                 let again = label(central).run(attempt(&cluster).0).await.unwrap();
                 assert_eq!(again.already, fault == Fault::ResetAfter);
-                assert!(label(central).run(attempt(&cluster).0).await.unwrap().already);
+                assert!(
+                    label(central)
+                        .run(attempt(&cluster).0)
+                        .await
+                        .unwrap()
+                        .already
+                );
                 assert_eq!(server.writes().len(), before + 1, "{fault:?}");
-                assert_eq!(server.read(NODES, "worker-0")["metadata"]["labels"]["kube-ovn/role"], expect);
+                assert_eq!(
+                    server.read(NODES, "worker-0")["metadata"]["labels"]["kube-ovn/role"],
+                    expect
+                );
             }
         }
     }
@@ -173,10 +207,18 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_node_that_is_gone_has_no_label_and_gets_none() {
         let server = FakeApiServer::healthy();
-        server.edit(NODES, "worker-0", |node| node["metadata"]["labels"][ROLE.0] = json!("edge"));
+        server.edit(NODES, "worker-0", |node| {
+            node["metadata"]["labels"][ROLE.0] = json!("edge")
+        });
         let cluster = server.cluster().await;
         let label = async |node: &str, central| {
-            LabelNode { node: node.into(), central, label: NodeLabel::default() }.run(attempt(&cluster).0).await
+            LabelNode {
+                node: node.into(),
+                central,
+                label: NodeLabel::default(),
+            }
+            .run(attempt(&cluster).0)
+            .await
         };
         assert!(label("worker-9", false).await.unwrap().already);
         assert_eq!(label("worker-9", true).await.unwrap_err().code, "not-found");
@@ -186,8 +228,22 @@ mod tests {
 
     #[test]
     fn a_plan_shows_the_request() {
-        let label = |central| LabelNode { node: "a".into(), central, label: NodeLabel::default() }.requests().remove(0);
-        assert_eq!(label(true), r#"PATCH /api/v1/nodes/a merge {"metadata":{"labels":{"kube-ovn/role":"master"}}}"#);
-        assert_eq!(label(false), r#"PATCH /api/v1/nodes/a merge {"metadata":{"labels":{"kube-ovn/role":null}}}"#);
+        let label = |central| {
+            LabelNode {
+                node: "a".into(),
+                central,
+                label: NodeLabel::default(),
+            }
+            .requests()
+            .remove(0)
+        };
+        assert_eq!(
+            label(true),
+            r#"PATCH /api/v1/nodes/a merge {"metadata":{"labels":{"kube-ovn/role":"master"}}}"#
+        );
+        assert_eq!(
+            label(false),
+            r#"PATCH /api/v1/nodes/a merge {"metadata":{"labels":{"kube-ovn/role":null}}}"#
+        );
     }
 }

@@ -7,7 +7,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use windlass_cluster::Cluster;
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind, Timestamp};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind, Timestamp,
+};
 
 use super::guard::counts;
 use super::observe::{PAUSE, look_at};
@@ -51,19 +53,31 @@ impl Activity for AwaitMembers {
     fn summary(&self) -> String {
         {
             let members: Vec<String> = self.members.iter().map(ToString::to_string).collect();
-            format!("wait until the members of the {} database are {}", self.database, members.join(", "))
+            format!(
+                "wait until the members of the {} database are {}",
+                self.database,
+                members.join(", ")
+            )
         }
     }
 
     fn assumed(&self) -> Option<MembersAgree> {
-        Some(MembersAgree { evidence: crate::text::requests::ASSUMED.to_owned() })
+        Some(MembersAgree {
+            evidence: crate::text::requests::ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MembersAgree, ActivityError> {
         let begun = cx.now();
         let mut watch = MembershipTracker::default();
         loop {
-            let looked = look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await;
+            let looked = look_at(
+                cx.world(),
+                &self.namespace,
+                self.database,
+                Some(self.cluster),
+            )
+            .await;
             let not_yet = match looked {
                 Ok(raft) => match watch.take(&self, &raft, cx.now()) {
                     MembershipVerdict::Met(evidence) => return Ok(MembersAgree { evidence }),
@@ -121,14 +135,19 @@ impl MembershipTracker {
         let lost = now.since(since);
         let timer = Duration::from_millis(raft.election_timer_ms);
         match verdict {
-            MembershipVerdict::NotYet(ref why) if lost > timer * TIMERS => MembershipVerdict::NotYet(format!(
-                "the {} database has had no leader for {} s, more than {TIMERS} election timers ({} ms): elections fail, or too \
-                 few members are alive; check the members' logs and disks; {why}",
-                wait.database,
-                lost.as_secs(),
-                timer.as_millis(),
-            )),
-            MembershipVerdict::Met(_) | MembershipVerdict::NotYet(_) | MembershipVerdict::Failed(_) => verdict,
+            MembershipVerdict::NotYet(ref why) if lost > timer * TIMERS => {
+                MembershipVerdict::NotYet(format!(
+                    "the {} database has had no leader for {} s, more than {TIMERS} election \
+                     timers ({} ms): elections fail, or too few members are alive; check the \
+                     members' logs and disks; {why}",
+                    wait.database,
+                    lost.as_secs(),
+                    timer.as_millis(),
+                ))
+            }
+            MembershipVerdict::Met(_)
+            | MembershipVerdict::NotYet(_)
+            | MembershipVerdict::Failed(_) => verdict,
         }
     }
 
@@ -153,7 +172,8 @@ impl MembershipTracker {
 
 fn judge(wait: &AwaitMembers, raft: &Raft) -> MembershipVerdict {
     let strange = |trouble: &&RaftProblem| {
-        trouble.kind == RaftProblemKind::Foreign && trouble.concerns.iter().any(|at| wait.members.contains(at))
+        trouble.kind == RaftProblemKind::Foreign
+            && trouble.concerns.iter().any(|at| wait.members.contains(at))
     };
     if let Some(trouble) = raft.troubles.iter().find(strange) {
         return MembershipVerdict::Failed(wait.foreign(trouble));
@@ -161,7 +181,13 @@ fn judge(wait: &AwaitMembers, raft: &Raft) -> MembershipVerdict {
     let mut why = Vec::new();
     let members: BTreeSet<IpAddr> = wait.members.iter().copied().collect();
     let voters: BTreeSet<IpAddr> = raft.voters().map(|server| server.address).collect();
-    let names = |addresses: BTreeSet<&IpAddr>| addresses.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let names = |addresses: BTreeSet<&IpAddr>| {
+        addresses
+            .into_iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
     let missing: BTreeSet<_> = members.difference(&voters).collect();
     let more: BTreeSet<_> = voters.difference(&members).collect();
     if !missing.is_empty() {
@@ -170,11 +196,19 @@ fn judge(wait: &AwaitMembers, raft: &Raft) -> MembershipVerdict {
     if !more.is_empty() {
         why.push(format!("still a member, or again: {}", names(more)));
     }
-    // Ignore problems of a server that neither is nor should be a member, and of its restarting pod.
-    let elsewhere =
-        |trouble: &RaftProblem| !trouble.concerns.is_empty() && !trouble.concerns.iter().any(|at| members.contains(at));
-    let tolerated = |trouble: &&RaftProblem| trouble.kind != RaftProblemKind::Changing && elsewhere(trouble);
-    why.extend(raft.troubles.iter().filter(|trouble| !tolerated(trouble)).map(ToString::to_string));
+    // Ignore problems of a server that neither is nor should be a member, and of its restarting
+    // pod.
+    let elsewhere = |trouble: &RaftProblem| {
+        !trouble.concerns.is_empty() && !trouble.concerns.iter().any(|at| members.contains(at))
+    };
+    let tolerated =
+        |trouble: &&RaftProblem| trouble.kind != RaftProblemKind::Changing && elsewhere(trouble);
+    why.extend(
+        raft.troubles
+            .iter()
+            .filter(|trouble| !tolerated(trouble))
+            .map(ToString::to_string),
+    );
     if why.is_empty() && raft.leader.is_some() && raft.voters().all(counts) {
         return MembershipVerdict::Met(raft.describe());
     }
@@ -185,9 +219,10 @@ impl AwaitMembers {
     fn foreign(&self, trouble: &RaftProblem) -> ActivityError {
         let namespace = &self.namespace;
         let text = format!(
-            "{trouble}, and the {} database is cluster {}. Clients that reach it see an empty network: remove its address from \
-             NODE_IPS of deployment/ovn-central (`kubectl set env -n {namespace} deployment/ovn-central NODE_IPS=…`), move its \
-             databases aside on its node, then retry",
+            "{trouble}, and the {} database is cluster {}. Clients that reach it see an empty \
+             network: remove its address from NODE_IPS of deployment/ovn-central (`kubectl set \
+             env -n {namespace} deployment/ovn-central NODE_IPS=…`), move its databases aside on \
+             its node, then retry",
             self.database, self.cluster
         );
         ActivityError::permanent("foreign-cluster", text)
@@ -196,8 +231,8 @@ impl AwaitMembers {
     fn too_late(&self, not_yet: &str) -> ActivityError {
         let namespace = &self.namespace;
         let text = format!(
-            "waited {} minutes for the members of the {} database to be {}: {not_yet}; see `kubectl logs -n {namespace} -l \
-             app=ovn-central`, fix the cause, then retry",
+            "waited {} minutes for the members of the {} database to be {}: {not_yet}; see \
+             `kubectl logs -n {namespace} -l app=ovn-central`, fix the cause, then retry",
             LIMIT.as_secs() / 60,
             self.database,
             super::list(&self.members),

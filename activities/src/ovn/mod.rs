@@ -1,4 +1,7 @@
-//! ovn-central, where Kube-OVN runs OVN's two databases as separate Raft clusters. State is read from every member, checked by one guard, and changed one step at a time. In member replacement order: [`check`], [`directory`], [`backup`], [`kick`], [`members`], [`label`], [`central`], [`monitor`], [`clients`].
+//! ovn-central, where Kube-OVN runs OVN's two databases as separate Raft clusters. State is read
+//! from every member, checked by one guard, and changed one step at a time. In member replacement
+//! order: [`check`], [`directory`], [`backup`], [`kick`], [`members`], [`label`], [`central`],
+//! [`monitor`], [`clients`].
 
 pub mod backup;
 pub mod central;
@@ -26,13 +29,17 @@ mod template;
 use std::net::IpAddr;
 
 pub use database::Database;
-pub use facts::{Central, CentralNode, CentralPod, Raft, RaftMember, RaftMemberState, RaftProblem, RaftProblemKind};
+pub use facts::{
+    Central, CentralNode, CentralPod, Raft, RaftMember, RaftMemberState, RaftProblem,
+    RaftProblemKind,
+};
 pub use guard::{DisruptiveAction, Evidence, QuorumRefusal, allow};
 pub use installation::{Installation, Installer, OvnNamespace};
 pub use placement::MemberPlacement;
 pub use rbac::in_namespace;
 pub use status::{
-    ChangePhase, Election, Membership, PendingMemberChange, RaftConnection, RaftStatus, Role, ServerRef, StatusError,
+    ChangePhase, Election, Membership, PendingMemberChange, RaftConnection, RaftStatus, Role,
+    ServerRef, StatusError,
 };
 
 /// The default namespace of Kube-OVN.
@@ -45,5 +52,9 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 /// Formats addresses for `NODE_IPS`: `172.18.0.3,172.18.0.4`.
 pub fn list(addresses: &[IpAddr]) -> String {
-    addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+    addresses
+        .iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(",")
 }

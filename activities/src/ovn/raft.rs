@@ -1,4 +1,5 @@
-//! Merges the servers' reports into one Raft state. Disagreements, missing servers and pending changes are reported as problems; nothing is guessed.
+//! Merges the servers' reports into one Raft state. Disagreements, missing servers and pending
+//! changes are reported as problems; nothing is guessed.
 
 mod member_state;
 mod problems;
@@ -63,13 +64,22 @@ impl Raft {
     }
 
     /// Like [`Raft::of`], with the expected cluster ID if known.
-    pub(crate) fn of_cluster(database: Database, known: Option<Uuid>, answers: &[StatusResponse]) -> Self {
+    pub(crate) fn of_cluster(
+        database: Database,
+        known: Option<Uuid>,
+        answers: &[StatusResponse],
+    ) -> Self {
         let views = RaftViews::sort(database, known, answers);
         let leader = views.leader();
         let mut raft = Self {
             database,
             cluster: views.cluster,
-            term: views.own.iter().map(|view| view.status.term).max().unwrap_or_default(),
+            term: views
+                .own
+                .iter()
+                .map(|view| view.status.term)
+                .max()
+                .unwrap_or_default(),
             leader: leader.map(|view| view.address),
             election_timer_ms: views.election_timer(leader),
             servers: Vec::new(),
@@ -77,7 +87,8 @@ impl Raft {
         };
         views.add_voters(leader, &mut raft);
         views.add_others(leader, &mut raft);
-        raft.servers.sort_by(|a, b| (!a.votes, a.address, &a.short).cmp(&(!b.votes, b.address, &b.short)));
+        raft.servers
+            .sort_by(|a, b| (!a.votes, a.address, &a.short).cmp(&(!b.votes, b.address, &b.short)));
         views.tell(leader, &mut raft);
         raft
     }
@@ -92,40 +103,78 @@ impl<'a> RaftViews<'a> {
                 PodReport::Nothing(why) => mute.push((answer, why.clone())),
                 PodReport::NotServed => mute.push((answer, NOT_SERVED.to_owned())),
                 PodReport::Status(status, _) if status.database != database.schema() => {
-                    mute.push((answer, format!("it answered for {} and not for {}", status.database, database.schema())));
+                    mute.push((
+                        answer,
+                        format!(
+                            "it answered for {} and not for {}",
+                            status.database,
+                            database.schema()
+                        ),
+                    ));
                 }
                 PodReport::Status(status, storage) => match address_of(&status.address) {
                     Some(address) => {
-                        views.push(RaftView { pod: &answer.pod, node: answer.address, address, status, storage });
+                        views.push(RaftView {
+                            pod: &answer.pod,
+                            node: answer.address,
+                            address,
+                            status,
+                            storage,
+                        });
                     }
-                    None => mute.push((answer, format!("its raft address {} is not valid", status.address))),
+                    None => mute.push((
+                        answer,
+                        format!("its raft address {} is not valid", status.address),
+                    )),
                 },
             }
         }
         let cluster = known.or_else(|| most_told(&views));
-        let own = |view: &RaftView<'_>| view.status.cluster.is_none() || view.status.cluster == cluster;
+        let own =
+            |view: &RaftView<'_>| view.status.cluster.is_none() || view.status.cluster == cluster;
         let (own, foreign) = views.into_iter().partition(own);
-        Self { own, foreign, mute, cluster }
+        Self {
+            own,
+            foreign,
+            mute,
+            cluster,
+        }
     }
 
     /// The self-declared leader that a majority of its members follow; there is at most one.
     fn leader(&self) -> Option<RaftView<'a>> {
-        let mut leading = self.claimants().filter(|claimant| self.followers(claimant) >= quorum(claimant.status.servers.len()));
+        let mut leading = self
+            .claimants()
+            .filter(|claimant| self.followers(claimant) >= quorum(claimant.status.servers.len()));
         leading.next().filter(|_| leading.next().is_none()).copied()
     }
 
     fn claimants(&self) -> impl Iterator<Item = &RaftView<'a>> {
-        self.own.iter().filter(|view| view.status.role == Role::Leader && view.status.membership == Membership::Member)
+        self.own.iter().filter(|view| {
+            view.status.role == Role::Leader && view.status.membership == Membership::Member
+        })
     }
 
     /// How many members, including the leader, follow it in its term.
     fn followers(&self, leader: &RaftView<'_>) -> usize {
-        leader.status.servers.iter().filter(|listed| self.own.iter().any(|view| view.is(listed) && view.follows(leader))).count()
+        leader
+            .status
+            .servers
+            .iter()
+            .filter(|listed| {
+                self.own
+                    .iter()
+                    .any(|view| view.is(listed) && view.follows(leader))
+            })
+            .count()
     }
 
     fn election_timer(&self, leader: Option<RaftView<'_>>) -> u64 {
         let longest = || self.own.iter().map(|view| view.status.election_timer).max();
-        let timer = leader.map(|view| view.status.election_timer).or_else(longest).unwrap_or_default();
+        let timer = leader
+            .map(|view| view.status.election_timer)
+            .or_else(longest)
+            .unwrap_or_default();
         u64::try_from(timer.as_millis()).unwrap_or(u64::MAX)
     }
 
@@ -133,11 +182,17 @@ impl<'a> RaftViews<'a> {
     fn members(&self, leader: Option<RaftView<'a>>) -> Vec<&'a status::RaftPeer> {
         let lists = match leader {
             Some(leader) => vec![leader.status],
-            None => self.own.iter().filter(|view| view.is_bound()).map(|view| view.status).collect(),
+            None => self
+                .own
+                .iter()
+                .filter(|view| view.is_bound())
+                .map(|view| view.status)
+                .collect(),
         };
         let mut seen = BTreeSet::new();
         let all = lists.into_iter().flat_map(|status| &status.servers);
-        all.filter(|server| seen.insert((server.address.as_str(), server.id.as_str()))).collect()
+        all.filter(|server| seen.insert((server.address.as_str(), server.id.as_str())))
+            .collect()
     }
 
     fn add_voters(&self, leader: Option<RaftView<'a>>, raft: &mut Raft) {
@@ -145,13 +200,19 @@ impl<'a> RaftViews<'a> {
             let Some(address) = address_of(&listed.address) else {
                 // Without it the voters cannot be counted, so no action is safe.
                 raft.leader = None;
-                raft.amiss([], format!("a member's raft address is not valid: {}", listed.address));
+                raft.amiss(
+                    [],
+                    format!("a member's raft address is not valid: {}", listed.address),
+                );
                 continue;
             };
             if raft.servers.iter().any(|known| known.address == address) {
                 raft.amiss(
                     [],
-                    format!("two members have the address {address}; one of them is an earlier membership of the same host"),
+                    format!(
+                        "two members have the address {address}; one of them is an earlier \
+                         membership of the same host"
+                    ),
                 );
             }
             let view = self.own.iter().find(|view| view.is(listed));
@@ -172,7 +233,10 @@ impl<'a> RaftViews<'a> {
     /// Adds non-members that responded.
     fn add_others(&self, leader: Option<RaftView<'a>>, raft: &mut Raft) {
         let members = self.members(leader);
-        let own = self.own.iter().filter(|view| !members.iter().any(|listed| view.is(listed)));
+        let own = self
+            .own
+            .iter()
+            .filter(|view| !members.iter().any(|listed| view.is(listed)));
         for view in own.chain(&self.foreign) {
             raft.servers.push(RaftMember {
                 address: view.address,
@@ -201,7 +265,10 @@ impl RaftView<'_> {
 
     /// Whether its member list is meaningful: not while joining, nor after removal.
     fn is_bound(&self) -> bool {
-        !matches!(self.status.membership, Membership::Joining { .. } | Membership::Left)
+        !matches!(
+            self.status.membership,
+            Membership::Joining { .. } | Membership::Left
+        )
     }
 
     fn follows(&self, leader: &RaftView<'_>) -> bool {
@@ -210,7 +277,9 @@ impl RaftView<'_> {
             ServerRef::Other(short) => leader.is_called(short),
             ServerRef::Unknown => false,
         };
-        chosen && self.status.term == leader.status.term && self.status.membership == Membership::Member
+        chosen
+            && self.status.term == leader.status.term
+            && self.status.membership == Membership::Member
     }
 
     /// How many entries a member is behind this leader.
@@ -221,8 +290,17 @@ impl RaftView<'_> {
 }
 
 impl Raft {
-    fn trouble(&mut self, kind: RaftProblemKind, concerns: impl IntoIterator<Item = IpAddr>, text: String) {
-        self.troubles.push(RaftProblem { kind, concerns: concerns.into_iter().collect(), text });
+    fn trouble(
+        &mut self,
+        kind: RaftProblemKind,
+        concerns: impl IntoIterator<Item = IpAddr>,
+        text: String,
+    ) {
+        self.troubles.push(RaftProblem {
+            kind,
+            concerns: concerns.into_iter().collect(),
+            text,
+        });
     }
 
     fn amiss(&mut self, concerns: impl IntoIterator<Item = IpAddr>, text: String) {
@@ -234,7 +312,8 @@ impl Raft {
 const SHORT: usize = 4;
 
 /// The message for a pod that does not serve the database.
-pub(super) const NOT_SERVED: &str = "it does not serve the database: it was removed, or can't read its file";
+pub(super) const NOT_SERVED: &str =
+    "it does not serve the database: it was removed, or can't read its file";
 
 /// `tcp:[172.18.0.5]:6643`, `tcp:172.18.0.5:6643`, `ssl:[fd00::5]:6643`.
 pub(super) fn address_of(raft: &str) -> Option<IpAddr> {
@@ -249,8 +328,16 @@ pub(super) fn address_of(raft: &str) -> Option<IpAddr> {
 
 /// The most frequently reported cluster ID; `None` on a tie, since either could hold the data.
 fn most_told(views: &[RaftView<'_>]) -> Option<Uuid> {
-    let told: BTreeSet<Uuid> = views.iter().filter_map(|view| view.status.cluster).collect();
-    let count = |id: Uuid| views.iter().filter(|view| view.status.cluster == Some(id)).count();
+    let told: BTreeSet<Uuid> = views
+        .iter()
+        .filter_map(|view| view.status.cluster)
+        .collect();
+    let count = |id: Uuid| {
+        views
+            .iter()
+            .filter(|view| view.status.cluster == Some(id))
+            .count()
+    };
     let most = told.iter().map(|id| count(*id)).max()?;
     let mut first = told.into_iter().filter(|id| count(*id) == most);
     first.next().filter(|_| first.next().is_none())

@@ -18,21 +18,42 @@ pub(super) const READ_DEPLOYMENT: Permission = within(NAMESPACE, "get", "apps", 
 pub(super) const PATCH_DEPLOYMENT: Permission = within(NAMESPACE, "patch", "apps", "deployments");
 pub(super) const READ_SET: Permission = within(NAMESPACE, "get", "apps", "daemonsets");
 pub(super) const LIST_PODS: Permission = within(NAMESPACE, "list", "", "pods");
-pub(super) const READ_CLIENT: &[Permission] = &[READ_DEPLOYMENT, READ_SET, LIST_PODS, on("list", "", "nodes")];
+pub(super) const READ_CLIENT: &[Permission] = &[
+    READ_DEPLOYMENT,
+    READ_SET,
+    LIST_PODS,
+    on("list", "", "nodes"),
+];
 pub(super) const DELETE_POD: Permission = within(NAMESPACE, "delete", "", "pods");
 
 /// For the disk access pod. Exec in it needs no more than observing ovn-central does.
-pub(super) const REACH_DISK: &[Permission] =
-    &[on("get", "", "nodes"), within(NAMESPACE, "create", "", "pods"), within(NAMESPACE, "get", "", "pods"), DELETE_POD];
+pub(super) const REACH_DISK: &[Permission] = &[
+    on("get", "", "nodes"),
+    within(NAMESPACE, "create", "", "pods"),
+    within(NAMESPACE, "get", "", "pods"),
+    DELETE_POD,
+];
 
-/// Adapts a role's permissions to Kube-OVN's namespace. A role that reads ovn-central may also locate it there.
-pub fn in_namespace(permissions: BTreeSet<Permission>, namespace: &OvnNamespace) -> BTreeSet<Permission> {
+/// Adapts a role's permissions to Kube-OVN's namespace. A role that reads ovn-central may also
+/// locate it there.
+pub fn in_namespace(
+    permissions: BTreeSet<Permission>,
+    namespace: &OvnNamespace,
+) -> BTreeSet<Permission> {
     if namespace.as_str() == NAMESPACE {
         return permissions;
     }
     // Permissions use static names, and a command builds only a few roles.
     let namespace: Option<&'static str> = Some(namespace.to_string().leak());
-    let find = permissions.contains(&READ_DEPLOYMENT).then_some(on("list", "apps", "deployments").named("ovn-central"));
-    let moved = |one: Permission| if one.namespace == Some(NAMESPACE) { Permission { namespace, ..one } } else { one };
+    let find = permissions
+        .contains(&READ_DEPLOYMENT)
+        .then_some(on("list", "apps", "deployments").named("ovn-central"));
+    let moved = |one: Permission| {
+        if one.namespace == Some(NAMESPACE) {
+            Permission { namespace, ..one }
+        } else {
+            one
+        }
+    };
     permissions.into_iter().map(moved).chain(find).collect()
 }

@@ -1,6 +1,8 @@
 //! Parses the output of `ovn-appctl cluster/status DATABASE`.
 //!
-//! Strict: an unknown, missing or duplicate line is an error, because irreversible decisions depend on it. Blank lines and surrounding whitespace are ignored. The grammar is that of the Open vSwitch Raft server (tested with 2.17 to 3.1); the adjacent captures are from real servers.
+//! Strict: an unknown, missing or duplicate line is an error, because irreversible decisions depend
+//! on it. Blank lines and surrounding whitespace are ignored. The grammar is that of the Open
+//! vSwitch Raft server (tested with 2.17 to 3.1); the adjacent captures are from real servers.
 
 mod line;
 
@@ -253,7 +255,11 @@ impl PartialStatus {
         if !self.nickname {
             // The first line is the server's short ID, which is redundant.
             self.nickname = true;
-            return if line.said.contains([':', ' ']) { Err(line.unknown()) } else { Ok(()) };
+            return if line.said.contains([':', ' ']) {
+                Err(line.unknown())
+            } else {
+                Ok(())
+            };
         }
         for (prefix, adding) in [("Adding server ", true), ("Removing server ", false)] {
             if let Some(rest) = line.said.strip_prefix(prefix) {
@@ -261,15 +267,25 @@ impl PartialStatus {
                 return Ok(());
             }
         }
-        let found = KEYS.iter().chain(&MORE_KEYS).find_map(|key| Some((*key, line.said.strip_prefix(*key)?.trim())));
-        let Some((key, value)) = found else { return Err(line.unknown()) };
+        let found = KEYS
+            .iter()
+            .chain(&MORE_KEYS)
+            .find_map(|key| Some((*key, line.said.strip_prefix(*key)?.trim())));
+        let Some((key, value)) = found else {
+            return Err(line.unknown());
+        };
         if !self.seen.insert(key) {
             return Err(StatusError::Twice(key));
         }
         self.value(key, value, line)
     }
 
-    fn value(&mut self, key: &str, value: &str, line: &RaftStatusLine<'_>) -> Result<(), StatusError> {
+    fn value(
+        &mut self,
+        key: &str,
+        value: &str,
+        line: &RaftStatusLine<'_>,
+    ) -> Result<(), StatusError> {
         match key {
             "Name:" => self.database = Some(line.word(value)?.to_owned()),
             "Cluster ID:" if value == "not yet known" => {}
@@ -278,7 +294,9 @@ impl PartialStatus {
             "Address:" => self.address = Some(line.word(value)?.to_owned()),
             "Status:" => self.membership = Some(line.membership(value)?),
             "Remotes for joining:" => match &mut self.membership {
-                Some(Membership::Joining { remotes }) => remotes.extend(value.split_whitespace().map(str::to_owned)),
+                Some(Membership::Joining { remotes }) => {
+                    remotes.extend(value.split_whitespace().map(str::to_owned))
+                }
                 Some(_) | None => return Err(line.unknown()),
             },
             "Role:" => self.role = Some(line.role(value)?),
@@ -295,7 +313,10 @@ impl PartialStatus {
             "Entries not yet committed:" => self.not_committed = Some(line.number(value)?),
             "Entries not yet applied:" => self.not_applied = Some(line.number(value)?),
             "Connections:" => {
-                self.connections = value.split_whitespace().map(|c| line.connection(c)).collect::<Result<_, _>>()?;
+                self.connections = value
+                    .split_whitespace()
+                    .map(|c| line.connection(c))
+                    .collect::<Result<_, _>>()?;
             }
             "Disconnections:" => self.disconnections = Some(line.number(value)?),
             _ if value.is_empty() => self.servers = Some(Vec::new()),

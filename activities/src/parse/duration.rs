@@ -8,11 +8,16 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     let mut rest = text.trim();
     let mut seconds = 0.0;
     while !rest.is_empty() {
-        let (number, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len()));
+        let (number, after) = rest.split_at(
+            rest.find(|c: char| !c.is_ascii_digit() && c != '.')
+                .unwrap_or(rest.len()),
+        );
         let (unit, after) = super::word(after.trim_start());
         let count: f64 = number.parse().map_err(|_| wrong())?;
         if unit.is_empty() && after.is_empty() {
-            return Err(format!("{text:?} has no unit: write {number}m for minutes, or {number}h for hours"));
+            return Err(format!(
+                "{text:?} has no unit: write {number}m for minutes, or {number}h for hours"
+            ));
         }
         seconds += count * seconds_in(&unit).ok_or_else(wrong)?;
         let after = after.trim_start_matches([' ', ',']);
@@ -41,7 +46,9 @@ mod tests {
 
     #[test]
     fn parses_common_duration_formats() {
-        let check = |text: &str, seconds: u64| assert_eq!(duration(text), Ok(Duration::from_secs(seconds)), "{text}");
+        let check = |text: &str, seconds: u64| {
+            assert_eq!(duration(text), Ok(Duration::from_secs(seconds)), "{text}")
+        };
         check("45s", 45);
         check("90m", 5400);
         check("240min", 14_400);
@@ -58,8 +65,21 @@ mod tests {
 
     #[test]
     fn invalid_duration_is_rejected() {
-        let check = |text: &str, expect: &str| assert_eq!(duration(text).unwrap_err(), format!("{text:?} {expect}"));
-        for text in ["", "0m", "-2h", "soon", "2x", "h", "1,5h", "1.2.3h", "99999999999999999999d", "0.5s"] {
+        let check = |text: &str, expect: &str| {
+            assert_eq!(duration(text).unwrap_err(), format!("{text:?} {expect}"))
+        };
+        for text in [
+            "",
+            "0m",
+            "-2h",
+            "soon",
+            "2x",
+            "h",
+            "1,5h",
+            "1.2.3h",
+            "99999999999999999999d",
+            "0.5s",
+        ] {
             check(text, "is not a duration, as in 90m, 2h or 1d12h");
         }
         check("4", "has no unit: write 4m for minutes, or 4h for hours");

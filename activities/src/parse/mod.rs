@@ -1,6 +1,7 @@
 //! Lenient parsers for user input, one per kind of value.
 //!
-//! Every unambiguous spelling is accepted. Ambiguous or invalid input is rejected with a suggestion.
+//! Every unambiguous spelling is accepted. Ambiguous or invalid input is rejected with a
+//! suggestion.
 
 mod date;
 mod duration;

@@ -4,7 +4,8 @@ use chrono::Weekday;
 
 use super::scan::{digits, word};
 
-/// Parses a leading time (`22:00`, `10pm`, `10:30 pm`, `noon`) as minutes since midnight, up to 1440, and returns the rest. A nonexistent time is an error.
+/// Parses a leading time (`22:00`, `10pm`, `10:30 pm`, `noon`) as minutes since midnight, up to
+/// 1440, and returns the rest. A nonexistent time is an error.
 pub(crate) fn time_ahead(text: &str) -> Option<(Result<u16, String>, &str)> {
     let (name, after) = word(text);
     match name.as_str() {
@@ -27,7 +28,10 @@ pub(crate) fn time_ahead(text: &str) -> Option<(Result<u16, String>, &str)> {
     };
     let written = &text[..text.len() - rest.len()];
     let time = time.and_then(|time| u16::try_from(time).ok());
-    Some((time.ok_or_else(|| format!("there is no time {written}; times are 00:00 to 24:00")), rest))
+    Some((
+        time.ok_or_else(|| format!("there is no time {written}; times are 00:00 to 24:00")),
+        rest,
+    ))
 }
 
 /// The hours that `am` and `pm` add, and the rest.
@@ -45,8 +49,14 @@ fn half_ahead(text: &str) -> Option<(u32, &str)> {
 /// Parses a leading weekday (`sat`, `Saturday`, `saturdays`) and returns the rest.
 pub(crate) fn weekday_ahead(text: &str) -> Option<(Weekday, &str)> {
     let (name, rest) = word(text);
-    let name = name.strip_suffix("days").map_or(name.clone(), |start| format!("{start}day"));
-    let name = if ["tues", "weds", "thur", "thurs"].contains(&name.as_str()) { &name[..3] } else { &name };
+    let name = name
+        .strip_suffix("days")
+        .map_or(name.clone(), |start| format!("{start}day"));
+    let name = if ["tues", "weds", "thur", "thurs"].contains(&name.as_str()) {
+        &name[..3]
+    } else {
+        &name
+    };
     name.parse().ok().map(|day| (day, rest))
 }
 
@@ -56,7 +66,9 @@ mod tests {
 
     #[test]
     fn parses_12_and_24_hour_times() {
-        let check = |text: &str, minutes: u16, rest: &str| assert_eq!(time_ahead(text), Some((Ok(minutes), rest)), "{text}");
+        let check = |text: &str, minutes: u16, rest: &str| {
+            assert_eq!(time_ahead(text), Some((Ok(minutes), rest)), "{text}")
+        };
         check("22:00-06:00", 1320, "-06:00");
         check("6:05", 365, "");
         check("24:00", 1440, "");

@@ -25,15 +25,23 @@ impl fmt::Display for AcceptedCheck {
 /// Checks that can't be accepted: data or a quorum would be lost, or the update could not work.
 const FIRM: [(&str, &str); 6] = [
     ("platform", "the update can't work on this cluster"),
-    ("access", "the run would stop half-way, at the first step that lacks a permission"),
-    ("etcd", "a reboot could lose etcd's quorum, and the cluster with it"),
+    (
+        "access",
+        "the run would stop half-way, at the first step that lacks a permission",
+    ),
+    (
+        "etcd",
+        "a reboot could lose etcd's quorum, and the cluster with it",
+    ),
     ("risks", "risks are accepted by name, with --accept-risk"),
     ("lock", "two runs would change the cluster at the same time"),
     ("storage", "a reboot could lose data"),
 ];
 
 fn why_firm(id: &str) -> Option<&'static str> {
-    FIRM.iter().find(|(firm, _)| *firm == id).map(|(_, why)| *why)
+    FIRM.iter()
+        .find(|(firm, _)| *firm == id)
+        .map(|(_, why)| *why)
 }
 
 /// Why a check can't be accepted.
@@ -56,8 +64,14 @@ pub enum NotAcceptable {
 impl fmt::Display for NotAcceptable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unknown { name, close } if close.is_empty() => write!(f, "there is no check {name}"),
-            Self::Unknown { name, close } => write!(f, "there is no check {name}; did you mean {}?", close.join(" or ")),
+            Self::Unknown { name, close } if close.is_empty() => {
+                write!(f, "there is no check {name}")
+            }
+            Self::Unknown { name, close } => write!(
+                f,
+                "there is no check {name}; did you mean {}?",
+                close.join(" or ")
+            ),
             Self::Firm { check, why } => write!(f, "the check {check} can't be accepted: {why}"),
         }
     }
@@ -66,15 +80,29 @@ impl fmt::Display for NotAcceptable {
 /// Resolves a check ID or number to IDs; a number may cover two checks.
 pub fn acceptable(name: &str) -> Result<Vec<String>, NotAcceptable> {
     // IDs are defined in the check functions, which also return them for an empty cluster.
-    let all = judge(&Facts::default(), &Preflight::new(crate::update::release::Minor::new(4, 18), 0)).checks;
+    let all = judge(
+        &Facts::default(),
+        &Preflight::new(crate::update::release::Minor::new(4, 18), 0),
+    )
+    .checks;
     let is_it = |check: &&Check| check.id == name || check.number.eq_ignore_ascii_case(name);
-    let named: Vec<String> = all.iter().filter(is_it).map(|check| check.id.clone()).collect();
+    let named: Vec<String> = all
+        .iter()
+        .filter(is_it)
+        .map(|check| check.id.clone())
+        .collect();
     if named.is_empty() {
         let close = close_to(name, all.iter().map(|check| check.id.as_str()));
-        return Err(NotAcceptable::Unknown { name: name.to_owned(), close });
+        return Err(NotAcceptable::Unknown {
+            name: name.to_owned(),
+            close,
+        });
     }
     match named.iter().find_map(|id| Some((id, why_firm(id)?))) {
-        Some((id, why)) => Err(NotAcceptable::Firm { check: id.clone(), why }),
+        Some((id, why)) => Err(NotAcceptable::Firm {
+            check: id.clone(),
+            why,
+        }),
         None => Ok(named),
     }
 }
@@ -82,7 +110,9 @@ pub fn acceptable(name: &str) -> Result<Vec<String>, NotAcceptable> {
 impl Check {
     /// Downgrades an accepted blocker to a warning, noting who accepted it and why.
     pub(super) fn accepted(mut self, accepted: &[AcceptedCheck]) -> Self {
-        let of_this = accepted.iter().find(|one| one.check == self.id && why_firm(&self.id).is_none());
+        let of_this = accepted
+            .iter()
+            .find(|one| one.check == self.id && why_firm(&self.id).is_none());
         if self.verdict == CheckVerdict::Block
             && let Some(acceptance) = of_this
         {
@@ -101,21 +131,41 @@ mod tests {
     fn a_check_is_named_by_id_or_number() {
         let check = |name: &str, expect: Result<&[&str], &str>| {
             let found = acceptable(name).map_err(|error| error.to_string());
-            assert_eq!(found, expect.map(|ids| ids.iter().map(ToString::to_string).collect()).map_err(str::to_owned));
+            assert_eq!(
+                found,
+                expect
+                    .map(|ids| ids.iter().map(ToString::to_string).collect())
+                    .map_err(str::to_owned)
+            );
         };
         check("budgets", Ok(&["budgets"]));
         check("P09", Ok(&["budgets"]));
         check("p05", Ok(&["version", "upgradeable"]));
-        check("budgts", Err("there is no check budgts; did you mean budgets?"));
+        check(
+            "budgts",
+            Err("there is no check budgts; did you mean budgets?"),
+        );
         check("P99", Err("there is no check P99"));
-        check("etcd", Err("the check etcd can't be accepted: a reboot could lose etcd's quorum, and the cluster with it"));
-        check("P30", Err("the check storage can't be accepted: a reboot could lose data"));
+        check(
+            "etcd",
+            Err(
+                "the check etcd can't be accepted: a reboot could lose etcd's quorum, and the \
+                 cluster with it",
+            ),
+        );
+        check(
+            "P30",
+            Err("the check storage can't be accepted: a reboot could lose data"),
+        );
     }
 
     #[test]
     fn every_mandatory_check_exists() {
         for (id, _) in FIRM {
-            assert!(matches!(acceptable(id), Err(NotAcceptable::Firm { .. })), "{id}");
+            assert!(
+                matches!(acceptable(id), Err(NotAcceptable::Firm { .. })),
+                "{id}"
+            );
         }
     }
 }

@@ -26,11 +26,14 @@ pub(super) fn capacity(facts: &Facts, _: &Preflight) -> Check {
             let names = named(&crowded);
             let name = pool.name();
             found.warn([format!(
-                "pool {name}: with {away} of {members} nodes down, these pods have no room on the others \
-                                 ({count}): {names}"
+                "pool {name}: with {away} of {members} nodes down, these pods have no room on the \
+                 others ({count}): {names}"
             )]);
         }
-        found.fine(format!("pool {}: with {away} of {members} nodes down, all pods have room on the others", pool.name()));
+        found.fine(format!(
+            "pool {}: with {away} of {members} nodes down, all pods have room on the others",
+            pool.name()
+        ));
     }
     if found.fine.is_empty() {
         found.fine("single node: everything is down while it reboots");
@@ -49,7 +52,10 @@ pub(super) fn evictable(facts: &Facts, _: &Preflight) -> Check {
     for drain in predict(facts) {
         for blocker in drain.blockers {
             let pod = format!("{}/{} on {}", blocker.namespace, blocker.pod, drain.node);
-            by_cause.entry((blocker.for_ever, blocker.cause)).or_default().push(pod);
+            by_cause
+                .entry((blocker.for_ever, blocker.cause))
+                .or_default()
+                .push(pod);
         }
     }
     for ((for_ever, cause), pods) in by_cause {
@@ -61,7 +67,11 @@ pub(super) fn evictable(facts: &Facts, _: &Preflight) -> Check {
             | BlockCause::BudgetFailed
             | BlockCause::BudgetShort
             | BlockCause::NoRoom => {}
-            BlockCause::BudgetWithoutPlace | BlockCause::VirtualMachine | BlockCause::Terminating if for_ever => {
+            BlockCause::BudgetWithoutPlace
+            | BlockCause::VirtualMachine
+            | BlockCause::Terminating
+                if for_ever =>
+            {
                 found.block([line]);
             }
             BlockCause::BudgetWithoutPlace

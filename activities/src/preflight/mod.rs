@@ -1,4 +1,5 @@
-//! Checks before the first change. Each is a pure function over facts read once, and returns a verdict, evidence and a remedy.
+//! Checks before the first change. Each is a pure function over facts read once, and returns a
+//! verdict, evidence and a remedy.
 
 mod accept;
 mod capacity;
@@ -26,7 +27,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::{Cluster, PoolName};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Registry, StepDef};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, Registry, StepDef,
+};
 
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::drain::predict;
@@ -105,8 +108,9 @@ impl Preflight {
 
 type CheckFn = fn(&Facts, &Preflight) -> Check;
 
-/// The catalogue: every check with its number, in the order of the numbers. P24 (addresses and MTU of another network
-/// plugin) and P26 (health of an OVN database) belong to procedures that are not updates.
+/// The catalogue: every check with its number, in the order of the numbers. P24 (addresses and MTU
+/// of another network plugin) and P26 (health of an OVN database) belong to procedures that are not
+/// updates.
 const CHECKS: [(&str, CheckFn); 35] = [
     ("P01", platform::platform),
     ("P02", others::access),
@@ -147,9 +151,17 @@ const CHECKS: [(&str, CheckFn); 35] = [
 
 /// Runs every check and predicts every drain.
 pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
-    let numbered = |(number, check): &(&str, CheckFn)| check(facts, plan).numbered(number).knowing(&facts.unread);
-    let checks = CHECKS.iter().map(numbered).map(|check| check.accepted(&plan.accepted_checks));
-    PreflightReport { checks: checks.collect(), drains: predict(facts) }
+    let numbered = |(number, check): &(&str, CheckFn)| {
+        check(facts, plan).numbered(number).knowing(&facts.unread)
+    };
+    let checks = CHECKS
+        .iter()
+        .map(numbered)
+        .map(|check| check.accepted(&plan.accepted_checks));
+    PreflightReport {
+        checks: checks.collect(),
+        drains: predict(facts),
+    }
 }
 
 /// Maximum items of one kind listed per line.
@@ -160,15 +172,26 @@ fn named(names: &[impl std::fmt::Display]) -> String {
 }
 
 impl Preflight {
-    /// Registers a preflight that checks the permissions of these activities. Its card would register one that checks only its own.
+    /// Registers a preflight that checks the permissions of these activities. Its card would
+    /// register one that checks only its own.
     #[inline(never)]
-    pub fn register(registry: Registry, cluster: &Arc<Cluster>, activities: RunActivities) -> Registry {
+    pub fn register(
+        registry: Registry,
+        cluster: &Arc<Cluster>,
+        activities: RunActivities,
+    ) -> Registry {
         let activities = Arc::new(activities);
         let step = StepDef::new(Self::NAME.as_str(), Self::EFFECT);
-        registry.step(&step, cluster, move |cx, preflight: Self| preflight.check(cx, activities.clone()))
+        registry.step(&step, cluster, move |cx, preflight: Self| {
+            preflight.check(cx, activities.clone())
+        })
     }
 
-    async fn check(self, cx: ActivityContext<Cluster>, activities: Arc<RunActivities>) -> Result<PreflightReport, ActivityError> {
+    async fn check(
+        self,
+        cx: ActivityContext<Cluster>,
+        activities: Arc<RunActivities>,
+    ) -> Result<PreflightReport, ActivityError> {
         let required = activities.permissions(&self.activities);
         let facts = Box::pin(Facts::read(&cx, &self, required)).await?;
         Ok(judge(&facts, &self.rest_of(&facts)))
@@ -190,10 +213,13 @@ impl Preflight {
 
     /// For a manually started or stopped update, checks only the remainder.
     fn rest_of(mut self, facts: &Facts) -> Self {
-        let Some(here) = facts.minor().filter(|_| self.hops.is_empty()) else { return self };
+        let Some(here) = facts.minor().filter(|_| self.hops.is_empty()) else {
+            return self;
+        };
         self.hops = here.path_to(self.target);
         if here == self.target {
-            // Only pools remain, so treat it as within one minor: no control-plane step must fit a window.
+            // Only pools remain, so treat it as within one minor: no control-plane step must fit a
+            // window.
             (self.hops, self.longest_step) = (vec![here], None);
         }
         self
@@ -212,11 +238,17 @@ impl Activity for Preflight {
     type Output = PreflightReport;
 
     fn summary(&self) -> String {
-        format!("check whether the cluster is ready for the update to {}", self.target)
+        format!(
+            "check whether the cluster is ready for the update to {}",
+            self.target
+        )
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PreflightReport, ActivityError> {
-        let own = RunActivities { required: vec![Self::card()], known: Vec::new() };
+        let own = RunActivities {
+            required: vec![Self::card()],
+            known: Vec::new(),
+        };
         self.check(cx, Arc::new(own)).await
     }
 }
@@ -226,7 +258,13 @@ impl ClusterActivity for Preflight {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        [REQUIRED_READS, OPTIONAL_READS, READ_GATES, &signer_permissions()].concat()
+        [
+            REQUIRED_READS,
+            OPTIONAL_READS,
+            READ_GATES,
+            &signer_permissions(),
+        ]
+        .concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {

@@ -6,14 +6,19 @@ use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, SigningR
 use super::{Check, CheckFindings, Facts, Preflight, count};
 use crate::condition::{configuring, not_ready};
 
-/// Every node is ready, free of pressure and on its desired config. None is in two custom pools (F12), has a kubelet too old for the target (F27), or is updated manually (F10).
+/// Every node is ready, free of pressure and on its desired config. None is in two custom pools
+/// (F12), has a kubelet too old for the target (F27), or is updated manually (F10).
 pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     if facts.nodes.is_empty() {
         found.blocking.push("the cluster has no nodes".to_owned());
     }
     for node in &facts.nodes {
-        found.blocking.extend(not_ready(node).or_else(|| configuring(node)).map(|reason| reason.to_string()));
+        found.blocking.extend(
+            not_ready(node)
+                .or_else(|| configuring(node))
+                .map(|reason| reason.to_string()),
+        );
         found.worrying.extend(pressure(node));
         found.block(torn(node, facts));
         // Windows nodes are updated separately.
@@ -22,12 +27,21 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> Check {
             found.warn(unmanaged(node));
         }
     }
-    found.fine.push(format!("{} ready, none being configured", count(facts.nodes.len(), "node")));
-    found.judge("nodes", "nodes are ready and not being changed", "bring these nodes back first (`oc describe node`)")
+    found.fine.push(format!(
+        "{} ready, none being configured",
+        count(facts.nodes.len(), "node")
+    ));
+    found.judge(
+        "nodes",
+        "nodes are ready and not being changed",
+        "bring these nodes back first (`oc describe node`)",
+    )
 }
 
 fn pressure(node: &Node) -> Option<String> {
-    let kind = ["DiskPressure", "MemoryPressure", "PIDPressure"].into_iter().find(|kind| node.holds(kind).is_some())?;
+    let kind = ["DiskPressure", "MemoryPressure", "PIDPressure"]
+        .into_iter()
+        .find(|kind| node.holds(kind).is_some())?;
     Some(format!("node {} has {kind}", node.name()))
 }
 
@@ -36,14 +50,31 @@ fn outdated(node: &Node, plan: &Preflight) -> Option<String> {
     let has = node.kubelet_minor()?;
     let to = plan.last_hop();
     let least = to.oldest_kubelet();
-    (has < least).then(|| format!("node {} runs kubelet 1.{has}, but {to} needs at least 1.{least}", node.name()))
+    (has < least).then(|| {
+        format!(
+            "node {} runs kubelet 1.{has}, but {to} needs at least 1.{least}",
+            node.name()
+        )
+    })
 }
 
 /// The operator refuses to configure a node that two custom pools select.
 fn torn(node: &Node, facts: &Facts) -> Option<String> {
-    let custom = facts.pools.iter().filter(|pool| !matches!(pool.name(), "master" | "worker"));
-    let names: Vec<&str> = custom.filter(|pool| pool.selects(node)).map(View::name).collect();
-    (names.len() > 1).then(|| format!("node {} is in several custom pools: {}", node.name(), names.join(", ")))
+    let custom = facts
+        .pools
+        .iter()
+        .filter(|pool| !matches!(pool.name(), "master" | "worker"));
+    let names: Vec<&str> = custom
+        .filter(|pool| pool.selects(node))
+        .map(View::name)
+        .collect();
+    (names.len() > 1).then(|| {
+        format!(
+            "node {} is in several custom pools: {}",
+            node.name(),
+            names.join(", ")
+        )
+    })
 }
 
 /// Nodes with a plain operating system are updated with a playbook and stay not ready until then.
@@ -53,13 +84,24 @@ fn unmanaged(node: &Node) -> Option<String> {
     plain.then(|| format!("node {} runs {system}: update it with the vendor's playbook after its pool is unpaused", node.name()))
 }
 
-/// Only the machine-config operator has cordoned nodes; other cordons use up a pool's `maxUnavailable` (F4).
+/// Only the machine-config operator has cordoned nodes; other cordons use up a pool's
+/// `maxUnavailable` (F4).
 pub(super) fn cordons(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
-    for node in facts.nodes.iter().filter(|node| node.spec.unschedulable && !node.is_drained_by_operator()) {
-        let since = node.cordoned_at().map(|at| format!(" since {}", at.to_datetime().format("%Y-%m-%d %H:%MZ")));
+    for node in facts
+        .nodes
+        .iter()
+        .filter(|node| node.spec.unschedulable && !node.is_drained_by_operator())
+    {
+        let since = node
+            .cordoned_at()
+            .map(|at| format!(" since {}", at.to_datetime().format("%Y-%m-%d %H:%MZ")));
         let who = who_cordoned(node).unwrap_or("someone");
-        found.worrying.push(format!("node {} is cordoned by {who}{}", node.name(), since.unwrap_or_default()));
+        found.worrying.push(format!(
+            "node {} is cordoned by {who}{}",
+            node.name(),
+            since.unwrap_or_default()
+        ));
     }
     found.warn(facts.pools.iter().filter_map(|pool| eaten(pool, facts)));
     found.fine.push("no node is cordoned".to_owned());
@@ -74,27 +116,44 @@ pub(super) fn cordons(facts: &Facts, _: &Preflight) -> Check {
 fn who_cordoned(node: &Node) -> Option<&str> {
     let entries = node.metadata.managed_fields.as_deref().unwrap_or_default();
     let cordons = |entry: &&ManagedFieldsEntry| {
-        entry.fields_v1.as_ref().is_some_and(|fields| fields.0["f:spec"].get("f:unschedulable").is_some())
+        entry
+            .fields_v1
+            .as_ref()
+            .is_some_and(|fields| fields.0["f:spec"].get("f:unschedulable").is_some())
     };
-    entries.iter().filter(cordons).find_map(|entry| entry.manager.as_deref())
+    entries
+        .iter()
+        .filter(cordons)
+        .find_map(|entry| entry.manager.as_deref())
 }
 
 /// A pool already at `maxUnavailable` updates no further node.
 fn eaten(pool: &MachineConfigPool, facts: &Facts) -> Option<String> {
     let members = facts.members(pool);
-    let away = members.iter().filter(|node| node.spec.unschedulable && !node.is_drained_by_operator()).count();
+    let away = members
+        .iter()
+        .filter(|node| node.spec.unschedulable && !node.is_drained_by_operator())
+        .count();
     let allowed = pool.at_once(members.len());
-    (away > 0 && away >= allowed)
-        .then(|| format!("pool {} allows {allowed} unavailable and has {away}: its update won't start", pool.name()))
+    (away > 0 && away >= allowed).then(|| {
+        format!(
+            "pool {} allows {allowed} unavailable and has {away}: its update won't start",
+            pool.name()
+        )
+    })
 }
 
 /// No node waits for a certificate (F9).
 pub(super) fn signing_requests(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let waits = |request: &&SigningRequest| request.conditions().is_empty();
-    found
-        .worrying
-        .extend(facts.signing_requests.iter().filter(waits).map(|request| format!("request {} is pending", request.name())));
+    found.worrying.extend(
+        facts
+            .signing_requests
+            .iter()
+            .filter(waits)
+            .map(|request| format!("request {} is pending", request.name())),
+    );
     found.fine.push("no pending requests".to_owned());
     found.judge(
         "signing-requests",

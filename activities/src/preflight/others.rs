@@ -1,4 +1,5 @@
-//! Checks for other actors (runs, reconcilers, leftover manual changes) and for this login's permissions.
+//! Checks for other actors (runs, reconcilers, leftover manual changes) and for this login's
+//! permissions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +15,13 @@ use crate::update::release::Minor;
 /// The login has every permission that the run will need.
 pub(super) fn access(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
-    found.block(facts.denied.all().iter().map(|permission| format!("permission missing: {permission}")));
+    found.block(
+        facts
+            .denied
+            .all()
+            .iter()
+            .map(|permission| format!("permission missing: {permission}")),
+    );
     found.unread("the permissions of this login", &facts.denied);
     found.fine("every permission that the run needs is granted");
     found.judge(
@@ -27,21 +34,34 @@ pub(super) fn access(facts: &Facts, _: &Preflight) -> Check {
 /// A holder that renewed this recently is alive. Otherwise a starting worker finds out by watching.
 const LEASE_MARGIN: Duration = Duration::from_secs(60);
 
-/// No other run works on this cluster. Read-only: lease times use the holder's clock, so they never justify a takeover.
+/// No other run works on this cluster. Read-only: lease times use the holder's clock, so they never
+/// justify a takeover.
 pub(super) fn lock(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
-    let held = facts.lock.seen().map(|lease| (LeaseRecord::of(lease), lease)).filter(|(held, _)| !held.is_free());
+    let held = facts
+        .lock
+        .seen()
+        .map(|lease| (LeaseRecord::of(lease), lease))
+        .filter(|(held, _)| !held.is_free());
     let other = held.filter(|(held, _)| !facts.us.as_ref().is_some_and(|us| held.is_of(us)));
     if let Some((held, lease)) = other {
         let holder = &held.owner.who;
         match lease.spec.renew_time.map(Timestamp::from) {
             Some(renewed) if apart(facts.now, renewed) < held.term + LEASE_MARGIN => {
-                found.block([format!("{holder} holds the lease windlass/windlass, renewed at {}", minute(renewed))]);
+                found.block([format!(
+                    "{holder} holds the lease windlass/windlass, renewed at {}",
+                    minute(renewed)
+                )]);
             }
             Some(renewed) => {
-                found.warn([format!("{holder} left the lease windlass/windlass behind, last renewed at {}", minute(renewed))]);
+                found.warn([format!(
+                    "{holder} left the lease windlass/windlass behind, last renewed at {}",
+                    minute(renewed)
+                )]);
             }
-            None => found.warn([format!("{holder} holds the lease windlass/windlass and never renewed it")]),
+            None => found.warn([format!(
+                "{holder} holds the lease windlass/windlass and never renewed it"
+            )]),
         }
     }
     found.unread("the lease windlass/windlass", &facts.lock);
@@ -49,7 +69,8 @@ pub(super) fn lock(facts: &Facts, _: &Preflight) -> Check {
     found.judge(
         "lock",
         "no other worker is changing this cluster",
-        "let the other run finish, or cancel it on its machine; if that machine is lost, `windlass adopt` takes over its runs",
+        "let the other run finish, or cancel it on its machine; if that machine is lost, \
+         `windlass adopt` takes over its runs",
     )
 }
 
@@ -68,21 +89,43 @@ const OURS: &str = "windlass";
 /// The first minor release that accepts patch updates despite overrides.
 const PATCHED_DESPITE_OVERRIDES: Minor = Minor::new(4, 22);
 
-/// Nothing is left of earlier maintenance: overrides (F30), a forced update, annotations of an earlier run.
+/// Nothing is left of earlier maintenance: overrides (F30), a forced update, annotations of an
+/// earlier run.
 pub(super) fn leftovers(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let spec = &facts.version.spec;
-    let named = |namespace: &str, name: &str| if namespace.is_empty() { name.to_owned() } else { format!("{namespace}/{name}") };
+    let named = |namespace: &str, name: &str| {
+        if namespace.is_empty() {
+            name.to_owned()
+        } else {
+            format!("{namespace}/{name}")
+        }
+    };
     let overrides = spec.overrides.iter().filter(|one| one.unmanaged);
-    let overrides =
-        overrides.map(|one| format!("an override keeps {} {} from being updated", one.kind, named(&one.namespace, &one.name)));
-    if !plan.leaves_minor(facts) && facts.minor().is_some_and(|here| here >= PATCHED_DESPITE_OVERRIDES) {
+    let overrides = overrides.map(|one| {
+        format!(
+            "an override keeps {} {} from being updated",
+            one.kind,
+            named(&one.namespace, &one.name)
+        )
+    });
+    if !plan.leaves_minor(facts)
+        && facts
+            .minor()
+            .is_some_and(|here| here >= PATCHED_DESPITE_OVERRIDES)
+    {
         found.warn(overrides);
     } else {
         found.block(overrides);
     }
-    if spec.desired_update.as_ref().is_some_and(|update| update.force) {
-        found.warn(["the last update was forced: signature and Upgradeable were not checked".to_owned()]);
+    if spec
+        .desired_update
+        .as_ref()
+        .is_some_and(|update| update.force)
+    {
+        found.warn([
+            "the last update was forced: signature and Upgradeable were not checked".to_owned(),
+        ]);
     }
     found.warn(facts.pools.iter().filter_map(|pool| ours(pool, "pool")));
     found.warn(facts.nodes.iter().filter_map(|node| ours(node, "node")));
@@ -90,15 +133,21 @@ pub(super) fn leftovers(facts: &Facts, plan: &Preflight) -> Check {
     found.judge(
         "leftovers",
         "nothing is left over from earlier maintenance",
-        "`oc patch clusterversion version --type merge -p '{\"spec\":{\"overrides\":null}}'` clears overrides; `windlass \
-         leftovers` lists what an earlier run left, `windlass resume` finishes that run",
+        "`oc patch clusterversion version --type merge -p '{\"spec\":{\"overrides\":null}}'` \
+         clears overrides; `windlass leftovers` lists what an earlier run left, `windlass \
+         resume` finishes that run",
     )
 }
 
 fn ours<K: View>(object: &K, kind: &str) -> Option<String> {
     let annotations = object.meta().annotations.as_ref()?;
-    let (key, value) = annotations.iter().find(|(key, value)| key.starts_with(OURS) || value.starts_with("windlass/"))?;
-    Some(format!("{kind} {} still has {key}={value} from an earlier run", object.name()))
+    let (key, value) = annotations
+        .iter()
+        .find(|(key, value)| key.starts_with(OURS) || value.starts_with("windlass/"))?;
+    Some(format!(
+        "{kind} {} still has {key}={value} from an earlier run",
+        object.name()
+    ))
 }
 
 /// Field managers that continuously reconcile from a repository.
@@ -123,28 +172,56 @@ const TRACKED: [&str; 5] = [
     "meta.helm.sh/release-name",
 ];
 
-/// No reconciler manages what the run temporarily changes: pools, the ClusterVersion, machine health checks.
+/// No reconciler manages what the run temporarily changes: pools, the ClusterVersion, machine
+/// health checks.
 pub(super) fn reconcilers(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
-    found.warn(reconciled::<ClusterVersion>(&facts.version, "clusterversion"));
-    found.warn(facts.pools.iter().filter_map(|pool| reconciled::<MachineConfigPool>(pool, "pool")));
-    found.warn(facts.health_checks.iter().filter_map(|check| reconciled::<MachineHealthCheck>(check, "machine health check")));
+    found.warn(reconciled::<ClusterVersion>(
+        &facts.version,
+        "clusterversion",
+    ));
+    found.warn(
+        facts
+            .pools
+            .iter()
+            .filter_map(|pool| reconciled::<MachineConfigPool>(pool, "pool")),
+    );
+    found.warn(
+        facts
+            .health_checks
+            .iter()
+            .filter_map(|check| reconciled::<MachineHealthCheck>(check, "machine health check")),
+    );
     found.fine("no GitOps tool manages the pools, the ClusterVersion or the health checks");
     found.judge(
         "reconcilers",
         "no controller (GitOps) reverts the run's changes",
-        "have that tool ignore spec.paused, spec.channel and the pause annotation, or suspend it during the update",
+        "have that tool ignore spec.paused, spec.channel and the pause annotation, or suspend it \
+         during the update",
     )
 }
 
 fn reconciled<K: View>(object: &K, kind: &str) -> Option<String> {
     let meta = object.meta();
     let marks = meta.annotations.iter().chain(&meta.labels).flatten();
-    let tracked = marks.filter(|(key, _)| TRACKED.contains(&key.as_str())).map(|(key, value)| format!("{key}={value}"));
-    let managers = meta.managed_fields.iter().flatten().filter_map(|entry| entry.manager.as_deref());
-    let writers =
-        managers.filter(|manager| *manager != FIELD_MANAGER && RECONCILERS.iter().any(|known| manager.starts_with(known)));
+    let tracked = marks
+        .filter(|(key, _)| TRACKED.contains(&key.as_str()))
+        .map(|(key, value)| format!("{key}={value}"));
+    let managers = meta
+        .managed_fields
+        .iter()
+        .flatten()
+        .filter_map(|entry| entry.manager.as_deref());
+    let writers = managers.filter(|manager| {
+        *manager != FIELD_MANAGER && RECONCILERS.iter().any(|known| manager.starts_with(known))
+    });
     let signs: BTreeSet<String> = tracked.chain(writers.map(str::to_owned)).collect();
     let signs: Vec<String> = signs.into_iter().collect();
-    (!signs.is_empty()).then(|| format!("{kind} {} is managed by {}", object.name(), signs.join(", ")))
+    (!signs.is_empty()).then(|| {
+        format!(
+            "{kind} {} is managed by {}",
+            object.name(),
+            signs.join(", ")
+        )
+    })
 }

@@ -13,9 +13,13 @@ use crate::update::release::Minor;
 const SKEW_LIMIT: Duration = Duration::from_secs(60);
 
 /// Removed network plugins, each with the first minor release without it.
-const GONE_PLUGINS: [(&str, Minor); 2] = [("Kuryr", Minor::new(4, 15)), ("OpenShiftSDN", Minor::new(4, 17))];
+const GONE_PLUGINS: [(&str, Minor); 2] = [
+    ("Kuryr", Minor::new(4, 15)),
+    ("OpenShiftSDN", Minor::new(4, 17)),
+];
 
-/// The procedure fits the cluster: the hops follow its release, it runs its own control plane, and its network plugin stays supported.
+/// The procedure fits the cluster: the hops follow its release, it runs its own control plane, and
+/// its network plugin stays supported.
 pub(super) fn platform(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let ways = plan.ways();
@@ -23,29 +27,48 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> Check {
     let mut last = here;
     for hop in &ways {
         let follows = last.is_none_or(|last| *hop == last || *hop == last.next());
-        found.block(
-            (!follows).then(|| format!("{hop} does not follow {}", last.map(|last| last.to_string()).unwrap_or_default())),
-        );
+        found.block((!follows).then(|| {
+            format!(
+                "{hop} does not follow {}",
+                last.map(|last| last.to_string()).unwrap_or_default()
+            )
+        }));
         last = Some(*hop);
     }
     let platform = facts.platform.seen();
     if platform.is_some_and(|platform| platform.status.control_plane_topology == "External") {
-        found.block(["the control plane is hosted outside this cluster: update it there".to_owned()]);
+        found.block([
+            "the control plane is hosted outside this cluster: update it there".to_owned(),
+        ]);
     }
-    let plugin = facts.network.seen().map(|network| network.status.network_type.as_str()).unwrap_or_default();
-    let gone = GONE_PLUGINS.iter().find(|(name, minor)| *name == plugin && plan.last_hop() >= *minor);
-    found.block(gone.map(|(name, minor)| format!("network plugin {name} is removed in {minor}: migrate to OVNKubernetes first")));
+    let plugin = facts
+        .network
+        .seen()
+        .map(|network| network.status.network_type.as_str())
+        .unwrap_or_default();
+    let gone = GONE_PLUGINS
+        .iter()
+        .find(|(name, minor)| *name == plugin && plan.last_hop() >= *minor);
+    found.block(gone.map(|(name, minor)| {
+        format!("network plugin {name} is removed in {minor}: migrate to OVNKubernetes first")
+    }));
     found.unread("the platform", &facts.platform);
     found.unread("the network", &facts.network);
     let mut path: Vec<String> = here.iter().chain(&ways).map(Minor::to_string).collect();
     path.dedup();
-    let kind = platform.map(|platform| platform.status.platform_status.kind.as_str()).filter(|kind| !kind.is_empty());
+    let kind = platform
+        .map(|platform| platform.status.platform_status.kind.as_str())
+        .filter(|kind| !kind.is_empty());
     let on = kind.map(|kind| format!(" on {kind}")).unwrap_or_default();
     found.fine(match path.as_slice() {
         [minor] => format!("a patch release of {minor}{on}"),
         _ => format!("{}{on}", path.join(" → ")),
     });
-    found.judge("platform", "this update supports this cluster", "choose another workflow, or another target with --to")
+    found.judge(
+        "platform",
+        "this update supports this cluster",
+        "choose another workflow, or another target with --to",
+    )
 }
 
 /// No update is in progress, failed or rejected.
@@ -53,29 +76,47 @@ pub(super) fn version(facts: &Facts, plan: &Preflight) -> Check {
     let version = &facts.version;
     let mut found = CheckFindings::default();
     if !version.is_observed() {
-        found.blocking.push("the cluster-version operator has not processed the last change yet".to_owned());
+        found
+            .blocking
+            .push("the cluster-version operator has not processed the last change yet".to_owned());
     }
     match version.status.history.first() {
-        Some(head) if head.state == HistoryState::Completed => found.fine.push(format!("{} is installed", head.version)),
-        Some(head) => found.blocking.push(format!("the update to {} is not finished", head.version)),
-        None => found.blocking.push("the installation is not finished".to_owned()),
+        Some(head) if head.state == HistoryState::Completed => {
+            found.fine.push(format!("{} is installed", head.version))
+        }
+        Some(head) => found
+            .blocking
+            .push(format!("the update to {} is not finished", head.version)),
+        None => found
+            .blocking
+            .push("the installation is not finished".to_owned()),
     }
     for kind in ["Progressing", "Failing", "Invalid"] {
         if let Some(condition) = version.holds(kind) {
-            found.blocking.push(format!("{kind}: {}", condition.explanation()));
+            found
+                .blocking
+                .push(format!("{kind}: {}", condition.explanation()));
         }
     }
-    if let Some(refused) = version.condition("ReleaseAccepted").filter(|accepted| accepted.status == Status::False) {
-        let text =
-            format!("the last requested update was rejected: {}; `oc adm upgrade --clear` withdraws it", refused.explanation());
+    if let Some(refused) = version
+        .condition("ReleaseAccepted")
+        .filter(|accepted| accepted.status == Status::False)
+    {
+        let text = format!(
+            "the last requested update was rejected: {}; `oc adm upgrade --clear` withdraws it",
+            refused.explanation()
+        );
         // It would start as soon as the run gives the pending acknowledgement.
-        if plan.leaves_minor(facts) { found.block([text]) } else { found.warn([text]) }
+        if plan.leaves_minor(facts) {
+            found.block([text])
+        } else {
+            found.warn([text])
+        }
     }
     found.judge(
         "version",
         "no update is in progress, failing or rejected",
-        "wait until `oc adm upgrade` shows no update in \
-                                                                          progress and no error",
+        "wait until `oc adm upgrade` shows no update in progress and no error",
     )
 }
 
@@ -84,15 +125,24 @@ pub(super) fn acknowledgements(facts: &Facts, plan: &Preflight) -> Check {
     let gates = open_gates(&facts.version, &facts.gates, &facts.acks);
     let mut found = CheckFindings::default();
     if plan.leaves_minor(facts) {
-        found.warn(gates.missing.iter().map(|gate| format!("{}: {}", gate.key, gate.text)));
-        found.fine(format!("{} given, none missing for this release", gates.acknowledged.len()));
+        found.warn(
+            gates
+                .missing
+                .iter()
+                .map(|gate| format!("{}: {}", gate.key, gate.text)),
+        );
+        found.fine(format!(
+            "{} given, none missing for this release",
+            gates.acknowledged.len()
+        ));
     } else {
         found.fine("a patch release needs none");
     }
     found.judge(
         "acknowledgements",
         "administrator acknowledgements are given",
-        "check what the text asks for; the run has you confirm each one before the update that needs it",
+        "check what the text asks for; the run has you confirm each one before the update that \
+         needs it",
     )
 }
 
@@ -100,23 +150,30 @@ pub(super) fn acknowledgements(facts: &Facts, plan: &Preflight) -> Check {
 pub(super) fn operators(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     if facts.operators.is_empty() {
-        found.blocking.push("the cluster has no operators".to_owned());
+        found
+            .blocking
+            .push("the cluster has no operators".to_owned());
     }
     for operator in &facts.operators {
-        let troubles = operator_troubles(operator, facts.now).into_iter().map(|trouble| trouble.to_string());
+        let troubles = operator_troubles(operator, facts.now)
+            .into_iter()
+            .map(|trouble| trouble.to_string());
         // The run waits for progressing operators before each step.
-        if operator.says("Available") == Status::True && operator.says("Degraded") == Status::False {
+        if operator.says("Available") == Status::True && operator.says("Degraded") == Status::False
+        {
             found.warn(troubles);
         } else {
             found.block(troubles);
         }
     }
-    found.fine.push(format!("{} operators are available, not degraded and not progressing", facts.operators.len()));
+    found.fine.push(format!(
+        "{} operators are available, not degraded and not progressing",
+        facts.operators.len()
+    ));
     found.judge(
         "operators",
         "cluster operators are healthy",
-        "wait for these operators, or fix them first (`oc get \
-                                                               clusteroperators`)",
+        "wait for these operators, or fix them first (`oc get clusteroperators`)",
     )
 }
 
@@ -125,13 +182,14 @@ pub(super) fn clock(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let seconds = facts.clock_skew.as_secs();
     if facts.clock_skew > SKEW_LIMIT {
-        found.worrying.push(format!("this machine's clock and the cluster's are {seconds} s apart"));
+        found.worrying.push(format!(
+            "this machine's clock and the cluster's are {seconds} s apart"
+        ));
     }
     found.fine.push(format!("{seconds} s apart"));
     found.judge(
         "clock",
         "this machine's clock and the cluster's agree",
-        "synchronise this machine's clock: maintenance windows \
-                                                                          depend on it",
+        "synchronise this machine's clock: maintenance windows depend on it",
     )
 }

@@ -17,7 +17,8 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const MARGIN_DAYS: u64 = 7;
 /// Warn about certificates that expire sooner than this.
 const NOTEWORTHY_DAYS: u64 = 60;
-/// The yearly kubelet signer rotates with 73 days left. If paused pools receive the new one, a longer pause is harmless.
+/// The yearly kubelet signer rotates with 73 days left. If paused pools receive the new one, a
+/// longer pause is harmless.
 const RENEWED_DAYS: u64 = 70;
 /// Valid for two months and rotated after one.
 const MONTHLY: &str = "csr-signer-signer";
@@ -33,63 +34,104 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> Check {
     }
     for pool in &facts.pools {
         let name = pool.name();
-        let by = pool.paused_by().map(|(by, since)| format!(", by {by} since {since}")).unwrap_or_default();
+        let by = pool
+            .paused_by()
+            .map(|(by, since)| format!(", by {by} since {since}"))
+            .unwrap_or_default();
         if pool.spec.paused && pool.is_required_for_upgrade() {
-            found.block([format!("pool {name} is paused: the control plane's update would never finish; unpause it")]);
+            found.block([format!(
+                "pool {name} is paused: the control plane's update would never finish; unpause it"
+            )]);
         } else if pool.spec.paused && is_left_behind(pool, facts) {
-            found.warn([format!("pool {name} is paused behind the control plane{by}")]);
+            found.warn([format!(
+                "pool {name} is paused behind the control plane{by}"
+            )]);
         } else if pool.spec.paused && plan.left_paused.iter().any(|left| left.as_str() == name) {
-            found.warn([format!("pool {name} is still paused from an earlier run, which this one continues")]);
+            found.warn([format!(
+                "pool {name} is still paused from an earlier run, which this one continues"
+            )]);
         } else if pool.spec.paused {
-            found.block([format!("pool {name} is already paused{by}; perhaps its nodes must not reboot")]);
+            found.block([format!(
+                "pool {name} is already paused{by}; perhaps its nodes must not reboot"
+            )]);
         }
         if !pool.is_observed() {
-            found.blocking.push(format!("pool {name}: the machine-config operator has not processed its last change yet"));
+            found.blocking.push(format!(
+                "pool {name}: the machine-config operator has not processed its last change yet"
+            ));
         }
-        found.blocking.extend(pool_troubles(pool).iter().map(ToString::to_string));
+        found
+            .blocking
+            .extend(pool_troubles(pool).iter().map(ToString::to_string));
         let target = &pool.spec.configuration.name;
         let rolled_out = &pool.status.configuration.name;
         if !pool.spec.paused && (target != rolled_out || pool.says("Updated") != Status::True) {
             let updated = pool.status.updated_machine_count;
             let all = pool.status.machine_count;
-            found.blocking.push(format!("pool {name} is moving to {target}: {updated} of {all} nodes updated"));
+            found.blocking.push(format!(
+                "pool {name} is moving to {target}: {updated} of {all} nodes updated"
+            ));
         }
-        let nodes = count(usize::try_from(pool.status.machine_count).unwrap_or_default(), "node");
-        found.fine.push(format!("pool {name} has {nodes} at {rolled_out}"));
+        let nodes = count(
+            usize::try_from(pool.status.machine_count).unwrap_or_default(),
+            "node",
+        );
+        found
+            .fine
+            .push(format!("pool {name} has {nodes} at {rolled_out}"));
     }
     let advice = if found.blocking.is_empty() {
         STAYS
     } else {
-        "let updating pools finish; if a pool is paused on purpose, accept this check: the run then asks before unpausing it"
+        "let updating pools finish; if a pool is paused on purpose, accept this check: the run \
+         then asks before unpausing it"
     };
-    found.judge("pools", "machine config pools are rolled out and not paused", advice)
+    found.judge(
+        "pools",
+        "machine config pools are rolled out and not paused",
+        advice,
+    )
 }
 
 /// Whether a pool awaits the second half of an update, so unpausing now would cost an extra reboot.
 fn is_left_behind(pool: &MachineConfigPool, facts: &Facts) -> bool {
     let control_plane = facts.minor().map(Minor::kubernetes);
-    facts.members(pool).iter().any(|node| node.kubelet_minor() < control_plane)
+    facts
+        .members(pool)
+        .iter()
+        .any(|node| node.kubelet_minor() < control_plane)
 }
 
-/// Every referenced rendered config exists (F3), and a custom pool with the same sources as `worker` renders the same (F12).
+/// Every referenced rendered config exists (F3), and a custom pool with the same sources as
+/// `worker` renders the same (F12).
 pub(super) fn rendered_configs(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     for name in facts.unrendered.seen().into_iter().flatten() {
         let naming = |node: &&Node| node.current_config() == name || node.desired_config() == name;
         let nodes: Vec<&str> = facts.nodes.iter().filter(naming).map(View::name).collect();
-        let whose = if nodes.is_empty() { "a pool".to_owned() } else { named(&nodes) };
+        let whose = if nodes.is_empty() {
+            "a pool".to_owned()
+        } else {
+            named(&nodes)
+        };
         found.block([format!("{name} does not exist but is used by {whose}")]);
     }
     found.unread("rendered configurations", &facts.unrendered);
     if let Some(worker) = facts.pools.iter().find(|pool| pool.name() == "worker") {
-        let custom = facts.pools.iter().filter(|pool| !matches!(pool.name(), "master" | "worker"));
-        let same = custom.filter(|pool| pool.spec.configuration.source == worker.spec.configuration.source);
-        let differing = same.filter(|pool| !worker.spec.configuration.source.is_empty() && contents(pool) != contents(worker));
+        let custom = facts
+            .pools
+            .iter()
+            .filter(|pool| !matches!(pool.name(), "master" | "worker"));
+        let same = custom
+            .filter(|pool| pool.spec.configuration.source == worker.spec.configuration.source);
+        let differing = same.filter(|pool| {
+            !worker.spec.configuration.source.is_empty() && contents(pool) != contents(worker)
+        });
         found.warn(differing.map(|pool| {
             let name = pool.name();
             format!(
-                "pool {name} has the same machine configs as worker but renders differently: a node that moves between them \
-                     reboots"
+                "pool {name} has the same machine configs as worker but renders differently: a \
+                 node that moves between them reboots"
             )
         }));
     }
@@ -97,13 +139,19 @@ pub(super) fn rendered_configs(facts: &Facts, _: &Preflight) -> Check {
     found.judge(
         "rendered-configs",
         "rendered configurations exist",
-        "have the machine-config operator render them again, or restore them from a backup or another cluster",
+        "have the machine-config operator render them again, or restore them from a backup or \
+         another cluster",
     )
 }
 
 /// The content hash at the end of a rendered config's name.
 fn contents(pool: &MachineConfigPool) -> &str {
-    pool.spec.configuration.name.rsplit('-').next().unwrap_or_default()
+    pool.spec
+        .configuration
+        .name
+        .rsplit('-')
+        .next()
+        .unwrap_or_default()
 }
 
 /// Which machine and node health checks the run will pause.
@@ -114,7 +162,9 @@ pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> Check {
         match check.paused {
             None => found.fine(format!("{name} will be paused and resumed")),
             Some(by) if is_ours(&by) => found.warn([format!("{name} is still paused by run {by}")]),
-            Some(by) if by.is_empty() => found.warn([format!("{name} is already paused and stays paused")]),
+            Some(by) if by.is_empty() => {
+                found.warn([format!("{name} is already paused and stays paused")])
+            }
             Some(by) => found.warn([format!("{name} is paused by {by} and stays paused")]),
         }
     }
@@ -125,9 +175,15 @@ pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> Check {
         let requests = state.pause_requests.join(", ");
         match check.status.phase.as_str() {
             "Remediating" => found.block([format!("{name} is remediating a node")]),
-            _ if state.is_paused_by_us() => found.warn([format!("{name} is still paused by an earlier run: {requests}")]),
-            _ if !state.pause_requests.is_empty() => found.warn([format!("{name} is already paused: {requests}")]),
-            _ if state.spares_updates => found.fine(format!("{name} ignores nodes that are being updated")),
+            _ if state.is_paused_by_us() => found.warn([format!(
+                "{name} is still paused by an earlier run: {requests}"
+            )]),
+            _ if !state.pause_requests.is_empty() => {
+                found.warn([format!("{name} is already paused: {requests}")])
+            }
+            _ if state.spares_updates => {
+                found.fine(format!("{name} ignores nodes that are being updated"))
+            }
             _ => found.fine(format!("{name} will be paused and resumed")),
         }
     }
@@ -138,11 +194,15 @@ pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> Check {
     found.judge(
         "health-checks",
         "machine and node health checks do not interfere",
-        "let a remediation finish; if a pause was forgotten, remove it (annotation cluster.x-k8s.io/paused, spec.pauseRequests)",
+        "let a remediation finish; if a pause was forgotten, remove it (annotation \
+         cluster.x-k8s.io/paused, spec.pauseRequests)",
     )
 }
 
-/// Signers outlast the pool pause (F5, F9). Each rotates long before expiry, so one near expiry failed to rotate. A pool's `status.certExpirys` is ignored: it lists what kubelets trust, mostly rotated every few weeks, and exists only in releases where nodes get new signers without a rollout.
+/// Signers outlast the pool pause (F5, F9). Each rotates long before expiry, so one near expiry
+/// failed to rotate. A pool's `status.certExpirys` is ignored: it lists what kubelets trust, mostly
+/// rotated every few weeks, and exists only in releases where nodes get new signers without a
+/// rollout.
 pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let mut needed = u64::from(plan.pause_days) + MARGIN_DAYS;
@@ -150,7 +210,11 @@ pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> Check {
         needed = needed.min(RENEWED_DAYS);
     }
     let mut soonest: Option<u64> = None;
-    for (name, ends) in facts.signers.iter().filter_map(|secret| Some((secret.name(), secret.not_after()?))) {
+    for (name, ends) in facts
+        .signers
+        .iter()
+        .filter_map(|secret| Some((secret.name(), secret.not_after()?)))
+    {
         let at = Timestamp::from(ends);
         let date = ends.format("%Y-%m-%d");
         let days = at.since(facts.now).as_secs() / DAY.as_secs();
@@ -162,16 +226,25 @@ pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> Check {
         let text = format!("signer {name} expires in {days} days, on {date}");
         match days {
             days if name == MONTHLY => {
-                found.warn((days < MARGIN_DAYS).then(|| format!("{text}; it should have been renewed long ago")));
+                found.warn(
+                    (days < MARGIN_DAYS)
+                        .then(|| format!("{text}; it should have been renewed long ago")),
+                );
             }
-            days if days < needed => found.block([format!("{text}; pools may stay paused for {} days", plan.pause_days)]),
+            days if days < needed => found.block([format!(
+                "{text}; pools may stay paused for {} days",
+                plan.pause_days
+            )]),
             days if days < NOTEWORTHY_DAYS => found.warn([text]),
             _ => {}
         }
     }
     match soonest {
         Some(days) => {
-            found.fine(format!("the first one expires in {days} days; pools may stay paused for {} days", plan.pause_days));
+            found.fine(format!(
+                "the first one expires in {days} days; pools may stay paused for {} days",
+                plan.pause_days
+            ));
         }
         None => found.unknown(
             "no signer with an expiry date was found",

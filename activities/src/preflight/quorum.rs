@@ -12,38 +12,69 @@ const VOTERS: usize = 3;
 /// Every control-plane node is a voting member of etcd (F32).
 pub(super) fn etcd(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
-    let conditions = facts.etcd.seen().map(|etcd| etcd.status.conditions.as_slice()).unwrap_or_default();
+    let conditions = facts
+        .etcd
+        .seen()
+        .map(|etcd| etcd.status.conditions.as_slice())
+        .unwrap_or_default();
     for (kind, good) in [
         ("EtcdMembersAvailable", Status::True),
         ("EtcdMembersDegraded", Status::False),
         ("EtcdMembersProgressing", Status::False),
     ] {
-        let wrong = conditions.iter().find(|one| one.kind == kind && one.status != good);
-        found.block(wrong.map(|condition| format!("etcd reports {kind}={:?}: {}", condition.status, condition.explanation())));
+        let wrong = conditions
+            .iter()
+            .find(|one| one.kind == kind && one.status != good);
+        found.block(wrong.map(|condition| {
+            format!(
+                "etcd reports {kind}={:?}: {}",
+                condition.status,
+                condition.explanation()
+            )
+        }));
     }
-    let control_plane = facts.nodes.iter().filter(|node| node.is_control_plane()).count();
+    let control_plane = facts
+        .nodes
+        .iter()
+        .filter(|node| node.is_control_plane())
+        .count();
     if let Some(members) = facts.etcd_endpoints.seen().map(|map| map.data.len()) {
         let wanted = control_plane.min(VOTERS);
         if members < wanted {
             found.block([format!(
-                "etcd has {members} voting members for {control_plane} control-plane nodes: one reboot loses the quorum"
+                "etcd has {members} voting members for {control_plane} control-plane nodes: one \
+                 reboot loses the quorum"
             )]);
         } else if members % 2 == 0 {
-            found.warn([format!("etcd has {members} voting members: an even number tolerates no more failures than one less")]);
+            found.warn([format!(
+                "etcd has {members} voting members: an even number tolerates no more failures \
+                 than one less"
+            )]);
         }
         found.fine(format!("etcd has {members} voting members"));
-    } else if conditions.iter().any(|one| one.kind == "EtcdMembersAvailable") {
+    } else if conditions
+        .iter()
+        .any(|one| one.kind == "EtcdMembersAvailable")
+    {
         found.fine("all members of etcd are available");
     }
     found.unread("the operator of etcd", &facts.etcd);
     found.unread("the members of etcd", &facts.etcd_endpoints);
     if found.fine.is_empty() && found.unchecked.is_empty() {
-        found.unknown("the cluster lists no members of etcd", "check them with `oc get etcd cluster -o yaml`");
+        found.unknown(
+            "the cluster lists no members of etcd",
+            "check them with `oc get etcd cluster -o yaml`",
+        );
     }
-    found.judge("etcd", "etcd has its quorum", "bring every member back first (`oc get etcd cluster -o yaml`)")
+    found.judge(
+        "etcd",
+        "etcd has its quorum",
+        "bring every member back first (`oc get etcd cluster -o yaml`)",
+    )
 }
 
-/// Reminds the user to take a backup (F33). A cluster only records its own pre-update backups, through 4.14.
+/// Reminds the user to take a backup (F33). A cluster only records its own pre-update backups,
+/// through 4.14.
 pub(super) fn backup(_: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     found.warn(["no etcd backup is known: the cluster keeps no record of backups".to_owned()]);
@@ -64,7 +95,9 @@ pub(super) fn storage(facts: &Facts, _: &Preflight) -> Check {
             "HEALTH_OK" => found.fine(format!("storage cluster {name} is healthy")),
             "HEALTH_WARN" => found.warn([format!("storage cluster {name} reports {health}")]),
             "" => found.warn([format!("storage cluster {name} does not report its health")]),
-            _ => found.block([format!("storage cluster {name} reports {health}: another reboot may lose data")]),
+            _ => found.block([format!(
+                "storage cluster {name} reports {health}: another reboot may lose data"
+            )]),
         }
     }
     let local: BTreeSet<&str> = facts
@@ -76,7 +109,10 @@ pub(super) fn storage(facts: &Facts, _: &Preflight) -> Check {
         .map(|(namespace, _)| namespace)
         .collect();
     let names = local.iter().copied().collect::<Vec<_>>().join(", ");
-    found.warn((!local.is_empty()).then(|| format!("local volumes, each on one node's disk, are in use in {names}")));
+    found.warn(
+        (!local.is_empty())
+            .then(|| format!("local volumes, each on one node's disk, are in use in {names}")),
+    );
     found.unread("storage clusters", &facts.storage);
     found.unread("volumes", &facts.volumes);
     if found.fine.is_empty() {
@@ -85,7 +121,8 @@ pub(super) fn storage(facts: &Facts, _: &Preflight) -> Check {
     found.judge(
         "storage",
         "storage survives the reboot of a node",
-        "let the storage cluster recover first; pods on local volumes are down while their node reboots",
+        "let the storage cluster recover first; pods on local volumes are down while their node \
+         reboots",
     )
 }
 
@@ -95,32 +132,58 @@ const BARE: [&str; 2] = ["BareMetal", "None"];
 /// Nodes that do not come back can be reached without the cluster.
 pub(super) fn out_of_band(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
-    let platform = facts.platform.seen().map(|platform| platform.status.platform_status.kind.as_str()).unwrap_or_default();
+    let platform = facts
+        .platform
+        .seen()
+        .map(|platform| platform.status.platform_status.kind.as_str())
+        .unwrap_or_default();
     if BARE.contains(&platform) {
         let reached: BTreeSet<&str> = facts
             .hosts
             .all()
             .iter()
             .filter(|host| !host.spec.bmc.address.is_empty())
-            .map(|host| host.spec.consumer_ref.as_ref().map_or(host.name(), |machine| machine.name.as_str()))
+            .map(|host| {
+                host.spec
+                    .consumer_ref
+                    .as_ref()
+                    .map_or(host.name(), |machine| machine.name.as_str())
+            })
             .collect();
         let machine = |node: &Node| {
-            let named = node.annotation("machine.openshift.io/machine").unwrap_or_default();
-            named.rsplit_once('/').map_or_else(|| node.name().to_owned(), |(_, machine)| machine.to_owned())
+            let named = node
+                .annotation("machine.openshift.io/machine")
+                .unwrap_or_default();
+            named
+                .rsplit_once('/')
+                .map_or_else(|| node.name().to_owned(), |(_, machine)| machine.to_owned())
         };
-        let lost: Vec<&str> =
-            facts.nodes.iter().filter(|node| !reached.contains(machine(node).as_str())).map(View::name).collect();
+        let lost: Vec<&str> = facts
+            .nodes
+            .iter()
+            .filter(|node| !reached.contains(machine(node).as_str()))
+            .map(View::name)
+            .collect();
         if !lost.is_empty() {
-            found.warn([format!("no management address (BMC) is known for {}", super::named(&lost))]);
+            found.warn([format!(
+                "no management address (BMC) is known for {}",
+                super::named(&lost)
+            )]);
         }
-        found.fine(format!("{}, each with a management address (BMC)", count(facts.nodes.len(), "node")));
+        found.fine(format!(
+            "{}, each with a management address (BMC)",
+            count(facts.nodes.len(), "node")
+        ));
     } else if !platform.is_empty() {
         found.fine(format!("{platform} provides consoles"));
     }
     found.unread("the platform", &facts.platform);
     found.unread("bare-metal hosts", &facts.hosts);
     if found.fine.is_empty() && found.unchecked.is_empty() {
-        found.unknown("the platform is unknown", "make sure that you can reach the nodes' consoles");
+        found.unknown(
+            "the platform is unknown",
+            "make sure that you can reach the nodes' consoles",
+        );
     }
     found.judge(
         "out-of-band",
@@ -134,7 +197,10 @@ pub(super) fn alerts(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     match &facts.alerts {
         OptionalRead::Absent => {
-            found.unknown("no Prometheus is configured", "add the cluster's Prometheus to a probes file (--probes FILE)");
+            found.unknown(
+                "no Prometheus is configured",
+                "add the cluster's Prometheus to a probes file (--probes FILE)",
+            );
         }
         OptionalRead::Unreadable(_) => found.unread("alerts", &facts.alerts),
         OptionalRead::Seen(Ok(evidence)) => found.fine.extend(evidence.iter().cloned()),

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::card::Card;
 use crate::rbac::{
-    CONFIG, LEASE, LIST_HEALTH_CHECKS, LIST_OS_CONFIGS, LIST_POOLS, MACHINE_CONFIG, OPERATOR_GROUP, Permission, READ_VERSION, on,
-    within,
+    CONFIG, LEASE, LIST_HEALTH_CHECKS, LIST_OS_CONFIGS, LIST_POOLS, MACHINE_CONFIG, OPERATOR_GROUP,
+    Permission, READ_VERSION, on, within,
 };
 
 pub(super) const REQUIRED_READS: &[Permission] = &[
@@ -32,8 +32,16 @@ pub(super) const OPTIONAL_READS: &[Permission] = &[
     on("get", MACHINE_CONFIG, "machineconfigs"),
     on("list", "", "persistentvolumes"),
     on("list", "", "services"),
-    on("list", "admissionregistration.k8s.io", "mutatingwebhookconfigurations"),
-    on("list", "admissionregistration.k8s.io", "validatingwebhookconfigurations"),
+    on(
+        "list",
+        "admissionregistration.k8s.io",
+        "mutatingwebhookconfigurations",
+    ),
+    on(
+        "list",
+        "admissionregistration.k8s.io",
+        "validatingwebhookconfigurations",
+    ),
     on("list", "ceph.rook.io", "cephclusters"),
     on("list", "kubevirt.io", "virtualmachineinstances"),
     on("list", "metal3.io", "baremetalhosts"),
@@ -61,9 +69,16 @@ impl RunActivities {
     /// The permissions that the login must have. Optional reads and Secrets never block a run.
     pub(super) fn permissions(&self, named: &[String]) -> BTreeSet<Permission> {
         let is_named = |card: &&Card| named.iter().any(|name| name == card.name());
-        let cards: Vec<&Card> =
-            if named.is_empty() { self.required.iter().collect() } else { self.known.iter().filter(is_named).collect() };
+        let cards: Vec<&Card> = if named.is_empty() {
+            self.required.iter().collect()
+        } else {
+            self.known.iter().filter(is_named).collect()
+        };
         let permissions = cards.into_iter().flat_map(Card::permissions);
-        permissions.filter(|permission| !OPTIONAL_READS.contains(permission) && !permission.is_on_secrets()).collect()
+        permissions
+            .filter(|permission| {
+                !OPTIONAL_READS.contains(permission) && !permission.is_on_secrets()
+            })
+            .collect()
     }
 }

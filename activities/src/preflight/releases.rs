@@ -5,67 +5,121 @@ use std::borrow::Cow;
 use semver::Version;
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use windlass_cluster::views::{ConditionalUpdate, Conditions as _, InstalledOperator, Status, View as _};
+use windlass_cluster::views::{
+    ConditionalUpdate, Conditions as _, InstalledOperator, Status, View as _,
+};
 
 use super::{Check, CheckFindings, Facts, Preflight};
 use crate::update::credentials::{CredentialsMode, CredentialsState, minor_in};
 use crate::update::release::Minor;
 
-/// Updates were retrieved and a channel leads to the target (F21). Without OCPBUGS-42880, a running hop cannot be retargeted while an operator blocks minor updates (F24), so both are checked before the first hop.
+/// Updates were retrieved and a channel leads to the target (F21). Without OCPBUGS-42880, a running
+/// hop cannot be retargeted while an operator blocks minor updates (F24), so both are checked
+/// before the first hop.
 pub(super) fn path(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let version = &facts.version;
     let last = plan.last_hop();
-    if let Some(refused) = version.condition("RetrievedUpdates").filter(|one| one.status == Status::False) {
-        found.warn([format!("updates can't be retrieved ({}): {}", refused.reason, refused.explanation())]);
+    if let Some(refused) = version
+        .condition("RetrievedUpdates")
+        .filter(|one| one.status == Status::False)
+    {
+        found.warn([format!(
+            "updates can't be retrieved ({}): {}",
+            refused.reason,
+            refused.explanation()
+        )]);
     }
     let channels = &version.status.desired.channels;
     let ending = format!("-{last}");
-    let leading: Vec<&str> = channels.iter().map(String::as_str).filter(|channel| channel.ends_with(&ending)).collect();
+    let leading: Vec<&str> = channels
+        .iter()
+        .map(String::as_str)
+        .filter(|channel| channel.ends_with(&ending))
+        .collect();
     if !channels.is_empty() && leading.is_empty() && plan.releases.is_empty() {
         found.block([format!(
-            "{} is not in any channel of {last}; update paths from older releases appear 45 to 90 days after a new EUS release",
+            "{} is not in any channel of {last}; update paths from older releases appear 45 to 90 \
+             days after a new EUS release",
             version.status.desired.version
         )]);
     }
-    let pinned: Vec<String> = plan.releases.iter().map(|release| release.version.to_string()).collect();
+    let pinned: Vec<String> = plan
+        .releases
+        .iter()
+        .map(|release| release.version.to_string())
+        .collect();
     if !pinned.is_empty() {
         found.fine(format!("pinned releases: {}", pinned.join(", ")));
     }
     if !leading.is_empty() {
-        found.fine(format!("channels that have the target: {}", leading.join(", ")));
+        found.fine(format!(
+            "channels that have the target: {}",
+            leading.join(", ")
+        ));
     } else if channels.is_empty() && pinned.is_empty() {
         let channel = &version.spec.channel;
-        found.unknown(format!("the cluster lists no channels; the current one is {channel:?}"), "see `oc adm upgrade`");
+        found.unknown(
+            format!("the cluster lists no channels; the current one is {channel:?}"),
+            "see `oc adm upgrade`",
+        );
     }
     found.judge(
         "path",
         "there is an update path to the target",
-        "choose a channel that has the target with --channel, or fix the connection to the update service (`oc adm upgrade`)",
+        "choose a channel that has the target with --channel, or fix the connection to the update \
+         service (`oc adm upgrade`)",
     )
 }
 
-/// Each hop's release has no risks, or only risks accepted by name. One that could not be evaluated (F31) counts as a risk.
+/// Each hop's release has no risks, or only risks accepted by name. One that could not be evaluated
+/// (F31) counts as a risk.
 pub(super) fn risks(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     let conditional = &facts.version.status.conditional_updates;
     for hop in plan.ways() {
-        let of_hop = |version: &str| version.parse::<Version>().is_ok_and(|version| Minor::of(&version) == hop);
-        let pinned =
-            plan.releases.iter().find(|release| Minor::of(&release.version) == hop).map(|release| release.version.to_string());
+        let of_hop = |version: &str| {
+            version
+                .parse::<Version>()
+                .is_ok_and(|version| Minor::of(&version) == hop)
+        };
+        let pinned = plan
+            .releases
+            .iter()
+            .find(|release| Minor::of(&release.version) == hop)
+            .map(|release| release.version.to_string());
         let about: Vec<&ConditionalUpdate> = conditional
             .iter()
             .filter(|update| of_hop(&update.release.version))
-            .filter(|update| pinned.as_ref().is_none_or(|pinned| update.release.version == *pinned))
+            .filter(|update| {
+                pinned
+                    .as_ref()
+                    .is_none_or(|pinned| update.release.version == *pinned)
+            })
             .collect();
-        let free = facts.version.recommended().filter(|release| of_hop(&release.version));
-        let free = free.filter(|release| pinned.as_ref().is_none_or(|pinned| release.version == *pinned)).count();
-        let Some(newest) = about.iter().max_by_key(|update| update.release.version.parse::<Version>().ok()) else {
+        let free = facts
+            .version
+            .recommended()
+            .filter(|release| of_hop(&release.version));
+        let free = free
+            .filter(|release| {
+                pinned
+                    .as_ref()
+                    .is_none_or(|pinned| release.version == *pinned)
+            })
+            .count();
+        let Some(newest) = about
+            .iter()
+            .max_by_key(|update| update.release.version.parse::<Version>().ok())
+        else {
             found.fine(format!("{hop}: no release with known risks"));
             continue;
         };
         if free > 0 {
-            found.fine(format!("{hop}: releases without known risks: {free}; skipped because of risks: {}", about.len()));
+            found.fine(format!(
+                "{hop}: releases without known risks: {free}; skipped because of risks: {}",
+                about.len()
+            ));
             continue;
         }
         found.judge_risks(newest, plan);
@@ -79,14 +133,20 @@ pub(super) fn risks(facts: &Facts, plan: &Preflight) -> Check {
 
 impl CheckFindings {
     fn judge_risks(&mut self, update: &ConditionalUpdate, plan: &Preflight) {
-        let said = update.conditions.iter().find(|condition| condition.kind == "Recommended");
+        let said = update
+            .conditions
+            .iter()
+            .find(|condition| condition.kind == "Recommended");
         let state = match said.map(|condition| condition.status) {
             Some(Status::False) => "applies",
             Some(Status::True) => "does not apply",
             Some(Status::Unknown) | None => "could not be evaluated",
         };
         for risk in &update.risks {
-            let text = format!("{}: risk {} {state}: {} {}", update.release.version, risk.name, risk.message, risk.url);
+            let text = format!(
+                "{}: risk {} {state}: {} {}",
+                update.release.version, risk.name, risk.message, risk.url
+            );
             let text = text.trim().to_owned();
             if state == "does not apply" {
                 self.fine(text);
@@ -102,36 +162,53 @@ impl CheckFindings {
 /// OLM-installed operators are compatible with each hop (F20).
 pub(super) fn installed_operators(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
-    let hops: Vec<Minor> = plan.ways().into_iter().filter(|hop| facts.minor().is_none_or(|here| *hop > here)).collect();
+    let hops: Vec<Minor> = plan
+        .ways()
+        .into_iter()
+        .filter(|hop| facts.minor().is_none_or(|here| *hop > here))
+        .collect();
     for operator in facts.installed.all() {
         let name = format!("{}/{}", operator.namespace_name(), operator.name());
         let Some(most) = most(operator) else { continue };
         let Some(most) = minor_in(&most) else {
-            found.warn([format!("{name} has olm.maxOpenShiftVersion {most:?}, which is not a release")]);
+            found.warn([format!(
+                "{name} has olm.maxOpenShiftVersion {most:?}, which is not a release"
+            )]);
             continue;
         };
         match hops.iter().position(|hop| *hop > most) {
-            Some(0) => found.block([format!("{name} supports up to {most}, but the first update goes to {}", hops[0])]),
+            Some(0) => found.block([format!(
+                "{name} supports up to {most}, but the first update goes to {}",
+                hops[0]
+            )]),
             Some(later) => {
-                found.warn([format!("{name} supports up to {most}: update it before the cluster goes to {}", hops[later])]);
+                found.warn([format!(
+                    "{name} supports up to {most}: update it before the cluster goes to {}",
+                    hops[later]
+                )]);
             }
             None => found.fine(format!("{name} supports up to {most}")),
         }
     }
     found.unread("installed operators", &facts.installed);
     if found.fine.is_empty() {
-        found.fine(format!("{} installed, none with an upper limit", facts.installed.all().len()));
+        found.fine(format!(
+            "{} installed, none with an upper limit",
+            facts.installed.all().len()
+        ));
     }
     found.judge(
         "installed-operators",
         "installed operators are compatible with each release",
-        "update these operators (`oc get subscriptions -A`); those for a later release, between the updates",
+        "update these operators (`oc get subscriptions -A`); those for a later release, between \
+         the updates",
     )
 }
 
 /// The properties that OLM evaluates, written at installation.
 const KEPT: &str = "operatorframework.io/properties";
-/// The author's properties: the source of the above, and the only ones for operators not installed from a catalog.
+/// The author's properties: the source of the above, and the only ones for operators not installed
+/// from a catalog.
 const WRITTEN: &str = "olm.properties";
 
 /// An operator property. The value may be a string or a number, and `4.20` must not become 4.2.
@@ -151,22 +228,37 @@ struct Properties<'a> {
 
 /// The last release that an operator supports.
 fn most(operator: &InstalledOperator) -> Option<String> {
-    let kept = operator.annotation(KEPT).and_then(|text| serde_json::from_str::<Properties<'_>>(text).ok());
-    let written = operator.annotation(WRITTEN).and_then(|text| serde_json::from_str::<Vec<Property<'_>>>(text).ok());
-    let all = kept.into_iter().flat_map(|kept| kept.properties).chain(written.into_iter().flatten());
-    let limit = all.filter(|property| property.kind == "olm.maxOpenShiftVersion").map(|property| property.value.get()).next()?;
+    let kept = operator
+        .annotation(KEPT)
+        .and_then(|text| serde_json::from_str::<Properties<'_>>(text).ok());
+    let written = operator
+        .annotation(WRITTEN)
+        .and_then(|text| serde_json::from_str::<Vec<Property<'_>>>(text).ok());
+    let all = kept
+        .into_iter()
+        .flat_map(|kept| kept.properties)
+        .chain(written.into_iter().flatten());
+    let limit = all
+        .filter(|property| property.kind == "olm.maxOpenShiftVersion")
+        .map(|property| property.value.get())
+        .next()?;
     Some(limit.trim_matches('"').to_owned())
 }
 
-/// Manual credentials are prepared for each hop (F29): the annotation is a release, and every secret exists. Never blocks, because the run prompts before the hop.
+/// Manual credentials are prepared for each hop (F29): the annotation is a release, and every
+/// secret exists. Never blocks, because the run prompts before the hop.
 pub(super) fn credentials(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     found.unread("cloud credentials", &facts.credentials);
     if let Some(state) = facts.credentials.seen() {
         found.fine(format!("credentials mode {}", state.mode));
         if state.mode == CredentialsMode::Manual {
-            found
-                .warn(state.missing_secrets.iter().map(|secret| format!("secret {secret} is missing, and an operator needs it")));
+            found.warn(
+                state
+                    .missing_secrets
+                    .iter()
+                    .map(|secret| format!("secret {secret} is missing, and an operator needs it")),
+            );
             found.prepared(state, plan);
         }
     }
@@ -176,22 +268,34 @@ pub(super) fn credentials(facts: &Facts, plan: &Preflight) -> Check {
     found.judge(
         "credentials",
         "cloud credentials are ready for each release",
-        "prepare them as described in docs/credentials.md; the run asks before each update that needs it",
+        "prepare them as described in docs/credentials.md; the run asks before each update that \
+         needs it",
     )
 }
 
 impl CheckFindings {
     /// Once prepared for a hop, the annotation must be set again for the next.
     fn prepared(&mut self, state: &CredentialsState, plan: &Preflight) {
-        let minors: Vec<Minor> = plan.ways().into_iter().filter(|hop| *hop > state.at).collect();
+        let minors: Vec<Minor> = plan
+            .ways()
+            .into_iter()
+            .filter(|hop| *hop > state.at)
+            .collect();
         let Some(first) = minors.first() else { return };
         match state.upgradeable_to.as_deref().map(|to| (to, minor_in(to))) {
-            None => self.warn([format!("credentials are managed by hand and not marked as prepared for {first}")]),
+            None => self.warn([format!(
+                "credentials are managed by hand and not marked as prepared for {first}"
+            )]),
             Some((to, None)) => {
-                self.warn([format!("the cluster ignores upgradeable-to {to:?}, which is not a release; write it as {first}")]);
+                self.warn([format!(
+                    "the cluster ignores upgradeable-to {to:?}, which is not a release; write it \
+                     as {first}"
+                )]);
             }
             Some((to, Some(minor))) if minor < *first => {
-                self.warn([format!("credentials are prepared for {to}, but the next update goes to {first}")]);
+                self.warn([format!(
+                    "credentials are prepared for {to}, but the next update goes to {first}"
+                )]);
             }
             Some((to, Some(_))) => self.fine(format!("prepared for {to}")),
         }
@@ -201,28 +305,56 @@ impl CheckFindings {
 /// Node disk space needed for a release image plus the OS image.
 const DISK_GIBIBYTES: i128 = 20;
 
-/// Nodes have room for the new images (F8), and a disconnected cluster has each release's signature and mirrors (F23).
+/// Nodes have room for the new images (F8), and a disconnected cluster has each release's signature
+/// and mirrors (F23).
 pub(super) fn images(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     for node in &facts.nodes {
         if let Some(pressure) = node.holds("DiskPressure") {
-            found.block([format!("node {} has disk pressure: {}", node.name(), pressure.explanation())]);
+            found.block([format!(
+                "node {} has disk pressure: {}",
+                node.name(),
+                pressure.explanation()
+            )]);
         }
-        let disk = node.status.allocatable.get("ephemeral-storage").and_then(windlass_cluster::views::Quantity::milli);
-        if let Some(bytes) = disk.map(|milli| milli / 1000).filter(|bytes| *bytes < DISK_GIBIBYTES << 30) {
-            found.warn([format!("node {} has only {} GiB of disk for images and pods", node.name(), bytes >> 30)]);
+        let disk = node
+            .status
+            .allocatable
+            .get("ephemeral-storage")
+            .and_then(windlass_cluster::views::Quantity::milli);
+        if let Some(bytes) = disk
+            .map(|milli| milli / 1000)
+            .filter(|bytes| *bytes < DISK_GIBIBYTES << 30)
+        {
+            found.warn([format!(
+                "node {} has only {} GiB of disk for images and pods",
+                node.name(),
+                bytes >> 30
+            )]);
         }
     }
     for signed in facts.signed.all() {
-        found.warn(signed.lacking.iter().map(|lack| format!("{}: {lack}", signed.release)));
+        found.warn(
+            signed
+                .lacking
+                .iter()
+                .map(|lack| format!("{}: {lack}", signed.release)),
+        );
     }
     found.unread("signatures and mirrors", &facts.signed);
     if facts.nodes.len() == 1 {
-        found.fine("single node: pull the release's images before the window, because everything is down during the update");
+        found.fine(
+            "single node: pull the release's images before the window, because everything is \
+             down during the update",
+        );
     }
     found.fine(match facts.signed.all().len() {
-        0 if plan.releases.is_empty() || facts.signed.seen().is_none() => "all nodes have enough disk space".to_owned(),
-        count => format!("all nodes have enough disk space; releases with signature and mirrors: {count}"),
+        0 if plan.releases.is_empty() || facts.signed.seen().is_none() => {
+            "all nodes have enough disk space".to_owned()
+        }
+        count => format!(
+            "all nodes have enough disk space; releases with signature and mirrors: {count}"
+        ),
     });
     found.judge(
         "images",

@@ -60,18 +60,29 @@ impl fmt::Display for CheckVerdict {
 impl PreflightReport {
     /// The checks that block the update.
     pub fn blockers(&self) -> impl Iterator<Item = &Check> {
-        self.checks.iter().filter(|check| check.verdict == CheckVerdict::Block)
+        self.checks
+            .iter()
+            .filter(|check| check.verdict == CheckVerdict::Block)
     }
 
     /// The checks that warned or could not run.
     pub fn warnings(&self) -> impl Iterator<Item = &Check> {
-        self.checks.iter().filter(|check| matches!(check.verdict, CheckVerdict::Warn | CheckVerdict::NotChecked))
+        self.checks
+            .iter()
+            .filter(|check| matches!(check.verdict, CheckVerdict::Warn | CheckVerdict::NotChecked))
     }
 
     /// Fails if any check blocks, with one line listing each blocker and its remedy.
     pub fn refuse_blocked(&self) -> Result<(), ActivityError> {
         let blockers: Vec<String> = self.blockers().map(ToString::to_string).collect();
-        if blockers.is_empty() { Ok(()) } else { Err(ActivityError::permanent("preflight-blocked", blockers.join(" | "))) }
+        if blockers.is_empty() {
+            Ok(())
+        } else {
+            Err(ActivityError::permanent(
+                "preflight-blocked",
+                blockers.join(" | "),
+            ))
+        }
     }
 }
 
@@ -85,13 +96,18 @@ impl fmt::Display for Check {
             f.write_str("not checked: ")?;
         }
         f.write_str(&self.evidence.join("; "))?;
-        self.remedy.iter().try_for_each(|remedy| write!(f, "; {remedy}"))
+        self.remedy
+            .iter()
+            .try_for_each(|remedy| write!(f, "; {remedy}"))
     }
 }
 
 impl Check {
     pub(super) fn numbered(self, number: &str) -> Self {
-        Self { number: number.to_owned(), ..self }
+        Self {
+            number: number.to_owned(),
+            ..self
+        }
     }
 
     /// A check with unreadable inputs does not pass.
@@ -110,7 +126,8 @@ impl Check {
 }
 
 /// The remedy for a check with unreadable inputs.
-const GRANT: &str = "if a permission is missing, ask an administrator to run the preflight, or for the roles of `windlass rbac eus-update` (see its --with)";
+const GRANT: &str = "if a permission is missing, ask an administrator to run the preflight, or \
+     for the roles of `windlass rbac eus-update` (see its --with)";
 
 /// A check's findings, before the verdict.
 #[derive(Default)]
@@ -137,7 +154,8 @@ impl CheckFindings {
 
     /// Records a failed read and its reason.
     pub(super) fn unread<T>(&mut self, what: &str, read: &OptionalRead<T>) {
-        self.unchecked.extend(read.unreadable().map(|why| format!("{what} {why}")));
+        self.unchecked
+            .extend(read.unreadable().map(|why| format!("{what} {why}")));
     }
 
     /// Records something the cluster cannot report, and how to check it.
@@ -151,9 +169,14 @@ impl CheckFindings {
         self.fine.push(found.into());
     }
 
-    /// The most severe findings decide the verdict. Passing evidence is shown only if there are no others.
+    /// The most severe findings decide the verdict. Passing evidence is shown only if there are no
+    /// others.
     pub(super) fn judge(self, id: &str, title: &str, remedy: &str) -> Check {
-        let verdict = match (self.blocking.is_empty(), self.worrying.is_empty(), self.unchecked.is_empty()) {
+        let verdict = match (
+            self.blocking.is_empty(),
+            self.worrying.is_empty(),
+            self.unchecked.is_empty(),
+        ) {
             (false, _, _) => CheckVerdict::Block,
             (true, false, _) => CheckVerdict::Warn,
             (true, true, false) => CheckVerdict::NotChecked,
@@ -162,7 +185,9 @@ impl CheckFindings {
         let evidence = match verdict {
             CheckVerdict::Pass => self.fine,
             CheckVerdict::NotChecked | CheckVerdict::Warn | CheckVerdict::Block => {
-                [self.blocking, self.worrying, self.unchecked].map(shortened).concat()
+                [self.blocking, self.worrying, self.unchecked]
+                    .map(shortened)
+                    .concat()
             }
         };
         let remedy = match verdict {
@@ -170,7 +195,15 @@ impl CheckFindings {
             CheckVerdict::NotChecked => Some(self.to_check.unwrap_or(GRANT).to_owned()),
             CheckVerdict::Warn | CheckVerdict::Block => Some(remedy.to_owned()),
         };
-        Check { number: String::new(), id: id.to_owned(), title: title.to_owned(), verdict, evidence, remedy, accepted: None }
+        Check {
+            number: String::new(),
+            id: id.to_owned(),
+            title: title.to_owned(),
+            verdict,
+            evidence,
+            remedy,
+            accepted: None,
+        }
     }
 }
 

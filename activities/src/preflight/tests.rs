@@ -16,9 +16,21 @@ fn facts() -> Facts {
     let mut facts = Facts {
         now: at(0),
         version: snapshot.version().unwrap().clone(),
-        operators: snapshot.operators.values().map(|object| Arc::unwrap_or_clone(object.clone())).collect(),
-        pools: snapshot.pools.values().map(|object| Arc::unwrap_or_clone(object.clone())).collect(),
-        nodes: snapshot.nodes.values().map(|object| Arc::unwrap_or_clone(object.clone())).collect(),
+        operators: snapshot
+            .operators
+            .values()
+            .map(|object| Arc::unwrap_or_clone(object.clone()))
+            .collect(),
+        pools: snapshot
+            .pools
+            .values()
+            .map(|object| Arc::unwrap_or_clone(object.clone()))
+            .collect(),
+        nodes: snapshot
+            .nodes
+            .values()
+            .map(|object| Arc::unwrap_or_clone(object.clone()))
+            .collect(),
         ..Facts::default()
     };
     facts.signers = vec![signer("2026-12-01T00:00:00Z")];
@@ -33,24 +45,51 @@ fn signer(ends: &str) -> TlsSecret {
     .unwrap()
 }
 
-fn budget(name: &str, allowed: i32, healthy: i32, desired: i32, expected: i32) -> windlass_cluster::views::Budget {
+fn budget(
+    name: &str,
+    allowed: i32,
+    healthy: i32,
+    desired: i32,
+    expected: i32,
+) -> windlass_cluster::views::Budget {
     serde_json::from_value(json!({
         "metadata": {"name": name, "namespace": "shop"},
         "spec": {"selector": {"matchLabels": {"app": "cart"}}},
-        "status": {"disruptionsAllowed": allowed, "currentHealthy": healthy, "desiredHealthy": desired, "expectedPods": expected}
+        "status": {
+            "disruptionsAllowed": allowed,
+            "currentHealthy": healthy,
+            "desiredHealthy": desired,
+            "expectedPods": expected,
+        },
     }))
     .unwrap()
 }
 
-/// Modifies a healthy cluster and compares the one check that then warns or blocks, apart from the backup reminder.
+/// Modifies a healthy cluster and compares the one check that then warns or blocks, apart from the
+/// backup reminder.
 fn check(edit: impl FnOnce(&mut Facts), expect: &[&str]) {
     let mut facts = facts();
     edit(&mut facts);
     let report = judge(&facts, &Preflight::new("4.18".parse().unwrap(), 14));
-    let loud = report.checks.iter().filter(|check| check.verdict > CheckVerdict::NotChecked && check.id != "backup");
-    let shown: Vec<String> = loud.map(|check| format!("{} {}: {}", check.verdict, check.id, check.evidence.join("; "))).collect();
+    let loud = report
+        .checks
+        .iter()
+        .filter(|check| check.verdict > CheckVerdict::NotChecked && check.id != "backup");
+    let shown: Vec<String> = loud
+        .map(|check| {
+            format!(
+                "{} {}: {}",
+                check.verdict,
+                check.id,
+                check.evidence.join("; ")
+            )
+        })
+        .collect();
     assert_eq!(shown, expect);
-    assert_eq!(report.refuse_blocked().is_err(), expect.iter().any(|line| line.starts_with("block")));
+    assert_eq!(
+        report.refuse_blocked().is_err(),
+        expect.iter().any(|line| line.starts_with("block"))
+    );
 }
 
 #[test]
@@ -61,22 +100,46 @@ fn a_healthy_cluster_passes() {
 #[test]
 fn unverifiable_items_are_not_checked_and_never_pass() {
     let report = judge(&facts(), &Preflight::new("4.18".parse().unwrap(), 14));
-    let open: Vec<String> = report.warnings().map(|check| format!("{} {}", check.verdict, check.id)).collect();
-    assert_eq!(open, ["not checked etcd", "warn backup", "not checked alerts", "not checked out-of-band"]);
-    let alerts = report.checks.iter().find(|check| check.id == "alerts").unwrap();
+    let open: Vec<String> = report
+        .warnings()
+        .map(|check| format!("{} {}", check.verdict, check.id))
+        .collect();
+    assert_eq!(
+        open,
+        [
+            "not checked etcd",
+            "warn backup",
+            "not checked alerts",
+            "not checked out-of-band"
+        ]
+    );
+    let alerts = report
+        .checks
+        .iter()
+        .find(|check| check.id == "alerts")
+        .unwrap();
     assert_eq!(
         alerts.to_string(),
-        "alerts: not checked: no Prometheus is configured; add the cluster's Prometheus to a probes file (--probes FILE)"
+        "alerts: not checked: no Prometheus is configured; add the cluster's Prometheus to a \
+         probes file (--probes FILE)"
     );
-    assert_eq!(serde_json::to_value(alerts).unwrap()["verdict"], "not_checked");
+    assert_eq!(
+        serde_json::to_value(alerts).unwrap()["verdict"],
+        "not_checked"
+    );
     assert!(report.refuse_blocked().is_ok());
 }
 
 #[test]
 fn each_fact_has_its_check() {
-    check(|facts| facts.version.status.conditions[1].status = Status::True, &["block version: Progressing: no reason given"]);
     check(
-        |facts| facts.version.status.history[0].state = windlass_cluster::views::HistoryState::Partial,
+        |facts| facts.version.status.conditions[1].status = Status::True,
+        &["block version: Progressing: no reason given"],
+    );
+    check(
+        |facts| {
+            facts.version.status.history[0].state = windlass_cluster::views::HistoryState::Partial
+        },
         &["block version: the update to 4.16.20 is not finished"],
     );
     check(
@@ -92,7 +155,10 @@ fn each_fact_has_its_check() {
     );
     check(
         |facts| facts.pools[0].spec.paused = true,
-        &["block pools: pool master is paused: the control plane's update would never finish; unpause it"],
+        &[
+            "block pools: pool master is paused: the control plane's update would never finish; \
+             unpause it",
+        ],
     );
     check(
         |facts| facts.pools[1].spec.configuration.name = "rendered-worker-r1".to_owned(),
@@ -100,16 +166,24 @@ fn each_fact_has_its_check() {
     );
     check(
         |facts| facts.nodes[4].status.conditions[0].status = Status::False,
-        &["block nodes: node worker-1 is not ready: kubelet is posting ready status (since 2026-03-01 10:00:00Z)"],
+        &[
+            "block nodes: node worker-1 is not ready: kubelet is posting ready status (since \
+             2026-03-01 10:00:00Z)",
+        ],
     );
     check(
         |facts| facts.nodes[4].spec.unschedulable = true,
-        &["warn cordons: node worker-1 is cordoned by someone; pool worker allows 1 unavailable and has 1: its update won't \
-             start"],
+        &[
+            "warn cordons: node worker-1 is cordoned by someone; pool worker allows 1 unavailable \
+             and has 1: its update won't start",
+        ],
     );
     check(
         |facts| facts.operators[1].status.conditions[0].status = Status::False,
-        &["block operators: !! operator dns is not available: all is well (since 2026-03-01 10:00:00Z)"],
+        &[
+            "block operators: !! operator dns is not available: all is well (since 2026-03-01 \
+             10:00:00Z)",
+        ],
     );
     check(
         |facts| facts.clock_skew = std::time::Duration::from_secs(61),
@@ -121,31 +195,59 @@ fn each_fact_has_its_check() {
 fn items_the_run_prompts_for_only_warn() {
     let objection = |reason: &'static str| {
         move |facts: &mut Facts| {
-            facts.version.status.conditions.push(windlass_cluster::views::Condition {
-                reason: reason.to_owned(),
-                ..windlass_cluster::testing::fixtures::condition("Upgradeable", Status::False, "think first")
-            });
+            facts
+                .version
+                .status
+                .conditions
+                .push(windlass_cluster::views::Condition {
+                    reason: reason.to_owned(),
+                    ..windlass_cluster::testing::fixtures::condition(
+                        "Upgradeable",
+                        Status::False,
+                        "think first",
+                    )
+                });
         }
     };
-    check(objection("AdminAckRequired"), &["warn upgradeable: think first"]);
-    check(objection("MissingUpgradeableAnnotation"), &["warn upgradeable: think first"]);
     check(
-        |facts| drop(facts.gates.insert("ack-4.16-x".to_owned(), "Read this.".to_owned())),
+        objection("AdminAckRequired"),
+        &["warn upgradeable: think first"],
+    );
+    check(
+        objection("MissingUpgradeableAnnotation"),
+        &["warn upgradeable: think first"],
+    );
+    check(
+        |facts| {
+            drop(
+                facts
+                    .gates
+                    .insert("ack-4.16-x".to_owned(), "Read this.".to_owned()),
+            )
+        },
         &["warn acknowledgements: ack-4.16-x: Read this."],
     );
 }
 
 #[test]
 fn certificates_must_outlast_the_pause() {
-    check(|facts| facts.signers = vec![signer("2026-06-01T00:00:00Z")], &[]);
+    check(
+        |facts| facts.signers = vec![signer("2026-06-01T00:00:00Z")],
+        &[],
+    );
     check(
         |facts| facts.signers = vec![signer("2026-04-01T12:00:00Z")],
-        &["warn certificates: signer kube-apiserver-to-kubelet-signer expires in 31 days, on 2026-04-01"],
+        &[
+            "warn certificates: signer kube-apiserver-to-kubelet-signer expires in 31 days, on \
+             2026-04-01",
+        ],
     );
     check(
         |facts| facts.signers = vec![signer("2026-03-20T12:00:00Z")],
-        &["block certificates: signer kube-apiserver-to-kubelet-signer expires in 19 days, on 2026-03-20; pools may stay \
-             paused for 14 days"],
+        &[
+            "block certificates: signer kube-apiserver-to-kubelet-signer expires in 19 days, on \
+             2026-03-20; pools may stay paused for 14 days",
+        ],
     );
 }
 
@@ -153,8 +255,16 @@ fn certificates_must_outlast_the_pause() {
 #[test]
 fn rotating_kubelet_client_cas_set_no_deadline() {
     let bundle = json!([
-        {"bundle": "KubeAPIServerServingCAData", "subject": "CN=kube-csr-signer_@1764000000", "expiry": "2026-03-07T16:00:00Z"},
-        {"bundle": "KubeAPIServerServingCAData", "subject": "CN=kube-control-plane-signer", "expiry": "2026-04-10T16:00:00Z"},
+        {
+            "bundle": "KubeAPIServerServingCAData",
+            "subject": "CN=kube-csr-signer_@1764000000",
+            "expiry": "2026-03-07T16:00:00Z",
+        },
+        {
+            "bundle": "KubeAPIServerServingCAData",
+            "subject": "CN=kube-control-plane-signer",
+            "expiry": "2026-04-10T16:00:00Z",
+        },
     ]);
     check(
         |facts| {
@@ -179,36 +289,62 @@ fn a_long_pause_needs_a_long_certificate_only_until_4_12() {
             expect,
         );
     };
-    pause("4.16.20", "2026-05-15T12:00:00Z", "pass: the first one expires in 75 days; pools may stay paused for 90 days");
+    pause(
+        "4.16.20",
+        "2026-05-15T12:00:00Z",
+        "pass: the first one expires in 75 days; pools may stay paused for 90 days",
+    );
     pause(
         "4.12.40",
         "2026-05-15T12:00:00Z",
-        "block: signer kube-apiserver-to-kubelet-signer expires in 75 days, on 2026-05-15; pools may stay paused for 90 days",
+        "block: signer kube-apiserver-to-kubelet-signer expires in 75 days, on 2026-05-15; pools \
+         may stay paused for 90 days",
     );
-    pause("4.16.20", "2024-08-06T12:00:00Z", "block: signer kube-apiserver-to-kubelet-signer expired on 2024-08-06");
+    pause(
+        "4.16.20",
+        "2024-08-06T12:00:00Z",
+        "block: signer kube-apiserver-to-kubelet-signer expired on 2024-08-06",
+    );
 }
 
 #[test]
 fn a_budget_that_never_allows_a_disruption_blocks_and_a_short_one_warns() {
-    check(|facts| facts.budgets = vec![budget("cart", 1, 3, 2, 3)], &[]);
+    check(
+        |facts| facts.budgets = vec![budget("cart", 1, 3, 2, 3)],
+        &[],
+    );
     check(
         |facts| facts.budgets = vec![budget("cart", 0, 1, 1, 1)],
-        &["block budgets: PDB shop/cart never allows an eviction: 1 of 1 pods are healthy and 1 must stay healthy"],
+        &[
+            "block budgets: PDB shop/cart never allows an eviction: 1 of 1 pods are healthy and 1 \
+             must stay healthy",
+        ],
     );
     check(
         |facts| facts.budgets = vec![budget("cart", 0, 2, 2, 3)],
-        &["warn budgets: PDB shop/cart allows no eviction right now: 2 of 3 pods are healthy and 2 must stay healthy"],
+        &[
+            "warn budgets: PDB shop/cart allows no eviction right now: 2 of 3 pods are healthy \
+             and 2 must stay healthy",
+        ],
     );
-    check(|facts| facts.budgets = vec![budget("cart", 0, 0, 0, 0)], &[]);
+    check(
+        |facts| facts.budgets = vec![budget("cart", 0, 0, 0, 0)],
+        &[],
+    );
     check(
         |facts| {
             facts.budgets = vec![budget("a", 1, 2, 1, 2), budget("b", 1, 2, 1, 2)];
             facts.pods = vec![
-                serde_json::from_value(json!({"metadata": {"name": "p", "namespace": "shop", "labels": {"app": "cart"}}}))
-                    .unwrap(),
+                serde_json::from_value(json!({
+                    "metadata": {"name": "p", "namespace": "shop", "labels": {"app": "cart"}},
+                }))
+                .unwrap(),
             ];
         },
-        &["block budgets: PDBs shop/a and shop/b cover the same pods, which therefore can't be evicted"],
+        &[
+            "block budgets: PDBs shop/a and shop/b cover the same pods, which therefore can't be \
+             evicted",
+        ],
     );
 }
 
@@ -225,8 +361,8 @@ fn an_api_is_named_if_it_goes_away_within_the_two_hops_and_is_used() {
     };
     let named = |minor: u64| {
         format!(
-            "warn removed-apis: flowschemas.v1beta3.flowcontrol.apiserver.k8s.io was used 9 times in the last day by ci-robot \
-             and is removed in Kubernetes 1.{minor}"
+            "warn removed-apis: flowschemas.v1beta3.flowcontrol.apiserver.k8s.io was used 9 times \
+             in the last day by ci-robot and is removed in Kubernetes 1.{minor}"
         )
     };
     check(used("1.29", 9), &[]);
@@ -241,7 +377,10 @@ fn an_api_is_named_if_it_goes_away_within_the_two_hops_and_is_used() {
 fn a_health_check_that_stays_paused_is_named() {
     let health_check = |annotations: serde_json::Value| {
         move |facts: &mut Facts| {
-            let found = serde_json::from_value(json!({"metadata": {"name": "workers", "annotations": annotations}})).unwrap();
+            let found = serde_json::from_value(
+                json!({"metadata": {"name": "workers", "annotations": annotations}}),
+            )
+            .unwrap();
             facts.health_checks = vec![found];
         }
     };

@@ -14,14 +14,26 @@ const FREEZE: Duration = Duration::from_secs(24 * 3600);
 pub(super) fn window(_: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     match (plan.window_seconds, &plan.longest_step) {
-        (None, _) => found.fine("there are no maintenance windows: steps start as soon as they can"),
+        (None, _) => {
+            found.fine("there are no maintenance windows: steps start as soon as they can")
+        }
         (Some(window), None) => found.fine(format!("the longest window is {}", span(window))),
         (Some(window), Some(step)) => {
-            let needed = format!("the step \"{}\" takes up to {}", step.name, span(step.p90_seconds));
+            let needed = format!(
+                "the step \"{}\" takes up to {}",
+                step.name,
+                span(step.p90_seconds)
+            );
             if step.p90_seconds > window {
-                found.block([format!("{needed}, but the longest window is {}", span(window))]);
+                found.block([format!(
+                    "{needed}, but the longest window is {}",
+                    span(window)
+                )]);
             } else if step.p90_seconds * 10 > window * 9 {
-                found.warn([format!("{needed}, which barely fits the longest window of {}", span(window))]);
+                found.warn([format!(
+                    "{needed}, which barely fits the longest window of {}",
+                    span(window)
+                )]);
             } else {
                 found.fine(format!("{needed}, the longest window is {}", span(window)));
             }
@@ -30,22 +42,33 @@ pub(super) fn window(_: &Facts, plan: &Preflight) -> Check {
     found.judge(
         "window",
         "each step fits a maintenance window",
-        "set how long updates take here (--expect-hop 4h, --expect-node 12m), use a longer window, or update some nodes first (--canary 25%)",
+        "set how long updates take here (--expect-hop 4h, --expect-node 12m), use a longer \
+         window, or update some nodes first (--canary 25%)",
     )
 }
 
 /// No blackout is active, and the last update is a day old, so regressions would have shown.
 pub(super) fn freeze(facts: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
-    found.warn(plan.blackout.iter().map(|blackout| format!("a blackout is in effect: {blackout}; steps wait until it is over")));
+    found.warn(plan.blackout.iter().map(|blackout| {
+        format!("a blackout is in effect: {blackout}; steps wait until it is over")
+    }));
     let last = facts.version.status.history.first();
     let ended = last.and_then(|entry| Some((entry, entry.completion_time.or(entry.started_time)?)));
     match ended.map(|(entry, at)| (entry, facts.now.since(Timestamp::from(at)))) {
         Some((entry, since)) if since < FREEZE => {
-            found.warn([format!("the update to {} finished {} ago", entry.version, span(since.as_secs()))]);
+            found.warn([format!(
+                "the update to {} finished {} ago",
+                entry.version,
+                span(since.as_secs())
+            )]);
         }
         Some((entry, since)) => {
-            found.fine(format!("the update to {} finished {} days ago", entry.version, since.as_secs() / (24 * 3600)));
+            found.fine(format!(
+                "the update to {} finished {} days ago",
+                entry.version,
+                since.as_secs() / (24 * 3600)
+            ));
         }
         None => found.fine("no update has finished yet"),
     }

@@ -11,7 +11,8 @@ use crate::update::release::Minor;
 /// Maximum users listed per API.
 const MAX_LISTED_USERS: usize = 4;
 
-/// No PDB forbids all evictions (F1, F2), and no pod has two PDBs, which makes eviction fail with a server error.
+/// No PDB forbids all evictions (F1, F2), and no pod has two PDBs, which makes eviction fail with a
+/// server error.
 pub(super) fn budgets(facts: &Facts, _: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     if facts.are_drained() {
@@ -35,20 +36,43 @@ impl CheckFindings {
             let healthy = status.current_healthy;
             let all = status.expected_pods;
             let desired = status.desired_healthy;
-            let counts = format!("{healthy} of {all} pods are healthy and {desired} must stay healthy");
+            let counts =
+                format!("{healthy} of {all} pods are healthy and {desired} must stay healthy");
             match budgets.judge(budget) {
                 Allowance::Allowed => {}
-                Allowance::NotNow => self.warn([format!("PDB {name} allows no eviction right now: {counts}")]),
-                Allowance::Never => self.block([format!("PDB {name} never allows an eviction: {counts}")]),
-                Allowance::Failed(why) => self.block([format!("PDB {name} allows no eviction: SyncFailed: {why}")]),
+                Allowance::NotNow => {
+                    self.warn([format!("PDB {name} allows no eviction right now: {counts}")])
+                }
+                Allowance::Never => {
+                    self.block([format!("PDB {name} never allows an eviction: {counts}")])
+                }
+                Allowance::Failed(why) => {
+                    self.block([format!("PDB {name} allows no eviction: SyncFailed: {why}")])
+                }
             }
         }
-        let evicted = facts.pods.iter().filter(|pod| pod.must_be_evicted()).map(|pod| budgets.on(pod));
+        let evicted = facts
+            .pods
+            .iter()
+            .filter(|pod| pod.must_be_evicted())
+            .map(|pod| budgets.on(pod));
         let crowded = evicted.filter(|budgets| budgets.len() > 1);
-        let names: BTreeSet<String> =
-            crowded.map(|budgets| budgets.into_iter().map(full_name).collect::<Vec<_>>().join(" and ")).collect();
-        self.block(names.into_iter().map(|names| format!("PDBs {names} cover the same pods, which therefore can't be evicted")));
-        self.fine(format!("{}, each allows an eviction", count(facts.budgets.len(), "PDB")));
+        let names: BTreeSet<String> = crowded
+            .map(|budgets| {
+                budgets
+                    .into_iter()
+                    .map(full_name)
+                    .collect::<Vec<_>>()
+                    .join(" and ")
+            })
+            .collect();
+        self.block(names.into_iter().map(|names| {
+            format!("PDBs {names} cover the same pods, which therefore can't be evicted")
+        }));
+        self.fine(format!(
+            "{}, each allows an eviction",
+            count(facts.budgets.len(), "PDB")
+        ));
     }
 }
 
@@ -62,16 +86,27 @@ pub(super) fn removed_apis(facts: &Facts, plan: &Preflight) -> Check {
     let from = facts.minor().map_or(0, Minor::kubernetes);
     let to = plan.last_hop().kubernetes();
     for api in &facts.request_counts {
-        let gone = api.removed_in_minor().filter(|minor| *minor > from && *minor <= to);
-        let (Some(minor), 1..) = (gone, api.status.request_count) else { continue };
+        let gone = api
+            .removed_in_minor()
+            .filter(|minor| *minor > from && *minor <= to);
+        let (Some(minor), 1..) = (gone, api.status.request_count) else {
+            continue;
+        };
         let users: Vec<&str> = api.users().into_iter().take(MAX_LISTED_USERS).collect();
-        let by = if users.is_empty() { String::new() } else { format!(" by {}", users.join(", ")) };
+        let by = if users.is_empty() {
+            String::new()
+        } else {
+            format!(" by {}", users.join(", "))
+        };
         let count = api.status.request_count;
-        found
-            .worrying
-            .push(format!("{} was used {count} times in the last day{by} and is removed in Kubernetes 1.{minor}", api.name()));
+        found.worrying.push(format!(
+            "{} was used {count} times in the last day{by} and is removed in Kubernetes 1.{minor}",
+            api.name()
+        ));
     }
-    found.fine.push(format!("no API that is removed up to Kubernetes 1.{to} was used in the last day"));
+    found.fine.push(format!(
+        "no API that is removed up to Kubernetes 1.{to} was used in the last day"
+    ));
     found.judge(
         "removed-apis",
         "no API in use is removed by the update",

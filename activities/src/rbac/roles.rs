@@ -10,17 +10,29 @@ const RBAC: &str = "rbac.authorization.k8s.io";
 
 /// The cluster role, and one role for each namespace, that grant these permissions and no more.
 pub fn roles_granting(name: &str, permissions: &BTreeSet<Permission>) -> Vec<Value> {
-    let is_implied = |one: &Permission| permissions.iter().any(|other| other != one && other.covers(one));
+    let is_implied = |one: &Permission| {
+        permissions
+            .iter()
+            .any(|other| other != one && other.covers(one))
+    };
     let mut by_namespace: BTreeMap<Option<&str>, Vec<&Permission>> = BTreeMap::new();
     for permission in permissions.iter().filter(|one| !is_implied(one)) {
-        by_namespace.entry(permission.namespace).or_default().push(permission);
+        by_namespace
+            .entry(permission.namespace)
+            .or_default()
+            .push(permission);
     }
     let role = |(namespace, permissions): (Option<&str>, Vec<&Permission>)| {
         let (kind, metadata) = match namespace {
             None => ("ClusterRole", json!({"name": name})),
             Some(namespace) => ("Role", json!({"name": name, "namespace": namespace})),
         };
-        json!({"apiVersion": format!("{RBAC}/v1"), "kind": kind, "metadata": metadata, "rules": rules(&permissions)})
+        json!({
+            "apiVersion": format!("{RBAC}/v1"),
+            "kind": kind,
+            "metadata": metadata,
+            "rules": rules(&permissions),
+        })
     };
     by_namespace.into_iter().map(role).collect()
 }
@@ -29,11 +41,17 @@ pub fn roles_granting(name: &str, permissions: &BTreeSet<Permission>) -> Vec<Val
 fn rules(permissions: &[&Permission]) -> Vec<Value> {
     let mut names: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for one in permissions {
-        names.entry((one.group, one.resource, one.verb)).or_default().extend(one.name);
+        names
+            .entry((one.group, one.resource, one.verb))
+            .or_default()
+            .extend(one.name);
     }
     let mut verbs: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for ((group, resource, verb), names) in names {
-        verbs.entry((group, resource, names)).or_default().push(verb);
+        verbs
+            .entry((group, resource, names))
+            .or_default()
+            .push(verb);
     }
     let rules = verbs.into_iter().map(|((group, resource, names), verbs)| {
         let mut rule = json!({"apiGroups": [group], "resources": [resource], "verbs": verbs});
@@ -62,7 +80,9 @@ impl Grantee {
         match self {
             Self::User(name) => json!({"apiGroup": RBAC, "kind": "User", "name": name}),
             Self::Group(name) => json!({"apiGroup": RBAC, "kind": "Group", "name": name}),
-            Self::ServiceAccount { namespace, name } => json!({"kind": "ServiceAccount", "name": name, "namespace": namespace}),
+            Self::ServiceAccount { namespace, name } => {
+                json!({"kind": "ServiceAccount", "name": name, "namespace": namespace})
+            }
         }
     }
 }
@@ -71,10 +91,15 @@ impl Grantee {
 pub fn bindings(roles: &[Value], grantees: &[Grantee]) -> Vec<Value> {
     let subjects: Vec<Value> = grantees.iter().map(Grantee::subject).collect();
     let binding = |role: &Value| {
-        let kind = role["kind"].as_str().filter(|kind| kind.ends_with("Role"))?;
+        let kind = role["kind"]
+            .as_str()
+            .filter(|kind| kind.ends_with("Role"))?;
         Some(json!({
-            "apiVersion": format!("{RBAC}/v1"), "kind": format!("{kind}Binding"), "metadata": role["metadata"],
-            "roleRef": {"apiGroup": RBAC, "kind": kind, "name": role["metadata"]["name"]}, "subjects": subjects,
+            "apiVersion": format!("{RBAC}/v1"),
+            "kind": format!("{kind}Binding"),
+            "metadata": role["metadata"],
+            "roleRef": {"apiGroup": RBAC, "kind": kind, "name": role["metadata"]["name"]},
+            "subjects": subjects,
         }))
     };
     roles.iter().filter_map(binding).collect()
@@ -90,13 +115,30 @@ mod tests {
     fn a_rule_has_names_unless_every_object_is_needed() {
         let map = |verb| within("a", verb, "", "configmaps");
         let node = on("get", "", "nodes");
-        let needed = [map("create"), map("get").named("x"), map("patch").named("x"), node, node.named("n")];
+        let needed = [
+            map("create"),
+            map("get").named("x"),
+            map("patch").named("x"),
+            node,
+            node.named("n"),
+        ];
         let roles = roles_granting("windlass-test", &needed.into());
-        assert_eq!(roles[0]["rules"], json!([{"apiGroups": [""], "resources": ["nodes"], "verbs": ["get"]}]));
-        assert_eq!(roles[1]["metadata"], json!({"name": "windlass-test", "namespace": "a"}));
+        assert_eq!(
+            roles[0]["rules"],
+            json!([{"apiGroups": [""], "resources": ["nodes"], "verbs": ["get"]}])
+        );
+        assert_eq!(
+            roles[1]["metadata"],
+            json!({"name": "windlass-test", "namespace": "a"})
+        );
         let expected = json!([
             {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["create"]},
-            {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["get", "patch"], "resourceNames": ["x"]},
+            {
+                "apiGroups": [""],
+                "resources": ["configmaps"],
+                "verbs": ["get", "patch"],
+                "resourceNames": ["x"],
+            },
         ]);
         assert_eq!(roles[1]["rules"], expected);
     }

@@ -61,7 +61,8 @@ const ANSWER_GATES: &[Permission] = &[
 ];
 
 impl ClusterActivity for ReadGates {
-    const PLANNING: Planning<Self> = Planning::Predict(|_, plan| (plan.hops_done > 0).then(|| unknown_gates(plan.hops_done)));
+    const PLANNING: Planning<Self> =
+        Planning::Predict(|_, plan| (plan.hops_done > 0).then(|| unknown_gates(plan.hops_done)));
     card!();
 
     fn permissions() -> Vec<Permission> {
@@ -79,7 +80,13 @@ pub const UNKNOWN_UNTIL_HOP: &str = "what the vendor then asks for";
 /// A later hop's gates appear only after the previous hop, so the plan always lists one.
 fn unknown_gates(hops: u32) -> AdminGates {
     let key = UNKNOWN_UNTIL_HOP.to_owned();
-    AdminGates { missing: vec![AdminGate { key, text: format!("Known once hop {hops} is done.") }], acknowledged: Vec::new() }
+    AdminGates {
+        missing: vec![AdminGate {
+            key,
+            text: format!("Known once hop {hops} is done."),
+        }],
+        acknowledged: Vec::new(),
+    }
 }
 
 /// Reads gates and acknowledgements by key; both are empty if the cluster has none.
@@ -88,7 +95,10 @@ pub(crate) async fn read(
 ) -> Result<(BTreeMap<String, String>, BTreeMap<String, String>), windlass_cluster::CallError> {
     let gates: Option<ConfigMap> = cluster.get(Some(GATES.0), GATES.1).await?;
     let acks: Option<ConfigMap> = cluster.get(Some(ACKS.0), ACKS.1).await?;
-    Ok((gates.unwrap_or_default().data, acks.unwrap_or_default().data))
+    Ok((
+        gates.unwrap_or_default().data,
+        acks.unwrap_or_default().data,
+    ))
 }
 
 /// The gates of the last completed release. Gates of other minor releases are ignored.
@@ -97,13 +107,22 @@ pub(crate) fn open_gates(
     gates: &BTreeMap<String, String>,
     acks: &BTreeMap<String, String>,
 ) -> AdminGates {
-    let here = version.completed().and_then(|entry| entry.version.parse().ok()).map(|version| Minor::of(&version));
+    let here = version
+        .completed()
+        .and_then(|entry| entry.version.parse().ok())
+        .map(|version| Minor::of(&version));
     let mut found = AdminGates::default();
-    for (key, text) in gates.iter().filter(|(key, _)| here.is_some() && minor_of(key) == here) {
+    for (key, text) in gates
+        .iter()
+        .filter(|(key, _)| here.is_some() && minor_of(key) == here)
+    {
         if acks.get(key).is_some_and(|answer| answer == "true") {
             found.acknowledged.push(key.clone());
         } else {
-            found.missing.push(AdminGate { key: key.clone(), text: text.clone() });
+            found.missing.push(AdminGate {
+                key: key.clone(),
+                text: text.clone(),
+            });
         }
     }
     found
@@ -112,7 +131,9 @@ pub(crate) fn open_gates(
 /// The minor release that a gate guards: 4.16 of `ack-4.16-kube-1.30-api-removals-in-4.17`.
 fn minor_of(key: &str) -> Option<Minor> {
     let (minor, rest) = key.strip_prefix("ack-")?.split_once('-')?;
-    (!rest.is_empty() && !rest.starts_with('-')).then(|| minor.parse().ok()).flatten()
+    (!rest.is_empty() && !rest.starts_with('-'))
+        .then(|| minor.parse().ok())
+        .flatten()
 }
 
 /// Records a gate's acknowledgement in the cluster.
@@ -144,7 +165,10 @@ impl Activity for AcknowledgeGate {
     }
 
     fn assumed(&self) -> Option<GateAcknowledged> {
-        Some(GateAcknowledged { key: self.gate.key.clone(), already: false })
+        Some(GateAcknowledged {
+            key: self.gate.key.clone(),
+            already: false,
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<GateAcknowledged, ActivityError> {
@@ -154,17 +178,26 @@ impl Activity for AcknowledgeGate {
             return Ok(GateAcknowledged { key, already: true });
         }
         self.refuse_other_text(&gates)?;
-        match cx.world().patch::<ConfigMap>(Some(ACKS.0), ACKS.1, &self.patch()).await {
+        match cx
+            .world()
+            .patch::<ConfigMap>(Some(ACKS.0), ACKS.1, &self.patch())
+            .await
+        {
             Err(error) if error.is_not_found() => {
                 let object = json!({
                     "apiVersion": "v1", "kind": "ConfigMap",
                     "metadata": {"name": ACKS.1, "namespace": ACKS.0}, "data": self.data(),
                 });
-                cx.world().create::<ConfigMap>(Some(ACKS.0), &object).await?;
+                cx.world()
+                    .create::<ConfigMap>(Some(ACKS.0), &object)
+                    .await?;
             }
             outcome => drop(outcome?),
         }
-        Ok(GateAcknowledged { key, already: false })
+        Ok(GateAcknowledged {
+            key,
+            already: false,
+        })
     }
 }
 
@@ -195,12 +228,17 @@ impl AcknowledgeGate {
         match gates.get(&self.gate.key) {
             Some(text) if *text == self.gate.text => Ok(()),
             Some(_) => {
-                let message =
-                    format!("the text of {} changed after it was approved; read it and approve it again", self.gate.key);
+                let message = format!(
+                    "the text of {} changed after it was approved; read it and approve it again",
+                    self.gate.key
+                );
                 Err(ActivityError::permanent("gate-changed", message))
             }
             None => {
-                let message = format!("the cluster no longer asks for {}; skip this step", self.gate.key);
+                let message = format!(
+                    "the cluster no longer asks for {}; skip this step",
+                    self.gate.key
+                );
                 Err(ActivityError::permanent("not-found", message))
             }
         }
@@ -216,14 +254,30 @@ mod tests {
     #[test]
     fn only_gates_of_completed_minor_count_and_only_true_acknowledges() {
         let snapshot = healthy();
-        let gates: BTreeMap<String, String> =
-            ["ack-4.16-kube-1.30-api-removals-in-4.17", "ack-4.17-x", "ack-4.16--y", "ack-4.1-z"]
-                .map(|key| (key.to_owned(), "Check it.".to_owned()))
-                .into();
+        let gates: BTreeMap<String, String> = [
+            "ack-4.16-kube-1.30-api-removals-in-4.17",
+            "ack-4.17-x",
+            "ack-4.16--y",
+            "ack-4.1-z",
+        ]
+        .map(|key| (key.to_owned(), "Check it.".to_owned()))
+        .into();
         let check = |answer: Option<&str>, missing: usize, acknowledged: usize| {
-            let acks = answer.map(|answer| ("ack-4.16-kube-1.30-api-removals-in-4.17".to_owned(), answer.to_owned()));
-            let found = open_gates(snapshot.version().unwrap(), &gates, &acks.into_iter().collect());
-            assert_eq!((found.missing.len(), found.acknowledged.len()), (missing, acknowledged));
+            let acks = answer.map(|answer| {
+                (
+                    "ack-4.16-kube-1.30-api-removals-in-4.17".to_owned(),
+                    answer.to_owned(),
+                )
+            });
+            let found = open_gates(
+                snapshot.version().unwrap(),
+                &gates,
+                &acks.into_iter().collect(),
+            );
+            assert_eq!(
+                (found.missing.len(), found.acknowledged.len()),
+                (missing, acknowledged)
+            );
         };
         check(None, 1, 0);
         check(Some("true"), 0, 1);
@@ -233,9 +287,15 @@ mod tests {
 
     #[test]
     fn an_approval_holds_only_for_the_text_that_was_shown() {
-        let gate = AdminGate { key: "ack-4.16-x".to_owned(), text: "Check A.".to_owned() };
+        let gate = AdminGate {
+            key: "ack-4.16-x".to_owned(),
+            text: "Check A.".to_owned(),
+        };
         let check = |there: &[(&str, &str)], expect: Option<&str>| {
-            let gates = there.iter().map(|(key, text)| ((*key).to_owned(), (*text).to_owned())).collect();
+            let gates = there
+                .iter()
+                .map(|(key, text)| ((*key).to_owned(), (*text).to_owned()))
+                .collect();
             let verdict = AcknowledgeGate { gate: gate.clone() }.refuse_other_text(&gates);
             assert_eq!(verdict.err().map(|error| error.code).as_deref(), expect);
         };

@@ -42,16 +42,24 @@ impl Activity for SetChannel {
     }
 
     fn assumed(&self) -> Option<ChannelSet> {
-        Some(ChannelSet { channel: self.channel.clone(), before: self.channel.clone() })
+        Some(ChannelSet {
+            channel: self.channel.clone(),
+            before: self.channel.clone(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ChannelSet, ActivityError> {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         let before = Channel::new(version.spec.channel.clone());
         if is_change(&version, &self.channel)? {
-            cx.world().patch::<ClusterVersion>(None, "version", &self.patch()).await?;
+            cx.world()
+                .patch::<ClusterVersion>(None, "version", &self.patch())
+                .await?;
         }
-        Ok(ChannelSet { channel: self.channel, before })
+        Ok(ChannelSet {
+            channel: self.channel,
+            before,
+        })
     }
 }
 
@@ -83,18 +91,25 @@ fn is_change(version: &ClusterVersion, channel: &Channel) -> Result<bool, Activi
 }
 
 /// Rejects a channel that lacks the current release, and lists the valid ones.
-pub(crate) fn refuse_unoffered(version: &ClusterVersion, channel: &Channel) -> Result<(), ActivityError> {
+pub(crate) fn refuse_unoffered(
+    version: &ClusterVersion,
+    channel: &Channel,
+) -> Result<(), ActivityError> {
     let offered = &version.status.desired.channels;
     // An empty list means unknown, not that nothing is offered.
     if offered.is_empty() || offered.iter().any(|name| name == channel.as_str()) {
         return Ok(());
     }
     let release = &version.status.desired.version;
-    let message = format!("{release} is not in channel {channel}; choose one of {}", offered.join(", "));
+    let message = format!(
+        "{release} is not in channel {channel}; choose one of {}",
+        offered.join(", ")
+    );
     Err(ActivityError::permanent("channel-not-offered", message))
 }
 
-/// Waits until the cluster has retrieved a channel's updates, including a specific release if given.
+/// Waits until the cluster has retrieved a channel's updates, including a specific release if
+/// given.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitUpdatesRetrieved {
     pub channel: Channel,
@@ -124,24 +139,50 @@ impl Activity for AwaitUpdatesRetrieved {
 
     fn summary(&self) -> String {
         match &self.offers {
-            Some(release) => format!("wait until channel {} offers {}", self.channel, release.title()),
-            None => format!("wait until the updates in channel {} are loaded", self.channel),
+            Some(release) => format!(
+                "wait until channel {} offers {}",
+                self.channel,
+                release.title()
+            ),
+            None => format!(
+                "wait until the updates in channel {} are loaded",
+                self.channel
+            ),
         }
     }
 
     fn assumed(&self) -> Option<UpdatesRetrieved> {
-        Some(UpdatesRetrieved { recommended: Vec::new(), evidence: ASSUMED.to_owned() })
+        Some(UpdatesRetrieved {
+            recommended: Vec::new(),
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdatesRetrieved, ActivityError> {
         let judge = |snapshot: &windlass_cluster::Snapshot| {
-            let verdict = updates_retrieved(snapshot, &self.channel, self.offers.as_ref(), &self.accepted_risks);
-            if verdict.is_met() { offers_minor(snapshot, self.minor, &self.accepted_risks).unwrap_or(verdict) } else { verdict }
+            let verdict = updates_retrieved(
+                snapshot,
+                &self.channel,
+                self.offers.as_ref(),
+                &self.accepted_risks,
+            );
+            if verdict.is_met() {
+                offers_minor(snapshot, self.minor, &self.accepted_risks).unwrap_or(verdict)
+            } else {
+                verdict
+            }
         };
         let seen = wait_for(&cx, WaitOptions::default(), judge).await?;
-        let recommended = seen.snapshot.version().into_iter().flat_map(ClusterVersion::recommended);
+        let recommended = seen
+            .snapshot
+            .version()
+            .into_iter()
+            .flat_map(ClusterVersion::recommended);
         let recommended = recommended.map(|release| release.version.clone()).collect();
-        Ok(UpdatesRetrieved { recommended, evidence: seen.evidence })
+        Ok(UpdatesRetrieved {
+            recommended,
+            evidence: seen.evidence,
+        })
     }
 }
 
@@ -169,10 +210,18 @@ mod tests {
         let snapshot = healthy();
         let check = |channel: &str, expect: Result<bool, &str>| {
             let verdict = is_change(snapshot.version().unwrap(), &channel.into());
-            assert_eq!(verdict.as_ref().map_err(ToString::to_string).copied(), expect.map_err(str::to_owned));
+            assert_eq!(
+                verdict.as_ref().map_err(ToString::to_string).copied(),
+                expect.map_err(str::to_owned)
+            );
         };
         check("stable-4.16", Ok(false));
         check("eus-4.18", Ok(true));
-        check("eus-4.20", Err("4.16.20 is not in channel eus-4.20; choose one of eus-4.16, eus-4.18, stable-4.16"));
+        check(
+            "eus-4.20",
+            Err(
+                "4.16.20 is not in channel eus-4.20; choose one of eus-4.16, eus-4.18, stable-4.16",
+            ),
+        );
     }
 }

@@ -4,7 +4,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use windlass_cluster::views::{ClusterVersion, HistoryEntry};
 use windlass_cluster::{Cluster, Patch, Snapshot, retry_on_conflict};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck, Timestamp};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck, Timestamp,
+};
 
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Verdict, acceptance_limit, control_plane_done};
@@ -56,7 +58,9 @@ impl Activity for ReadUpdateState {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdateState, ActivityError> {
-        Ok(UpdateState::of(&cx.world().must_get(None, "version").await?))
+        Ok(UpdateState::of(
+            &cx.world().must_get(None, "version").await?,
+        ))
     }
 }
 
@@ -77,7 +81,10 @@ impl UpdateState {
     pub fn of(version: &ClusterVersion) -> Self {
         let asked = version.spec.desired_update.as_ref();
         Self {
-            asked: asked.map(|asked| RequestedRelease { version: asked.version.clone(), image: asked.image.clone() }),
+            asked: asked.map(|asked| RequestedRelease {
+                version: asked.version.clone(),
+                image: asked.image.clone(),
+            }),
             head: version.status.history.first().map(HistoryHead::of),
             generation: version.metadata.generation.unwrap_or_default(),
         }
@@ -87,13 +94,19 @@ impl UpdateState {
 impl UpdateState {
     /// Whether `release` is the requested update.
     pub fn asks_for(&self, release: &Release) -> bool {
-        self.asked.as_ref().is_some_and(|asked| asked.image == release.image)
+        self.asked
+            .as_ref()
+            .is_some_and(|asked| asked.image == release.image)
     }
 }
 
 impl HistoryHead {
     fn of(entry: &HistoryEntry) -> Self {
-        Self { version: entry.version.clone(), image: entry.image.clone(), started_at: entry.started_time.map(Timestamp::from) }
+        Self {
+            version: entry.version.clone(),
+            image: entry.image.clone(),
+            started_at: entry.started_time.map(Timestamp::from),
+        }
     }
 }
 
@@ -123,7 +136,11 @@ impl Activity for RequestUpdate {
 
     fn summary(&self) -> String {
         let asked = if self.release.is_named() {
-            format!("ask the cluster to update to {} ({})", self.release.version, self.release.short_digest())
+            format!(
+                "ask the cluster to update to {} ({})",
+                self.release.version,
+                self.release.short_digest()
+            )
         } else {
             format!("ask the cluster to update to image {}", self.release.image)
         };
@@ -134,32 +151,57 @@ impl Activity for RequestUpdate {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![patch_line::<ClusterVersion>(None, "version", &Patch::Json(self.request(&ClusterVersion::default())))]
+        vec![patch_line::<ClusterVersion>(
+            None,
+            "version",
+            &Patch::Json(self.request(&ClusterVersion::default())),
+        )]
     }
 
     fn assumed(&self) -> Option<UpdateRequested> {
-        Some(UpdateRequested { release: self.release.clone(), evidence: ASSUMED.to_owned() })
+        Some(UpdateRequested {
+            release: self.release.clone(),
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdateRequested, ActivityError> {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         let evidence = match self.standing(&version) {
             UpdateRequestState::Ours(evidence) => evidence,
-            UpdateRequestState::Foreign(evidence) => return Err(ActivityError::permanent("retargeted", evidence)),
+            UpdateRequestState::Foreign(evidence) => {
+                return Err(ActivityError::permanent("retargeted", evidence));
+            }
             UpdateRequestState::Untouched(_) => {
                 let patch = Patch::Json(self.request(&version));
-                let asked: ClusterVersion = cx.world().patch(None, "version", &patch).await.map_err(retry_on_conflict)?;
-                format!("spec.desiredUpdate names it since generation {}", UpdateState::of(&asked).generation)
+                let asked: ClusterVersion = cx
+                    .world()
+                    .patch(None, "version", &patch)
+                    .await
+                    .map_err(retry_on_conflict)?;
+                format!(
+                    "spec.desiredUpdate names it since generation {}",
+                    UpdateState::of(&asked).generation
+                )
             }
         };
-        Ok(UpdateRequested { release: self.release, evidence })
+        Ok(UpdateRequested {
+            release: self.release,
+            evidence,
+        })
     }
 
-    async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<UpdateRequested>, ActivityError> {
+    async fn check_outcome(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<OutcomeCheck<UpdateRequested>, ActivityError> {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         Ok(match self.standing(&version) {
             UpdateRequestState::Ours(evidence) => {
-                let output = UpdateRequested { release: self.release.clone(), evidence: evidence.clone() };
+                let output = UpdateRequested {
+                    release: self.release.clone(),
+                    evidence: evidence.clone(),
+                };
                 OutcomeCheck::Happened { output, evidence }
             }
             UpdateRequestState::Untouched(evidence) => OutcomeCheck::DidNotHappen(evidence),
@@ -196,35 +238,60 @@ impl RequestUpdate {
     fn standing(&self, version: &ClusterVersion) -> UpdateRequestState {
         let image = &self.release.image;
         let now = UpdateState::of(version);
-        if now.asked.as_ref().is_some_and(|asked| asked.image == *image) {
+        if now
+            .asked
+            .as_ref()
+            .is_some_and(|asked| asked.image == *image)
+        {
             return UpdateRequestState::Ours(format!("spec.desiredUpdate names {image}"));
         }
-        if self.entries_since(version).any(|entry| entry.image == *image) {
+        if self
+            .entries_since(version)
+            .any(|entry| entry.image == *image)
+        {
             return UpdateRequestState::Ours(format!("the history has {image}"));
         }
         if version.status.desired.image == *image {
             return UpdateRequestState::Ours(format!("status.desired names {image}"));
         }
         if now.asked == self.seen.asked {
-            let asked = now.asked.map_or_else(|| "nothing".to_owned(), |asked| format!("{} {}", asked.version, asked.image));
-            return UpdateRequestState::Untouched(format!("spec.desiredUpdate names {} as before", asked.trim()));
+            let asked = now.asked.map_or_else(
+                || "nothing".to_owned(),
+                |asked| format!("{} {}", asked.version, asked.image),
+            );
+            return UpdateRequestState::Untouched(format!(
+                "spec.desiredUpdate names {} as before",
+                asked.trim()
+            ));
         }
         let shown = |asked: &Option<RequestedRelease>| {
-            asked.as_ref().map_or_else(|| "nothing".to_owned(), |asked| format!("{} {}", asked.version, asked.image))
+            asked.as_ref().map_or_else(
+                || "nothing".to_owned(),
+                |asked| format!("{} {}", asked.version, asked.image),
+            )
         };
         UpdateRequestState::Foreign(format!(
-            "someone else changed the requested update: spec.desiredUpdate was {}, now it is {}; find out who, then plan again",
+            "someone else changed the requested update: spec.desiredUpdate was {}, now it is {}; \
+             find out who, then plan again",
             shown(&self.seen.asked).trim(),
             shown(&now.asked).trim()
         ))
     }
 
     /// Updates started since `seen`. An older entry with the same image is an earlier update.
-    fn entries_since<'a>(&'a self, version: &'a ClusterVersion) -> impl Iterator<Item = &'a HistoryEntry> {
-        version.status.history.iter().take_while(|entry| self.seen.head.as_ref() != Some(&HistoryHead::of(entry)))
+    fn entries_since<'a>(
+        &'a self,
+        version: &'a ClusterVersion,
+    ) -> impl Iterator<Item = &'a HistoryEntry> {
+        version
+            .status
+            .history
+            .iter()
+            .take_while(|entry| self.seen.head.as_ref() != Some(&HistoryHead::of(entry)))
     }
 
-    /// A minimal patch, conditional on the spec that was read, so a retry fails rather than undoing an external change.
+    /// A minimal patch, conditional on the spec that was read, so a retry fails rather than undoing
+    /// an external change.
     fn request(&self, version: &ClusterVersion) -> Value {
         let mut operations = vec![json!({
             "op": "test", "path": "/metadata/generation", "value": version.metadata.generation,
@@ -235,10 +302,18 @@ impl RequestUpdate {
             json!({"image": self.release.image})
         };
         if let Some(asked) = version.spec.desired_update.as_ref() {
-            let (field, value) = if asked.image.is_empty() { ("version", &asked.version) } else { ("image", &asked.image) };
+            let (field, value) = if asked.image.is_empty() {
+                ("version", &asked.version)
+            } else {
+                ("image", &asked.image)
+            };
             // A `desiredUpdate` with only accepted risks names no update.
             if !value.is_empty() {
-                operations.push(json!({"op": "test", "path": format!("/spec/desiredUpdate/{field}"), "value": value}));
+                operations.push(json!({
+                    "op": "test",
+                    "path": format!("/spec/desiredUpdate/{field}"),
+                    "value": value,
+                }));
             }
             if !asked.accept_risks.is_empty() {
                 wish["acceptRisks"] = json!(asked.accept_risks);
@@ -249,7 +324,8 @@ impl RequestUpdate {
     }
 }
 
-/// Waits until the control plane is fully at a release, explaining delays. Fails if the update is rejected or superseded.
+/// Waits until the control plane is fully at a release, explaining delays. Fails if the update is
+/// rejected or superseded.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitControlPlane {
     pub release: Release,
@@ -270,7 +346,10 @@ impl Activity for AwaitControlPlane {
     type Output = ControlPlaneUpdated;
 
     fn summary(&self) -> String {
-        format!("wait until the control plane is at {}", self.release.title())
+        format!(
+            "wait until the control plane is at {}",
+            self.release.title()
+        )
     }
 
     fn assumed(&self) -> Option<ControlPlaneUpdated> {
@@ -285,18 +364,32 @@ impl Activity for AwaitControlPlane {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ControlPlaneUpdated, ActivityError> {
         let mut take_up = UpdateAcceptance::default();
         let judge = |snapshot: &Snapshot| {
-            take_up.late(snapshot, &self.release, cx.now()).unwrap_or_else(|| control_plane_done(snapshot, &self.release))
+            take_up
+                .late(snapshot, &self.release, cx.now())
+                .unwrap_or_else(|| control_plane_done(snapshot, &self.release))
         };
         let seen = wait_for(&cx, WaitOptions::default(), judge).await?;
-        let entry = seen.snapshot.version().and_then(|version| version.status.history.first());
+        let entry = seen
+            .snapshot
+            .version()
+            .and_then(|version| version.status.history.first());
         // The cluster now knows the version of an image requested by digest only.
-        let told = entry.and_then(|entry| entry.version.parse().ok()).filter(|_| !self.release.is_named());
+        let told = entry
+            .and_then(|entry| entry.version.parse().ok())
+            .filter(|_| !self.release.is_named());
         let version = told.unwrap_or(self.release.version);
         Ok(ControlPlaneUpdated {
-            started_at: entry.and_then(|entry| entry.started_time).map(Timestamp::from),
-            completed_at: entry.and_then(|entry| entry.completion_time).map(Timestamp::from),
+            started_at: entry
+                .and_then(|entry| entry.started_time)
+                .map(Timestamp::from),
+            completed_at: entry
+                .and_then(|entry| entry.completion_time)
+                .map(Timestamp::from),
             evidence: seen.evidence,
-            release: Release { version, image: self.release.image },
+            release: Release {
+                version,
+                image: self.release.image,
+            },
         })
     }
 }
@@ -314,7 +407,8 @@ impl ClusterActivity for AwaitControlPlane {
     }
 }
 
-/// Times how long a request stays unaccepted. Uses our clock, since the cluster does not timestamp requests.
+/// Times how long a request stays unaccepted. Uses our clock, since the cluster does not timestamp
+/// requests.
 #[derive(Default)]
 struct UpdateAcceptance {
     since: Option<Timestamp>,
@@ -323,7 +417,11 @@ struct UpdateAcceptance {
 impl UpdateAcceptance {
     fn late(&mut self, snapshot: &Snapshot, release: &Release, now: Timestamp) -> Option<Verdict> {
         let version = snapshot.version()?;
-        let asked = version.spec.desired_update.as_ref().is_some_and(|asked| asked.image == release.image);
+        let asked = version
+            .spec
+            .desired_update
+            .as_ref()
+            .is_some_and(|asked| asked.image == release.image);
         if !asked || version.status.desired.image == release.image {
             self.since = None;
             return None;

@@ -1,8 +1,13 @@
 //! Cluster deadlines: certificates, pause ages, and the vendor's limit on paused pools.
 //!
-//! The API server authenticates to kubelets with a certificate from `kube-apiserver-to-kubelet-signer`, which rotates at 80% of its lifetime (day 292 of 365). Through 4.12, nodes get the new signer with their pool's config, so paused pools miss it. Since 4.13 they get it even when paused.
+//! The API server authenticates to kubelets with a certificate from
+//! `kube-apiserver-to-kubelet-signer`, which rotates at 80% of its lifetime (day 292 of 365).
+//! Through 4.12, nodes get the new signer with their pool's config, so paused pools miss it. Since
+//! 4.13 they get it even when paused.
 //!
-//! A pool's `status.certExpirys` sets no deadline. It lists the signers that kubelets trust, most of which rotate every few weeks. It exists only since 4.14, where nodes get new signers without a rollout.
+//! A pool's `status.certExpirys` sets no deadline. It lists the signers that kubelets trust, most
+//! of which rotate every few weeks. It exists only since 4.14, where nodes get new signers without
+//! a rollout.
 
 use std::time::Duration;
 
@@ -33,7 +38,8 @@ pub struct PausedPool {
 }
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// Leaves two weekends for a maintenance window. Monthly certificates that renew at half-life never get this close.
+/// Leaves two weekends for a maintenance window. Monthly certificates that renew at half-life never
+/// get this close.
 const WARNING: Duration = DAY.saturating_mul(14);
 /// Leaves one weekend, which a large pool needs in full.
 const ESCALATION: Duration = DAY.saturating_mul(7);
@@ -57,7 +63,10 @@ impl Deadline {
 }
 
 fn before(at: Timestamp, margin: Duration) -> Timestamp {
-    Timestamp::from_micros(at.as_micros().saturating_sub_unsigned(u64::try_from(margin.as_micros()).unwrap_or(u64::MAX)))
+    Timestamp::from_micros(
+        at.as_micros()
+            .saturating_sub_unsigned(u64::try_from(margin.as_micros()).unwrap_or(u64::MAX)),
+    )
 }
 
 /// Reads the deadlines that the cluster sets, the earliest first.
@@ -82,13 +91,23 @@ impl Activity for ReadDeadlines {
         let pools = cx.world().list(&Query::default()).await?;
         let mut signers = Vec::new();
         for (namespace, name, _) in SIGNERS {
-            match cx.world().get_metadata::<TlsSecret>(Some(namespace), name).await {
-                // Most logins should not have access to signer keys; preflight and plan report the dates as unchecked.
+            match cx
+                .world()
+                .get_metadata::<TlsSecret>(Some(namespace), name)
+                .await
+            {
+                // Most logins should not have access to signer keys; preflight and plan report the
+                // dates as unchecked.
                 Err(error) if error.is_forbidden() => {}
                 signer => signers.extend(signer?),
             }
         }
-        Ok(deadlines(&DeadlineFacts { version, pools, signers, paused: self.paused }))
+        Ok(deadlines(&DeadlineFacts {
+            version,
+            pools,
+            signers,
+            paused: self.paused,
+        }))
     }
 }
 
@@ -119,9 +138,14 @@ struct DeadlineFacts {
 
 const KUBELET_SIGNER: &str = "kube-apiserver-to-kubelet-signer";
 
-/// Signers whose expiry breaks traffic between nodes and the API server: namespace, name, consequence.
+/// Signers whose expiry breaks traffic between nodes and the API server: namespace, name,
+/// consequence.
 pub(crate) const SIGNERS: [(&str, &str, &str); 3] = [
-    ("openshift-kube-apiserver-operator", KUBELET_SIGNER, "kubelets reject the API server: no logs, exec, debug or attach"),
+    (
+        "openshift-kube-apiserver-operator",
+        KUBELET_SIGNER,
+        "kubelets reject the API server: no logs, exec, debug or attach",
+    ),
     (
         "openshift-kube-apiserver-operator",
         "loadbalancer-serving-signer",
@@ -138,26 +162,41 @@ pub(crate) const SIGNERS: [(&str, &str, &str); 3] = [
 fn deadlines(facts: &DeadlineFacts) -> Vec<Deadline> {
     let mut paused = facts.paused.clone();
     let known: Vec<PoolName> = paused.iter().map(|pool| pool.pool.clone()).collect();
-    let found = facts.pools.iter().filter(|pool| pool.spec.paused && !known.contains(&pool.name().into()));
+    let found = facts
+        .pools
+        .iter()
+        .filter(|pool| pool.spec.paused && !known.contains(&pool.name().into()));
     paused.extend(found.filter_map(paused_by_others));
     let mut deadlines: Vec<Deadline> = facts.signers.iter().filter_map(end_of_signer).collect();
     if !synced(&facts.version) {
-        let kubelet = facts.signers.iter().find(|signer| signer.name() == KUBELET_SIGNER);
-        deadlines.extend(kubelet.into_iter().flat_map(|signer| rotations(signer, &paused)));
+        let kubelet = facts
+            .signers
+            .iter()
+            .find(|signer| signer.name() == KUBELET_SIGNER);
+        deadlines.extend(
+            kubelet
+                .into_iter()
+                .flat_map(|signer| rotations(signer, &paused)),
+        );
     }
     deadlines.extend(paused.iter().map(pause_limit));
     deadlines.sort_by(|a, b| (a.at, &a.what).cmp(&(b.at, &b.what)));
     deadlines
 }
 
-/// Whether paused pools receive a new kubelet signer, based on the fully applied release. False if unknown.
+/// Whether paused pools receive a new kubelet signer, based on the fully applied release. False if
+/// unknown.
 pub(crate) fn synced(version: &ClusterVersion) -> bool {
-    let applied = version.completed().and_then(|entry| entry.version.parse::<semver::Version>().ok());
+    let applied = version
+        .completed()
+        .and_then(|entry| entry.version.parse::<semver::Version>().ok());
     applied.is_some_and(|version| Minor::of(&version) >= SYNCED_SINCE)
 }
 
 fn end_of_signer(signer: &TlsSecret) -> Option<Deadline> {
-    let (namespace, name, consequence) = SIGNERS.into_iter().find(|(_, name, _)| *name == signer.name())?;
+    let (namespace, name, consequence) = SIGNERS
+        .into_iter()
+        .find(|(_, name, _)| *name == signer.name())?;
     Some(Deadline {
         what: format!("signer {name} expires"),
         at: signer.not_after()?.into(),
@@ -166,23 +205,42 @@ fn end_of_signer(signer: &TlsSecret) -> Option<Deadline> {
     })
 }
 
-/// Kubelet signer rotations that affect paused pools through 4.12: the next one, and the last for pools that missed it.
+/// Kubelet signer rotations that affect paused pools through 4.12: the next one, and the last for
+/// pools that missed it.
 fn rotations(signer: &TlsSecret, paused: &[PausedPool]) -> Vec<Deadline> {
-    let Some(ends) = signer.not_after().map(Timestamp::from) else { return Vec::new() };
-    let begun = signer.not_before().map_or_else(|| before(ends, SIGNER_LIFE), Timestamp::from);
-    let consequence = "up to 4.12, nodes in paused pools don't get the new signer: their kubelets reject the API server";
+    let Some(ends) = signer.not_after().map(Timestamp::from) else {
+        return Vec::new();
+    };
+    let begun = signer
+        .not_before()
+        .map_or_else(|| before(ends, SIGNER_LIFE), Timestamp::from);
+    let consequence = "up to 4.12, nodes in paused pools don't get the new signer: their kubelets \
+         reject the API server";
     let next = Deadline {
         what: format!("signer {KUBELET_SIGNER} is rotated"),
         at: begun.plus(ends.since(begun) / 5 * 4),
         source: "at 80% of its certificate's lifetime: day 292 of 365".to_owned(),
         consequence: consequence.to_owned(),
     };
-    let missed = paused.iter().filter(|pool| pool.since < begun).map(|pool| Deadline {
-        what: format!("pool {} missed the rotation of signer {KUBELET_SIGNER}", pool.pool),
-        at: begun,
-        source: format!("the signer is from {}, the pool has been paused since {}", day(begun), day(pool.since)),
-        consequence: "its kubelets reject the API server until it is unpaused: no logs, exec, debug or attach".to_owned(),
-    });
+    let missed = paused
+        .iter()
+        .filter(|pool| pool.since < begun)
+        .map(|pool| Deadline {
+            what: format!(
+                "pool {} missed the rotation of signer {KUBELET_SIGNER}",
+                pool.pool
+            ),
+            at: begun,
+            source: format!(
+                "the signer is from {}, the pool has been paused since {}",
+                day(begun),
+                day(pool.since)
+            ),
+            consequence:
+                "its kubelets reject the API server until it is unpaused: no logs, exec, debug or \
+                 attach"
+                    .to_owned(),
+        });
     std::iter::once(next).chain(missed).collect()
 }
 
@@ -190,16 +248,24 @@ fn pause_limit(paused: &PausedPool) -> Deadline {
     Deadline {
         what: format!("pool {} has been paused for 60 days", paused.pool),
         at: paused.since.plus(PAUSE_LIMIT),
-        source: format!("the vendor's limit for an EUS update; paused since {}", day(paused.since)),
-        consequence: "the vendor no longer supports the pool: its nodes miss fixes, and the next minor update is refused"
-            .to_owned(),
+        source: format!(
+            "the vendor's limit for an EUS update; paused since {}",
+            day(paused.since)
+        ),
+        consequence:
+            "the vendor no longer supports the pool: its nodes miss fixes, and the next minor \
+             update is refused"
+                .to_owned(),
     }
 }
 
 /// An externally paused pool. The field manager's last write is the latest possible pause time.
 fn paused_by_others(pool: &MachineConfigPool) -> Option<PausedPool> {
     let (_, since) = pool.paused_by()?;
-    Some(PausedPool { pool: pool.name().into(), since })
+    Some(PausedPool {
+        pool: pool.name().into(),
+        since,
+    })
 }
 
 fn day(at: Timestamp) -> String {

@@ -19,7 +19,8 @@ pub struct Estimates {
     pub source: Vec<String>,
 }
 
-/// From 74 completed updates of one build cluster over several years. The slowest quarter was stuck until manual intervention, hence the gap.
+/// From 74 completed updates of one build cluster over several years. The slowest quarter was stuck
+/// until manual intervention, hence the gap.
 const MODEL_HOP: Spread = Spread::minutes(81, 887);
 
 /// Fewer updates than this give no meaningful p90.
@@ -32,24 +33,34 @@ impl Default for Estimates {
 }
 
 impl Estimates {
-    /// How long a pool takes once it is unpaused. `max_unavailable` is a number or a percentage as in the pool; it is rounded
-    /// as the machine config operator does, down and to at least one.
+    /// How long a pool takes once it is unpaused. `max_unavailable` is a number or a percentage as
+    /// in the pool; it is rounded as the machine config operator does, down and to at least one.
     pub fn pool(&self, nodes: u32, max_unavailable: &str) -> Spread {
-        self.node.times(nodes.div_ceil(at_once(nodes, max_unavailable)).into())
+        self.node
+            .times(nodes.div_ceil(at_once(nodes, max_unavailable)).into())
     }
 
     fn from_facts(history: &[HistoryEntry], platform: Option<&str>) -> Self {
         let (hop, hop_source) = hop(history);
         let (node, hardware) = node(platform);
-        let node_source = format!("node: {} on {hardware}, measured elsewhere", described(node));
-        Self { hop, node, source: vec![hop_source, node_source] }
+        let node_source = format!(
+            "node: {} on {hardware}, measured elsewhere",
+            described(node)
+        );
+        Self {
+            hop,
+            node,
+            source: vec![hop_source, node_source],
+        }
     }
 }
 
 fn at_once(nodes: u32, max_unavailable: &str) -> u32 {
     let written = max_unavailable.trim();
     let count = match written.strip_suffix('%') {
-        Some(share) => share.parse().map_or(1, |share: u64| u64::from(nodes) * share / 100),
+        Some(share) => share
+            .parse()
+            .map_or(1, |share: u64| u64::from(nodes) * share / 100),
         None => written.parse().unwrap_or(1),
     };
     u32::try_from(count).unwrap_or(u32::MAX).max(1)
@@ -63,22 +74,34 @@ fn hop(history: &[HistoryEntry]) -> (Spread, String) {
     if seconds.len() < ENOUGH {
         let own = seconds.len();
         let source = format!(
-            "control plane: {}, from 74 updates elsewhere; this cluster has {own} of the {ENOUGH} past updates needed for its \
-             own estimate",
+            "control plane: {}, from 74 updates elsewhere; this cluster has {own} of the {ENOUGH} \
+             past updates needed for its own estimate",
             described(MODEL_HOP)
         );
         return (MODEL_HOP, source);
     }
     seconds.sort_unstable();
-    let spread = Spread { p50_seconds: rank(&seconds, 50), p90_seconds: rank(&seconds, 90) };
-    (spread, format!("control plane: {}, from {} past updates of this cluster", described(spread), seconds.len()))
+    let spread = Spread {
+        p50_seconds: rank(&seconds, 50),
+        p90_seconds: rank(&seconds, 90),
+    };
+    (
+        spread,
+        format!(
+            "control plane: {}, from {} past updates of this cluster",
+            described(spread),
+            seconds.len()
+        ),
+    )
 }
 
 /// The duration of a completed update; `None` for a superseded one.
 fn seconds_of(entry: &HistoryEntry) -> Option<u64> {
     let took = entry.completion_time? - entry.started_time?;
     let completed = entry.state == HistoryState::Completed;
-    u64::try_from(took.num_seconds()).ok().filter(|seconds| completed && *seconds > 0)
+    u64::try_from(took.num_seconds())
+        .ok()
+        .filter(|seconds| completed && *seconds > 0)
 }
 
 /// The nearest-rank percentile of sorted values; zero if empty.
@@ -87,20 +110,38 @@ fn rank(sorted: &[u64], of_hundred: usize) -> u64 {
     sorted.get(index).copied().unwrap_or_default()
 }
 
-/// The per-node estimate and its hardware. The p90 is halfway between the median and the sum of worst cases: drain 10 min, image 5, reboot 2 (virtual), 3 (cloud) or 20 (metal), kubelet 1.5.
+/// The per-node estimate and its hardware. The p90 is halfway between the median and the sum of
+/// worst cases: drain 10 min, image 5, reboot 2 (virtual), 3 (cloud) or 20 (metal), kubelet 1.5.
 fn node(platform: Option<&str>) -> (Spread, String) {
     let (spread, hardware) = match platform {
-        Some("AWS" | "Azure" | "GCP" | "IBMCloud" | "PowerVS" | "AlibabaCloud") => (Spread::minutes(5, 12), "cloud machines"),
-        Some("VSphere" | "OpenStack" | "oVirt" | "Nutanix" | "KubeVirt") => (Spread::minutes(6, 12), "virtual machines"),
+        Some("AWS" | "Azure" | "GCP" | "IBMCloud" | "PowerVS" | "AlibabaCloud") => {
+            (Spread::minutes(5, 12), "cloud machines")
+        }
+        Some("VSphere" | "OpenStack" | "oVirt" | "Nutanix" | "KubeVirt") => {
+            (Spread::minutes(6, 12), "virtual machines")
+        }
         Some("BareMetal" | "EquinixMetal") => (Spread::minutes(18, 27), "bare metal"),
         // Without a platform integration the hardware is unknown; assume the slowest.
-        Some(_) | None => (Spread::minutes(18, 27), "unknown hardware, assumed to be bare metal"),
+        Some(_) | None => (
+            Spread::minutes(18, 27),
+            "unknown hardware, assumed to be bare metal",
+        ),
     };
-    (spread, platform.map_or_else(|| hardware.to_owned(), |platform| format!("{hardware} ({platform})")))
+    (
+        spread,
+        platform.map_or_else(
+            || hardware.to_owned(),
+            |platform| format!("{hardware} ({platform})"),
+        ),
+    )
 }
 
 fn described(spread: Spread) -> String {
-    format!("{} (P50), {} (P90)", span(spread.p50_seconds), span(spread.p90_seconds))
+    format!(
+        "{} (P50), {} (P90)",
+        span(spread.p50_seconds),
+        span(spread.p90_seconds)
+    )
 }
 
 /// `45 min`, `2 h`, `1 h 21 min`.
@@ -140,7 +181,10 @@ impl ClusterActivity for ReadEstimates {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![READ_VERSION, on("get", CONFIG, "infrastructures").named("cluster")]
+        vec![
+            READ_VERSION,
+            on("get", CONFIG, "infrastructures").named("cluster"),
+        ]
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -160,7 +204,13 @@ mod tests {
     fn entry(minutes: u64, state: &str) -> serde_json::Value {
         let began = chrono::DateTime::UNIX_EPOCH;
         let ended = began + Duration::from_secs(minutes * 60);
-        json!({"state": state, "startedTime": began, "completionTime": ended, "version": "4.16.1", "image": "x"})
+        json!({
+            "state": state,
+            "startedTime": began,
+            "completionTime": ended,
+            "version": "4.16.1",
+            "image": "x",
+        })
     }
 
     fn history(entries: Vec<serde_json::Value>) -> Vec<HistoryEntry> {
@@ -171,38 +221,65 @@ mod tests {
     fn hop_estimate_uses_cluster_history_when_sufficient() {
         let check = |minutes: &[u64], expect: (u64, u64)| {
             // The installation, which is not an update, took a minute.
-            let entries = minutes.iter().chain([&1]).map(|minutes| entry(*minutes, "Completed")).collect();
-            assert_eq!(hop(&history(entries)).0, Spread::minutes(expect.0, expect.1), "{minutes:?}");
+            let entries = minutes
+                .iter()
+                .chain([&1])
+                .map(|minutes| entry(*minutes, "Completed"))
+                .collect();
+            assert_eq!(
+                hop(&history(entries)).0,
+                Spread::minutes(expect.0, expect.1),
+                "{minutes:?}"
+            );
         };
         check(&[], (81, 887));
         check(&[10, 20, 30, 40], (81, 887));
         check(&[50, 40, 30, 20, 10], (30, 50));
         check(&[10, 20, 30, 40, 50, 60, 70, 80, 90, 1000], (50, 90));
         let measured = [
-            17, 20, 30, 30, 34, 36, 37, 39, 39, 40, 40, 43, 49, 52, 53, 54, 58, 60, 61, 63, 64, 64, 65, 67, 67, 69, 70, 70, 70,
-            70, 72, 73, 73, 76, 76, 80, 80, 81, 84, 84, 87, 89, 90, 91, 91, 94, 95, 97, 100, 104, 123, 123, 132, 136, 140, 157,
-            167, 181, 210, 247, 334, 366, 374, 530, 542, 669, 887, 941, 1187, 1209, 1247, 1420, 1624, 3270,
+            17, 20, 30, 30, 34, 36, 37, 39, 39, 40, 40, 43, 49, 52, 53, 54, 58, 60, 61, 63, 64, 64,
+            65, 67, 67, 69, 70, 70, 70, 70, 72, 73, 73, 76, 76, 80, 80, 81, 84, 84, 87, 89, 90, 91,
+            91, 94, 95, 97, 100, 104, 123, 123, 132, 136, 140, 157, 167, 181, 210, 247, 334, 366,
+            374, 530, 542, 669, 887, 941, 1187, 1209, 1247, 1420, 1624, 3270,
         ];
         check(&measured, (80, 887));
     }
 
     #[test]
     fn abandoned_and_unfinished_updates_are_ignored() {
-        let mut entries: Vec<_> = [10, 20, 30, 40].map(|minutes| entry(minutes, "Completed")).into();
+        let mut entries: Vec<_> = [10, 20, 30, 40]
+            .map(|minutes| entry(minutes, "Completed"))
+            .into();
         entries.push(entry(5000, "Partial"));
-        entries.push(json!({"state": "Completed", "startedTime": "2026-01-01T00:00:00Z", "version": "", "image": "x"}));
+        entries.push(json!({
+            "state": "Completed",
+            "startedTime": "2026-01-01T00:00:00Z",
+            "version": "",
+            "image": "x",
+        }));
         entries.push(entry(1, "Completed"));
         let (spread, source) = hop(&history(entries));
         assert_eq!(spread, MODEL_HOP);
-        assert!(source.ends_with("this cluster has 4 of the 5 past updates needed for its own estimate"), "{source}");
+        assert!(
+            source
+                .ends_with("this cluster has 4 of the 5 past updates needed for its own estimate"),
+            "{source}"
+        );
     }
 
     #[test]
     fn a_pool_takes_as_many_rounds_as_its_nodes_need() {
-        let estimates = Estimates { node: Spread::minutes(8, 10), ..Estimates::default() };
+        let estimates = Estimates {
+            node: Spread::minutes(8, 10),
+            ..Estimates::default()
+        };
         let check = |nodes: u32, max_unavailable: &str, rounds: u64| {
             let expect = Spread::minutes(8 * rounds, 10 * rounds);
-            assert_eq!(estimates.pool(nodes, max_unavailable), expect, "{nodes} nodes, {max_unavailable}");
+            assert_eq!(
+                estimates.pool(nodes, max_unavailable),
+                expect,
+                "{nodes} nodes, {max_unavailable}"
+            );
         };
         check(100, "10%", 10);
         check(100, "1", 100);
@@ -224,24 +301,49 @@ mod tests {
             assert_eq!((spread, hardware.as_str()), (expect, said));
         };
         check(Some("AWS"), Spread::minutes(5, 12), "cloud machines (AWS)");
-        check(Some("VSphere"), Spread::minutes(6, 12), "virtual machines (VSphere)");
-        check(Some("BareMetal"), Spread::minutes(18, 27), "bare metal (BareMetal)");
-        check(Some("None"), Spread::minutes(18, 27), "unknown hardware, assumed to be bare metal (None)");
-        check(None, Spread::minutes(18, 27), "unknown hardware, assumed to be bare metal");
+        check(
+            Some("VSphere"),
+            Spread::minutes(6, 12),
+            "virtual machines (VSphere)",
+        );
+        check(
+            Some("BareMetal"),
+            Spread::minutes(18, 27),
+            "bare metal (BareMetal)",
+        );
+        check(
+            Some("None"),
+            Spread::minutes(18, 27),
+            "unknown hardware, assumed to be bare metal (None)",
+        );
+        check(
+            None,
+            Spread::minutes(18, 27),
+            "unknown hardware, assumed to be bare metal",
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn estimates_are_read_from_the_cluster() {
         let server = FakeApiServer::healthy();
-        let updates: Vec<_> = [60, 60, 60, 60, 90, 1].map(|minutes| entry(minutes, "Completed")).into();
-        server.edit(VERSIONS, "version", |version| version["status"]["history"] = updates.into());
-        let platform =
-            json!({"metadata": {"name": "cluster"}, "status": {"platform": "AWS", "platformStatus": {"type": "AWS", "aws": {}}}});
+        let updates: Vec<_> = [60, 60, 60, 60, 90, 1]
+            .map(|minutes| entry(minutes, "Completed"))
+            .into();
+        server.edit(VERSIONS, "version", |version| {
+            version["status"]["history"] = updates.into()
+        });
+        let platform = json!({
+            "metadata": {"name": "cluster"},
+            "status": {"platform": "AWS", "platformStatus": {"type": "AWS", "aws": {}}},
+        });
         server.put(&serde_json::from_value::<Infrastructure>(platform).unwrap());
         let cluster = server.cluster().await;
         let (cx, _) = attempt(&cluster);
         let estimates = ReadEstimates {}.run(cx).await.unwrap();
-        assert_eq!((estimates.hop, estimates.node), (Spread::minutes(60, 90), Spread::minutes(5, 12)));
+        assert_eq!(
+            (estimates.hop, estimates.node),
+            (Spread::minutes(60, 90), Spread::minutes(5, 12))
+        );
         let expect = [
             "control plane: 1 h (P50), 1 h 30 min (P90), from 5 past updates of this cluster",
             "node: 5 min (P50), 12 min (P90) on cloud machines (AWS), measured elsewhere",

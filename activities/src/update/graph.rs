@@ -72,11 +72,18 @@ pub struct Path {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NoPath {
     /// The cluster's release is not in the graph.
-    #[error("{from} is not in the channel's update graph; choose a channel that has it, or wait until this one does")]
+    #[error(
+        "{from} is not in the channel's update graph; choose a channel that has it, or wait until \
+         this one does"
+    )]
     UnknownStart { from: Version },
     /// No edges lead to the target.
     #[error("there is no update path from {from} to {target}{advice}", advice = advice_text(.advice))]
-    NoEdges { from: Version, target: Minor, advice: Vec<String> },
+    NoEdges {
+        from: Version,
+        target: Minor,
+        advice: Vec<String>,
+    },
 }
 
 fn advice_text(advice: &[String]) -> String {
@@ -87,31 +94,52 @@ fn advice_text(advice: &[String]) -> String {
 }
 
 impl UpdateGraph {
-    /// Finds a path through each intermediate minor, choosing the newest release that leads on. The cluster's recommendations apply only to the first hop.
-    pub fn path(&self, from: &Version, target: Minor, allowed: Allowed<'_>) -> Result<Path, NoPath> {
-        let start = self.index_of(from).ok_or_else(|| NoPath::UnknownStart { from: from.clone() })?;
+    /// Finds a path through each intermediate minor, choosing the newest release that leads on. The
+    /// cluster's recommendations apply only to the first hop.
+    pub fn path(
+        &self,
+        from: &Version,
+        target: Minor,
+        allowed: Allowed<'_>,
+    ) -> Result<Path, NoPath> {
+        let start = self
+            .index_of(from)
+            .ok_or_else(|| NoPath::UnknownStart { from: from.clone() })?;
         let minors = Minor::of(from).path_to(target);
         let Some(found) = self.way(start, &minors, allowed) else {
-            return Err(NoPath::NoEdges { from: from.clone(), target, advice: self.advice(start, &minors, allowed) });
+            return Err(NoPath::NoEdges {
+                from: from.clone(),
+                target,
+                advice: self.advice(start, &minors, allowed),
+            });
         };
-        let mut notes = found.first().map(|first| self.passed_over(start, *first, allowed)).unwrap_or_default();
+        let mut notes = found
+            .first()
+            .map(|first| self.passed_over(start, *first, allowed))
+            .unwrap_or_default();
         let mut last = start;
         let mut judged = allowed.judged;
         for next in &found {
             notes.extend(self.overruled(last, *next, judged));
             (last, judged) = (*next, &[]);
         }
-        Ok(Path { releases: found.into_iter().map(|index| self.release(index)).collect(), notes })
+        Ok(Path {
+            releases: found.into_iter().map(|index| self.release(index)).collect(),
+            notes,
+        })
     }
 
     /// Every release that a release may be updated to, newest first.
     pub fn successors(&self, from: &Version) -> Vec<Successor> {
-        let Some(start) = self.index_of(from) else { return Vec::new() };
+        let Some(start) = self.index_of(from) else {
+            return Vec::new();
+        };
         let successor = |(end, risks): (usize, Vec<&ConditionalRisk>)| Successor {
             release: self.release(end),
             risks: risks.into_iter().cloned().collect(),
         };
-        let mut successors: Vec<Successor> = self.offers_from(start).into_iter().map(successor).collect();
+        let mut successors: Vec<Successor> =
+            self.offers_from(start).into_iter().map(successor).collect();
         successors.sort_by(|a, b| b.release.version.cmp(&a.release.version));
         successors
     }
@@ -123,43 +151,80 @@ impl UpdateGraph {
 
     /// Whether the graph has a release with exactly this payload.
     pub(crate) fn has(&self, release: &Release) -> bool {
-        self.releases().any(|node| node.version == release.version && node.digest() == release.digest())
+        self.releases()
+            .any(|node| node.version == release.version && node.digest() == release.digest())
     }
 
     pub fn risk_names(&self) -> BTreeSet<&str> {
-        self.conditional_edges.iter().flat_map(|group| &group.risks).map(|risk| risk.name.as_str()).collect()
+        self.conditional_edges
+            .iter()
+            .flat_map(|group| &group.risks)
+            .map(|risk| risk.name.as_str())
+            .collect()
     }
 
     /// One release per minor, each reachable from the previous one; `None` if `minors` is empty.
     fn way(&self, start: usize, minors: &[Minor], allowed: Allowed<'_>) -> Option<Vec<usize>> {
         let (first, rest) = minors.split_first()?;
-        let later = Allowed { judged: &[], ..allowed };
-        self.next(start, *first, allowed).into_iter().find_map(|next| {
-            let onward = if rest.is_empty() { Vec::new() } else { self.way(next, rest, later)? };
-            Some([vec![next], onward].concat())
-        })
+        let later = Allowed {
+            judged: &[],
+            ..allowed
+        };
+        self.next(start, *first, allowed)
+            .into_iter()
+            .find_map(|next| {
+                let onward = if rest.is_empty() {
+                    Vec::new()
+                } else {
+                    self.way(next, rest, later)?
+                };
+                Some([vec![next], onward].concat())
+            })
     }
 
     /// The successors of a release within a minor, newest first.
     fn next(&self, from: usize, minor: Minor, allowed: Allowed<'_>) -> Vec<usize> {
         let usable = |(end, risks): &(usize, Vec<&ConditionalRisk>)| {
-            allowed.judged.contains(&self.nodes[*end].version) || risks.iter().all(|risk| allowed.accepted.contains(&risk.name))
+            allowed.judged.contains(&self.nodes[*end].version)
+                || risks
+                    .iter()
+                    .all(|risk| allowed.accepted.contains(&risk.name))
         };
-        let usable = self.offers_from(from).into_iter().filter(usable).map(|(end, _)| end);
-        let mut next: Vec<usize> = usable.filter(|end| self.minor(*end) == Some(minor)).collect();
+        let usable = self
+            .offers_from(from)
+            .into_iter()
+            .filter(usable)
+            .map(|(end, _)| end);
+        let mut next: Vec<usize> = usable
+            .filter(|end| self.minor(*end) == Some(minor))
+            .collect();
         next.sort_by(|a, b| self.nodes[*b].version.cmp(&self.nodes[*a].version));
         next
     }
 
-    /// The releases and risks that the cluster-version operator offers from a release. An edge that is both plain and conditional counts as conditional; one in several groups is dropped.
+    /// The releases and risks that the cluster-version operator offers from a release. An edge that
+    /// is both plain and conditional counts as conditional; one in several groups is dropped.
     fn offers_from(&self, from: usize) -> BTreeMap<usize, Vec<&ConditionalRisk>> {
-        let plain = self.edges.iter().filter(|(begin, end)| *begin == from && *end < self.nodes.len());
-        let mut offers: BTreeMap<usize, Vec<&ConditionalRisk>> = plain.map(|(_, end)| (*end, Vec::new())).collect();
-        let name = self.nodes.get(from).map(|node| node.version.to_string()).unwrap_or_default();
+        let plain = self
+            .edges
+            .iter()
+            .filter(|(begin, end)| *begin == from && *end < self.nodes.len());
+        let mut offers: BTreeMap<usize, Vec<&ConditionalRisk>> =
+            plain.map(|(_, end)| (*end, Vec::new())).collect();
+        let name = self
+            .nodes
+            .get(from)
+            .map(|node| node.version.to_string())
+            .unwrap_or_default();
         let mut conditional: BTreeMap<usize, Vec<&[ConditionalRisk]>> = BTreeMap::new();
         for group in &self.conditional_edges {
             for edge in group.edges.iter().filter(|edge| edge.from == name) {
-                if let Some(end) = edge.to.parse().ok().and_then(|version| self.index_of(&version)) {
+                if let Some(end) = edge
+                    .to
+                    .parse()
+                    .ok()
+                    .and_then(|version| self.index_of(&version))
+                {
                     conditional.entry(end).or_default().push(&group.risks);
                 }
             }
@@ -180,15 +245,24 @@ impl UpdateGraph {
         let mut risky: Vec<(&Version, Vec<&str>)> = Vec::new();
         for (end, risks) in self.offers_from(from) {
             let version = &self.nodes[end].version;
-            let open = risks.iter().filter(|risk| !allowed.accepted.contains(&risk.name));
+            let open = risks
+                .iter()
+                .filter(|risk| !allowed.accepted.contains(&risk.name));
             let open: Vec<&str> = open.map(|risk| risk.name.as_str()).collect();
-            if self.minor(end) == minor && version > chosen && !allowed.judged.contains(version) && !open.is_empty() {
+            if self.minor(end) == minor
+                && version > chosen
+                && !allowed.judged.contains(version)
+                && !open.is_empty()
+            {
                 risky.push((version, open));
             }
         }
         risky.sort_unstable();
         let note = |(version, risks): (&Version, Vec<&str>)| {
-            format!("{version} is newer than {chosen} but has a known risk for some clusters ({})", risks.join(", "))
+            format!(
+                "{version} is newer than {chosen} but has a known risk for some clusters ({})",
+                risks.join(", ")
+            )
         };
         risky.into_iter().map(note).collect()
     }
@@ -196,17 +270,36 @@ impl UpdateGraph {
     /// A note if an edge is used only because its risks were accepted.
     fn overruled(&self, from: usize, to: usize, judged: &[Version]) -> Option<String> {
         let version = &self.nodes.get(to)?.version;
-        let risks = self.offers_from(from).remove(&to).filter(|risks| !risks.is_empty() && !judged.contains(version))?;
+        let risks = self
+            .offers_from(from)
+            .remove(&to)
+            .filter(|risks| !risks.is_empty() && !judged.contains(version))?;
         let names: Vec<&str> = risks.iter().map(|risk| risk.name.as_str()).collect();
-        Some(format!("{version} is used, with its risks accepted by name ({})", names.join(", ")))
+        Some(format!(
+            "{version} is used, with its risks accepted by name ({})",
+            names.join(", ")
+        ))
     }
 
     /// A later patch release of the current minor may have the missing path.
     fn advice(&self, start: usize, minors: &[Minor], allowed: Allowed<'_>) -> Vec<String> {
-        let Some(here) = self.minor(start) else { return Vec::new() };
-        let later = Allowed { judged: &[], ..allowed };
-        let nearer = self.next(start, here, allowed).into_iter().find(|near| self.way(*near, minors, later).is_some());
-        let update = nearer.map(|near| format!("update to {} first; there is a path from there", self.nodes[near].version));
+        let Some(here) = self.minor(start) else {
+            return Vec::new();
+        };
+        let later = Allowed {
+            judged: &[],
+            ..allowed
+        };
+        let nearer = self
+            .next(start, here, allowed)
+            .into_iter()
+            .find(|near| self.way(*near, minors, later).is_some());
+        let update = nearer.map(|near| {
+            format!(
+                "update to {} first; there is a path from there",
+                self.nodes[near].version
+            )
+        });
         update.into_iter().collect()
     }
 
@@ -220,7 +313,10 @@ impl UpdateGraph {
 
     fn release(&self, index: usize) -> Release {
         let node = &self.nodes[index];
-        Release { version: node.version.clone(), image: node.payload.clone() }
+        Release {
+            version: node.version.clone(),
+            image: node.payload.clone(),
+        }
     }
 }
 
@@ -235,7 +331,10 @@ impl GraphQuery<'_> {
     /// In channel names, versions and architectures, only `+` needs escaping.
     fn text(&self, architecture: &str) -> String {
         let version = self.from.version.to_string().replace('+', "%2B");
-        format!("channel={}&arch={architecture}&version={version}", self.channel)
+        format!(
+            "channel={}&arch={architecture}&version={version}",
+            self.channel
+        )
     }
 }
 
@@ -245,11 +344,20 @@ mod tests {
 
     use super::*;
 
-    fn graph(nodes: &[&str], edges: &[(&str, &str)], conditional: &[(&str, &str, &str)]) -> UpdateGraph {
+    fn graph(
+        nodes: &[&str],
+        edges: &[(&str, &str)],
+        conditional: &[(&str, &str, &str)],
+    ) -> UpdateGraph {
         let at = |version: &str| nodes.iter().position(|node| *node == version).unwrap();
         let conditional: Vec<Value> = conditional
             .iter()
-            .map(|(from, to, risk)| json!({"edges": [{"from": from, "to": to}], "risks": [{"name": risk, "url": "u", "message": "m", "matchingRules": []}]}))
+            .map(|(from, to, risk)| {
+                json!({
+                    "edges": [{"from": from, "to": to}],
+                    "risks": [{"name": risk, "url": "u", "message": "m", "matchingRules": []}],
+                })
+            })
             .collect();
         serde_json::from_value(json!({
             "version": 1,
@@ -260,22 +368,54 @@ mod tests {
         .unwrap()
     }
 
-    const NODES: [&str; 8] = ["4.16.20", "4.16.30", "4.17.9", "4.17.12", "4.17.13", "4.18.1", "4.18.5", "4.18.4"];
+    const NODES: [&str; 8] = [
+        "4.16.20", "4.16.30", "4.17.9", "4.17.12", "4.17.13", "4.18.1", "4.18.5", "4.18.4",
+    ];
 
     #[test]
     fn picks_newest_first_hop_that_reaches_the_target() {
-        let check = |edges: &[(&str, &str)], conditional: &[(&str, &str, &str)], judged: &[&str], expect: Result<&str, &str>| {
-            let judged: Vec<Version> = judged.iter().map(|version| version.parse().unwrap()).collect();
-            let allowed = Allowed { judged: &judged, accepted: &["SlowDisk".to_owned()] };
-            let outcome = graph(&NODES, edges, conditional).path(&"4.16.20".parse().unwrap(), "4.18".parse().unwrap(), allowed);
+        let check = |edges: &[(&str, &str)],
+                     conditional: &[(&str, &str, &str)],
+                     judged: &[&str],
+                     expect: Result<&str, &str>| {
+            let judged: Vec<Version> = judged
+                .iter()
+                .map(|version| version.parse().unwrap())
+                .collect();
+            let allowed = Allowed {
+                judged: &judged,
+                accepted: &["SlowDisk".to_owned()],
+            };
+            let outcome = graph(&NODES, edges, conditional).path(
+                &"4.16.20".parse().unwrap(),
+                "4.18".parse().unwrap(),
+                allowed,
+            );
             let shown = outcome.map(|path| {
-                let releases: Vec<String> = path.releases.iter().map(|release| release.version.to_string()).collect();
-                [releases, path.notes.iter().map(|note| format!("[{note}]")).collect()].concat().join(" ")
+                let releases: Vec<String> = path
+                    .releases
+                    .iter()
+                    .map(|release| release.version.to_string())
+                    .collect();
+                [
+                    releases,
+                    path.notes.iter().map(|note| format!("[{note}]")).collect(),
+                ]
+                .concat()
+                .join(" ")
             });
-            assert_eq!(shown.as_deref().map_err(ToString::to_string), expect.map_err(str::to_owned));
+            assert_eq!(
+                shown.as_deref().map_err(ToString::to_string),
+                expect.map_err(str::to_owned)
+            );
         };
-        let plain =
-            [("4.16.20", "4.17.9"), ("4.16.20", "4.17.12"), ("4.17.9", "4.18.1"), ("4.17.12", "4.18.4"), ("4.17.12", "4.18.5")];
+        let plain = [
+            ("4.16.20", "4.17.9"),
+            ("4.16.20", "4.17.12"),
+            ("4.17.9", "4.18.1"),
+            ("4.17.12", "4.18.4"),
+            ("4.17.12", "4.18.5"),
+        ];
         check(&plain, &[], &[], Ok("4.17.12 4.18.5"));
         check(&plain[..3], &[], &[], Ok("4.17.9 4.18.1"));
         let risky = [("4.16.20", "4.17.13", "SlowBoot")];
@@ -284,46 +424,79 @@ mod tests {
             &onward,
             &risky,
             &[],
-            Ok("4.17.12 4.18.5 [4.17.13 is newer than 4.17.12 but has a known risk for some clusters (SlowBoot)]"),
+            Ok(
+                "4.17.12 4.18.5 [4.17.13 is newer than 4.17.12 but has a known risk for some \
+                 clusters (SlowBoot)]",
+            ),
         );
         check(&onward, &risky, &["4.17.13"], Ok("4.17.13 4.18.5"));
-        let accepted = [("4.16.20", "4.17.13", "SlowDisk"), ("4.17.13", "4.18.4", "SlowDisk")];
+        let accepted = [
+            ("4.16.20", "4.17.13", "SlowDisk"),
+            ("4.17.13", "4.18.4", "SlowDisk"),
+        ];
         check(
             &plain,
             &accepted,
             &[],
-            Ok("4.17.13 4.18.4 [4.17.13 is used, with its risks accepted by name (SlowDisk)] [4.18.4 is used, with its risks \
-                accepted by name (SlowDisk)]"),
+            Ok(
+                "4.17.13 4.18.4 [4.17.13 is used, with its risks accepted by name (SlowDisk)] \
+                 [4.18.4 is used, with its risks accepted by name (SlowDisk)]",
+            ),
         );
         // Both plain and conditional: the risk counts.
-        let both = [("4.16.20", "4.17.13"), ("4.17.13", "4.18.5"), ("4.16.20", "4.17.9"), ("4.17.9", "4.18.1")];
+        let both = [
+            ("4.16.20", "4.17.13"),
+            ("4.17.13", "4.18.5"),
+            ("4.16.20", "4.17.9"),
+            ("4.17.9", "4.18.1"),
+        ];
         check(
             &both,
             &risky,
             &[],
-            Ok("4.17.9 4.18.1 [4.17.13 is newer than 4.17.9 but has a known risk for some clusters (SlowBoot)]"),
+            Ok(
+                "4.17.9 4.18.1 [4.17.13 is newer than 4.17.9 but has a known risk for some \
+                 clusters (SlowBoot)]",
+            ),
         );
         check(
             &[("4.16.20", "4.17.9")],
             &[],
             &[],
-            Err("there is no update path from 4.16.20 to 4.18; wait until the channel has one, or choose another channel"),
+            Err(
+                "there is no update path from 4.16.20 to 4.18; wait until the channel has one, or \
+                 choose another channel",
+            ),
         );
         check(
-            &[("4.16.20", "4.16.30"), ("4.16.30", "4.17.12"), ("4.17.12", "4.18.5")],
+            &[
+                ("4.16.20", "4.16.30"),
+                ("4.16.30", "4.17.12"),
+                ("4.17.12", "4.18.5"),
+            ],
             &[],
             &[],
-            Err("there is no update path from 4.16.20 to 4.18; update to 4.16.30 first; there is a path from there"),
+            Err(
+                "there is no update path from 4.16.20 to 4.18; update to 4.16.30 first; there is \
+                 a path from there",
+            ),
         );
     }
 
     /// upstream: `edge-in-two-groups`
     #[test]
     fn an_edge_in_two_groups_is_never_offered() {
-        let twice = [("4.16.20", "4.17.9", "SlowBoot"), ("4.16.20", "4.17.9", "SlowDisk"), ("4.16.20", "4.17.12", "SlowDisk")];
+        let twice = [
+            ("4.16.20", "4.17.9", "SlowBoot"),
+            ("4.16.20", "4.17.9", "SlowDisk"),
+            ("4.16.20", "4.17.12", "SlowDisk"),
+        ];
         let graph = graph(&NODES, &[("4.16.20", "4.17.9")], &twice);
         let successors = graph.successors(&"4.16.20".parse().unwrap());
-        let shown: Vec<String> = successors.iter().map(|successor| successor.release.title()).collect();
+        let shown: Vec<String> = successors
+            .iter()
+            .map(|successor| successor.release.title())
+            .collect();
         assert_eq!(shown, ["4.17.12"]);
     }
 
@@ -331,8 +504,17 @@ mod tests {
     #[test]
     fn a_path_leads_over_two_minors_to_5_2() {
         let nodes = ["4.22.9", "5.0.4", "5.0.6", "5.1.3", "5.2.1"];
-        let edges = [("4.22.9", "5.0.4"), ("4.22.9", "5.0.6"), ("5.0.4", "5.1.3"), ("5.1.3", "5.2.1")];
-        let path = graph(&nodes, &edges, &[]).path(&"4.22.9".parse().unwrap(), "5.2".parse().unwrap(), Allowed::default());
+        let edges = [
+            ("4.22.9", "5.0.4"),
+            ("4.22.9", "5.0.6"),
+            ("5.0.4", "5.1.3"),
+            ("5.1.3", "5.2.1"),
+        ];
+        let path = graph(&nodes, &edges, &[]).path(
+            &"4.22.9".parse().unwrap(),
+            "5.2".parse().unwrap(),
+            Allowed::default(),
+        );
         let shown: Vec<String> = path.unwrap().releases.iter().map(Release::title).collect();
         assert_eq!(shown, ["5.0.4", "5.1.3", "5.2.1"]);
     }
@@ -340,17 +522,34 @@ mod tests {
     #[test]
     fn a_release_outside_the_graph_is_named() {
         let graph = graph(&["4.17.9"], &[], &[]);
-        let error = graph.path(&"4.16.20".parse().unwrap(), "4.18".parse().unwrap(), Allowed::default()).unwrap_err();
+        let error = graph
+            .path(
+                &"4.16.20".parse().unwrap(),
+                "4.18".parse().unwrap(),
+                Allowed::default(),
+            )
+            .unwrap_err();
         assert_eq!(
             error.to_string(),
-            "4.16.20 is not in the channel's update graph; choose a channel that has it, or wait until this one does"
+            "4.16.20 is not in the channel's update graph; choose a channel that has it, or wait \
+             until this one does"
         );
     }
 
     #[test]
     fn dangling_edge_is_ignored() {
-        let broken: UpdateGraph =
-            serde_json::from_value(json!({"nodes": [{"version": "4.16.20", "payload": "p"}], "edges": [[0, 7]]})).unwrap();
-        assert!(broken.path(&"4.16.20".parse().unwrap(), "4.18".parse().unwrap(), Allowed::default()).is_err());
+        let broken: UpdateGraph = serde_json::from_value(
+            json!({"nodes": [{"version": "4.16.20", "payload": "p"}], "edges": [[0, 7]]}),
+        )
+        .unwrap();
+        assert!(
+            broken
+                .path(
+                    &"4.16.20".parse().unwrap(),
+                    "4.18".parse().unwrap(),
+                    Allowed::default()
+                )
+                .is_err()
+        );
     }
 }

@@ -1,9 +1,12 @@
-//! State that a plan pins besides releases: each pool's nodes, upgrade blockers and layered products.
+//! State that a plan pins besides releases: each pool's nodes, upgrade blockers and layered
+//! products.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::{ClusterVersion, Conditions as _, InstalledOperator, MachineConfigPool, Node, Status, View};
+use windlass_cluster::views::{
+    ClusterVersion, Conditions as _, InstalledOperator, MachineConfigPool, Node, Status, View,
+};
 use windlass_cluster::{Cluster, Query, membership};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
@@ -21,7 +24,8 @@ pub struct Inventory {
     pub nodes: BTreeMap<String, Vec<String>>,
     /// Why the cluster blocks a new minor release, if it does.
     pub objection: Option<String>,
-    /// The updates that are offered with risks, each with the risks' names and whether the cluster recommends it.
+    /// The updates that are offered with risks, each with the risks' names and whether the cluster
+    /// recommends it.
     pub conditional: Vec<String>,
     /// Layered products that track each minor release of the platform.
     pub layered: Vec<String>,
@@ -31,7 +35,10 @@ pub struct Inventory {
 const LAYERED: [(&str, &str); 5] = [
     ("odf-operator", "OpenShift Data Foundation"),
     ("ocs-operator", "OpenShift Data Foundation"),
-    ("kubevirt-hyperconverged-operator", "OpenShift Virtualization"),
+    (
+        "kubevirt-hyperconverged-operator",
+        "OpenShift Virtualization",
+    ),
     ("advanced-cluster-management", "Advanced Cluster Management"),
     ("local-storage-operator", "Local Storage Operator"),
 ];
@@ -53,7 +60,8 @@ impl Activity for ReadInventory {
         let pools: Vec<MachineConfigPool> = cluster.list(&all).await?;
         let nodes: Vec<Node> = cluster.list(&all).await?;
         let installed = match cluster.list_metadata::<InstalledOperator>(&all).await {
-            // Clusters without OLM do not serve these, and updating does not require permission to read them.
+            // Clusters without OLM do not serve these, and updating does not require permission to
+            // read them.
             Err(error) if error.is_not_found() || error.is_forbidden() => Vec::new(),
             outcome => outcome?,
         };
@@ -71,7 +79,12 @@ impl ClusterActivity for ReadInventory {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![READ_VERSION, LIST_POOLS, on("list", "", "nodes"), on("list", "operators.coreos.com", "clusterserviceversions")]
+        vec![
+            READ_VERSION,
+            LIST_POOLS,
+            on("list", "", "nodes"),
+            on("list", "operators.coreos.com", "clusterserviceversions"),
+        ]
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -83,7 +96,10 @@ fn by_pool(pools: &[MachineConfigPool], nodes: &[Node]) -> BTreeMap<String, Vec<
     let mut by_pool: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for node in nodes {
         let pool = membership(node, pools.iter()).map_or("no pool", |pool| pool.name());
-        by_pool.entry(pool.to_owned()).or_default().push(node.name().to_owned());
+        by_pool
+            .entry(pool.to_owned())
+            .or_default()
+            .push(node.name().to_owned());
     }
     for nodes in by_pool.values_mut() {
         nodes.sort();
@@ -92,19 +108,30 @@ fn by_pool(pools: &[MachineConfigPool], nodes: &[Node]) -> BTreeMap<String, Vec<
 }
 
 fn objection(version: &ClusterVersion) -> Option<String> {
-    let objection = version.condition("Upgradeable").filter(|upgradeable| upgradeable.status == Status::False)?;
+    let objection = version
+        .condition("Upgradeable")
+        .filter(|upgradeable| upgradeable.status == Status::False)?;
     Some(format!("{}: {}", objection.reason, objection.explanation()))
 }
 
 fn conditional(version: &ClusterVersion) -> Vec<String> {
     let one = |update: &windlass_cluster::views::ConditionalUpdate| {
-        let verdict = match update.conditions.iter().find(|condition| condition.kind == "Recommended").map(|c| c.status) {
+        let verdict = match update
+            .conditions
+            .iter()
+            .find(|condition| condition.kind == "Recommended")
+            .map(|c| c.status)
+        {
             Some(Status::True) => "recommended",
             Some(Status::False) => "not recommended",
             Some(Status::Unknown) | None => "not judged",
         };
         let risks: Vec<&str> = update.risks.iter().map(|risk| risk.name.as_str()).collect();
-        format!("{} ({verdict}; risks: {})", update.release.version, risks.join(", "))
+        format!(
+            "{} ({verdict}; risks: {})",
+            update.release.version,
+            risks.join(", ")
+        )
     };
     let mut found: Vec<String> = version.status.conditional_updates.iter().map(one).collect();
     found.sort();
@@ -113,7 +140,11 @@ fn conditional(version: &ClusterVersion) -> Vec<String> {
 
 fn layered<'a>(installed: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut found: Vec<String> = installed
-        .filter_map(|name| LAYERED.iter().find(|(operator, _)| name.split('.').next() == Some(*operator)))
+        .filter_map(|name| {
+            LAYERED
+                .iter()
+                .find(|(operator, _)| name.split('.').next() == Some(*operator))
+        })
         .map(|(_, product)| (*product).to_owned())
         .collect();
     found.sort();
@@ -131,8 +162,16 @@ mod tests {
     #[test]
     fn nodes_are_listed_by_the_pool_that_they_are_in() {
         let snapshot = healthy();
-        let pools: Vec<MachineConfigPool> = snapshot.pools.values().map(|pool| (**pool).clone()).collect();
-        let nodes: Vec<Node> = snapshot.nodes.values().map(|node| (**node).clone()).collect();
+        let pools: Vec<MachineConfigPool> = snapshot
+            .pools
+            .values()
+            .map(|pool| (**pool).clone())
+            .collect();
+        let nodes: Vec<Node> = snapshot
+            .nodes
+            .values()
+            .map(|node| (**node).clone())
+            .collect();
         let found = by_pool(&pools, &nodes);
         assert_eq!(found["worker"], ["worker-0", "worker-1"]);
         assert_eq!(found["master"].len(), 3);
@@ -140,8 +179,13 @@ mod tests {
 
     #[test]
     fn products_are_detected_by_their_operators() {
-        let check = |installed: &[&str], expect: &[&str]| assert_eq!(layered(installed.iter().copied()), expect);
-        check(&["odf-operator.v4.16.3", "ocs-operator.v4.16.3"], &["OpenShift Data Foundation"]);
+        let check = |installed: &[&str], expect: &[&str]| {
+            assert_eq!(layered(installed.iter().copied()), expect)
+        };
+        check(
+            &["odf-operator.v4.16.3", "ocs-operator.v4.16.3"],
+            &["OpenShift Data Foundation"],
+        );
         check(&["web-terminal.v1.10.0", "odf-operators.v1"], &[]);
     }
 
@@ -150,11 +194,20 @@ mod tests {
         let mut snapshot = healthy();
         version(&mut snapshot, |version| {
             version.status.conditional_updates = vec![ConditionalUpdate {
-                release: PublishedRelease { version: "4.17.12".to_owned(), ..PublishedRelease::default() },
-                risks: vec![ConditionalRisk { name: "SlowRoutes".to_owned(), ..ConditionalRisk::default() }],
+                release: PublishedRelease {
+                    version: "4.17.12".to_owned(),
+                    ..PublishedRelease::default()
+                },
+                risks: vec![ConditionalRisk {
+                    name: "SlowRoutes".to_owned(),
+                    ..ConditionalRisk::default()
+                }],
                 conditions: Vec::new(),
             }];
         });
-        assert_eq!(conditional(snapshot.version().unwrap()), ["4.17.12 (not judged; risks: SlowRoutes)"]);
+        assert_eq!(
+            conditional(snapshot.version().unwrap()),
+            ["4.17.12 (not judged; risks: SlowRoutes)"]
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Machine health checks: paused while nodes reboot, or they delete the machines of rebooting nodes.
+//! Machine health checks: paused while nodes reboot, or they delete the machines of rebooting
+//! nodes.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -39,12 +40,18 @@ impl Activity for ListHealthChecks {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<HealthCheck>, ActivityError> {
-        Ok(health_checks(cx.world()).await?.iter().map(described).collect())
+        Ok(health_checks(cx.world())
+            .await?
+            .iter()
+            .map(described)
+            .collect())
     }
 }
 
-const EDIT_HEALTH_CHECK: &[Permission] =
-    &[within(MACHINES, "get", MACHINE, "machinehealthchecks"), within(MACHINES, "patch", MACHINE, "machinehealthchecks")];
+const EDIT_HEALTH_CHECK: &[Permission] = &[
+    within(MACHINES, "get", MACHINE, "machinehealthchecks"),
+    within(MACHINES, "patch", MACHINE, "machinehealthchecks"),
+];
 
 impl ClusterActivity for ListHealthChecks {
     const PLANNING: Planning<Self> = Planning::Run;
@@ -59,9 +66,13 @@ impl ClusterActivity for ListHealthChecks {
     }
 }
 
-/// Reads the machine health checks, without the platform's own; none on clusters that have no machine API.
+/// Reads the machine health checks, without the platform's own; none on clusters that have no
+/// machine API.
 pub(crate) async fn health_checks(cluster: &Cluster) -> Result<Vec<MachineHealthCheck>, CallError> {
-    let query = Query { namespace: Some(NAMESPACE.to_owned()), ..Query::default() };
+    let query = Query {
+        namespace: Some(NAMESPACE.to_owned()),
+        ..Query::default()
+    };
     let mut checks = cluster.list_if_served::<MachineHealthCheck>(&query).await?;
     checks.retain(|check| check.name() != TERMINATION_HANDLER);
     checks.sort_by(|a, b| a.name().cmp(b.name()));
@@ -69,7 +80,10 @@ pub(crate) async fn health_checks(cluster: &Cluster) -> Result<Vec<MachineHealth
 }
 
 pub(crate) fn described(check: &MachineHealthCheck) -> HealthCheck {
-    HealthCheck { name: HealthCheckName::new(check.name()), paused: check.annotation(PAUSED).map(str::to_owned) }
+    HealthCheck {
+        name: HealthCheckName::new(check.name()),
+        paused: check.annotation(PAUSED).map(str::to_owned),
+    }
 }
 
 /// The annotation value that identifies a run's pause.
@@ -108,28 +122,52 @@ impl Activity for PauseHealthCheck {
     fn summary(&self) -> String {
         match &self.left_by {
             None => format!("pause machine health check {}", self.name),
-            Some(left_by) => format!("take over the pause of machine health check {} from {left_by}", self.name),
+            Some(left_by) => format!(
+                "take over the pause of machine health check {} from {left_by}",
+                self.name
+            ),
         }
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![patch_line::<MachineHealthCheck>(Some(NAMESPACE), self.name.as_str(), &pause("windlass/RUN", None))]
+        vec![patch_line::<MachineHealthCheck>(
+            Some(NAMESPACE),
+            self.name.as_str(),
+            &pause("windlass/RUN", None),
+        )]
     }
 
     fn assumed(&self) -> Option<HealthCheckPaused> {
-        Some(HealthCheckPaused { name: self.name.clone(), ours: true, paused_by: ASSUMED.to_owned() })
+        Some(HealthCheckPaused {
+            name: self.name.clone(),
+            ours: true,
+            paused_by: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<HealthCheckPaused, ActivityError> {
         let owner = owner_of(cx.attempt().run);
         let name = self.name.as_str();
         let check: MachineHealthCheck = cx.world().must_get(Some(NAMESPACE), name).await?;
-        if let Some(by) = check.annotation(PAUSED).filter(|by| self.left_by.as_deref() != Some(by)) {
-            return Ok(HealthCheckPaused { ours: by == owner, paused_by: by.to_owned(), name: self.name });
+        if let Some(by) = check
+            .annotation(PAUSED)
+            .filter(|by| self.left_by.as_deref() != Some(by))
+        {
+            return Ok(HealthCheckPaused {
+                ours: by == owner,
+                paused_by: by.to_owned(),
+                name: self.name,
+            });
         }
         let patch = pause(&owner, check.metadata.resource_version.as_deref());
-        cx.world().patch::<MachineHealthCheck>(Some(NAMESPACE), name, &patch).await?;
-        Ok(HealthCheckPaused { ours: true, paused_by: owner, name: self.name })
+        cx.world()
+            .patch::<MachineHealthCheck>(Some(NAMESPACE), name, &patch)
+            .await?;
+        Ok(HealthCheckPaused {
+            ours: true,
+            paused_by: owner,
+            name: self.name,
+        })
     }
 }
 
@@ -148,7 +186,9 @@ impl ClusterActivity for PauseHealthCheck {
 
 /// The resource version keeps two concurrent callers from both claiming the pause.
 fn pause(owner: &str, resource_version: Option<&str>) -> Patch {
-    Patch::Merge(json!({"metadata": {"annotations": {PAUSED: owner}, "resourceVersion": resource_version}}))
+    Patch::Merge(
+        json!({"metadata": {"annotations": {PAUSED: owner}, "resourceVersion": resource_version}}),
+    )
 }
 
 /// Resumes a machine health check if this run paused it.
@@ -181,7 +221,11 @@ impl Activity for ResumeHealthCheck {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![patch_line::<MachineHealthCheck>(Some(NAMESPACE), self.name.as_str(), &unpause("windlass/RUN"))]
+        vec![patch_line::<MachineHealthCheck>(
+            Some(NAMESPACE),
+            self.name.as_str(),
+            &unpause("windlass/RUN"),
+        )]
     }
 
     fn assumed(&self) -> Option<HealthCheckResumed> {
@@ -195,7 +239,10 @@ impl Activity for ResumeHealthCheck {
         let outcome = resumption(found.as_ref(), &owner);
         if outcome == HealthCheckResumed::Resumed {
             let patch = unpause(&owner);
-            cx.world().patch::<MachineHealthCheck>(Some(NAMESPACE), name, &patch).await.map_err(retry_on_conflict)?;
+            cx.world()
+                .patch::<MachineHealthCheck>(Some(NAMESPACE), name, &patch)
+                .await
+                .map_err(retry_on_conflict)?;
         }
         Ok(outcome)
     }
@@ -220,11 +267,15 @@ fn unpause(owner: &str) -> Patch {
 }
 
 fn resumption(check: Option<&MachineHealthCheck>, owner: &str) -> HealthCheckResumed {
-    let Some(check) = check else { return HealthCheckResumed::Gone };
+    let Some(check) = check else {
+        return HealthCheckResumed::Gone;
+    };
     match check.annotation(PAUSED) {
         None => HealthCheckResumed::AlreadyActive,
         Some(by) if by == owner => HealthCheckResumed::Resumed,
-        Some(by) => HealthCheckResumed::PausedByOther { paused_by: by.to_owned() },
+        Some(by) => HealthCheckResumed::PausedByOther {
+            paused_by: by.to_owned(),
+        },
     }
 }
 
@@ -236,14 +287,25 @@ mod tests {
     fn only_the_runs_own_pause_is_reverted() {
         let check = |annotation: Option<&str>, expect: HealthCheckResumed| {
             let mut found = MachineHealthCheck::default();
-            let annotations = annotation.map(|value| [(PAUSED.to_owned(), value.to_owned())].into());
+            let annotations =
+                annotation.map(|value| [(PAUSED.to_owned(), value.to_owned())].into());
             found.metadata.annotations = annotations;
             assert_eq!(resumption(Some(&found), "windlass/1"), expect);
         };
         check(None, HealthCheckResumed::AlreadyActive);
         check(Some("windlass/1"), HealthCheckResumed::Resumed);
-        check(Some("windlass/2"), HealthCheckResumed::PausedByOther { paused_by: "windlass/2".to_owned() });
-        check(Some(""), HealthCheckResumed::PausedByOther { paused_by: String::new() });
+        check(
+            Some("windlass/2"),
+            HealthCheckResumed::PausedByOther {
+                paused_by: "windlass/2".to_owned(),
+            },
+        );
+        check(
+            Some(""),
+            HealthCheckResumed::PausedByOther {
+                paused_by: String::new(),
+            },
+        );
         assert_eq!(resumption(None, "windlass/1"), HealthCheckResumed::Gone);
     }
 }

@@ -1,6 +1,7 @@
 //! Pauses medik8s NodeHealthChecks during reboots, so they do not reset slow-booting nodes.
 //!
-//! Any client can add an entry to `spec.pauseRequests`. Ours names the run, and only ours is removed.
+//! Any client can add an entry to `spec.pauseRequests`. Ours names the run, and only ours is
+//! removed.
 
 use semver::Version;
 use serde::{Deserialize, Serialize};
@@ -53,14 +54,28 @@ impl Activity for ListNodeHealthChecks {
         "list the node health checks".to_owned()
     }
 
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<NodeHealthCheckState>, ActivityError> {
-        let checks = match cx.world().list_if_served::<NodeHealthCheck>(&Query::default()).await {
+    async fn run(
+        self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<Vec<NodeHealthCheckState>, ActivityError> {
+        let checks = match cx
+            .world()
+            .list_if_served::<NodeHealthCheck>(&Query::default())
+            .await
+        {
             // An older role lacks this permission; the checks are then left alone.
             Err(error) if error.is_forbidden() => Vec::new(),
             outcome => outcome?,
         };
-        let operator = if checks.is_empty() { None } else { operator_version(cx.world()).await? };
-        let mut checks: Vec<_> = checks.iter().map(|check| NodeHealthCheckState::of(check, operator.as_ref())).collect();
+        let operator = if checks.is_empty() {
+            None
+        } else {
+            operator_version(cx.world()).await?
+        };
+        let mut checks: Vec<_> = checks
+            .iter()
+            .map(|check| NodeHealthCheckState::of(check, operator.as_ref()))
+            .collect();
         checks.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(checks)
     }
@@ -71,7 +86,10 @@ impl ClusterActivity for ListNodeHealthChecks {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![on("list", GROUP, CHECKS), on("list", "operators.coreos.com", "clusterserviceversions")]
+        vec![
+            on("list", GROUP, CHECKS),
+            on("list", "operators.coreos.com", "clusterserviceversions"),
+        ]
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -79,12 +97,16 @@ impl ClusterActivity for ListNodeHealthChecks {
     }
 }
 
-/// The first operator version that skips nodes not on their desired config. Earlier ones only check for a control-plane update.
+/// The first operator version that skips nodes not on their desired config. Earlier ones only check
+/// for a control-plane update.
 const SPARES_UPDATES_SINCE: Version = Version::new(0, 10, 0);
 
 /// The operator's version. `None` if unknown, which is treated as an early version.
 async fn operator_version(cluster: &Cluster) -> Result<Option<Version>, ActivityError> {
-    let originals = Query { labels: Some("!olm.copiedFrom".to_owned()), ..Query::default() };
+    let originals = Query {
+        labels: Some("!olm.copiedFrom".to_owned()),
+        ..Query::default()
+    };
     match cluster.list_metadata::<InstalledOperator>(&originals).await {
         Ok(installed) => Ok(version_among(&installed)),
         Err(error) if error.is_forbidden() || error.is_not_found() => Ok(None),
@@ -93,7 +115,13 @@ async fn operator_version(cluster: &Cluster) -> Result<Option<Version>, Activity
 }
 
 pub(crate) fn version_among(installed: &[InstalledOperator]) -> Option<Version> {
-    installed.iter().find_map(|operator| operator.name().strip_prefix("node-healthcheck-operator.v")?.parse().ok())
+    installed.iter().find_map(|operator| {
+        operator
+            .name()
+            .strip_prefix("node-healthcheck-operator.v")?
+            .parse()
+            .ok()
+    })
 }
 
 /// Adds the run's pause request to a node health check, so it starts no remediation.
@@ -120,14 +148,24 @@ impl Activity for PauseNodeHealthCheck {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![patch_line::<NodeHealthCheck>(None, self.name.as_str(), &requesting(&["windlass/RUN".to_owned()], None))]
+        vec![patch_line::<NodeHealthCheck>(
+            None,
+            self.name.as_str(),
+            &requesting(&["windlass/RUN".to_owned()], None),
+        )]
     }
 
     fn assumed(&self) -> Option<NodeHealthCheckPaused> {
-        Some(NodeHealthCheckPaused { name: self.name.clone(), pause_requests: vec![ASSUMED.to_owned()] })
+        Some(NodeHealthCheckPaused {
+            name: self.name.clone(),
+            pause_requests: vec![ASSUMED.to_owned()],
+        })
     }
 
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<NodeHealthCheckPaused, ActivityError> {
+    async fn run(
+        self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<NodeHealthCheckPaused, ActivityError> {
         let owner = owner_of(cx.attempt().run);
         let check: NodeHealthCheck = cx.world().must_get(None, self.name.as_str()).await?;
         let mut requests = check.spec.pause_requests.clone();
@@ -137,7 +175,10 @@ impl Activity for PauseNodeHealthCheck {
             requests.push(owner);
             write(cx.world(), &check, &requests).await?;
         }
-        Ok(NodeHealthCheckPaused { name: self.name, pause_requests: requests })
+        Ok(NodeHealthCheckPaused {
+            name: self.name,
+            pause_requests: requests,
+        })
     }
 }
 
@@ -154,15 +195,29 @@ impl ClusterActivity for PauseNodeHealthCheck {
     }
 }
 
-async fn write(cluster: &Cluster, check: &NodeHealthCheck, requests: &[String]) -> Result<(), CallError> {
+async fn write(
+    cluster: &Cluster,
+    check: &NodeHealthCheck,
+    requests: &[String],
+) -> Result<(), CallError> {
     let patch = requesting(requests, check.metadata.resource_version.as_deref());
-    cluster.patch::<NodeHealthCheck>(None, check.name(), &patch).await.map(drop)
+    cluster
+        .patch::<NodeHealthCheck>(None, check.name(), &patch)
+        .await
+        .map(drop)
 }
 
 /// The list is replaced as a whole, so the resource version protects concurrent requests.
 fn requesting(requests: &[String], resource_version: Option<&str>) -> Patch {
-    let requests = if requests.is_empty() { json!(null) } else { json!(requests) };
-    Patch::Merge(json!({"metadata": {"resourceVersion": resource_version}, "spec": {"pauseRequests": requests}}))
+    let requests = if requests.is_empty() {
+        json!(null)
+    } else {
+        json!(requests)
+    };
+    Patch::Merge(json!({
+        "metadata": {"resourceVersion": resource_version},
+        "spec": {"pauseRequests": requests},
+    }))
 }
 
 /// Removes the run's own pause request.
@@ -182,7 +237,11 @@ impl Activity for ResumeNodeHealthCheck {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![patch_line::<NodeHealthCheck>(None, self.name.as_str(), &requesting(&[], None))]
+        vec![patch_line::<NodeHealthCheck>(
+            None,
+            self.name.as_str(),
+            &requesting(&[], None),
+        )]
     }
 
     fn assumed(&self) -> Option<HealthCheckResumed> {
@@ -192,14 +251,22 @@ impl Activity for ResumeNodeHealthCheck {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<HealthCheckResumed, ActivityError> {
         let owner = owner_of(cx.attempt().run);
         let found: Option<NodeHealthCheck> = cx.world().get(None, self.name.as_str()).await?;
-        let Some(check) = found else { return Ok(HealthCheckResumed::Gone) };
-        let (own, others): (Vec<String>, Vec<String>) =
-            check.spec.pause_requests.iter().cloned().partition(|request| *request == owner);
+        let Some(check) = found else {
+            return Ok(HealthCheckResumed::Gone);
+        };
+        let (own, others): (Vec<String>, Vec<String>) = check
+            .spec
+            .pause_requests
+            .iter()
+            .cloned()
+            .partition(|request| *request == owner);
         if !own.is_empty() {
             write(cx.world(), &check, &others).await?;
         }
         Ok(match (others.is_empty(), own.is_empty()) {
-            (false, _) => HealthCheckResumed::PausedByOther { paused_by: others.join(", ") },
+            (false, _) => HealthCheckResumed::PausedByOther {
+                paused_by: others.join(", "),
+            },
             (true, true) => HealthCheckResumed::AlreadyActive,
             (true, false) => HealthCheckResumed::Resumed,
         })

@@ -13,7 +13,8 @@ use crate::update::graph::{Allowed, GraphQuery, NoPath, UpdateGraph, saved, serv
 use crate::update::release::{Minor, Release, present};
 use crate::update::target::follows;
 
-/// Finds the hops from the cluster's release to the next EUS release, by digest, along edges that exist.
+/// Finds the hops from the cluster's release to the next EUS release, by digest, along edges that
+/// exist.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ResolvePath {
     /// The channel whose graph is used: `eus-4.18`.
@@ -60,7 +61,10 @@ impl Activity for ResolvePath {
     type Output = UpdatePath;
 
     fn summary(&self) -> String {
-        format!("resolve the update path to {} in channel {}", self.target, self.channel)
+        format!(
+            "resolve the update path to {} in channel {}",
+            self.target, self.channel
+        )
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdatePath, ActivityError> {
@@ -72,8 +76,15 @@ impl Activity for ResolvePath {
             return Ok(self.only_pools(from));
         }
         refuse_unoffered(&version, &self.channel)?;
-        let query = GraphQuery { channel: &self.channel, architecture: architecture(&version, &nodes), from: &from };
-        let upstream = self.upstream.as_deref().or(version.spec.upstream.as_deref());
+        let query = GraphQuery {
+            channel: &self.channel,
+            architecture: architecture(&version, &nodes),
+            from: &from,
+        };
+        let upstream = self
+            .upstream
+            .as_deref()
+            .or(version.spec.upstream.as_deref());
         let read = if self.graphs.is_empty() {
             service::fetch(cx.world(), upstream, &query).await
         } else {
@@ -82,7 +93,8 @@ impl Activity for ResolvePath {
         match read {
             Ok((graph, source)) => {
                 self.refuse_unknown_risks(&graph)?;
-                self.along(&version, from, &graph, source).map_err(|error| ActivityError::permanent("no-path", error.to_string()))
+                self.along(&version, from, &graph, source)
+                    .map_err(|error| ActivityError::permanent("no-path", error.to_string()))
             }
             Err(why) => self.without_graph(&version, from, &why),
         }
@@ -105,102 +117,197 @@ impl ClusterActivity for ResolvePath {
 impl ResolvePath {
     /// The control plane is at the target and only nodes remain, so there are no hops.
     fn only_pools(self, from: Release) -> UpdatePath {
-        let note = format!("the control plane is at {} already: only the pools that are still paused are updated", from.version);
-        UpdatePath { channel: self.channel, from, hops: Vec::new(), source: OWN_LIST.to_owned(), notes: vec![note] }
+        let note = format!(
+            "the control plane is at {} already: only the pools that are still paused are updated",
+            from.version
+        );
+        UpdatePath {
+            channel: self.channel,
+            from,
+            hops: Vec::new(),
+            source: OWN_LIST.to_owned(),
+            notes: vec![note],
+        }
     }
 
     /// A misspelled risk would otherwise be silently accepted and never match.
     fn refuse_unknown_risks(&self, graph: &UpdateGraph) -> Result<(), ActivityError> {
         let known = graph.risk_names();
-        let unknown = self.accept_risks.iter().find(|name| !known.contains(name.as_str()));
+        let unknown = self
+            .accept_risks
+            .iter()
+            .find(|name| !known.contains(name.as_str()));
         unknown.map_or(Ok(()), |name| {
-            let known = if known.is_empty() { "none".to_owned() } else { known.into_iter().collect::<Vec<_>>().join(", ") };
-            let message = format!("no update in channel {} has a risk {name:?} (risks there: {known})", self.channel);
+            let known = if known.is_empty() {
+                "none".to_owned()
+            } else {
+                known.into_iter().collect::<Vec<_>>().join(", ")
+            };
+            let message = format!(
+                "no update in channel {} has a risk {name:?} (risks there: {known})",
+                self.channel
+            );
             Err(ActivityError::permanent("unknown-risk", message))
         })
     }
 
-    fn along(self, version: &ClusterVersion, from: Release, graph: &UpdateGraph, source: String) -> Result<UpdatePath, NoPath> {
+    fn along(
+        self,
+        version: &ClusterVersion,
+        from: Release,
+        graph: &UpdateGraph,
+        source: String,
+    ) -> Result<UpdatePath, NoPath> {
         // The cluster has evaluated the conditional edges from its release; the graph alone cannot.
-        let judged: Vec<Version> = version.recommended().filter_map(|release| release.version.parse().ok()).collect();
-        let path = graph.path(&from.version, self.target, Allowed { judged: &judged, accepted: &self.accept_risks })?;
-        let hops = path.releases.into_iter().map(|release| Hop { minor: Minor::of(&release.version), release: Some(release) });
-        Ok(UpdatePath { channel: self.channel, from, hops: hops.collect(), source, notes: path.notes })
+        let judged: Vec<Version> = version
+            .recommended()
+            .filter_map(|release| release.version.parse().ok())
+            .collect();
+        let path = graph.path(
+            &from.version,
+            self.target,
+            Allowed {
+                judged: &judged,
+                accepted: &self.accept_risks,
+            },
+        )?;
+        let hops = path.releases.into_iter().map(|release| Hop {
+            minor: Minor::of(&release.version),
+            release: Some(release),
+        });
+        Ok(UpdatePath {
+            channel: self.channel,
+            from,
+            hops: hops.collect(),
+            source,
+            notes: path.notes,
+        })
     }
 
-    /// The cluster only lists edges from its current release, so later hops are pinned as earlier ones finish.
-    fn without_graph(self, version: &ClusterVersion, from: Release, why: &str) -> Result<UpdatePath, ActivityError> {
+    /// The cluster only lists edges from its current release, so later hops are pinned as earlier
+    /// ones finish.
+    fn without_graph(
+        self,
+        version: &ClusterVersion,
+        from: Release,
+        why: &str,
+    ) -> Result<UpdatePath, ActivityError> {
         if !follows(version, Some(&self.channel), self.upstream.as_deref()) {
-            return Err(ActivityError::permanent("no-graph", list_unread(version, &self.channel, why)));
+            return Err(ActivityError::permanent(
+                "no-graph",
+                list_unread(version, &self.channel, why),
+            ));
         }
         let minors = Minor::of(&from.version).path_to(self.target);
-        let mut hops: Vec<Hop> = minors.into_iter().map(|minor| Hop { minor, release: None }).collect();
+        let mut hops: Vec<Hop> = minors
+            .into_iter()
+            .map(|minor| Hop {
+                minor,
+                release: None,
+            })
+            .collect();
         if let Some(first) = hops.first_mut() {
             first.release = newest_acceptable(version, first.minor, &self.accept_risks);
             if first.release.is_none() {
-                return Err(ActivityError::permanent("no-graph", format!("{}; {why}", none_recommended(version, first.minor))));
+                return Err(ActivityError::permanent(
+                    "no-graph",
+                    format!("{}; {why}", none_recommended(version, first.minor)),
+                ));
             }
         }
         let notes = vec![format!(
-            "{why}: the cluster's own list has the first release, but not whether there is a path from it to {}. Each later \
-             release is pinned right before its hop; with a saved graph all are pinned now (--graph FILE)",
+            "{why}: the cluster's own list has the first release, but not whether there is a path \
+             from it to {}. Each later release is pinned right before its hop; with a saved \
+             graph all are pinned now (--graph FILE)",
             self.target
         )];
-        Ok(UpdatePath { channel: self.channel, from, hops, source: OWN_LIST.to_owned(), notes })
+        Ok(UpdatePath {
+            channel: self.channel,
+            from,
+            hops,
+            source: OWN_LIST.to_owned(),
+            notes,
+        })
     }
 }
 
 /// The source name used when no graph is available.
 pub(crate) const OWN_LIST: &str = "the cluster's own list of updates";
 
-/// Explains why neither the update service nor the cluster lists a channel's releases, and what to do.
+/// Explains why neither the update service nor the cluster lists a channel's releases, and what to
+/// do.
 pub(crate) fn list_unread(version: &ClusterVersion, channel: &Channel, why: &str) -> String {
     let save = "save the graph where the service can be reached, and pass it with --graph FILE";
     if version.spec.channel != channel.as_str() {
-        return format!("{why}; run `oc adm upgrade channel {channel}`, so that the cluster itself lists the updates, or {save}");
+        return format!(
+            "{why}; run `oc adm upgrade channel {channel}`, so that the cluster itself lists the \
+             updates, or {save}"
+        );
     }
-    let said = version.condition("RetrievedUpdates").filter(|retrieved| retrieved.status == Status::False);
-    let said = said.map_or("no updates were retrieved yet", |retrieved| retrieved.explanation());
+    let said = version
+        .condition("RetrievedUpdates")
+        .filter(|retrieved| retrieved.status == Status::False);
+    let said = said.map_or("no updates were retrieved yet", |retrieved| {
+        retrieved.explanation()
+    });
     format!("{why}, and the cluster has no list of updates either ({said}); {save}")
 }
 
 fn none_recommended(version: &ClusterVersion, minor: Minor) -> String {
-    let offered: Vec<&str> = version.recommended().map(|release| release.version.as_str()).collect();
-    let offered = if offered.is_empty() { "none".to_owned() } else { offered.join(", ") };
+    let offered: Vec<&str> = version
+        .recommended()
+        .map(|release| release.version.as_str())
+        .collect();
+    let offered = if offered.is_empty() {
+        "none".to_owned()
+    } else {
+        offered.join(", ")
+    };
     format!(
-        "no release of {minor} is recommended from {} in channel {} (recommended: {offered}); wait until one is, or choose another \
-         channel",
+        "no release of {minor} is recommended from {} in channel {} (recommended: {offered}); \
+         wait until one is, or choose another channel",
         version.status.desired.version, version.spec.channel
     )
 }
 
-/// Validates an EUS-to-EUS target. A manually started update, one release short with nodes still behind, has its last hop left. One stopped at the target has its pools left.
+/// Validates an EUS-to-EUS target. A manually started update, one release short with nodes still
+/// behind, has its last hop left. One stopped at the target has its pools left.
 fn check_target(from: &Version, target: Minor, nodes: &[Node]) -> Result<(), ActivityError> {
     let here = Minor::of(from);
     if !target.is_eus() {
-        let message = format!("{target} has no extended update support; choose an EUS release such as {}", here.next_eus());
+        let message = format!(
+            "{target} has no extended update support; choose an EUS release such as {}",
+            here.next_eus()
+        );
         return Err(ActivityError::permanent("odd-target", message));
     }
     // Windows kubelets are updated by their own operator.
-    let is_behind = |node: &Node| !node.is_windows() && node.kubelet_minor().is_some_and(|kubelet| kubelet < here.kubernetes());
+    let is_behind = |node: &Node| {
+        !node.is_windows()
+            && node
+                .kubelet_minor()
+                .is_some_and(|kubelet| kubelet < here.kubernetes())
+    };
     let message = match here.hops_to(target) {
         // Pools stay behind, so their kubelets must be compatible with the target control plane.
         Some(2..) if here.hops_to(target) <= Some(target.kubelet_lag()) => return Ok(()),
         Some(1) if nodes.iter().any(is_behind) => return Ok(()),
         Some(1) => format!(
-            "the cluster is at {from} with all its nodes, one minor release before {target}; update it with \
-             `cluster-update --to latest --channel eus-{target}`"
+            "the cluster is at {from} with all its nodes, one minor release before {target}; \
+             update it with `cluster-update --to latest --channel eus-{target}`"
         ),
         None if here == target && nodes.iter().any(is_behind) => return Ok(()),
         None if here == target => {
             format!(
-                "the cluster is at {from} with all its nodes: nothing is left to do; the next EUS release is {}",
+                "the cluster is at {from} with all its nodes: nothing is left to do; the next EUS \
+                 release is {}",
                 here.next_eus()
             )
         }
         _ => {
             format!(
-                "the cluster is at {from}, and there is no EUS-to-EUS update from there to {target}; use --to {}",
+                "the cluster is at {from}, and there is no EUS-to-EUS update from there to \
+                 {target}; use --to {}",
                 here.next_eus()
             )
         }
@@ -209,20 +316,43 @@ fn check_target(from: &Version, target: Minor, nodes: &[Node]) -> Result<(), Act
 }
 
 pub(crate) fn architecture(version: &ClusterVersion, nodes: &[Node]) -> String {
-    let multi = version.status.desired.architecture.as_ref().filter(|architecture| !architecture.is_empty());
-    let node = || nodes.iter().map(|node| node.status.node_info.architecture.clone()).find(|name| !name.is_empty());
-    multi.map(|architecture| architecture.to_lowercase()).or_else(node).unwrap_or_else(|| "amd64".to_owned())
+    let multi = version
+        .status
+        .desired
+        .architecture
+        .as_ref()
+        .filter(|architecture| !architecture.is_empty());
+    let node = || {
+        nodes
+            .iter()
+            .map(|node| node.status.node_info.architecture.clone())
+            .find(|name| !name.is_empty())
+    };
+    multi
+        .map(|architecture| architecture.to_lowercase())
+        .or_else(node)
+        .unwrap_or_else(|| "amd64".to_owned())
 }
 
 /// The newest release of a minor that the cluster recommends, or whose risks are all accepted.
-fn newest_acceptable(version: &ClusterVersion, minor: Minor, accepted: &[String]) -> Option<Release> {
-    let parsed = version
-        .acceptable(accepted)
-        .filter_map(|offer| Some(Release { version: offer.version.parse().ok()?, image: offer.image.clone() }));
-    parsed.filter(|release| Minor::of(&release.version) == minor).max_by(|a, b| a.version.cmp(&b.version))
+fn newest_acceptable(
+    version: &ClusterVersion,
+    minor: Minor,
+    accepted: &[String],
+) -> Option<Release> {
+    let parsed = version.acceptable(accepted).filter_map(|offer| {
+        Some(Release {
+            version: offer.version.parse().ok()?,
+            image: offer.image.clone(),
+        })
+    });
+    parsed
+        .filter(|release| Minor::of(&release.version) == minor)
+        .max_by(|a, b| a.version.cmp(&b.version))
 }
 
-/// Pins the newest release of a minor that the cluster recommends now, for a hop that could not be pinned before.
+/// Pins the newest release of a minor that the cluster recommends now, for a hop that could not be
+/// pinned before.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ResolveHop {
     pub minor: Minor,
@@ -243,13 +373,15 @@ impl Activity for ResolveHop {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Release, ActivityError> {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
-        newest_acceptable(&version, self.minor, &self.accept_risks)
-            .ok_or_else(|| ActivityError::permanent("no-path", none_recommended(&version, self.minor)))
+        newest_acceptable(&version, self.minor, &self.accept_risks).ok_or_else(|| {
+            ActivityError::permanent("no-path", none_recommended(&version, self.minor))
+        })
     }
 }
 
 impl ClusterActivity for ResolveHop {
-    const PLANNING: Planning<Self> = Planning::Predict(|hop, plan| (plan.hops_done > 0).then(|| unknown_release(hop.minor)));
+    const PLANNING: Planning<Self> =
+        Planning::Predict(|hop, plan| (plan.hops_done > 0).then(|| unknown_release(hop.minor)));
     card!();
 
     fn permissions() -> Vec<Permission> {
@@ -265,7 +397,10 @@ impl ClusterActivity for ResolveHop {
 fn unknown_release(minor: Minor) -> Release {
     let mut version = minor.first();
     version.pre = semver::Prerelease::new("newest").unwrap_or_default();
-    Release { version, image: "pinned right before its hop".to_owned() }
+    Release {
+        version,
+        image: "pinned right before its hop".to_owned(),
+    }
 }
 
 #[cfg(test)]
@@ -286,21 +421,37 @@ mod tests {
             assert_eq!(verdict.err().map(|error| error.message).as_deref(), expect);
         };
         check("4.16.20", 29, "4.18", None);
-        check("4.16.20", 29, "4.17", Some("4.17 has no extended update support; choose an EUS release such as 4.18"));
+        check(
+            "4.16.20",
+            29,
+            "4.17",
+            Some("4.17 has no extended update support; choose an EUS release such as 4.18"),
+        );
         check(
             "4.16.20",
             29,
             "4.20",
-            Some("the cluster is at 4.16.20, and there is no EUS-to-EUS update from there to 4.20; use --to 4.18"),
+            Some(
+                "the cluster is at 4.16.20, and there is no EUS-to-EUS update from there to 4.20; \
+                 use --to 4.18",
+            ),
         );
         check("4.22.9", 35, "5.2", None);
         check("5.0.3", 36, "5.2", None);
-        check("4.22.9", 35, "5.0", Some("5.0 has no extended update support; choose an EUS release such as 5.2"));
+        check(
+            "4.22.9",
+            35,
+            "5.0",
+            Some("5.0 has no extended update support; choose an EUS release such as 5.2"),
+        );
         check(
             "4.20.9",
             33,
             "5.2",
-            Some("the cluster is at 4.20.9, and there is no EUS-to-EUS update from there to 5.2; use --to 4.22"),
+            Some(
+                "the cluster is at 4.20.9, and there is no EUS-to-EUS update from there to 5.2; \
+                 use --to 4.22",
+            ),
         );
         // Started by hand: the nodes are still at 4.16.
         check("4.17.3", 29, "4.18", None);
@@ -310,15 +461,18 @@ mod tests {
             "4.18.5",
             31,
             "4.18",
-            Some("the cluster is at 4.18.5 with all its nodes: nothing is left to do; the next EUS release is 4.20"),
+            Some(
+                "the cluster is at 4.18.5 with all its nodes: nothing is left to do; the next EUS \
+                 release is 4.20",
+            ),
         );
         check(
             "4.17.3",
             30,
             "4.18",
             Some(
-                "the cluster is at 4.17.3 with all its nodes, one minor release before 4.18; update it with \
-                 `cluster-update --to latest --channel eus-4.18`",
+                "the cluster is at 4.17.3 with all its nodes, one minor release before 4.18; \
+                 update it with `cluster-update --to latest --channel eus-4.18`",
             ),
         );
     }
@@ -328,7 +482,11 @@ mod tests {
         let mut snapshot = healthy();
         version(&mut snapshot, |version| {
             version.spec.channel = "eus-4.18".to_owned();
-            version.status.available_updates = Some(vec![offer("4.17.9", &[]), offer("4.17.12", &[]), offer("4.16.30", &[])]);
+            version.status.available_updates = Some(vec![
+                offer("4.17.9", &[]),
+                offer("4.17.12", &[]),
+                offer("4.16.30", &[]),
+            ]);
         });
         let ask = |channel: &str, edit: &dyn Fn(&mut ClusterVersion)| {
             let mut snapshot = snapshot.clone();
@@ -336,23 +494,53 @@ mod tests {
             let version = snapshot.version().unwrap();
             let channel = channel.into();
             let target = "4.18".parse().unwrap();
-            let input = ResolvePath { channel, target, accept_risks: Vec::new(), upstream: None, graphs: Vec::new() };
+            let input = ResolvePath {
+                channel,
+                target,
+                accept_risks: Vec::new(),
+                upstream: None,
+                graphs: Vec::new(),
+            };
             input.without_graph(version, present(version).unwrap(), "no route")
         };
         let path = ask("eus-4.18", &|_| {}).unwrap();
         assert_eq!(path.hops[0].release, Some(release("4.17.12")));
-        assert_eq!(path.hops[1], Hop { minor: "4.18".parse().unwrap(), release: None });
+        assert_eq!(
+            path.hops[1],
+            Hop {
+                minor: "4.18".parse().unwrap(),
+                release: None
+            }
+        );
         let refused = |channel: &str, edit: &dyn Fn(&mut ClusterVersion), expect: &str| {
             let message = ask(channel, edit).unwrap_err().message;
             assert!(message.contains(expect), "{message}");
         };
-        refused("eus-4.20", &|_| {}, "no route; run `oc adm upgrade channel eus-4.20`");
+        refused(
+            "eus-4.20",
+            &|_| {},
+            "no route; run `oc adm upgrade channel eus-4.20`",
+        );
         let unread = |version: &mut ClusterVersion| {
-            version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates");
+            version
+                .status
+                .conditions
+                .retain(|condition| condition.kind != "RetrievedUpdates");
             version.status.available_updates = None;
         };
-        refused("eus-4.18", &unread, "the cluster has no list of updates either (no updates were retrieved yet)");
-        let none = |version: &mut ClusterVersion| version.status.available_updates = Some(vec![offer("4.16.30", &[])]);
-        refused("eus-4.18", &none, "no release of 4.17 is recommended from 4.16.20 in channel eus-4.18 (recommended: 4.16.30)");
+        refused(
+            "eus-4.18",
+            &unread,
+            "the cluster has no list of updates either (no updates were retrieved yet)",
+        );
+        let none = |version: &mut ClusterVersion| {
+            version.status.available_updates = Some(vec![offer("4.16.30", &[])])
+        };
+        refused(
+            "eus-4.18",
+            &none,
+            "no release of 4.17 is recommended from 4.16.20 in channel eus-4.18 (recommended: \
+             4.16.30)",
+        );
     }
 }

@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{MachineConfigPool, Node, View as _};
 use windlass_cluster::{Cluster, Patch, PoolName, Query, RenderedConfig, Snapshot, membership};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck, Timestamp};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck, Timestamp,
+};
 
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{Verdict, pool_rolled_out};
@@ -15,7 +17,8 @@ use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::image_mode::ImageMode;
 use crate::wait::{WaitOptions, wait_for};
 
-/// The operator renders all pools before it reports itself updated, so a target still unchanged after this long means nothing to roll out.
+/// The operator renders all pools before it reports itself updated, so a target still unchanged
+/// after this long means nothing to roll out.
 const RENDER_LIMIT: Duration = Duration::from_secs(10 * 60);
 
 /// Lists the machine config pools.
@@ -88,7 +91,10 @@ impl PoolState {
             nodes: u32::try_from(pool.status.machine_count).unwrap_or_default(),
             max_unavailable,
             required: pool.is_required_for_upgrade(),
-            pause: pool.paused_by().map(|(by, since)| PoolPause { by: by.to_owned(), since }),
+            pause: pool.paused_by().map(|(by, since)| PoolPause {
+                by: by.to_owned(),
+                since,
+            }),
         }
     }
 }
@@ -157,20 +163,32 @@ impl Activity for PausePool {
     }
 
     fn assumed(&self) -> Option<PoolPaused> {
-        Some(PoolPaused { pool: PoolState::unseen(&self.pool, true), already: false })
+        Some(PoolPaused {
+            pool: PoolState::unseen(&self.pool, true),
+            already: false,
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolPaused, ActivityError> {
         let pool: MachineConfigPool = cx.world().must_get(None, self.pool.as_str()).await?;
         if pool.is_required_for_upgrade() && !self.even_required {
-            let message = format!("pool {} must not be paused: the control plane's update would never finish", self.pool);
+            let message = format!(
+                "pool {} must not be paused: the control plane's update would never finish",
+                self.pool
+            );
             return Err(ActivityError::permanent("not-pausable", message));
         }
         if pool.spec.paused {
-            return Ok(PoolPaused { pool: PoolState::of(&pool), already: true });
+            return Ok(PoolPaused {
+                pool: PoolState::of(&pool),
+                already: true,
+            });
         }
         let paused = set_paused(cx.world(), &self.pool, true).await?;
-        Ok(PoolPaused { pool: PoolState::of(&paused), already: false })
+        Ok(PoolPaused {
+            pool: PoolState::of(&paused),
+            already: false,
+        })
     }
 }
 
@@ -187,8 +205,14 @@ impl ClusterActivity for PausePool {
     }
 }
 
-async fn set_paused(cluster: &Cluster, pool: &PoolName, paused: bool) -> Result<MachineConfigPool, ActivityError> {
-    Ok(cluster.patch(None, pool.as_str(), &paused_patch(paused)).await?)
+async fn set_paused(
+    cluster: &Cluster,
+    pool: &PoolName,
+    paused: bool,
+) -> Result<MachineConfigPool, ActivityError> {
+    Ok(cluster
+        .patch(None, pool.as_str(), &paused_patch(paused))
+        .await?)
 }
 
 fn paused_patch(paused: bool) -> Patch {
@@ -228,23 +252,43 @@ impl Activity for ReleasePool {
     }
 
     fn assumed(&self) -> Option<PoolReleased> {
-        Some(PoolReleased { pool: PoolState::unseen(&self.pool, false) })
+        Some(PoolReleased {
+            pool: PoolState::unseen(&self.pool, false),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolReleased, ActivityError> {
         let pool: MachineConfigPool = cx.world().must_get(None, self.pool.as_str()).await?;
-        let released = if pool.spec.paused { set_paused(cx.world(), &self.pool, false).await? } else { pool };
-        Ok(PoolReleased { pool: PoolState::of(&released) })
+        let released = if pool.spec.paused {
+            set_paused(cx.world(), &self.pool, false).await?
+        } else {
+            pool
+        };
+        Ok(PoolReleased {
+            pool: PoolState::of(&released),
+        })
     }
 
-    async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<PoolReleased>, ActivityError> {
+    async fn check_outcome(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<OutcomeCheck<PoolReleased>, ActivityError> {
         let pool: Option<MachineConfigPool> = cx.world().get(None, self.pool.as_str()).await?;
         Ok(match pool {
             None => OutcomeCheck::CannotTell(format!("pool {} no longer exists", self.pool)),
-            Some(pool) if pool.spec.paused => OutcomeCheck::DidNotHappen(format!("pool {} is paused", self.pool)),
+            Some(pool) if pool.spec.paused => {
+                OutcomeCheck::DidNotHappen(format!("pool {} is paused", self.pool))
+            }
             Some(pool) => OutcomeCheck::Happened {
-                output: PoolReleased { pool: PoolState::of(&pool) },
-                evidence: format!("pool {} is not paused and is moving from {} to {}", self.pool, self.was, target(&pool)),
+                output: PoolReleased {
+                    pool: PoolState::of(&pool),
+                },
+                evidence: format!(
+                    "pool {} is not paused and is moving from {} to {}",
+                    self.pool,
+                    self.was,
+                    target(&pool)
+                ),
             },
         })
     }
@@ -297,7 +341,10 @@ impl Activity for ReturnPool {
     type Output = PoolReturned;
 
     fn summary(&self) -> String {
-        format!("unpause pool {}, or leave it paused if nodes would reboot", self.pool)
+        format!(
+            "unpause pool {}, or leave it paused if nodes would reboot",
+            self.pool
+        )
     }
 
     fn requests(&self) -> Vec<String> {
@@ -310,7 +357,9 @@ impl Activity for ReturnPool {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolReturned, ActivityError> {
         let pool: Option<MachineConfigPool> = cx.world().get(None, self.pool.as_str()).await?;
-        let Some(pool) = pool else { return Ok(PoolReturned::Gone) };
+        let Some(pool) = pool else {
+            return Ok(PoolReturned::Gone);
+        };
         let outcome = returnable(&pool, pending_image(cx.world(), &pool).await?);
         if outcome == PoolReturned::Returned {
             set_paused(cx.world(), &self.pool, false).await?;
@@ -324,7 +373,13 @@ impl ClusterActivity for ReturnPool {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![READ_POOL, LIST_POOLS, PATCH_POOL, LIST_OS_CONFIGS, on("list", "", "nodes")]
+        vec![
+            READ_POOL,
+            LIST_POOLS,
+            PATCH_POOL,
+            LIST_OS_CONFIGS,
+            on("list", "", "nodes"),
+        ]
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -333,11 +388,16 @@ impl ClusterActivity for ReturnPool {
 }
 
 /// The image pending for a pool's nodes despite an unchanged config.
-async fn pending_image(cluster: &Cluster, pool: &MachineConfigPool) -> Result<Option<String>, ActivityError> {
+async fn pending_image(
+    cluster: &Cluster,
+    pool: &MachineConfigPool,
+) -> Result<Option<String>, ActivityError> {
     let images = ImageMode::read(cluster).await?;
     let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
     let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
-    let members = nodes.iter().filter(|node| membership(node, pools.iter()).is_some_and(|of| of.name() == pool.name()));
+    let members = nodes
+        .iter()
+        .filter(|node| membership(node, pools.iter()).is_some_and(|of| of.name() == pool.name()));
     Ok(images.pending(pool, members))
 }
 
@@ -352,14 +412,15 @@ fn returnable(pool: &MachineConfigPool, image: Option<String>) -> PoolReturned {
         None => return PoolReturned::Returned,
     };
     let why = format!(
-        "unpausing pool {name} reboots its {} nodes to {moves}; when that is fine, run `oc patch mcp/{name} --type=merge -p \
-         '{{\"spec\":{{\"paused\":false}}}}'`",
+        "unpausing pool {name} reboots its {} nodes to {moves}; when that is fine, run `oc patch \
+         mcp/{name} --type=merge -p '{{\"spec\":{{\"paused\":false}}}}'`",
         pool.status.machine_count
     );
     PoolReturned::Owed { why }
 }
 
-/// Waits until all of a pool's nodes have its target config and are back up. Follows target changes.
+/// Waits until all of a pool's nodes have its target config and are back up. Follows target
+/// changes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitPool {
     pub pool: PoolName,
@@ -384,20 +445,41 @@ impl Activity for AwaitPool {
     type Output = PoolRolledOut;
 
     fn summary(&self) -> String {
-        format!("wait until every node of pool {} is updated and back", self.pool)
+        format!(
+            "wait until every node of pool {} is updated and back",
+            self.pool
+        )
     }
 
     fn assumed(&self) -> Option<PoolRolledOut> {
-        Some(PoolRolledOut { pool: PoolState::unseen(&self.pool, false), targets: Vec::new(), evidence: ASSUMED.to_owned() })
+        Some(PoolRolledOut {
+            pool: PoolState::unseen(&self.pool, false),
+            targets: Vec::new(),
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolRolledOut, ActivityError> {
-        let mut rollout = RolloutTracker { input: self, began: cx.now(), targets: Vec::new() };
-        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| rollout.judge(snapshot, cx.now())).await?;
-        let Some(pool) = seen.snapshot.pool(&rollout.input.pool) else {
-            return Err(ActivityError::transient("not-found", format!("pool {} no longer exists", rollout.input.pool)));
+        let mut rollout = RolloutTracker {
+            input: self,
+            began: cx.now(),
+            targets: Vec::new(),
         };
-        Ok(PoolRolledOut { pool: PoolState::of(pool), targets: rollout.targets, evidence: seen.evidence })
+        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| {
+            rollout.judge(snapshot, cx.now())
+        })
+        .await?;
+        let Some(pool) = seen.snapshot.pool(&rollout.input.pool) else {
+            return Err(ActivityError::transient(
+                "not-found",
+                format!("pool {} no longer exists", rollout.input.pool),
+            ));
+        };
+        Ok(PoolRolledOut {
+            pool: PoolState::of(pool),
+            targets: rollout.targets,
+            evidence: seen.evidence,
+        })
     }
 }
 
@@ -410,7 +492,10 @@ impl ClusterActivity for AwaitPool {
     }
 
     fn duration(&self, plan: &PlanState) -> Spread {
-        plan.pools.iter().find(|(name, _)| *name == self.pool).map_or(plan.node, |(_, rollout)| *rollout)
+        plan.pools
+            .iter()
+            .find(|(name, _)| *name == self.pool)
+            .map_or(plan.node, |(_, rollout)| *rollout)
     }
 }
 
@@ -432,9 +517,17 @@ impl RolloutTracker {
             }
         }
         let mut verdict = pool_rolled_out(snapshot, &self.input.pool, was);
-        if let (Verdict::NotYet { reasons }, [.., before, last]) = (&mut verdict, self.targets.as_slice()) {
-            let what = format!("got another configuration during the rollout, {last} after {before}; waiting for that one");
-            reasons.push(crate::condition::Reason::waiting(format!("pool {}", self.input.pool), what));
+        if let (Verdict::NotYet { reasons }, [.., before, last]) =
+            (&mut verdict, self.targets.as_slice())
+        {
+            let what = format!(
+                "got another configuration during the rollout, {last} after {before}; waiting for \
+                 that one"
+            );
+            reasons.push(crate::condition::Reason::waiting(
+                format!("pool {}", self.input.pool),
+                what,
+            ));
         }
         verdict
     }
@@ -448,15 +541,16 @@ mod tests {
 
     #[test]
     fn pause_is_reverted_only_if_no_node_would_reboot() {
-        let check = |edit: &dyn Fn(&mut MachineConfigPool), image: Option<&str>, expect: PoolReturned| {
-            let mut snapshot = healthy();
-            pool(&mut snapshot, "worker", |pool| {
-                pool.spec.paused = true;
-                edit(pool);
-            });
-            let pool = snapshot.pool(&"worker".into()).unwrap();
-            assert_eq!(returnable(pool, image.map(str::to_owned)), expect);
-        };
+        let check =
+            |edit: &dyn Fn(&mut MachineConfigPool), image: Option<&str>, expect: PoolReturned| {
+                let mut snapshot = healthy();
+                pool(&mut snapshot, "worker", |pool| {
+                    pool.spec.paused = true;
+                    edit(pool);
+                });
+                let pool = snapshot.pool(&"worker".into()).unwrap();
+                assert_eq!(returnable(pool, image.map(str::to_owned)), expect);
+            };
         let owed = |moves: &str| {
             let why = format!(
                 "unpausing pool worker reboots its 2 nodes to {moves}; when that is fine, run \
@@ -465,44 +559,86 @@ mod tests {
             PoolReturned::Owed { why }
         };
         check(&|_| {}, None, PoolReturned::Returned);
-        check(&|_| {}, Some("image r@sha256:aa"), owed("bring them to image r@sha256:aa"));
-        check(&|pool| pool.spec.paused = false, Some("image r@sha256:aa"), PoolReturned::AlreadyReturned);
+        check(
+            &|_| {},
+            Some("image r@sha256:aa"),
+            owed("bring them to image r@sha256:aa"),
+        );
+        check(
+            &|pool| pool.spec.paused = false,
+            Some("image r@sha256:aa"),
+            PoolReturned::AlreadyReturned,
+        );
         let moved = owed("move them from rendered-worker-r0 to rendered-worker-r1");
-        check(&|pool| pool.spec.configuration.name = "rendered-worker-r1".to_owned(), None, moved);
+        check(
+            &|pool| pool.spec.configuration.name = "rendered-worker-r1".to_owned(),
+            None,
+            moved,
+        );
     }
 
     #[test]
     fn changed_target_is_followed_and_reported() {
         let mut snapshot = healthy();
-        let input = AwaitPool { pool: "worker".into(), was: Some("rendered-worker-r0".into()) };
-        let mut rollout = RolloutTracker { input, began: at(0), targets: Vec::new() };
+        let input = AwaitPool {
+            pool: "worker".into(),
+            was: Some("rendered-worker-r0".into()),
+        };
+        let mut rollout = RolloutTracker {
+            input,
+            began: at(0),
+            targets: Vec::new(),
+        };
         let mut check = |config: &str, minute: i64, last_reason: Option<&str>| {
-            pool(&mut snapshot, "worker", |pool| pool.spec.configuration.name = config.to_owned());
+            pool(&mut snapshot, "worker", |pool| {
+                pool.spec.configuration.name = config.to_owned()
+            });
             let verdict = rollout.judge(&snapshot, at(minute));
-            assert_eq!(verdict.reasons().last().map(ToString::to_string).as_deref(), last_reason, "{verdict}");
+            assert_eq!(
+                verdict.reasons().last().map(ToString::to_string).as_deref(),
+                last_reason,
+                "{verdict}"
+            );
         };
         check(
             "rendered-worker-r0",
             1,
-            Some("pool worker still targets rendered-worker-r0; the update's configuration is not rendered yet"),
+            Some(
+                "pool worker still targets rendered-worker-r0; the update's configuration is not \
+                 rendered yet",
+            ),
         );
-        check("rendered-worker-r1", 2, Some("2 nodes wait for their turn, among them worker-0, at rendered-worker-r0"));
+        check(
+            "rendered-worker-r1",
+            2,
+            Some("2 nodes wait for their turn, among them worker-0, at rendered-worker-r0"),
+        );
         check(
             "rendered-worker-r2",
             3,
             Some(
-                "pool worker got another configuration during the rollout, rendered-worker-r2 after rendered-worker-r1; waiting \
-                 for that one",
+                "pool worker got another configuration during the rollout, rendered-worker-r2 \
+                 after rendered-worker-r1; waiting for that one",
             ),
         );
-        assert_eq!(rollout.targets, ["rendered-worker-r1".into(), "rendered-worker-r2".into()]);
+        assert_eq!(
+            rollout.targets,
+            ["rendered-worker-r1".into(), "rendered-worker-r2".into()]
+        );
     }
 
     #[test]
     fn a_pool_with_nothing_to_roll_out_is_let_through_after_a_while() {
         let snapshot = healthy();
-        let input = AwaitPool { pool: "worker".into(), was: Some("rendered-worker-r0".into()) };
-        let mut rollout = RolloutTracker { input, began: at(0), targets: Vec::new() };
+        let input = AwaitPool {
+            pool: "worker".into(),
+            was: Some("rendered-worker-r0".into()),
+        };
+        let mut rollout = RolloutTracker {
+            input,
+            began: at(0),
+            targets: Vec::new(),
+        };
         assert!(!rollout.judge(&snapshot, at(9)).is_met());
         assert!(rollout.judge(&snapshot, at(10)).is_met());
     }

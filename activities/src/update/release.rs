@@ -26,7 +26,10 @@ const UNNAMED: Version = Version::new(0, 0, 0);
 impl Release {
     /// A release known only by image. Its version is `0.0.0` until the cluster reports it.
     pub fn unnamed(image: impl Into<String>) -> Self {
-        Self { version: UNNAMED, image: image.into() }
+        Self {
+            version: UNNAMED,
+            image: image.into(),
+        }
     }
 
     /// Whether the version is known.
@@ -36,10 +39,15 @@ impl Release {
 
     /// The display name: the version, or the digest if that is unknown.
     pub fn title(&self) -> String {
-        if self.is_named() { self.version.to_string() } else { self.digest().to_owned() }
+        if self.is_named() {
+            self.version.to_string()
+        } else {
+            self.digest().to_owned()
+        }
     }
 
-    /// A digest prefix long enough to distinguish releases. Plans and histories have the full digest.
+    /// A digest prefix long enough to distinguish releases. Plans and histories have the full
+    /// digest.
     pub fn short_digest(&self) -> &str {
         let digest = self.digest();
         digest.get(..SHORT_DIGEST).unwrap_or(digest)
@@ -47,18 +55,30 @@ impl Release {
 
     /// The image's digest; the whole image if it has none.
     pub fn digest(&self) -> &str {
-        self.image.rsplit_once('@').map_or(self.image.as_str(), |(_, digest)| digest)
+        self.image
+            .rsplit_once('@')
+            .map_or(self.image.as_str(), |(_, digest)| digest)
     }
 }
 
 /// The cluster's fully applied release.
 pub(crate) fn present(version: &ClusterVersion) -> Result<Release, ActivityError> {
     let Some(entry) = version.completed() else {
-        let message = "the cluster has not completed any release yet; wait until its installation is done";
+        let message =
+            "the cluster has not completed any release yet; wait until its installation is done";
         return Err(ActivityError::permanent("not-installed", message));
     };
     let parsed = entry.version.parse().map_err(|error| {
-        ActivityError::permanent("odd-version", format!("the cluster's version {:?} is not valid: {error}", entry.version))
+        ActivityError::permanent(
+            "odd-version",
+            format!(
+                "the cluster's version {:?} is not valid: {error}",
+                entry.version
+            ),
+        )
     })?;
-    Ok(Release { version: parsed, image: entry.image.clone() })
+    Ok(Release {
+        version: parsed,
+        image: entry.image.clone(),
+    })
 }

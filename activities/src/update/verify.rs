@@ -9,7 +9,8 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Ef
 
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::condition::{
-    Concern, Reason, Verdict, control_plane_done, nodes_healthy, operators_healthy, pool_rolled_out, pool_troubles,
+    Concern, Reason, Verdict, control_plane_done, nodes_healthy, operators_healthy,
+    pool_rolled_out, pool_troubles,
 };
 use crate::rbac::{LIST_HEALTH_CHECKS, Permission, WAIT};
 use crate::text::requests::ASSUMED;
@@ -17,7 +18,8 @@ use crate::update::machine_health::{described, health_checks, is_ours};
 use crate::update::release::{Minor, Release};
 use crate::wait::{WaitOptions, wait_for};
 
-/// Operators flap after a rollout; the vendor's playbooks require three good samples 30 seconds apart.
+/// Operators flap after a rollout; the vendor's playbooks require three good samples 30 seconds
+/// apart.
 pub(crate) const SETTLED: WaitOptions = WaitOptions {
     samples: 3,
     spacing: Duration::from_secs(30),
@@ -48,17 +50,27 @@ impl Activity for CheckHealth {
     type Output = Healthy;
 
     fn summary(&self) -> String {
-        let further = if self.before_hop { " and accepts a new minor release" } else { "" };
+        let further = if self.before_hop {
+            " and accepts a new minor release"
+        } else {
+            ""
+        };
         format!("wait until the cluster is healthy{further}")
     }
 
     fn assumed(&self) -> Option<Healthy> {
-        Some(Healthy { evidence: ASSUMED.to_owned(), samples: 0 })
+        Some(Healthy {
+            evidence: ASSUMED.to_owned(),
+            samples: 0,
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Healthy, ActivityError> {
         let seen = wait_for(&cx, SETTLED, |snapshot| healthy(snapshot, self.before_hop)).await?;
-        Ok(Healthy { evidence: seen.evidence, samples: SETTLED.samples })
+        Ok(Healthy {
+            evidence: seen.evidence,
+            samples: SETTLED.samples,
+        })
     }
 }
 
@@ -84,7 +96,11 @@ pub(crate) fn healthy(snapshot: &Snapshot, before_hop: bool) -> Verdict {
     for pool in snapshot.pools.values() {
         // A paused pool is behind on purpose, but can still be degraded.
         let verdict = pool_rolled_out(snapshot, &PoolName::new(pool.name()), None);
-        if pool.spec.paused { reasons.extend(pool_troubles(pool)) } else { reasons.extend_from_slice(verdict.reasons()) }
+        if pool.spec.paused {
+            reasons.extend(pool_troubles(pool))
+        } else {
+            reasons.extend_from_slice(verdict.reasons())
+        }
     }
     match snapshot.version() {
         Some(version) => reasons.extend(version_troubles(version, before_hop)),
@@ -105,7 +121,9 @@ fn version_troubles(version: &ClusterVersion, before_hop: bool) -> Vec<Reason> {
             reasons.push(Reason::waiting("the cluster version", what).since(condition.since()));
         }
     }
-    let objection = version.condition("Upgradeable").filter(|upgradeable| before_hop && upgradeable.status == Status::False);
+    let objection = version
+        .condition("Upgradeable")
+        .filter(|upgradeable| before_hop && upgradeable.status == Status::False);
     if let Some(objection) = objection {
         reasons.push(refusal(objection));
     }
@@ -116,13 +134,23 @@ fn version_troubles(version: &ClusterVersion, before_hop: bool) -> Vec<Reason> {
 fn refusal(objection: &Condition) -> Reason {
     const SUBJECT: &str = "the cluster version";
     if objection.reason == "UpdateInProgress" {
-        return Reason::waiting(SUBJECT, "has not registered the end of the last update yet, which takes up to two minutes");
+        return Reason::waiting(
+            SUBJECT,
+            "has not registered the end of the last update yet, which takes up to two minutes",
+        );
     }
-    let what = format!("blocks a new minor release ({}): {}", objection.reason, objection.explanation());
-    Reason::waiting(SUBJECT, what).since(objection.since()).graded(Concern::Broken)
+    let what = format!(
+        "blocks a new minor release ({}): {}",
+        objection.reason,
+        objection.explanation()
+    );
+    Reason::waiting(SUBJECT, what)
+        .since(objection.since())
+        .graded(Concern::Broken)
 }
 
-/// Proves that the update is done: the release, every pool and node, and nothing of ours left behind.
+/// Proves that the update is done: the release, every pool and node, and nothing of ours left
+/// behind.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FinalVerification {
     pub release: Release,
@@ -142,26 +170,43 @@ impl Activity for FinalVerification {
     type Output = Verified;
 
     fn summary(&self) -> String {
-        format!("verify that the whole cluster is at {}", self.release.title())
+        format!(
+            "verify that the whole cluster is at {}",
+            self.release.title()
+        )
     }
 
     fn assumed(&self) -> Option<Verified> {
-        Some(Verified { release: self.release.clone(), evidence: vec![ASSUMED.to_owned()] })
+        Some(Verified {
+            release: self.release.clone(),
+            evidence: vec![ASSUMED.to_owned()],
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Verified, ActivityError> {
         let seen = wait_for(&cx, SETTLED, |snapshot| arrived(snapshot, &self.release)).await?;
         let mut evidence = vec![seen.evidence];
         evidence.extend(seen.snapshot.pools.values().map(|pool| {
-            format!("pool {}: {} nodes at {}", pool.name(), pool.status.machine_count, pool.status.configuration.name)
+            format!(
+                "pool {}: {} nodes at {}",
+                pool.name(),
+                pool.status.machine_count,
+                pool.status.configuration.name
+            )
         }));
         let left = leftovers(cx.world()).await?;
         if !left.is_empty() {
-            let message = format!("still paused by windlass: {}; resume them, then retry", left.join(", "));
+            let message = format!(
+                "still paused by windlass: {}; resume them, then retry",
+                left.join(", ")
+            );
             return Err(ActivityError::permanent("leftovers", message));
         }
         evidence.push("no machine health check is left paused".to_owned());
-        Ok(Verified { release: self.release, evidence })
+        Ok(Verified {
+            release: self.release,
+            evidence,
+        })
     }
 }
 
@@ -196,7 +241,10 @@ fn arrived(snapshot: &Snapshot, release: &Release) -> Verdict {
     // Windows kubelets follow their own operator, which the user updates later.
     let managed = snapshot.nodes.values().filter(|node| !node.is_windows());
     for node in managed.filter(|node| node.kubelet_minor() != Some(wanted)) {
-        let what = format!("runs kubelet {}, not 1.{wanted}", node.status.node_info.kubelet_version);
+        let what = format!(
+            "runs kubelet {}, not 1.{wanted}",
+            node.status.node_info.kubelet_version
+        );
         reasons.push(Reason::waiting(format!("node {}", node.name()), what));
     }
     reasons.dedup();
@@ -213,8 +261,13 @@ fn arrived(snapshot: &Snapshot, release: &Release) -> Verdict {
 
 async fn leftovers(cluster: &Cluster) -> Result<Vec<String>, ActivityError> {
     let checks = health_checks(cluster).await?;
-    let paused = checks.iter().map(described).filter(|check| check.paused.as_deref().is_some_and(is_ours));
-    Ok(paused.map(|check| format!("machine health check {}", check.name)).collect())
+    let paused = checks
+        .iter()
+        .map(described)
+        .filter(|check| check.paused.as_deref().is_some_and(is_ours));
+    Ok(paused
+        .map(|check| format!("machine health check {}", check.name))
+        .collect())
 }
 
 #[cfg(test)]
@@ -245,19 +298,25 @@ mod tests {
         check(
             false,
             &behind(false),
-            "pool worker is moving to rendered-worker-r1: 2 of 2 nodes updated, 2 ready (since 2026-03-01 10:00:00Z); \
-             2 nodes wait for their turn, among them worker-0, at rendered-worker-r0",
+            "pool worker is moving to rendered-worker-r1: 2 of 2 nodes updated, 2 ready (since \
+             2026-03-01 10:00:00Z); 2 nodes wait for their turn, among them worker-0, at \
+             rendered-worker-r0",
         );
         let objecting = |snapshot: &mut Snapshot| {
             version(snapshot, |version| {
-                version.status.conditions.push(condition("Upgradeable", Status::False, "acknowledge first"));
+                version.status.conditions.push(condition(
+                    "Upgradeable",
+                    Status::False,
+                    "acknowledge first",
+                ));
             });
         };
         check(false, &objecting, "4 operators and 5 nodes are healthy");
         check(
             true,
             &objecting,
-            "!! the cluster version blocks a new minor release (): acknowledge first (since 2026-03-01 10:00:00Z)",
+            "!! the cluster version blocks a new minor release (): acknowledge first (since \
+             2026-03-01 10:00:00Z)",
         );
     }
 
@@ -266,11 +325,16 @@ mod tests {
     fn just_finished_update_raises_no_alarm() {
         let mut snapshot = cluster();
         version(&mut snapshot, |version| {
-            let mut objection = condition("Upgradeable", Status::False, "An update is already in progress");
+            let mut objection = condition(
+                "Upgradeable",
+                Status::False,
+                "An update is already in progress",
+            );
             objection.reason = "UpdateInProgress".to_owned();
             version.status.conditions.push(objection);
         });
-        let expect = "the cluster version has not registered the end of the last update yet, which takes up to two minutes";
+        let expect = "the cluster version has not registered the end of the last update yet, \
+             which takes up to two minutes";
         assert_eq!(healthy(&snapshot, true).to_string(), expect);
         assert!(healthy(&snapshot, false).is_met());
     }
@@ -280,19 +344,28 @@ mod tests {
         let mut snapshot = cluster();
         updated_to(&mut snapshot, &release("4.18.5"));
         let set = |snapshot: &mut Snapshot, name: &str, kubelet: &str| {
-            node(snapshot, name, |node| node.status.node_info.kubelet_version = kubelet.to_owned());
+            node(snapshot, name, |node| {
+                node.status.node_info.kubelet_version = kubelet.to_owned()
+            });
         };
         for name in ["master-0", "master-1", "master-2", "worker-0"] {
             set(&mut snapshot, name, "v1.31.4");
         }
-        assert_eq!(arrived(&snapshot, &release("4.18.5")).to_string(), "node worker-1 runs kubelet v1.29.6+aba1e8d, not 1.31");
+        assert_eq!(
+            arrived(&snapshot, &release("4.18.5")).to_string(),
+            "node worker-1 runs kubelet v1.29.6+aba1e8d, not 1.31"
+        );
         let as_windows = |node: &mut windlass_cluster::views::Node| {
-            node.metadata.labels = Some([("kubernetes.io/os".to_owned(), "windows".to_owned())].into());
+            node.metadata.labels =
+                Some([("kubernetes.io/os".to_owned(), "windows".to_owned())].into());
         };
         let mut with_windows = snapshot.clone();
         node(&mut with_windows, "worker-1", as_windows);
         assert!(arrived(&with_windows, &release("4.18.5")).is_met());
         set(&mut snapshot, "worker-1", "v1.31.4");
-        assert_eq!(arrived(&snapshot, &release("4.18.5")).to_string(), "4.18.5: 4 operators, 2 pools, 5 nodes");
+        assert_eq!(
+            arrived(&snapshot, &release("4.18.5")).to_string(),
+            "4.18.5: 4 operators, 2 pools, 5 nodes"
+        );
     }
 }

@@ -37,12 +37,19 @@ impl MachineTracker {
             return self.found.clone();
         }
         self.next = Some(snapshot.now.plus(PAUSE));
-        let suspects = away.into_iter().filter_map(machine_of).chain(self.deleted.iter().map(String::as_str)).collect();
+        let suspects = away
+            .into_iter()
+            .filter_map(machine_of)
+            .chain(self.deleted.iter().map(String::as_str))
+            .collect();
         match read(cluster, &suspects).await {
             Ok(mut machines) => {
                 machines.retain(|machine| machine.metadata.deletion_timestamp.is_some());
                 self.found = deleted(&machines, snapshot);
-                self.deleted = machines.iter().map(|machine| machine.name().to_owned()).collect();
+                self.deleted = machines
+                    .iter()
+                    .map(|machine| machine.name().to_owned())
+                    .collect();
             }
             // Clusters without the machine API have nothing that could delete a machine.
             Err(error) if error.is_not_found() => self.off = true,
@@ -59,43 +66,73 @@ impl MachineTracker {
 
     /// Time until the next check, if one is needed.
     pub(super) fn pause(&self, now: Timestamp) -> Option<Duration> {
-        self.next.filter(|_| self.wanted && !self.off).map(|next| next.since(now))
+        self.next
+            .filter(|_| self.wanted && !self.off)
+            .map(|next| next.since(now))
     }
 }
 
 fn away(snapshot: &Snapshot) -> Vec<&Node> {
-    let is_away = |node: &&Node| !node.is_at_rest() && (node.says("Ready") != Status::True || node.spec.unschedulable);
-    snapshot.nodes.values().map(AsRef::as_ref).filter(is_away).collect()
+    let is_away = |node: &&Node| {
+        !node.is_at_rest() && (node.says("Ready") != Status::True || node.spec.unschedulable)
+    };
+    snapshot
+        .nodes
+        .values()
+        .map(AsRef::as_ref)
+        .filter(is_away)
+        .collect()
 }
 
 fn machine_of(node: &Node) -> Option<&str> {
-    node.annotation(MACHINE)?.strip_prefix(NAMESPACE)?.strip_prefix('/')
+    node.annotation(MACHINE)?
+        .strip_prefix(NAMESPACE)?
+        .strip_prefix('/')
 }
 
 /// Fetches the named machines, or lists all if there are many.
 async fn read(cluster: &Cluster, names: &BTreeSet<&str>) -> Result<Vec<Machine>, CallError> {
-    let query = |fields| Query { namespace: Some(NAMESPACE.to_owned()), fields, ..Query::default() };
+    let query = |fields| Query {
+        namespace: Some(NAMESPACE.to_owned()),
+        fields,
+        ..Query::default()
+    };
     if names.len() > FEW {
         return cluster.list_metadata(&query(None)).await;
     }
     let mut machines = Vec::new();
     for name in names {
-        machines.extend(cluster.list_metadata::<Machine>(&query(Some(format!("metadata.name={name}")))).await?);
+        machines.extend(
+            cluster
+                .list_metadata::<Machine>(&query(Some(format!("metadata.name={name}"))))
+                .await?,
+        );
     }
     Ok(machines)
 }
 
 fn deleted(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
     let told = |machine: &Machine| {
-        let since = windlass_cluster::views::timestamp(machine.metadata.deletion_timestamp.as_ref()?);
+        let since =
+            windlass_cluster::views::timestamp(machine.metadata.deletion_timestamp.as_ref()?);
         let full_name = format!("{NAMESPACE}/{}", machine.name());
-        let node = snapshot.nodes.values().find(|node| node.annotation(MACHINE) == Some(full_name.as_str()));
-        let node = node.map_or_else(|| "no known node".to_owned(), |node| format!("node {}", node.name()));
-        let what = format!(
-            "is being deleted ({node}); the usual cause is a machine health check that is not paused: \
-             `oc -n {NAMESPACE} get machinehealthchecks`"
+        let node = snapshot
+            .nodes
+            .values()
+            .find(|node| node.annotation(MACHINE) == Some(full_name.as_str()));
+        let node = node.map_or_else(
+            || "no known node".to_owned(),
+            |node| format!("node {}", node.name()),
         );
-        Some(Reason::waiting(format!("machine {}", machine.name()), what).since(Some(since)).graded(Concern::Broken))
+        let what = format!(
+            "is being deleted ({node}); the usual cause is a machine health check that is not \
+             paused: `oc -n {NAMESPACE} get machinehealthchecks`"
+        );
+        Some(
+            Reason::waiting(format!("machine {}", machine.name()), what)
+                .since(Some(since))
+                .graded(Concern::Broken),
+        )
     };
     machines.iter().filter_map(told).collect()
 }
@@ -110,14 +147,20 @@ mod tests {
 
     fn machine(name: &str, deleted: bool) -> Machine {
         let at = deleted.then_some("2026-03-01T11:58:00Z");
-        serde_json::from_value(json!({"metadata": {"name": name, "namespace": NAMESPACE, "deletionTimestamp": at}})).unwrap()
+        serde_json::from_value(
+            json!({"metadata": {"name": name, "namespace": NAMESPACE, "deletionTimestamp": at}}),
+        )
+        .unwrap()
     }
 
     fn away() -> Snapshot {
         let mut snapshot = healthy();
         node(&mut snapshot, "worker-0", |node| {
             node.status.conditions[0].status = Status::Unknown;
-            node.metadata.annotations.get_or_insert_default().insert(MACHINE.to_owned(), format!("{NAMESPACE}/m-0"));
+            node.metadata
+                .annotations
+                .get_or_insert_default()
+                .insert(MACHINE.to_owned(), format!("{NAMESPACE}/m-0"));
         });
         snapshot
     }
@@ -130,15 +173,29 @@ mod tests {
         let cluster = server.cluster().await;
         let mut machines = MachineTracker::default();
         assert_eq!(machines.look(&cluster, &healthy()).await, []);
-        let told: Vec<String> = machines.look(&cluster, &away()).await.iter().map(ToString::to_string).collect();
-        let expect = "!! machine m-0 is being deleted (node worker-0); the usual cause is a machine health check that is not \
-                      paused: `oc -n openshift-machine-api get machinehealthchecks` (since 2026-03-01 11:58:00Z)";
+        let told: Vec<String> = machines
+            .look(&cluster, &away())
+            .await
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        let expect = "!! machine m-0 is being deleted (node worker-0); the usual cause is a \
+             machine health check that is not paused: `oc -n openshift-machine-api get \
+             machinehealthchecks` (since 2026-03-01 11:58:00Z)";
         assert_eq!(told, [expect]);
         // No new request before the interval has elapsed.
         let asked = server.requests().len();
         machines.look(&cluster, &away()).await;
         assert_eq!(server.requests().len(), asked);
-        machines.look(&cluster, &Snapshot { now: at(1), ..away() }).await;
+        machines
+            .look(
+                &cluster,
+                &Snapshot {
+                    now: at(1),
+                    ..away()
+                },
+            )
+            .await;
         assert_eq!(server.requests().len(), asked + 1);
     }
 
@@ -148,17 +205,31 @@ mod tests {
         let cluster = server.cluster().await;
         let check = async |expect: &[&str]| {
             let mut machines = MachineTracker::default();
-            let told: Vec<String> = machines.look(&cluster, &away()).await.iter().map(ToString::to_string).collect();
+            let told: Vec<String> = machines
+                .look(&cluster, &away())
+                .await
+                .iter()
+                .map(ToString::to_string)
+                .collect();
             assert_eq!(told, expect);
             let asked = server.requests().len();
-            machines.look(&cluster, &Snapshot { now: at(9), ..away() }).await;
+            machines
+                .look(
+                    &cluster,
+                    &Snapshot {
+                        now: at(9),
+                        ..away()
+                    },
+                )
+                .await;
             assert_eq!(server.requests().len(), asked);
         };
         check(&[]).await;
         server.fail_next(&http::Method::GET, Fault::Code(403));
         check(&[
-            "note: machines cannot be seen, so a deletion would go unnoticed: list machines in openshift-machine-api: permission \
-             missing: list machines.machine.openshift.io in namespace openshift-machine-api; ask for it, then retry",
+            "note: machines cannot be seen, so a deletion would go unnoticed: list machines in \
+             openshift-machine-api: permission missing: list machines.machine.openshift.io in \
+             namespace openshift-machine-api; ask for it, then retry",
         ])
         .await;
     }

@@ -1,4 +1,5 @@
-//! Waits for a condition: driven by changes rather than polling alone, and always able to report why it is not met.
+//! Waits for a condition: driven by changes rather than polling alone, and always able to report
+//! why it is not met.
 
 mod drains;
 mod machines;
@@ -28,18 +29,26 @@ pub struct WaitOptions {
     pub spacing: Duration,
     /// The longest API outage before this attempt fails.
     pub outage_budget: Duration,
-    /// Report only the condition, without diagnostics. For when everything else is expected to be down.
+    /// Report only the condition, without diagnostics. For when everything else is expected to be
+    /// down.
     pub alone: bool,
     /// The caller reports API outages itself, with more detail.
     pub outage_reported_elsewhere: bool,
 }
 
-/// Outside a declared outage, an API server returns within minutes. Half an hour covers a reboot of the control-plane node serving the address.
+/// Outside a declared outage, an API server returns within minutes. Half an hour covers a reboot of
+/// the control-plane node serving the address.
 pub const OUTAGE_BUDGET: Duration = Duration::from_secs(30 * 60);
 
 impl Default for WaitOptions {
     fn default() -> Self {
-        Self { samples: 1, spacing: Duration::ZERO, outage_budget: OUTAGE_BUDGET, alone: false, outage_reported_elsewhere: false }
+        Self {
+            samples: 1,
+            spacing: Duration::ZERO,
+            outage_budget: OUTAGE_BUDGET,
+            alone: false,
+            outage_reported_elsewhere: false,
+        }
     }
 }
 
@@ -86,7 +95,10 @@ async fn wait_loop(
         let current = cx.world().is_current(&snapshot);
         match followed(&snapshot, current, wait.outage_budget, cx.now()) {
             SnapshotReadiness::GiveUp(error) => return Err(error),
-            SnapshotReadiness::No(_) if wait.outage_reported_elsewhere && matches!(snapshot.api(), ApiState::Lost { .. }) => {
+            SnapshotReadiness::No(_)
+                if wait.outage_reported_elsewhere
+                    && matches!(snapshot.api(), ApiState::Lost { .. }) =>
+            {
                 samples = Samples::default();
                 reporter.clear_report();
             }
@@ -99,7 +111,9 @@ async fn wait_loop(
                 reporter.give(&[reason]);
             }
             SnapshotReadiness::Yes => match (judge(&snapshot), reporter.compare(&snapshot)) {
-                (Verdict::Failed { code, message }, _) => return Err(ActivityError::permanent(code, message)),
+                (Verdict::Failed { code, message }, _) => {
+                    return Err(ActivityError::permanent(code, message));
+                }
                 (verdict @ Verdict::NotYet { .. }, _) if wait.alone => {
                     samples = Samples::default();
                     reporter.give(verdict.reasons());
@@ -107,14 +121,23 @@ async fn wait_loop(
                 (verdict @ Verdict::NotYet { .. }, noticed) => {
                     samples = Samples::default();
                     reporter.explain(&verdict, noticed, &snapshot).await;
-                    pause = reporter.pause(&snapshot).unwrap_or(pause).clamp(SHORTEST_PAUSE, pause);
+                    pause = reporter
+                        .pause(&snapshot)
+                        .unwrap_or(pause)
+                        .clamp(SHORTEST_PAUSE, pause);
                 }
                 (Verdict::Met { evidence }, _) => {
                     if samples.count(&wait, cx.now()) {
-                        return Ok(WaitOutcome { evidence: reporter.with_troubles(evidence), snapshot });
+                        return Ok(WaitOutcome {
+                            evidence: reporter.with_troubles(evidence),
+                            snapshot,
+                        });
                     }
                     pause = wait.spacing;
-                    reporter.report_progress(format!("{evidence}; sample {} of {}", samples.taken, wait.samples));
+                    reporter.report_progress(format!(
+                        "{evidence}; sample {} of {}",
+                        samples.taken, wait.samples
+                    ));
                 }
             },
         }
@@ -138,26 +161,46 @@ enum SnapshotReadiness {
     GiveUp(ActivityError),
 }
 
-fn followed(snapshot: &Snapshot, current: bool, budget: Duration, now: Timestamp) -> SnapshotReadiness {
+fn followed(
+    snapshot: &Snapshot,
+    current: bool,
+    budget: Duration,
+    now: Timestamp,
+) -> SnapshotReadiness {
     match snapshot.api() {
         ApiState::Reachable if current => SnapshotReadiness::Yes,
         ApiState::Reachable | ApiState::Reading => SnapshotReadiness::Reading,
-        ApiState::Forbidden { error } => SnapshotReadiness::GiveUp(ActivityError::permanent("forbidden", error)),
+        ApiState::Forbidden { error } => {
+            SnapshotReadiness::GiveUp(ActivityError::permanent("forbidden", error))
+        }
         // The user must act; waiting indefinitely loses nothing.
         ApiState::LoginEnded { since, error } => {
             let what = error.strip_prefix("the login ").unwrap_or(&error);
-            SnapshotReadiness::No(Reason::waiting("the login", what).since(Some(since)).graded(Concern::Broken))
+            SnapshotReadiness::No(
+                Reason::waiting("the login", what)
+                    .since(Some(since))
+                    .graded(Concern::Broken),
+            )
         }
         ApiState::Lost { since, error } if now.since(since) >= budget => {
             let minutes = budget.as_secs() / 60;
-            let message = format!("the API server has not answered for more than {minutes} min: {error}");
+            let message =
+                format!("the API server has not answered for more than {minutes} min: {error}");
             SnapshotReadiness::GiveUp(ActivityError::transient("api-lost", message))
         }
         ApiState::Lost { since, error } => {
             let minutes = budget.as_secs() / 60;
             let what = format!("does not answer, waiting up to {minutes} min for it: {error}");
-            let concern = if now.since(since) < LONGEST_REBOOT { Concern::Waiting } else { Concern::Broken };
-            SnapshotReadiness::No(Reason::waiting("the API server", what).since(Some(since)).graded(concern))
+            let concern = if now.since(since) < LONGEST_REBOOT {
+                Concern::Waiting
+            } else {
+                Concern::Broken
+            };
+            SnapshotReadiness::No(
+                Reason::waiting("the API server", what)
+                    .since(Some(since))
+                    .graded(concern),
+            )
         }
     }
 }

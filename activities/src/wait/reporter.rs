@@ -8,7 +8,10 @@ use windlass_engine::{ActivityContext, Timestamp};
 
 use super::drains::DrainTracker;
 use super::machines::MachineTracker;
-use crate::condition::{Diagnostics, HELD_UP, Reason, Severity, Verdict, WaitReport, merged, rollouts, summarize_reasons};
+use crate::condition::{
+    Diagnostics, HELD_UP, Reason, Severity, Verdict, WaitReport, merged, rollouts,
+    summarize_reasons,
+};
 use crate::update::estimate::span;
 
 /// Reports progress on change, and periodically as the attempt's heartbeat.
@@ -50,18 +53,42 @@ impl<'a> Reporter<'a> {
 
     /// Adds the delays to a finished wait's evidence, to explain later why it took so long.
     pub(super) fn with_troubles(&self, evidence: String) -> String {
-        let lasting = self.troubles.values().filter(|trouble| trouble.until.since(trouble.since) >= WORTH_A_LINE);
-        let line =
-            |trouble: &WaitProblem| format!("{HELD_UP}{}: {}", span(trouble.until.since(trouble.since).as_secs()), trouble.text);
-        std::iter::once(evidence).chain(lasting.map(line)).collect::<Vec<_>>().join("\n")
+        let lasting = self
+            .troubles
+            .values()
+            .filter(|trouble| trouble.until.since(trouble.since) >= WORTH_A_LINE);
+        let line = |trouble: &WaitProblem| {
+            format!(
+                "{HELD_UP}{}: {}",
+                span(trouble.until.since(trouble.since).as_secs()),
+                trouble.text
+            )
+        };
+        std::iter::once(evidence)
+            .chain(lasting.map(line))
+            .collect::<Vec<_>>()
+            .join("\n")
     }
 
     fn remember(&mut self, report: &WaitReport) {
         let now = self.cx.now();
-        for finding in report.findings.iter().filter(|finding| finding.severity == Severity::Problem) {
-            let subject = finding.text.split(':').next().unwrap_or_default().to_owned();
+        for finding in report
+            .findings
+            .iter()
+            .filter(|finding| finding.severity == Severity::Problem)
+        {
+            let subject = finding
+                .text
+                .split(':')
+                .next()
+                .unwrap_or_default()
+                .to_owned();
             let since = finding.since.unwrap_or(now).max(self.began);
-            let trouble = self.troubles.entry(subject).or_insert_with(|| WaitProblem { text: String::new(), since, until: now });
+            let trouble = self.troubles.entry(subject).or_insert_with(|| WaitProblem {
+                text: String::new(),
+                since,
+                until: now,
+            });
             trouble.text.clone_from(&finding.text);
             trouble.until = now;
         }
@@ -74,7 +101,10 @@ impl<'a> Reporter<'a> {
 
     /// Reports reasons, most severe first.
     pub(super) fn give(&mut self, reasons: &[Reason]) {
-        self.send(summarize_reasons(reasons).join(";\n"), WaitReport::of(reasons));
+        self.send(
+            summarize_reasons(reasons).join(";\n"),
+            WaitReport::of(reasons),
+        );
     }
 
     fn send(&mut self, text: String, report: WaitReport) {
@@ -102,17 +132,35 @@ impl<'a> Reporter<'a> {
     }
 
     /// Reports why the condition is not met, with diagnostics.
-    pub(super) async fn explain(&mut self, verdict: &Verdict, mut noticed: Vec<Reason>, snapshot: &Snapshot) {
-        noticed.extend(self.drains.look(self.cx.world(), snapshot, verdict.reasons()).await);
+    pub(super) async fn explain(
+        &mut self,
+        verdict: &Verdict,
+        mut noticed: Vec<Reason>,
+        snapshot: &Snapshot,
+    ) {
+        noticed.extend(
+            self.drains
+                .look(self.cx.world(), snapshot, verdict.reasons())
+                .await,
+        );
         noticed.extend(self.machines.look(self.cx.world(), snapshot).await);
         let each = merged(verdict.reasons(), noticed);
         let reasons = self.drains.gathered(&each);
-        let report = WaitReport { rollouts: rollouts(snapshot, &each), ..WaitReport::of(&reasons) };
+        let report = WaitReport {
+            rollouts: rollouts(snapshot, &each),
+            ..WaitReport::of(&reasons)
+        };
         self.send(summarize_reasons(&reasons).join(";\n"), report);
     }
 
     /// Time until the next check, if any.
     pub(super) fn pause(&self, snapshot: &Snapshot) -> Option<Duration> {
-        [self.drains.pause(snapshot.now), self.machines.pause(snapshot.now)].into_iter().flatten().min()
+        [
+            self.drains.pause(snapshot.now),
+            self.machines.pause(snapshot.now),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 }

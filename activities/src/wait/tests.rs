@@ -1,7 +1,9 @@
 use std::time::Duration;
 
 use serde_json::json;
-use windlass_cluster::testing::{FakeApiServer, Fault, NODES, OPERATORS, POOLS, ProgressLog, attempt};
+use windlass_cluster::testing::{
+    FakeApiServer, Fault, NODES, OPERATORS, POOLS, ProgressLog, attempt,
+};
 use windlass_cluster::views::MachineConfigPool;
 use windlass_engine::{Activity as _, FailureKind};
 
@@ -25,22 +27,37 @@ async fn check(
         tokio::time::sleep(Duration::from_secs(1)).await;
         script(&server).await;
     });
-    assert_eq!(outcome.map(|seen| seen.evidence).as_deref().map_err(ToString::to_string), expect.map_err(str::to_owned));
+    assert_eq!(
+        outcome
+            .map(|seen| seen.evidence)
+            .as_deref()
+            .map_err(ToString::to_string),
+        expect.map_err(str::to_owned)
+    );
     assert_eq!(texts(&said), expect_said);
     began.elapsed()
 }
 
 fn texts(said: &ProgressLog) -> Vec<String> {
     // List timing varies; with a fast server they finish before the first evaluation.
-    said.lock().unwrap().iter().filter(|text| *text != READING).cloned().collect()
+    said.lock()
+        .unwrap()
+        .iter()
+        .filter(|text| *text != READING)
+        .cloned()
+        .collect()
 }
 
 fn degrade(server: &FakeApiServer, status: &str) {
-    server.edit(OPERATORS, "dns", |dns| dns["status"]["conditions"][2]["status"] = json!(status));
+    server.edit(OPERATORS, "dns", |dns| {
+        dns["status"]["conditions"][2]["status"] = json!(status)
+    });
 }
 
 fn recover_unseen(server: &FakeApiServer) {
-    server.edit_unseen(OPERATORS, "dns", |dns| dns["status"]["conditions"][2]["status"] = json!("False"));
+    server.edit_unseen(OPERATORS, "dns", |dns| {
+        dns["status"]["conditions"][2]["status"] = json!("False")
+    });
 }
 
 const READING: &str = "reading the state of the cluster";
@@ -49,13 +66,23 @@ const HEALTHY: Result<&str, &str> = Ok("4 operators available, not progressing, 
 
 #[tokio::test(start_paused = true)]
 async fn a_change_wakes_the_wait_at_once() {
-    let took = check(WaitOptions::default(), async |server| degrade(server, "False"), HEALTHY, &[DEGRADED]).await;
+    let took = check(
+        WaitOptions::default(),
+        async |server| degrade(server, "False"),
+        HEALTHY,
+        &[DEGRADED],
+    )
+    .await;
     assert!(took < Duration::from_millis(1050), "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn several_samples_must_be_good_in_a_row() {
-    let wait = WaitOptions { samples: 3, spacing: Duration::from_secs(30), ..WaitOptions::default() };
+    let wait = WaitOptions {
+        samples: 3,
+        spacing: Duration::from_secs(30),
+        ..WaitOptions::default()
+    };
     let script = async |server: &FakeApiServer| {
         degrade(server, "False");
         tokio::time::sleep(Duration::from_secs(40)).await;
@@ -63,10 +90,15 @@ async fn several_samples_must_be_good_in_a_row() {
         tokio::time::sleep(Duration::from_secs(10)).await;
         degrade(server, "False");
     };
-    let good = |sample: u32| format!("4 operators available, not progressing, not degraded; sample {sample} of 3");
+    let good = |sample: u32| {
+        format!("4 operators available, not progressing, not degraded; sample {sample} of 3")
+    };
     let said = [DEGRADED, &good(1), &good(2), DEGRADED, &good(1), &good(2)];
     let took = check(wait, script, HEALTHY, &said).await;
-    assert!((Duration::from_secs(111)..Duration::from_secs(112)).contains(&took), "{took:?}");
+    assert!(
+        (Duration::from_secs(111)..Duration::from_secs(112)).contains(&took),
+        "{took:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -77,18 +109,21 @@ async fn outage_is_reported_and_ends_with_a_fresh_snapshot() {
         recover_unseen(server);
         server.fail_all(None);
     };
-    let away =
-        "the API server does not answer, waiting up to 30 min for it: connection reset by peer (since 2026-03-01 12:00:01Z)";
+    let away = "the API server does not answer, waiting up to 30 min for it: connection reset by \
+         peer (since 2026-03-01 12:00:01Z)";
     let took = check(WaitOptions::default(), script, HEALTHY, &[DEGRADED, away]).await;
     assert!(took < Duration::from_secs(10 * 60 + 20), "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn outage_beyond_its_budget_is_a_retryable_failure() {
-    let wait = WaitOptions { outage_budget: Duration::from_secs(120), ..WaitOptions::default() };
+    let wait = WaitOptions {
+        outage_budget: Duration::from_secs(120),
+        ..WaitOptions::default()
+    };
     let script = async |server: &FakeApiServer| server.fail_all(Some(Fault::ResetBefore));
-    let away =
-        "the API server does not answer, waiting up to 2 min for it: connection reset by peer (since 2026-03-01 12:00:01Z)";
+    let away = "the API server does not answer, waiting up to 2 min for it: connection reset by \
+         peer (since 2026-03-01 12:00:01Z)";
     let lost = "the API server has not answered for more than 2 min: connection reset by peer";
     check(wait, script, Err(lost), &[DEGRADED, away]).await;
 }
@@ -101,30 +136,43 @@ async fn expired_login_is_reported_and_waited_for() {
         recover_unseen(server);
         server.fail_all(None);
     };
-    let ended =
-        "!! the login has ended; run `oc login` for this cluster, the kubeconfig is read again (since 2026-03-01 12:00:01Z)";
+    let ended = "!! the login has ended; run `oc login` for this cluster, the kubeconfig is read \
+         again (since 2026-03-01 12:00:01Z)";
     let evidence = format!(
-        "{}\nheld up for 26 h: the login has ended; run `oc login` for this cluster, the kubeconfig is read again",
+        "{}\nheld up for 26 h: the login has ended; run `oc login` for this cluster, the \
+         kubeconfig is read again",
         HEALTHY.unwrap_or_default()
     );
-    let took = check(WaitOptions::default(), script, Ok(&evidence), &[DEGRADED, ended]).await;
+    let took = check(
+        WaitOptions::default(),
+        script,
+        Ok(&evidence),
+        &[DEGRADED, ended],
+    )
+    .await;
     assert!(took < Duration::from_secs(26 * 60 * 60 + 20), "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_missing_permission_ends_the_wait_and_is_named() {
     let script = async |server: &FakeApiServer| server.fail_all(Some(Fault::Code(403)));
-    let missing = "permission missing: list clusteroperators.config.openshift.io and watch clusteroperators.config.openshift.io; \
-                   ask for it, then retry";
+    let missing = "permission missing: list clusteroperators.config.openshift.io and watch \
+         clusteroperators.config.openshift.io; ask for it, then retry";
     let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
     script(&server).await;
-    let error = wait_for(&cx, WaitOptions::default(), operators_healthy).await.unwrap_err();
-    assert_eq!((error.code.as_str(), error.kind), ("forbidden", windlass_engine::FailureKind::Permanent));
+    let error = wait_for(&cx, WaitOptions::default(), operators_healthy)
+        .await
+        .unwrap_err();
+    assert_eq!(
+        (error.code.as_str(), error.kind),
+        ("forbidden", windlass_engine::FailureKind::Permanent)
+    );
     // Any of the four watches may be denied first.
     assert!(
-        error.message.starts_with("permission missing: list ") && error.message.len() > missing.len() / 2,
+        error.message.starts_with("permission missing: list ")
+            && error.message.len() > missing.len() / 2,
         "{}",
         error.message
     );
@@ -156,7 +204,14 @@ async fn waits_share_four_watches() {
     assert!(one.is_ok() && two.is_ok());
     // Each kind is listed once and watched at most once, beside the read of the cluster's id.
     let requests = server.requests();
-    assert!(requests.iter().filter(|request| request.as_str() == format!("GET {OPERATORS}")).count() <= 2, "{requests:?}");
+    assert!(
+        requests
+            .iter()
+            .filter(|request| request.as_str() == format!("GET {OPERATORS}"))
+            .count()
+            <= 2,
+        "{requests:?}"
+    );
     assert!(requests.len() <= 9, "{requests:?}");
 }
 
@@ -166,10 +221,20 @@ async fn snapshot_from_before_our_write_is_not_evaluated() {
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
     // The watches have the old pool; only the safety check will reveal the next change.
-    wait_for(&cx, WaitOptions::default(), operators_healthy).await.unwrap();
+    wait_for(&cx, WaitOptions::default(), operators_healthy)
+        .await
+        .unwrap();
     server.stall_watches();
-    crate::update::pool::PausePool { pool: "worker".into(), even_required: false }.run(cx.clone()).await.unwrap();
-    server.edit(windlass_cluster::testing::VERSIONS, "version", |version| version["metadata"]["labels"] = json!({"a": "b"}));
+    crate::update::pool::PausePool {
+        pool: "worker".into(),
+        even_required: false,
+    }
+    .run(cx.clone())
+    .await
+    .unwrap();
+    server.edit(windlass_cluster::testing::VERSIONS, "version", |version| {
+        version["metadata"]["labels"] = json!({"a": "b"})
+    });
     let paused = wait_for(&cx, WaitOptions::default(), |snapshot| {
         let verdict = crate::condition::pool_paused(snapshot, &"worker".into());
         assert!(verdict.is_met(), "judged the picture before the write");
@@ -187,31 +252,48 @@ async fn drain_blocker_is_reported_within_a_minute_with_few_requests() {
     });
     let mut pod: windlass_cluster::views::Pod = serde_json::from_value(pod).unwrap();
     let budget = json!({
-        "metadata": {"name": "cart", "namespace": "shop"}, "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": "cart"}}},
-        "status": {"disruptionsAllowed": 0, "currentHealthy": 1, "desiredHealthy": 1, "expectedPods": 1},
+        "metadata": {"name": "cart", "namespace": "shop"},
+        "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": "cart"}}},
+        "status": {
+            "disruptionsAllowed": 0,
+            "currentHealthy": 1,
+            "desiredHealthy": 1,
+            "expectedPods": 1,
+        },
     });
     server.put(&serde_json::from_value::<windlass_cluster::views::Budget>(budget).unwrap());
     // The test server keeps all pods under one path, like a cluster-wide list.
     pod.metadata.namespace = None;
     server.put(&pod);
-    server.edit("/api/v1/pods", "cart-1", |pod| pod["metadata"]["namespace"] = json!("shop"));
-    let annotations = [("state", "Working"), ("desiredDrain", "drain-r1"), ("desiredConfig", "rendered-worker-r1")];
+    server.edit("/api/v1/pods", "cart-1", |pod| {
+        pod["metadata"]["namespace"] = json!("shop")
+    });
+    let annotations = [
+        ("state", "Working"),
+        ("desiredDrain", "drain-r1"),
+        ("desiredConfig", "rendered-worker-r1"),
+    ];
     server.edit(NODES, "worker-0", |node| {
         node["spec"]["unschedulable"] = json!(true);
         for (key, value) in annotations {
-            node["metadata"]["annotations"][format!("machineconfiguration.openshift.io/{key}")] = json!(value);
+            node["metadata"]["annotations"][format!("machineconfiguration.openshift.io/{key}")] =
+                json!(value);
         }
     });
     let cluster = server.cluster().await;
     let (cx, said) = attempt(&cluster);
-    let wait =
-        wait_for(&cx, WaitOptions::default(), |snapshot| crate::condition::pool_rolled_out(snapshot, &"worker".into(), None));
+    let wait = wait_for(&cx, WaitOptions::default(), |snapshot| {
+        crate::condition::pool_rolled_out(snapshot, &"worker".into(), None)
+    });
     let script = async {
         tokio::time::sleep(Duration::from_secs(20)).await;
-        assert_eq!(texts(&said).pop().unwrap(), "node worker-0 is being drained");
+        assert_eq!(
+            texts(&said).pop().unwrap(),
+            "node worker-0 is being drained"
+        );
         tokio::time::sleep(Duration::from_secs(40)).await;
-        let expect = "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod shop/cart-1 (1 healthy, 1 required) \
-                      (since 2026-03-01 12:00:00Z)";
+        let expect = "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
+             shop/cart-1 (1 healthy, 1 required) (since 2026-03-01 12:00:00Z)";
         assert_eq!(texts(&said).pop().unwrap(), expect);
         tokio::time::sleep(Duration::from_secs(60 * 60)).await;
     };
@@ -219,7 +301,11 @@ async fn drain_blocker_is_reported_within_a_minute_with_few_requests() {
         _ = wait => panic!("the node is not rolled out"),
         () = script => {}
     }
-    let looks = server.requests().iter().filter(|request| *request == "GET /api/v1/pods").count();
+    let looks = server
+        .requests()
+        .iter()
+        .filter(|request| *request == "GET /api/v1/pods")
+        .count();
     assert!((10..=18).contains(&looks), "{looks} looks in an hour");
 }
 
@@ -232,7 +318,9 @@ async fn waits_out_403s_from_a_starting_server() {
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
     let seconds = |count| tokio::time::sleep(Duration::from_secs(count));
-    let wait = wait_for(&cx, WaitOptions::default(), |snapshot| pool_paused(snapshot, &"worker".into()));
+    let wait = wait_for(&cx, WaitOptions::default(), |snapshot| {
+        pool_paused(snapshot, &"worker".into())
+    });
     let command = async {
         seconds(12).await;
         server.cluster().await
@@ -243,8 +331,16 @@ async fn waits_out_403s_from_a_starting_server() {
         seconds(5).await;
         server.fail_all(Some(Fault::Code(403)));
         seconds(1).await;
-        let step: ActivityError = cluster.get::<MachineConfigPool>(None, "worker").await.unwrap_err().into();
-        assert_eq!((step.kind, step.retry_after_seconds), (FailureKind::Transient, Some(2)), "{step}");
+        let step: ActivityError = cluster
+            .get::<MachineConfigPool>(None, "worker")
+            .await
+            .unwrap_err()
+            .into();
+        assert_eq!(
+            (step.kind, step.retry_after_seconds),
+            (FailureKind::Transient, Some(2)),
+            "{step}"
+        );
         seconds(5).await;
         server.fail_all(None);
         server.edit(POOLS, "worker", |pool| pool["spec"]["paused"] = true.into());

@@ -15,13 +15,25 @@ pub struct Calendar {
     /// The zone by its IANA name: `Europe/Berlin`.
     pub zone: String,
     /// Recurring windows.
-    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
+    #[serde(
+        default,
+        skip_serializing_if = "Vec::is_empty",
+        deserialize_with = "one_or_many"
+    )]
     pub slots: Vec<RecurringWindow>,
     /// One-off windows.
-    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
+    #[serde(
+        default,
+        skip_serializing_if = "Vec::is_empty",
+        deserialize_with = "one_or_many"
+    )]
     pub once: Vec<Once>,
     /// Days without windows; these override the slots.
-    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
+    #[serde(
+        default,
+        skip_serializing_if = "Vec::is_empty",
+        deserialize_with = "one_or_many"
+    )]
     pub blackouts: Vec<Blackout>,
 }
 
@@ -37,19 +49,31 @@ impl Calendar {
     /// Reads a calendar file and checks it.
     pub fn parse(yaml: &str) -> Result<Self, CalendarError> {
         // Non-breaking spaces get pasted from web pages and email.
-        let calendar = read_yaml::<Self>(&yaml.replace('\u{a0}', " ")).map_err(CalendarError::Unreadable)?;
+        let calendar =
+            read_yaml::<Self>(&yaml.replace('\u{a0}', " ")).map_err(CalendarError::Unreadable)?;
         for blackout in &calendar.blackouts {
-            refuse_more_days(&blackout.reason)
-                .map_err(|cause| CalendarError::malformed(format!("the blackout of {}", blackout.first), cause))?;
+            refuse_more_days(&blackout.reason).map_err(|cause| {
+                CalendarError::malformed(format!("the blackout of {}", blackout.first), cause)
+            })?;
         }
         calendar.checked()
     }
 
     /// Work at any time.
     pub(super) fn always(zone: &str) -> Self {
-        let days = days_ahead("daily").map(|(days, _)| days).unwrap_or_default();
-        let slots = vec![RecurringWindow::Weekly { days, from: TimeOfDay::START, until: TimeOfDay::END }];
-        Self { zone: zone.to_owned(), slots, ..Self::default() }
+        let days = days_ahead("daily")
+            .map(|(days, _)| days)
+            .unwrap_or_default();
+        let slots = vec![RecurringWindow::Weekly {
+            days,
+            from: TimeOfDay::START,
+            until: TimeOfDay::END,
+        }];
+        Self {
+            zone: zone.to_owned(),
+            slots,
+            ..Self::default()
+        }
     }
 
     /// Adds blackouts in `--blackout` syntax: `2026-12-24..2027-01-02 year end`.
@@ -60,11 +84,17 @@ impl Calendar {
         self.checked()
     }
 
-    /// The windows as they were understood, before blackouts: `Sat, Sun 22:00-06:00; 2026-12-22 18:00 to 2026-12-24 18:00`.
+    /// The windows as they were understood, before blackouts:
+    /// `Sat, Sun 22:00-06:00; 2026-12-22 18:00 to 2026-12-24 18:00`.
     pub fn summary(&self) -> String {
         let mut windows: Vec<String> = self.slots.iter().map(ToString::to_string).collect();
         windows.extend(self.once.iter().take(MAX_LISTED).map(ToString::to_string));
-        if let Some(more) = self.once.len().checked_sub(MAX_LISTED).filter(|more| *more > 0) {
+        if let Some(more) = self
+            .once
+            .len()
+            .checked_sub(MAX_LISTED)
+            .filter(|more| *more > 0)
+        {
             windows.push(format!("{more} more"));
         }
         windows.join("; ")
@@ -75,7 +105,8 @@ impl Calendar {
         caution(&self.zone)
     }
 
-    /// Validates the calendar. Upcoming windows are not checked, since they depend on the current time.
+    /// Validates the calendar. Upcoming windows are not checked, since they depend on the current
+    /// time.
     pub(super) fn checked(mut self) -> Result<Self, CalendarError> {
         zone_meant(&self.zone)?.name().clone_into(&mut self.zone);
         if self.slots.is_empty() && self.once.is_empty() {

@@ -34,8 +34,15 @@ pub enum CalendarError {
     #[error("the calendar has no window; give it slots or once, or leave it out")]
     Empty,
     /// The calendar has too many entries.
-    #[error("the calendar has {count} {what}, at most {limit} are allowed; write them as weekly slots or spans of days")]
-    TooMany { what: &'static str, count: usize, limit: usize },
+    #[error(
+        "the calendar has {count} {what}, at most {limit} are allowed; write them as weekly slots \
+         or spans of days"
+    )]
+    TooMany {
+        what: &'static str,
+        count: usize,
+        limit: usize,
+    },
     /// There is no upcoming window.
     #[error("no window opens in the two years from {from}: {why}; add a window")]
     NothingAhead {
@@ -46,7 +53,8 @@ pub enum CalendarError {
     },
     /// No window is long enough.
     #[error(
-        "no window is long enough: {} are needed, the longest has {}, from {}; lengthen it, or make the step shorter",
+        "no window is long enough: {} are needed, the longest has {}, from {}; lengthen it, or \
+         make the step shorter",
         length_text(*.needed), length_text(*.longest), .opens
     )]
     NeverFits {
@@ -83,6 +91,9 @@ impl CalendarError {
     }
 
     pub(super) fn malformed(what: impl Into<String>, cause: impl Into<String>) -> Self {
-        Self::Malformed { what: what.into(), cause: cause.into() }
+        Self::Malformed {
+            what: what.into(),
+            cause: cause.into(),
+        }
     }
 }

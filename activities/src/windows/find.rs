@@ -11,7 +11,8 @@ use super::{Calendar, CalendarError, Placement};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::Permission;
 
-/// Finds a step's window. The result is journaled, so a time zone database update cannot change the run.
+/// Finds a step's window. The result is journaled, so a time zone database update cannot change the
+/// run.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FindWindow {
     /// When work is allowed.
@@ -35,7 +36,9 @@ impl Activity for FindWindow {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Placement, ActivityError> {
         // Use the clock that waits for the window, not the cluster's.
-        let placed = self.calendar.place(cx.now(), Duration::from_secs(self.need_seconds));
+        let placed = self
+            .calendar
+            .place(cx.now(), Duration::from_secs(self.need_seconds));
         placed.map_err(|error| self.refusal(&error))
     }
 }
@@ -70,9 +73,14 @@ mod tests {
     async fn a_window_is_found_by_the_clock_of_the_run() {
         let cluster = FakeApiServer::healthy().cluster().await;
         // The fixtures' now is 2026-03-01 12:00 UTC, a Sunday.
-        let calendar = Calendar::parse("{zone: UTC, slots: [{days: [sun], from: '10:00', until: '14:00'}]}").unwrap();
-        let find =
-            |hours: u64| FindWindow { calendar: calendar.clone(), step: "unpause worker".into(), need_seconds: hours * 3600 };
+        let calendar =
+            Calendar::parse("{zone: UTC, slots: [{days: [sun], from: '10:00', until: '14:00'}]}")
+                .unwrap();
+        let find = |hours: u64| FindWindow {
+            calendar: calendar.clone(),
+            step: "unpause worker".into(),
+            need_seconds: hours * 3600,
+        };
         let check = async |hours: u64, begin: i64| {
             let placed = find(hours).run(attempt(&cluster).0).await.unwrap();
             assert_eq!(placed.begin_at, at(begin), "{hours} h");
@@ -82,7 +90,9 @@ mod tests {
         let refused = find(5).run(attempt(&cluster).0).await.unwrap_err();
         assert_eq!(refused.code, "window-too-short");
         assert!(
-            refused.message.starts_with("unpause worker: no window is long enough: 5h are needed, the longest has 4h"),
+            refused.message.starts_with(
+                "unpause worker: no window is long enough: 5h are needed, the longest has 4h"
+            ),
             "{refused}"
         );
         assert_eq!(find(5).summary(), "find a window of 5h to unpause worker");

@@ -3,17 +3,29 @@
 use super::written::{ParsedWindow, written};
 use super::zone::zone_meant;
 use super::{Blackout, Calendar, CalendarError};
-use crate::parse::{after_word, date_ahead, dated_day_ahead, duration, range_ahead, time_ahead, weekday_ahead, word};
+use crate::parse::{
+    after_word, date_ahead, dated_day_ahead, duration, range_ahead, time_ahead, weekday_ahead, word,
+};
 
 impl Calendar {
-    /// The calendar that `--window` and `--blackout` describe; none without either. Blackouts alone are days in the zone `home`.
-    pub fn from_flags(windows: &[String], blackouts: &[String], home: &str) -> Result<Option<Self>, CalendarError> {
+    /// The calendar that `--window` and `--blackout` describe; none without either. Blackouts alone
+    /// are days in the zone `home`.
+    pub fn from_flags(
+        windows: &[String],
+        blackouts: &[String],
+        home: &str,
+    ) -> Result<Option<Self>, CalendarError> {
         let Some(first) = windows.first() else {
-            return if blackouts.is_empty() { Ok(None) } else { Self::always(home).with_blackouts(blackouts).map(Some) };
+            return if blackouts.is_empty() {
+                Ok(None)
+            } else {
+                Self::always(home).with_blackouts(blackouts).map(Some)
+            };
         };
         let mut calendar = Self::default();
         for text in windows {
-            let (windows, zone) = written(text).map_err(|cause| CalendarError::malformed(format!("window {text:?}"), cause))?;
+            let (windows, zone) = written(text)
+                .map_err(|cause| CalendarError::malformed(format!("window {text:?}"), cause))?;
             match windows {
                 ParsedWindow::Slots(slots) => calendar.slots.extend(slots),
                 ParsedWindow::Once(once) => calendar.once.push(once),
@@ -21,7 +33,9 @@ impl Calendar {
             calendar.zone = one_zone(calendar.zone, zone)?;
         }
         if calendar.zone.is_empty() {
-            return Err(CalendarError::Zones(format!("window {first:?} names no time zone")));
+            return Err(CalendarError::Zones(format!(
+                "window {first:?} names no time zone"
+            )));
         }
         calendar.with_blackouts(blackouts).map(Some)
     }
@@ -36,13 +50,19 @@ fn one_zone(known: String, named: &str) -> Result<String, CalendarError> {
     if known.is_empty() || known == named {
         return Ok(named.to_owned());
     }
-    Err(CalendarError::Zones(format!("the windows are in {known} and in {named}")))
+    Err(CalendarError::Zones(format!(
+        "the windows are in {known} and in {named}"
+    )))
 }
 
 /// A day or a span of days, and why: `2026-12-24..2027-01-02 year end`.
 pub(super) fn blackout(text: &str) -> Result<Blackout, CalendarError> {
     days_and_reason(text.trim()).map_err(|cause| {
-        let advice = if cause.contains("; ") { "" } else { "; write it as in \"2026-12-24 - 2027-01-02 year end\"" };
+        let advice = if cause.contains("; ") {
+            ""
+        } else {
+            "; write it as in \"2026-12-24 - 2027-01-02 year end\""
+        };
         CalendarError::malformed(format!("blackout {text:?}"), format!("{cause}{advice}"))
     })
 }
@@ -50,13 +70,18 @@ pub(super) fn blackout(text: &str) -> Result<Blackout, CalendarError> {
 fn days_and_reason(text: &str) -> Result<Blackout, String> {
     let begins = |text: &str| text.split(' ').next().unwrap_or_default().to_owned();
     let text = after_word(text, &["from", "on"]).unwrap_or(text);
-    let (first, rest) = dated_day_ahead(text).ok_or_else(|| format!("{:?} is not a date", begins(text)))?;
+    let (first, rest) =
+        dated_day_ahead(text).ok_or_else(|| format!("{:?} is not a date", begins(text)))?;
     let first = first?;
     let range = range_ahead(rest).or_else(|| rest.trim_start().strip_prefix('/'));
     let (last, reason) = match range {
         Some(after) => {
             let (last, reason) = dated_day_ahead(after.trim_start()).ok_or_else(|| {
-                format!("{:?} is not a date; write the last day as in 2027-01-02, or the reason without a dash", begins(after))
+                format!(
+                    "{:?} is not a date; write the last day as in 2027-01-02, or the reason \
+                     without a dash",
+                    begins(after)
+                )
             })?;
             (last?, reason.trim_start_matches([' ', '-', '–', '—']))
         }
@@ -64,11 +89,20 @@ fn days_and_reason(text: &str) -> Result<Blackout, String> {
     };
     let reason = reason.trim_matches([',', ':', ' ']);
     refuse_more_days(reason)?;
-    Blackout::new(first, last, reason.strip_prefix('(').and_then(|inside| inside.strip_suffix(')')).unwrap_or(reason))
+    Blackout::new(
+        first,
+        last,
+        reason
+            .strip_prefix('(')
+            .and_then(|inside| inside.strip_suffix(')'))
+            .unwrap_or(reason),
+    )
 }
 
 /// Lengths of time that a reason may begin with.
-const UNITS: [&str; 10] = ["day", "days", "week", "weeks", "weekend", "weekends", "month", "months", "night", "nights"];
+const UNITS: [&str; 10] = [
+    "day", "days", "week", "weeks", "weekend", "weekends", "month", "months", "night", "nights",
+];
 
 /// Words that precede such a length: `two weeks`, `the whole week`.
 const COUNTS: [&str; 21] = [
@@ -95,21 +129,35 @@ const COUNTS: [&str; 21] = [
     "fourteen",
 ];
 
-/// Text after the dates is the reason, and must not be an unparsed part of the range. In brackets it may start with any word.
+/// Text after the dates is the reason, and must not be an unparsed part of the range. In brackets
+/// it may start with any word.
 pub(super) fn refuse_more_days(reason: &str) -> Result<(), String> {
     if time_ahead(reason.trim_start_matches(['T', 't'])).is_some() {
         return Err("a blackout covers whole days; leave the times out".to_owned());
     }
-    let counted = after_word(reason, &["and", "or", "for"]).unwrap_or(reason).trim_start_matches(['&', '+', '/', ' ']);
+    let counted = after_word(reason, &["and", "or", "for"])
+        .unwrap_or(reason)
+        .trim_start_matches(['&', '+', '/', ' ']);
     let number = counted.split(' ').next().unwrap_or_default();
     let is_number = number.starts_with(|c: char| c.is_ascii_digit());
-    let is_ordinal = ["st", "nd", "rd", "th"].iter().any(|end| number.ends_with(end)) && number == counted;
-    let continues = is_number && (!number.contains(char::is_alphabetic) || is_ordinal || duration(number).is_ok());
+    let is_ordinal = ["st", "nd", "rd", "th"]
+        .iter()
+        .any(|end| number.ends_with(end))
+        && number == counted;
+    let continues = is_number
+        && (!number.contains(char::is_alphabetic) || is_ordinal || duration(number).is_ok());
     let starts = reason.char_indices().map(|(at, _)| reason.split_at(at));
-    let mut words = starts.filter(|(before, _)| !before.ends_with(char::is_alphanumeric)).map(|(_, rest)| rest);
-    if continues || names_days(counted) || range_ahead(reason).is_some() || words.any(begins_with_date) {
+    let mut words = starts
+        .filter(|(before, _)| !before.ends_with(char::is_alphanumeric))
+        .map(|(_, rest)| rest);
+    if continues
+        || names_days(counted)
+        || range_ahead(reason).is_some()
+        || words.any(begins_with_date)
+    {
         return Err(format!(
-            "its reason {reason:?} looks like more days; write the last day, as in 2026-12-24 - 2027-01-02, or put the reason in brackets"
+            "its reason {reason:?} looks like more days; write the last day, as in 2026-12-24 - \
+             2027-01-02, or put the reason in brackets"
         ));
     }
     Ok(())

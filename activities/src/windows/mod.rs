@@ -1,6 +1,9 @@
 //! Maintenance windows: when a step may start so that it ends inside one.
 //!
-//! A [`Calendar`] defines when work is allowed, in one zone's local time. Across DST changes, a window is never open outside its stated hours. An ambiguous opening time uses the second occurrence, and an ambiguous closing time the first after the opening. A skipped time maps to the transition.
+//! A [`Calendar`] defines when work is allowed, in one zone's local time. Across DST changes, a
+//! window is never open outside its stated hours. An ambiguous opening time uses the second
+//! occurrence, and an ambiguous closing time the first after the opening. A skipped time maps to
+//! the transition.
 
 mod calendar;
 mod error;

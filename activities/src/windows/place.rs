@@ -20,7 +20,8 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// Whether the step can start now and end in the window. If not, find another: the machine may have been off when this one opened.
+    /// Whether the step can start now and end in the window. If not, find another: the machine may
+    /// have been off when this one opened.
     pub fn holds_at(&self, now: Timestamp) -> bool {
         self.begin_at <= now && now <= self.latest_start
     }
@@ -32,51 +33,92 @@ impl Calendar {
         self.first_from(at)?;
         let fits = |window: Window| {
             let begin_at = at.max(window.begins);
-            let latest_start = Timestamp::from_micros(window.ends.as_micros().saturating_sub_unsigned(micros(need)));
-            (begin_at <= latest_start).then_some(Placement { begin_at, window, latest_start })
+            let latest_start = Timestamp::from_micros(
+                window
+                    .ends
+                    .as_micros()
+                    .saturating_sub_unsigned(micros(need)),
+            );
+            (begin_at <= latest_start).then_some(Placement {
+                begin_at,
+                window,
+                latest_start,
+            })
         };
-        self.windows_from(at).find_map(fits).map_or_else(|| Err(self.too_short(at, need)), Ok)
+        self.windows_from(at)
+            .find_map(fits)
+            .map_or_else(|| Err(self.too_short(at, need)), Ok)
     }
 
     /// The window that is open at `at` or the first to open later; if there is none, why.
     pub fn first_from(&self, at: Timestamp) -> Result<Window, CalendarError> {
         zone(&self.zone)?;
         self.windows_from(at).next().ok_or_else(|| {
-            let mut reasons: Vec<&str> =
-                self.agenda(at).filter_map(|entry| entry.blackout).map(|blackout| blackout.reason.as_str()).collect();
+            let mut reasons: Vec<&str> = self
+                .agenda(at)
+                .filter_map(|entry| entry.blackout)
+                .map(|blackout| blackout.reason.as_str())
+                .collect();
             reasons.dedup();
             let why = if reasons.is_empty() {
                 "all windows are in the past".to_owned()
             } else {
                 reasons.retain(|reason| !reason.is_empty());
-                let named = if reasons.is_empty() { String::new() } else { format!(" ({})", reasons.join(", ")) };
+                let named = if reasons.is_empty() {
+                    String::new()
+                } else {
+                    format!(" ({})", reasons.join(", "))
+                };
                 format!("all upcoming windows are blacked out{named}")
             };
-            CalendarError::NothingAhead { from: self.local_text(at), why }
+            CalendarError::NothingAhead {
+                from: self.local_text(at),
+                why,
+            }
         })
     }
 
     /// The longest step that fits at or after `at`; zero if there is no upcoming window.
     pub fn longest(&self, at: Timestamp) -> Duration {
-        self.windows_from(at).map(|window| usable(window, at)).max().unwrap_or_default()
+        self.windows_from(at)
+            .map(|window| usable(window, at))
+            .max()
+            .unwrap_or_default()
     }
 
     fn too_short(&self, at: Timestamp, needed: Duration) -> CalendarError {
-        let window = self.windows_from(at).reduce(|a, b| if usable(b, at) > usable(a, at) { b } else { a });
-        let window = window.unwrap_or(Window { begins: at, ends: at });
+        let window = self
+            .windows_from(at)
+            .reduce(|a, b| if usable(b, at) > usable(a, at) { b } else { a });
+        let window = window.unwrap_or(Window {
+            begins: at,
+            ends: at,
+        });
         let opens = self.local_text(at.max(window.begins));
-        CalendarError::NeverFits { needed, longest: usable(window, at), opens, window }
+        CalendarError::NeverFits {
+            needed,
+            longest: usable(window, at),
+            opens,
+            window,
+        }
     }
 
     /// Converts to the calendar's zone, or UTC if the zone is unknown.
     pub fn local(&self, at: Timestamp) -> DateTime<FixedOffset> {
         let at = at.to_datetime();
-        zone(&self.zone).map_or_else(|_| at.fixed_offset(), |zone| at.with_timezone(&zone).fixed_offset())
+        zone(&self.zone).map_or_else(
+            |_| at.fixed_offset(),
+            |zone| at.with_timezone(&zone).fixed_offset(),
+        )
     }
 
     /// Formats a time in the calendar's zone, with the zone name.
     pub fn local_text(&self, at: Timestamp) -> String {
-        format!("{} {}", self.local(at).format("%a %Y-%m-%d %H:%M"), self.zone)
+        format!(
+            "{} {}",
+            self.local(at).format("%a %Y-%m-%d %H:%M"),
+            self.zone
+        )
     }
 }
 

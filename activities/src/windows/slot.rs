@@ -41,7 +41,11 @@ pub struct Cron {
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SlotText {
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "names")]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "names"
+    )]
     days: Option<Vec<String>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     from: Option<String>,
@@ -62,12 +66,19 @@ const LONGEST_SLOT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 impl RecurringWindow {
     /// A weekly window. Equal times are rejected: they could mean no time or a full day.
-    pub(super) fn weekly(days: Vec<Day>, from: TimeOfDay, until: TimeOfDay) -> Result<Self, String> {
+    pub(super) fn weekly(
+        days: Vec<Day>,
+        from: TimeOfDay,
+        until: TimeOfDay,
+    ) -> Result<Self, String> {
         if from.is_end_of_day() {
             return Err("a window can't open at 24:00; write 00:00 of the next day".to_owned());
         }
         if from == until {
-            return Err(format!("a window that opens and closes at {from} is ambiguous; write 00:00-24:00 for a whole day"));
+            return Err(format!(
+                "a window that opens and closes at {from} is ambiguous; write 00:00-24:00 for a \
+                 whole day"
+            ));
         }
         Ok(Self::Weekly { days, from, until })
     }
@@ -77,7 +88,9 @@ impl RecurringWindow {
         let cron = Cron::new(cron)?;
         let length = length(text)?;
         if length > LONGEST_SLOT {
-            return Err(format!("{text} is longer than a week; write days, from and until"));
+            return Err(format!(
+                "{text} is longer than a week; write days, from and until"
+            ));
         }
         Ok(Self::Cron { cron, length })
     }
@@ -88,13 +101,28 @@ impl TryFrom<SlotText> for RecurringWindow {
 
     fn try_from(text: SlotText) -> Result<Self, String> {
         match text {
-            SlotText { days: Some(names), from: Some(from), until: Some(until), cron: None, length: None } => {
-                Self::weekly(days(names.iter().map(String::as_str))?, from.parse()?, until.parse()?)
-            }
-            SlotText { days: None, from: None, until: None, cron: Some(cron), length: Some(length) } => {
-                Self::cron(&cron, &length)
-            }
-            SlotText { .. } => Err("a slot has days, from and until, or it has cron and for; write one complete set".to_owned()),
+            SlotText {
+                days: Some(names),
+                from: Some(from),
+                until: Some(until),
+                cron: None,
+                length: None,
+            } => Self::weekly(
+                days(names.iter().map(String::as_str))?,
+                from.parse()?,
+                until.parse()?,
+            ),
+            SlotText {
+                days: None,
+                from: None,
+                until: None,
+                cron: Some(cron),
+                length: Some(length),
+            } => Self::cron(&cron, &length),
+            SlotText { .. } => Err(
+                "a slot has days, from and until, or it has cron and for; write one complete set"
+                    .to_owned(),
+            ),
         }
     }
 }
@@ -108,9 +136,11 @@ impl From<RecurringWindow> for SlotText {
                 until: Some(until.into()),
                 ..Self::default()
             },
-            RecurringWindow::Cron { cron, length } => {
-                Self { cron: Some(cron.text), length: Some(length_text(length)), ..Self::default() }
-            }
+            RecurringWindow::Cron { cron, length } => Self {
+                cron: Some(cron.text),
+                length: Some(length_text(length)),
+                ..Self::default()
+            },
         }
     }
 }
@@ -120,31 +150,53 @@ impl fmt::Display for RecurringWindow {
         match self {
             Self::Weekly { days, from, until } => {
                 let days: Vec<String> = days.iter().map(|day| day.0.to_string()).collect();
-                let days = if days.len() == 7 { "daily".to_owned() } else { days.join(", ") };
+                let days = if days.len() == 7 {
+                    "daily".to_owned()
+                } else {
+                    days.join(", ")
+                };
                 write!(f, "{days} {from}-{until}")
             }
-            Self::Cron { cron, length } => write!(f, "cron {} for {}", cron.as_str(), length_text(*length)),
+            Self::Cron { cron, length } => {
+                write!(f, "cron {} for {}", cron.as_str(), length_text(*length))
+            }
         }
     }
 }
 
 impl Cron {
-    /// Reads minute, hour, day of the month, month and day of the week. The minute must be one number: a window that opens
-    /// more often than hourly is always open.
+    /// Reads minute, hour, day of the month, month and day of the week. The minute must be one
+    /// number: a window that opens more often than hourly is always open.
     pub fn new(text: &str) -> Result<Self, String> {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let minute = text.split(' ').next().unwrap_or_default();
         if minute.is_empty() || !minute.bytes().all(|byte| byte.is_ascii_digit()) {
-            return Err(format!("cron {text}: the first field, the minute, must be one number; write 0 22 * * 6"));
+            return Err(format!(
+                "cron {text}: the first field, the minute, must be one number; write 0 22 * * 6"
+            ));
         }
-        let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).build();
-        let pattern = parser
-            .parse(&text)
-            .map_err(|error| format!("cron {text}: {error}; write minute, hour, day of the month, month and day of the week"))?;
-        if pattern.find_next_occurrence(&DateTime::UNIX_EPOCH, true).is_err() {
-            return Err(format!("cron {text}: it never opens; choose a day that exists"));
+        let parser = CronParser::builder()
+            .seconds(Seconds::Disallowed)
+            .year(Year::Disallowed)
+            .build();
+        let pattern = parser.parse(&text).map_err(|error| {
+            format!(
+                "cron {text}: {error}; write minute, hour, day of the month, month and day of \
+                 the week"
+            )
+        })?;
+        if pattern
+            .find_next_occurrence(&DateTime::UNIX_EPOCH, true)
+            .is_err()
+        {
+            return Err(format!(
+                "cron {text}: it never opens; choose a day that exists"
+            ));
         }
-        Ok(Self { text, pattern: Box::new(pattern) })
+        Ok(Self {
+            text,
+            pattern: Box::new(pattern),
+        })
     }
 
     /// As it was written.
@@ -174,7 +226,9 @@ impl Once {
     /// A window between two times; refused if it ends before it begins.
     pub fn new(from: LocalTime, until: LocalTime) -> Result<Self, String> {
         if until <= from {
-            return Err(format!("it closes at {until} but opens at {from}; swap them"));
+            return Err(format!(
+                "it closes at {until} but opens at {from}; swap them"
+            ));
         }
         Ok(Self { from, until })
     }
@@ -182,7 +236,12 @@ impl Once {
 
 impl fmt::Display for Once {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} to {}", self.from.0.format("%Y-%m-%d %H:%M"), self.until.0.format("%Y-%m-%d %H:%M"))
+        write!(
+            f,
+            "{} to {}",
+            self.from.0.format("%Y-%m-%d %H:%M"),
+            self.until.0.format("%Y-%m-%d %H:%M")
+        )
     }
 }
 
@@ -196,7 +255,10 @@ impl TryFrom<OnceText> for Once {
 
 impl From<Once> for OnceText {
     fn from(once: Once) -> Self {
-        Self { from: once.from, until: once.until }
+        Self {
+            from: once.from,
+            until: once.until,
+        }
     }
 }
 
@@ -229,9 +291,15 @@ impl Blackout {
     /// An inclusive date range; rejected if reversed.
     pub fn new(first: NaiveDate, last: NaiveDate, reason: &str) -> Result<Self, String> {
         if last < first {
-            return Err(format!("its last day, {last}, is before its first, {first}; swap them"));
+            return Err(format!(
+                "its last day, {last}, is before its first, {first}; swap them"
+            ));
         }
-        Ok(Self { first, last, reason: reason.trim().to_owned() })
+        Ok(Self {
+            first,
+            last,
+            reason: reason.trim().to_owned(),
+        })
     }
 }
 
@@ -241,7 +309,11 @@ impl fmt::Display for Blackout {
         if self.last != self.first {
             write!(f, " to {}", self.last)?;
         }
-        if self.reason.is_empty() { Ok(()) } else { write!(f, " ({})", self.reason) }
+        if self.reason.is_empty() {
+            Ok(())
+        } else {
+            write!(f, " ({})", self.reason)
+        }
     }
 }
 
@@ -252,7 +324,11 @@ impl TryFrom<BlackoutText> for Blackout {
         let (first, last) = match (&text.day, &text.from, &text.until) {
             (Some(day), None, None) => (day, day),
             (None, Some(first), Some(last)) => (first, last),
-            _ => return Err("a blackout has a day, or from and until; write one or the other".to_owned()),
+            _ => {
+                return Err(
+                    "a blackout has a day, or from and until; write one or the other".to_owned(),
+                );
+            }
         };
         Self::new(date(first)?, date(last)?, &text.reason)
     }
@@ -260,10 +336,23 @@ impl TryFrom<BlackoutText> for Blackout {
 
 impl From<Blackout> for BlackoutText {
     fn from(blackout: Blackout) -> Self {
-        let Blackout { first, last, reason } = blackout;
+        let Blackout {
+            first,
+            last,
+            reason,
+        } = blackout;
         if first == last {
-            return Self { day: Some(first.to_string()), reason, ..Self::default() };
+            return Self {
+                day: Some(first.to_string()),
+                reason,
+                ..Self::default()
+            };
         }
-        Self { day: None, from: Some(first.to_string()), until: Some(last.to_string()), reason }
+        Self {
+            day: None,
+            from: Some(first.to_string()),
+            until: Some(last.to_string()),
+            reason,
+        }
     }
 }

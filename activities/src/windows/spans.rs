@@ -37,9 +37,13 @@ type Span<T> = (T, T);
 type Spans<'a> = Box<dyn Iterator<Item = Span<NaiveDateTime>> + 'a>;
 
 impl Calendar {
-    /// The windows open at or after `at`, in order, for two years: merged where adjacent, minus blackouts. The first may have started. Empty if the zone is unknown, which [`Calendar::place`] reports.
+    /// The windows open at or after `at`, in order, for two years: merged where adjacent, minus
+    /// blackouts. The first may have started. Empty if the zone is unknown, which
+    /// [`Calendar::place`] reports.
     pub fn windows_from(&self, at: Timestamp) -> impl Iterator<Item = Window> {
-        self.agenda(at).filter(|entry| entry.blackout.is_none()).map(|entry| entry.window)
+        self.agenda(at)
+            .filter(|entry| entry.blackout.is_none())
+            .map(|entry| entry.window)
     }
 
     /// Like [`Calendar::windows_from`], including the parts removed by blackouts.
@@ -47,13 +51,17 @@ impl Calendar {
         let zone = zone(&self.zone).ok();
         let closed = zone.map(|zone| self.closed(zone)).unwrap_or_default();
         let open = zone.into_iter().flat_map(move |zone| self.open(zone, at));
-        open.flat_map(move |window| cut(window, &closed)).filter(move |entry| entry.window.ends > at)
+        open.flat_map(move |window| cut(window, &closed))
+            .filter(move |entry| entry.window.ends > at)
     }
 
     /// The blackout in effect at `at`.
     pub fn blackout_at(&self, at: Timestamp) -> Option<&Blackout> {
         let closed = self.closed(zone(&self.zone).ok()?);
-        closed.into_iter().find(|(window, _)| window.begins <= at && at < window.ends).map(|(_, blackout)| blackout)
+        closed
+            .into_iter()
+            .find(|(window, _)| window.begins <= at && at < window.ends)
+            .map(|(_, blackout)| blackout)
     }
 
     /// The windows before blackouts.
@@ -62,24 +70,43 @@ impl Calendar {
         let first = today.checked_sub_days(LOOK_BACK).unwrap_or(today);
         let last = today.checked_add_days(HORIZON).unwrap_or(today);
         let slots = self.slots.iter().map(|slot| slot_spans(slot, first, last));
-        let mut once: Vec<_> = self.once.iter().map(|once| (once.from.0, once.until.0)).collect();
+        let mut once: Vec<_> = self
+            .once
+            .iter()
+            .map(|once| (once.from.0, once.until.0))
+            .collect();
         once.sort_unstable();
         once.retain(|(from, _)| from.date() <= last);
-        let sources: Vec<Spans> = slots.chain(std::iter::once(Box::new(once.into_iter()) as Spans)).collect();
+        let sources: Vec<Spans> = slots
+            .chain(std::iter::once(Box::new(once.into_iter()) as Spans))
+            .collect();
         // Merge in local time first, so a repeated hour does not split adjacent windows.
         let local = merged(in_order(sources));
         let windows = merged(local.filter_map(move |span| to_instants(zone, span)));
-        windows.map(|(begins, ends)| Window { begins, ends }).filter(move |window| window.ends > at)
+        windows
+            .map(|(begins, ends)| Window { begins, ends })
+            .filter(move |window| window.ends > at)
     }
 
-    /// The blackouts in order. With ambiguous midnights, they run from the first occurrence to the last.
+    /// The blackouts in order. With ambiguous midnights, they run from the first occurrence to the
+    /// last.
     fn closed(&self, zone: Tz) -> Vec<(Window, &Blackout)> {
         let midnight = |day: NaiveDate| instants(zone, day.and_time(NaiveTime::MIN));
         let span = |blackout: &Blackout| {
-            let after = blackout.last.checked_add_days(Days::new(1)).unwrap_or(blackout.last);
-            Window { begins: midnight(blackout.first).0.into(), ends: midnight(after).1.into() }
+            let after = blackout
+                .last
+                .checked_add_days(Days::new(1))
+                .unwrap_or(blackout.last);
+            Window {
+                begins: midnight(blackout.first).0.into(),
+                ends: midnight(after).1.into(),
+            }
         };
-        let mut closed: Vec<_> = self.blackouts.iter().map(|blackout| (span(blackout), blackout)).collect();
+        let mut closed: Vec<_> = self
+            .blackouts
+            .iter()
+            .map(|blackout| (span(blackout), blackout))
+            .collect();
         closed.sort_by_key(|(window, _)| *window);
         closed
     }
@@ -89,15 +116,28 @@ fn slot_spans(slot: &RecurringWindow, first: NaiveDate, last: NaiveDate) -> Span
     match slot {
         RecurringWindow::Weekly { days, from, until } => {
             let on = first.iter_days().take_while(move |day| *day <= last);
-            let on = on.filter(|day| days.iter().any(|named| named.0 == chrono::Datelike::weekday(day)));
-            let closes = if until <= from { Days::new(1) } else { Days::new(0) };
-            Box::new(on.filter_map(move |day| Some((from.on(day), until.on(day.checked_add_days(closes)?)))))
+            let on = on.filter(|day| {
+                days.iter()
+                    .any(|named| named.0 == chrono::Datelike::weekday(day))
+            });
+            let closes = if until <= from {
+                Days::new(1)
+            } else {
+                Days::new(0)
+            };
+            Box::new(on.filter_map(move |day| {
+                Some((from.on(day), until.on(day.checked_add_days(closes)?)))
+            }))
         }
         RecurringWindow::Cron { cron, length } => {
             let length = TimeDelta::from_std(*length).unwrap_or_default();
             // The expression uses wall-clock time, so evaluate it in a zone without DST.
-            let opens = cron.pattern.iter_from(first.and_time(NaiveTime::MIN).and_utc(), Direction::Forward);
-            let opens = opens.map(|at| at.naive_utc()).take_while(move |at| at.date() <= last);
+            let opens = cron
+                .pattern
+                .iter_from(first.and_time(NaiveTime::MIN).and_utc(), Direction::Forward);
+            let opens = opens
+                .map(|at| at.naive_utc())
+                .take_while(move |at| at.date() <= last);
             Box::new(opens.filter_map(move |from| Some((from, from.checked_add_signed(length)?))))
         }
     }
@@ -107,8 +147,11 @@ fn slot_spans(slot: &RecurringWindow, first: NaiveDate, last: NaiveDate) -> Span
 fn in_order(sources: Vec<Spans<'_>>) -> impl Iterator<Item = Span<NaiveDateTime>> {
     let mut sources: Vec<Peekable<Spans>> = sources.into_iter().map(Iterator::peekable).collect();
     std::iter::from_fn(move || {
-        let next = sources.iter_mut().filter_map(|source| Some((*source.peek()?, source)));
-        next.min_by_key(|(span, _)| *span).and_then(|(_, source)| source.next())
+        let next = sources
+            .iter_mut()
+            .filter_map(|source| Some((*source.peek()?, source)));
+        next.min_by_key(|(span, _)| *span)
+            .and_then(|(_, source)| source.next())
     })
 }
 
@@ -124,7 +167,8 @@ fn merged<T: Ord + Copy>(spans: impl Iterator<Item = Span<T>>) -> impl Iterator<
     })
 }
 
-/// Opens at the last occurrence of the start time, and closes at the next occurrence of the end time.
+/// Opens at the last occurrence of the start time, and closes at the next occurrence of the end
+/// time.
 fn to_instants(zone: Tz, (from, until): Span<NaiveDateTime>) -> Option<Span<Timestamp>> {
     let (_, begins) = instants(zone, from);
     let (first, second) = instants(zone, until);
@@ -137,12 +181,22 @@ fn cut<'a>(window: Window, closed: &[(Window, &'a Blackout)]) -> Vec<AgendaEntry
     let mut from = window.begins;
     let mut add = |begins: Timestamp, ends: Timestamp, blackout| {
         if begins < ends {
-            entries.push(AgendaEntry { window: Window { begins, ends }, blackout });
+            entries.push(AgendaEntry {
+                window: Window { begins, ends },
+                blackout,
+            });
         }
     };
-    for (span, blackout) in closed.iter().filter(|(span, _)| span.begins < window.ends && span.ends > window.begins) {
+    for (span, blackout) in closed
+        .iter()
+        .filter(|(span, _)| span.begins < window.ends && span.ends > window.begins)
+    {
         add(from, span.begins, None);
-        add(from.max(span.begins), span.ends.min(window.ends), Some(*blackout));
+        add(
+            from.max(span.begins),
+            span.ends.min(window.ends),
+            Some(*blackout),
+        );
         from = from.max(span.ends);
     }
     add(from, window.ends, None);

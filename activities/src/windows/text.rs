@@ -6,7 +6,9 @@ use std::time::Duration;
 use chrono::{NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Weekday};
 use serde::{Deserialize, Serialize};
 
-use crate::parse::{after_word, date_ahead, duration, range_ahead, time_ahead, weekday_ahead, word};
+use crate::parse::{
+    after_word, date_ahead, duration, range_ahead, time_ahead, weekday_ahead, word,
+};
 
 /// A day of the week: `sat`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -94,7 +96,10 @@ impl std::str::FromStr for Day {
 }
 
 fn no_day(text: &str) -> String {
-    format!("there is no day {}; days are mon, tue, wed, thu, fri, sat, sun", text.trim())
+    format!(
+        "there is no day {}; days are mon, tue, wed, thu, fri, sat, sun",
+        text.trim()
+    )
 }
 
 impl std::str::FromStr for TimeOfDay {
@@ -103,7 +108,10 @@ impl std::str::FromStr for TimeOfDay {
     fn from_str(text: &str) -> Result<Self, String> {
         match time_ahead(text.trim()) {
             Some((time, "")) => time.map(Self),
-            Some(_) | None => Err(format!("there is no time {}; times are 00:00 to 24:00", text.trim())),
+            Some(_) | None => Err(format!(
+                "there is no time {}; times are 00:00 to 24:00",
+                text.trim()
+            )),
         }
     }
 }
@@ -112,11 +120,13 @@ impl std::str::FromStr for LocalTime {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (day, rest) =
-            date_ahead(text.trim()).ok_or_else(|| format!("{text} is not a day and time; write 2026-12-05 22:00"))?;
+        let (day, rest) = date_ahead(text.trim())
+            .ok_or_else(|| format!("{text} is not a day and time; write 2026-12-05 22:00"))?;
         let time = rest.trim_start_matches(['T', 't', ' ', ',']);
         let time: TimeOfDay = if time.is_empty() {
-            return Err(format!("{text} has no time; write it as in 2026-12-05 22:00"));
+            return Err(format!(
+                "{text} has no time; write it as in 2026-12-05 22:00"
+            ));
         } else {
             time.parse()?
         };
@@ -134,7 +144,8 @@ const GROUPS: [(&str, Weekday, Weekday); 6] = [
     ("weekends", Weekday::Sat, Weekday::Sun),
 ];
 
-/// Parses leading days into week order and returns the rest: `sat,sun`, `Sat and Sun`, `mon-fri`, `weekdays`.
+/// Parses leading days into week order and returns the rest: `sat,sun`, `Sat and Sun`, `mon-fri`,
+/// `weekdays`.
 pub(super) fn days_ahead(text: &str) -> Option<(Vec<Day>, &str)> {
     let mut week = [false; 7];
     let mut rest = text.trim_start();
@@ -148,11 +159,26 @@ pub(super) fn days_ahead(text: &str) -> Option<(Vec<Day>, &str)> {
         }
         rest = after;
         let after = after.trim_start();
-        let listed = after.strip_prefix([',', '/', '&', '+']).map_or(after, str::trim_start);
+        let listed = after
+            .strip_prefix([',', '/', '&', '+'])
+            .map_or(after, str::trim_start);
         next = Some(after_word(listed, &["and"]).unwrap_or(listed));
     }
-    let all = [Weekday::Mon, Weekday::Tue, Weekday::Wed, Weekday::Thu, Weekday::Fri, Weekday::Sat, Weekday::Sun];
-    let days: Vec<Day> = all.into_iter().zip(week).filter(|(_, named)| *named).map(|(day, _)| Day(day)).collect();
+    let all = [
+        Weekday::Mon,
+        Weekday::Tue,
+        Weekday::Wed,
+        Weekday::Thu,
+        Weekday::Fri,
+        Weekday::Sat,
+        Weekday::Sun,
+    ];
+    let days: Vec<Day> = all
+        .into_iter()
+        .zip(week)
+        .filter(|(_, named)| *named)
+        .map(|(day, _)| Day(day))
+        .collect();
     (!days.is_empty()).then_some((days, rest))
 }
 
@@ -179,7 +205,11 @@ pub(super) fn days<'a>(names: impl IntoIterator<Item = &'a str>) -> Result<Vec<D
     }
     week.sort_by_key(|day| day.0.num_days_from_monday());
     week.dedup();
-    if week.is_empty() { Err("no day is named; days are mon, tue, wed, thu, fri, sat, sun".to_owned()) } else { Ok(week) }
+    if week.is_empty() {
+        Err("no day is named; days are mon, tue, wed, thu, fri, sat, sun".to_owned())
+    } else {
+        Ok(week)
+    }
 }
 
 /// A length in whole minutes: `8h`, `90m`, `1h30m`, `2d`.
@@ -188,7 +218,9 @@ pub(super) fn length(text: &str) -> Result<Duration, String> {
     if length.as_secs().is_multiple_of(60) {
         Ok(length)
     } else {
-        Err(format!("{text:?} is not in whole minutes; write 8h, 90m or 1h30m"))
+        Err(format!(
+            "{text:?} is not in whole minutes; write 8h, 90m or 1h30m"
+        ))
     }
 }
 

@@ -1,4 +1,5 @@
-//! One window as people write it: `sat 22:00 - 06:00 europe/berlin`, `Fri 10pm until Mon 6am`, `2026-12-26 22:00-06:00`.
+//! One window as people write it: `sat 22:00 - 06:00 europe/berlin`, `Fri 10pm until Mon 6am`,
+//! `2026-12-26 22:00-06:00`.
 
 use chrono::{Datelike as _, NaiveDate, Weekday};
 
@@ -6,8 +7,8 @@ use super::text::{Day, LocalTime, TimeOfDay, days_ahead};
 use super::{Once, RecurringWindow};
 use crate::parse::{after_word, date_ahead, duration, range_ahead, time_ahead};
 
-const FORMS: &str = "write \"Sat,Sun 22:00-06:00 Europe/Berlin\", \"2026-12-05 22:00-06:00 Europe/Berlin\" or \
-                     \"cron 0 22 * * 6 8h Europe/Berlin\"";
+const FORMS: &str = "write \"Sat,Sun 22:00-06:00 Europe/Berlin\", \"2026-12-05 22:00-06:00 \
+     Europe/Berlin\" or \"cron 0 22 * * 6 8h Europe/Berlin\"";
 
 /// A parsed window.
 pub(super) enum ParsedWindow {
@@ -60,7 +61,10 @@ pub(super) fn written(text: &str) -> Result<(ParsedWindow, &str), String> {
         (from.clock, until.clock),
         (ClockFormat::Twelve, ClockFormat::Either) | (ClockFormat::Either, ClockFormat::Twelve)
     ) {
-        return Err("one of its times has am or pm and the other doesn't; write both as in 22:00-06:00".to_owned());
+        return Err(
+            "one of its times has am or pm and the other doesn't; write both as in 22:00-06:00"
+                .to_owned(),
+        );
     }
     let zone = after_word(rest.trim_start_matches([',', ' ']), &["in"]).unwrap_or(rest);
     let zone = zone.trim_matches([' ', ',', '(', ')', ';']);
@@ -98,25 +102,48 @@ fn end(text: &str) -> Result<(End, &str), String> {
     if let (Some(date), [day]) = (date, days.as_slice())
         && date.weekday() != day.0
     {
-        return Err(format!("{date} is a {}; correct the day or the date", date.format("%A")));
+        return Err(format!(
+            "{date} is a {}; correct the day or the date",
+            date.format("%A")
+        ));
     }
     let clock = ClockFormat::of(&rest[..rest.len() - after.len()]);
-    Ok((End { days, date, time: TimeOfDay::at(time?), clock }, after))
+    Ok((
+        End {
+            days,
+            date,
+            time: TimeOfDay::at(time?),
+            clock,
+        },
+        after,
+    ))
 }
 
 fn between(from: End, until: &End) -> Result<ParsedWindow, String> {
     match (from.date, until.date, until.days.as_slice()) {
         (Some(first), Some(last), _) => once(first, from.time, last, until.time),
         (Some(first), None, []) => {
-            let last = if until.time <= from.time { first.succ_opt().unwrap_or(first) } else { first };
+            let last = if until.time <= from.time {
+                first.succ_opt().unwrap_or(first)
+            } else {
+                first
+            };
             once(first, from.time, last, until.time)
         }
         (Some(first), None, [day]) => {
-            let last = first.iter_days().take(7).find(|date| date.weekday() == day.0).unwrap_or(first);
+            let last = first
+                .iter_days()
+                .take(7)
+                .find(|date| date.weekday() == day.0)
+                .unwrap_or(first);
             once(first, from.time, last, until.time)
         }
-        (None, None, []) if from.days.is_empty() => Err(format!("it does not say on which days; {FORMS}")),
-        (None, None, []) => Ok(ParsedWindow::Slots(vec![RecurringWindow::weekly(from.days, from.time, until.time)?])),
+        (None, None, []) if from.days.is_empty() => {
+            Err(format!("it does not say on which days; {FORMS}"))
+        }
+        (None, None, []) => Ok(ParsedWindow::Slots(vec![RecurringWindow::weekly(
+            from.days, from.time, until.time,
+        )?])),
         (None, None, [last]) if from.days.len() == 1 => {
             across(from.days[0].0, from.time, last.0, until.time).map(ParsedWindow::Slots)
         }
@@ -124,19 +151,43 @@ fn between(from: End, until: &End) -> Result<ParsedWindow, String> {
     }
 }
 
-fn once(first: NaiveDate, from: TimeOfDay, last: NaiveDate, until: TimeOfDay) -> Result<ParsedWindow, String> {
+fn once(
+    first: NaiveDate,
+    from: TimeOfDay,
+    last: NaiveDate,
+    until: TimeOfDay,
+) -> Result<ParsedWindow, String> {
     Once::new(LocalTime(from.on(first)), LocalTime(until.on(last))).map(ParsedWindow::Once)
 }
 
-/// Splits a multi-day window into the first evening, full days and the last morning. Adjacent slots merge.
-fn across(first: Weekday, from: TimeOfDay, last: Weekday, until: TimeOfDay) -> Result<Vec<RecurringWindow>, String> {
+/// Splits a multi-day window into the first evening, full days and the last morning. Adjacent slots
+/// merge.
+fn across(
+    first: Weekday,
+    from: TimeOfDay,
+    last: Weekday,
+    until: TimeOfDay,
+) -> Result<Vec<RecurringWindow>, String> {
     if first == last && until <= from {
-        return Err(format!("it closes before it opens on {}; write {}-{} for a night", Day(first), from, until));
+        return Err(format!(
+            "it closes before it opens on {}; write {}-{} for a night",
+            Day(first),
+            from,
+            until
+        ));
     }
     if first == last || first.succ() == last && until < from {
-        return Ok(vec![RecurringWindow::weekly(vec![Day(first)], from, until)?]);
+        return Ok(vec![RecurringWindow::weekly(
+            vec![Day(first)],
+            from,
+            until,
+        )?]);
     }
-    let mut slots = vec![RecurringWindow::weekly(vec![Day(first)], from, TimeOfDay::END)?];
+    let mut slots = vec![RecurringWindow::weekly(
+        vec![Day(first)],
+        from,
+        TimeOfDay::END,
+    )?];
     let mut whole = Vec::new();
     let mut day = first.succ();
     while day != last {
@@ -145,10 +196,18 @@ fn across(first: Weekday, from: TimeOfDay, last: Weekday, until: TimeOfDay) -> R
     }
     if !whole.is_empty() {
         whole.sort_by_key(|day| day.0.num_days_from_monday());
-        slots.push(RecurringWindow::weekly(whole, TimeOfDay::START, TimeOfDay::END)?);
+        slots.push(RecurringWindow::weekly(
+            whole,
+            TimeOfDay::START,
+            TimeOfDay::END,
+        )?);
     }
     if until != TimeOfDay::START {
-        slots.push(RecurringWindow::weekly(vec![Day(last)], TimeOfDay::START, until)?);
+        slots.push(RecurringWindow::weekly(
+            vec![Day(last)],
+            TimeOfDay::START,
+            until,
+        )?);
     }
     Ok(slots)
 }
@@ -157,15 +216,28 @@ fn across(first: Weekday, from: TimeOfDay, last: Weekday, until: TimeOfDay) -> R
 fn cron(text: &str) -> Result<(RecurringWindow, &str), String> {
     let mut rest = text;
     let mut fields = Vec::new();
-    while let (Some((field, after)), true) = (rest.trim_start().split_once(char::is_whitespace), fields.len() < 5) {
+    while let (Some((field, after)), true) = (
+        rest.trim_start().split_once(char::is_whitespace),
+        fields.len() < 5,
+    ) {
         fields.push(field);
         rest = after.trim_start();
     }
     rest = after_word(rest, &["for"]).unwrap_or(rest);
     // The longest prefix that is a duration: `8h`, `8 hours`.
-    let mut ends = rest.char_indices().filter(|(_, c)| c.is_whitespace()).map(|(at, _)| at).chain([rest.len()]);
-    let length = ends.rfind(|end| duration(&rest[..*end]).is_ok()).filter(|_| fields.len() == 5);
-    let (length, zone) =
-        rest.split_at(length.ok_or_else(|| format!("cron needs five fields and how long the window is open; {FORMS}"))?);
-    Ok((RecurringWindow::cron(&fields.join(" "), length)?, zone.trim()))
+    let mut ends = rest
+        .char_indices()
+        .filter(|(_, c)| c.is_whitespace())
+        .map(|(at, _)| at)
+        .chain([rest.len()]);
+    let length = ends
+        .rfind(|end| duration(&rest[..*end]).is_ok())
+        .filter(|_| fields.len() == 5);
+    let (length, zone) = rest.split_at(length.ok_or_else(|| {
+        format!("cron needs five fields and how long the window is open; {FORMS}")
+    })?);
+    Ok((
+        RecurringWindow::cron(&fields.join(" "), length)?,
+        zone.trim(),
+    ))
 }

@@ -7,7 +7,10 @@ use super::CalendarError;
 use crate::text::spelling::distance;
 
 pub(super) fn zone(name: &str) -> Result<Tz, CalendarError> {
-    name.parse().map_err(|_| CalendarError::UnknownZone { zone: name.to_owned(), close: close_to(name) })
+    name.parse().map_err(|_| CalendarError::UnknownZone {
+        zone: name.to_owned(),
+        close: close_to(name),
+    })
 }
 
 /// Finds a zone case-insensitively, or by city if that is unique.
@@ -19,7 +22,14 @@ pub(super) fn zone_meant(name: &str) -> Result<Tz, CalendarError> {
     let named = |tz: &&Tz| tz.name().to_lowercase() == wanted;
     // `Etc/GMT+1` is an hour behind, the opposite of what people mean by GMT+1.
     let is_place = |tz: &&Tz| !tz.name().starts_with("Etc/");
-    let in_city = |tz: &&Tz| is_place(tz) && tz.name().to_lowercase().rsplit_once('/').is_some_and(|(_, city)| city == wanted);
+    let in_city = |tz: &&Tz| {
+        is_place(tz)
+            && tz
+                .name()
+                .to_lowercase()
+                .rsplit_once('/')
+                .is_some_and(|(_, city)| city == wanted)
+    };
     let mut cities = TZ_VARIANTS.iter().filter(in_city);
     match (TZ_VARIANTS.iter().find(named), cities.next(), cities.next()) {
         (Some(meant), ..) | (None, Some(meant), None) => Ok(*meant),
@@ -53,13 +63,22 @@ const ABBREVIATIONS: [(&str, &str); 20] = [
 
 /// Warns about zones that are taken literally: EST and MST have no DST.
 pub(super) fn caution(name: &str) -> Option<String> {
-    let place = ["EST", "MST"].contains(&name).then(|| meant_by(name)).flatten()?;
-    Some(format!("{name} has no daylight saving time, and is an hour off from March to November; for {place} time write {place}"))
+    let place = ["EST", "MST"]
+        .contains(&name)
+        .then(|| meant_by(name))
+        .flatten()?;
+    Some(format!(
+        "{name} has no daylight saving time, and is an hour off from March to November; for \
+         {place} time write {place}"
+    ))
 }
 
 fn meant_by(abbreviation: &str) -> Option<&'static str> {
     let wanted = abbreviation.to_lowercase();
-    ABBREVIATIONS.iter().find(|(short, _)| *short == wanted).map(|(_, place)| *place)
+    ABBREVIATIONS
+        .iter()
+        .find(|(short, _)| *short == wanted)
+        .map(|(_, place)| *place)
 }
 
 /// Maximum suggestions.
@@ -82,10 +101,17 @@ fn close_to(name: &str) -> Vec<String> {
         let city = name.rsplit('/').next().unwrap_or_default();
         distance(&wanted, &name).min(distance(&wanted, city))
     };
-    let mut close: Vec<(usize, &str)> = TZ_VARIANTS.iter().map(|tz| (distance_of(tz), tz.name())).collect();
+    let mut close: Vec<(usize, &str)> = TZ_VARIANTS
+        .iter()
+        .map(|tz| (distance_of(tz), tz.name()))
+        .collect();
     close.retain(|(distance, _)| *distance <= TYPING_ERRORS.min(wanted.chars().count() / 3));
     close.sort_unstable();
-    close.into_iter().take(SUGGESTIONS).map(|(_, name)| name.to_owned()).collect()
+    close
+        .into_iter()
+        .take(SUGGESTIONS)
+        .map(|(_, name)| name.to_owned())
+        .collect()
 }
 
 /// The first and last instants of a local time. For a skipped time, both are the transition.
@@ -100,17 +126,26 @@ pub(super) fn instants(zone: Tz, local: NaiveDateTime) -> (DateTime<Utc>, DateTi
     }
 }
 
-/// Finds the transition that skips a local time. With the earlier offset, that time falls after the transition.
+/// Finds the transition that skips a local time. With the earlier offset, that time falls after the
+/// transition.
 fn jump_over(zone: Tz, local: NaiveDateTime) -> DateTime<Utc> {
     // Offsets are under a day, so this is safely before the transition.
-    let before = zone.offset_from_utc_datetime(&(local - TimeDelta::days(2))).fix().local_minus_utc();
+    let before = zone
+        .offset_from_utc_datetime(&(local - TimeDelta::days(2)))
+        .fix()
+        .local_minus_utc();
     let mut low = local - TimeDelta::days(2);
     let mut high = local - TimeDelta::seconds(before.into());
     // Bisect: local time is below `local` at `low`, and at least `local` at `high`.
     while high - low > TimeDelta::seconds(1) {
         let middle = low + (high - low) / 2;
-        let middle = middle - TimeDelta::nanoseconds(middle.and_utc().timestamp_subsec_nanos().into());
-        if zone.from_utc_datetime(&middle).naive_local() < local { low = middle } else { high = middle }
+        let middle =
+            middle - TimeDelta::nanoseconds(middle.and_utc().timestamp_subsec_nanos().into());
+        if zone.from_utc_datetime(&middle).naive_local() < local {
+            low = middle
+        } else {
+            high = middle
+        }
     }
     high.and_utc()
 }
@@ -121,7 +156,9 @@ mod tests {
 
     #[test]
     fn zone_matches_case_insensitively_and_by_city() {
-        let check = |name: &str, expect: &str| assert_eq!(zone_meant(name).map(Tz::name), Ok(expect), "{name}");
+        let check = |name: &str, expect: &str| {
+            assert_eq!(zone_meant(name).map(Tz::name), Ok(expect), "{name}")
+        };
         check("Australia/Lord_Howe", "Australia/Lord_Howe");
         check("europe/berlin", "Europe/Berlin");
         check("EUROPE/BERLIN", "Europe/Berlin");
@@ -135,7 +172,10 @@ mod tests {
     #[test]
     fn unknown_zone_is_rejected_with_suggestions() {
         let check = |name: &str, expect: &str| {
-            assert_eq!(zone_meant(name).unwrap_err().to_string(), format!("there is no time zone {name}; {expect}"));
+            assert_eq!(
+                zone_meant(name).unwrap_err().to_string(),
+                format!("there is no time zone {name}; {expect}")
+            );
         };
         let any = "name the place, such as Europe/Berlin, or UTC";
         check("Europe/Berln", "did you mean Europe/Berlin?");
@@ -164,19 +204,73 @@ mod tests {
             let local = NaiveDateTime::parse_from_str(local, "%Y-%m-%d %H:%M").unwrap();
             let (a, b) = instants(zone(name).unwrap(), local);
             let text = |at: DateTime<Utc>| at.format("%Y-%m-%d %H:%M:%S").to_string();
-            assert_eq!((text(a), text(b)), (format!("{first}:00"), format!("{second}:00")), "{local} {name}");
+            assert_eq!(
+                (text(a), text(b)),
+                (format!("{first}:00"), format!("{second}:00")),
+                "{local} {name}"
+            );
         };
-        check("Europe/Berlin", "2026-07-01 02:30", "2026-07-01 00:30", "2026-07-01 00:30");
-        check("Europe/Berlin", "2026-03-29 02:30", "2026-03-29 01:00", "2026-03-29 01:00");
-        check("Europe/Berlin", "2026-03-29 02:00", "2026-03-29 01:00", "2026-03-29 01:00");
-        check("Europe/Berlin", "2026-10-25 02:30", "2026-10-25 00:30", "2026-10-25 01:30");
-        check("America/New_York", "2026-03-08 02:30", "2026-03-08 07:00", "2026-03-08 07:00");
-        check("America/New_York", "2026-11-01 01:30", "2026-11-01 05:30", "2026-11-01 06:30");
+        check(
+            "Europe/Berlin",
+            "2026-07-01 02:30",
+            "2026-07-01 00:30",
+            "2026-07-01 00:30",
+        );
+        check(
+            "Europe/Berlin",
+            "2026-03-29 02:30",
+            "2026-03-29 01:00",
+            "2026-03-29 01:00",
+        );
+        check(
+            "Europe/Berlin",
+            "2026-03-29 02:00",
+            "2026-03-29 01:00",
+            "2026-03-29 01:00",
+        );
+        check(
+            "Europe/Berlin",
+            "2026-10-25 02:30",
+            "2026-10-25 00:30",
+            "2026-10-25 01:30",
+        );
+        check(
+            "America/New_York",
+            "2026-03-08 02:30",
+            "2026-03-08 07:00",
+            "2026-03-08 07:00",
+        );
+        check(
+            "America/New_York",
+            "2026-11-01 01:30",
+            "2026-11-01 05:30",
+            "2026-11-01 06:30",
+        );
         // Half an hour: +10:30 to +11:00 on 2026-10-04, back on 2026-04-05.
-        check("Australia/Lord_Howe", "2026-10-04 02:15", "2026-10-03 15:30", "2026-10-03 15:30");
-        check("Australia/Lord_Howe", "2026-04-05 01:45", "2026-04-04 14:45", "2026-04-04 15:15");
+        check(
+            "Australia/Lord_Howe",
+            "2026-10-04 02:15",
+            "2026-10-03 15:30",
+            "2026-10-03 15:30",
+        );
+        check(
+            "Australia/Lord_Howe",
+            "2026-04-05 01:45",
+            "2026-04-04 14:45",
+            "2026-04-04 15:15",
+        );
         // Transitions at midnight, and an entirely skipped day.
-        check("America/Havana", "2026-03-08 00:30", "2026-03-08 05:00", "2026-03-08 05:00");
-        check("Pacific/Apia", "2011-12-30 12:00", "2011-12-30 10:00", "2011-12-30 10:00");
+        check(
+            "America/Havana",
+            "2026-03-08 00:30",
+            "2026-03-08 05:00",
+            "2026-03-08 05:00",
+        );
+        check(
+            "Pacific/Apia",
+            "2011-12-30 12:00",
+            "2011-12-30 10:00",
+            "2011-12-30 10:00",
+        );
     }
 }

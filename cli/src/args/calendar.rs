@@ -10,14 +10,15 @@ use crate::files::text_file;
 /// Options that say when work is allowed.
 #[derive(clap::Args, Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct CalendarArgs {
-    /// When work is allowed: "Sat,Sun 22:00-06:00 Europe/Berlin", "2026-12-05 22:00-06:00 Europe/Berlin" or
-    /// "cron 0 22 * * 6 8h Europe/Berlin"; may be repeated [default: always]
+    /// When work is allowed: "Sat,Sun 22:00-06:00 Europe/Berlin", "2026-12-05 22:00-06:00
+    /// Europe/Berlin" or "cron 0 22 * * 6 8h Europe/Berlin"; may be repeated [default: always]
     #[arg(long, value_name = "WINDOW", conflicts_with = "windows")]
     window: Vec<String>,
     /// A YAML file that says when work is allowed; docs/windows.md shows one
     #[arg(long, value_name = "FILE")]
     windows: Option<PathBuf>,
-    /// Days without work, first and last included, and why: "2026-12-24 - 2027-01-02 year end"; may be repeated
+    /// Days without work, first and last included, and why: "2026-12-24 - 2027-01-02 year end"; may
+    /// be repeated
     #[arg(long, value_name = "DAYS")]
     blackout: Vec<String>,
 }
@@ -26,16 +27,25 @@ impl CalendarArgs {
     /// The calendar that the options describe; none if work is always allowed.
     pub(crate) fn calendar(&self) -> Result<Option<Calendar>, Failure> {
         let Some(path) = &self.windows else {
-            return Calendar::from_flags(&self.window, &self.blackout, local_time::zone_name()).map_err(|error| refuse(&error));
+            return Calendar::from_flags(&self.window, &self.blackout, local_time::zone_name())
+                .map_err(|error| refuse(&error));
         };
         let text = text_file::read(path, "the maintenance windows")?;
-        let calendar = Calendar::parse(&text).map_err(|error| text_file::wrong(path, &error.to_string()))?;
-        calendar.with_blackouts(&self.blackout).map(Some).map_err(|error| refuse(&error))
+        let calendar =
+            Calendar::parse(&text).map_err(|error| text_file::wrong(path, &error.to_string()))?;
+        calendar
+            .with_blackouts(&self.blackout)
+            .map(Some)
+            .map_err(|error| refuse(&error))
     }
 }
 
 fn refuse(error: &CalendarError) -> Failure {
-    Failure::with_advice(FailureClass::Usage, &error.to_string(), "docs/windows.md describes the format")
+    Failure::with_advice(
+        FailureClass::Usage,
+        &error.to_string(),
+        "docs/windows.md describes the format",
+    )
 }
 
 #[cfg(test)]
@@ -64,7 +74,8 @@ mod tests {
     }
 
     const WINDOW: &str = "Sat,Sun 22:00-06:00 Europe/Berlin";
-    const FILE: &str = "zone: Europe/Berlin\nslots:\n  - {days: [sat, sun], from: '22:00', until: '06:00'}\n";
+    const FILE: &str =
+        "zone: Europe/Berlin\nslots:\n  - {days: [sat, sun], from: '22:00', until: '06:00'}\n";
 
     #[test]
     fn flags_and_a_file_give_the_same_calendar() {
@@ -74,9 +85,14 @@ mod tests {
         let by_flags = parse(&["--window", WINDOW]).unwrap().unwrap();
         assert_eq!(parse(&["--windows", path]), Ok(Some(by_flags)));
         let blackout = ["--blackout", "2026-12-24..2027-01-02 year end"];
-        let by_flags = parse(&[["--window", WINDOW], blackout].concat()).unwrap().unwrap();
+        let by_flags = parse(&[["--window", WINDOW], blackout].concat())
+            .unwrap()
+            .unwrap();
         assert_eq!(by_flags.blackouts.len(), 1);
-        assert_eq!(parse(&[["--windows", path], blackout].concat()), Ok(Some(by_flags)));
+        assert_eq!(
+            parse(&[["--windows", path], blackout].concat()),
+            Ok(Some(by_flags))
+        );
         assert!(Line::try_parse_from(["windlass", "--window", WINDOW, "--windows", path]).is_err());
     }
 
@@ -84,7 +100,14 @@ mod tests {
     fn invalid_calendar_options_are_rejected_with_advice() {
         let check = |words: &[&str], kind: FailureClass, message: &str, next: &str| {
             let failure = parse(words).unwrap_err();
-            assert_eq!((failure.kind, failure.message.as_str(), failure.next.as_str()), (kind, message, next));
+            assert_eq!(
+                (
+                    failure.kind,
+                    failure.message.as_str(),
+                    failure.next.as_str()
+                ),
+                (kind, message, next)
+            );
         };
         check(
             &["--window", "Sat 22:00-06:00 Europe/Berln"],
@@ -93,7 +116,10 @@ mod tests {
             "did you mean Europe/Berlin?",
         );
         let freeze = parse(&["--blackout", "2026-12-24"]).unwrap().unwrap();
-        assert_eq!((freeze.zone.as_str(), freeze.blackouts.len()), (local_time::zone_name(), 1));
+        assert_eq!(
+            (freeze.zone.as_str(), freeze.blackouts.len()),
+            (local_time::zone_name(), 1)
+        );
         let none = file("zone: UTC\n");
         let large = file(&"#".repeat(300 * 1024));
         let path = |file: &tempfile::NamedTempFile| file.path().to_str().unwrap().to_owned();
@@ -106,11 +132,20 @@ mod tests {
         check(
             &["--windows", &path(&large)],
             FailureClass::Usage,
-            &format!("{} is too large for the maintenance windows: it has more than 256 KiB", path(&large)),
+            &format!(
+                "{} is too large for the maintenance windows: it has more than 256 KiB",
+                path(&large)
+            ),
             "check that this is the file you meant",
         );
         let missing = parse(&["--windows", "no-such-calendar.yaml"]).unwrap_err();
         assert_eq!(missing.kind, FailureClass::Failed);
-        assert!(missing.message.starts_with("reading the maintenance windows in no-such-calendar.yaml: "), "{}", missing.message);
+        assert!(
+            missing
+                .message
+                .starts_with("reading the maintenance windows in no-such-calendar.yaml: "),
+            "{}",
+            missing.message
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Shell completion for commands, options, runs, gates, steps and contexts. Read-only; never contacts a cluster.
+//! Shell completion for commands, options, runs, gates, steps and contexts. Read-only; never
+//! contacts a cluster.
 
 use std::ffi::OsStr;
 use std::path::PathBuf;
@@ -35,33 +36,50 @@ pub(crate) fn shells() -> Vec<&'static str> {
 pub(crate) fn script(shell: &str) -> Option<String> {
     let shells = Shells::builtins();
     // If invoked by path, use that path for completion too.
-    let called = std::env::args().next().filter(|name| name.contains('/')).map(PathBuf::from);
+    let called = std::env::args()
+        .next()
+        .filter(|name| name.contains('/'))
+        .map(PathBuf::from);
     let called = called.and_then(|path| std::path::absolute(path).ok());
     let program = called.map_or_else(|| "windlass".to_owned(), |path| path.display().to_string());
     let mut script = Vec::new();
-    shells.completer(shell)?.write_registration(VARIABLE, "windlass", "windlass", &program, &mut script).ok()?;
+    shells
+        .completer(shell)?
+        .write_registration(VARIABLE, "windlass", "windlass", &program, &mut script)
+        .ok()?;
     String::from_utf8(script).ok()
 }
 
 fn command() -> Command {
-    help::command().mut_args(with_values).mut_subcommands(|command| {
-        let any = ABOUT_ANY_RUN.contains(&command.get_name());
-        command.mut_args(|arg| match arg.get_id().as_str() {
-            "run" => arg.add(ArgValueCompleter::new(move |started: &OsStr| runs(started, any))),
-            "gate" => arg.add(ArgValueCompleter::new(gates)),
-            "step" => arg.add(ArgValueCompleter::new(steps)),
-            _ => arg,
+    help::command()
+        .mut_args(with_values)
+        .mut_subcommands(|command| {
+            let any = ABOUT_ANY_RUN.contains(&command.get_name());
+            command.mut_args(|arg| match arg.get_id().as_str() {
+                "run" => arg.add(ArgValueCompleter::new(move |started: &OsStr| {
+                    runs(started, any)
+                })),
+                "gate" => arg.add(ArgValueCompleter::new(gates)),
+                "step" => arg.add(ArgValueCompleter::new(steps)),
+                _ => arg,
+            })
         })
-    })
 }
 
 fn with_values(arg: Arg) -> Arg {
-    if arg.get_id() == "context" { arg.add(ArgValueCompleter::new(contexts)) } else { arg }
+    if arg.get_id() == "context" {
+        arg.add(ArgValueCompleter::new(contexts))
+    } else {
+        arg
+    }
 }
 
 /// The words typed so far, as passed by the script.
 fn typed() -> Vec<String> {
-    std::env::args().skip_while(|word| word != "--").skip(1).collect()
+    std::env::args()
+        .skip_while(|word| word != "--")
+        .skip(1)
+        .collect()
 }
 
 /// The value of an option that was typed.
@@ -80,49 +98,93 @@ fn value_of(typed: &[String], option: &str) -> Option<PathBuf> {
 }
 
 fn journal(typed: &[String]) -> Option<JournalView> {
-    let named = value_of(typed, "--journal").or_else(|| std::env::var_os("WINDLASS_JOURNAL").map(PathBuf::from));
+    let named = value_of(typed, "--journal")
+        .or_else(|| std::env::var_os("WINDLASS_JOURNAL").map(PathBuf::from));
     JournalView::open(&journal_dir(named)?).ok()
 }
 
 /// The candidates that match the typed prefix.
-fn fitting(started: &OsStr, all: impl Iterator<Item = (String, String)>) -> Vec<CompletionCandidate> {
+fn fitting(
+    started: &OsStr,
+    all: impl Iterator<Item = (String, String)>,
+) -> Vec<CompletionCandidate> {
     let started = started.to_string_lossy();
     let fitting = all.filter(|(value, _)| value.starts_with(&*started));
-    fitting.map(|(value, about)| CompletionCandidate::new(value).help((!about.is_empty()).then(|| about.into()))).collect()
+    fitting
+        .map(|(value, about)| {
+            CompletionCandidate::new(value).help((!about.is_empty()).then(|| about.into()))
+        })
+        .collect()
 }
 
 fn runs(started: &OsStr, any: bool) -> Vec<CompletionCandidate> {
-    let Some(journal) = journal(&typed()) else { return Vec::new() };
+    let Some(journal) = journal(&typed()) else {
+        return Vec::new();
+    };
     let mut runs = journal.runs().runs;
     runs.retain(|run| any || run.ended.is_none());
-    let latest = (any && !runs.is_empty()).then(|| (LATEST.to_owned(), "the newest run".to_owned()));
+    let latest =
+        (any && !runs.is_empty()).then(|| (LATEST.to_owned(), "the newest run".to_owned()));
     let about = |run: &OpenRun| format!("{}, {}", run.workflow, local_time::moment(run.started_at));
-    fitting(started, runs.iter().rev().map(|run| (format!("{:#}", run.run), about(run))).chain(latest))
+    fitting(
+        started,
+        runs.iter()
+            .rev()
+            .map(|run| (format!("{:#}", run.run), about(run)))
+            .chain(latest),
+    )
 }
 
 /// The open gates of the run that was typed; of all runs if none was.
 fn gates(started: &OsStr) -> Vec<CompletionCandidate> {
     let runs = chosen();
-    fitting(started, runs.iter().flat_map(|run| run.open_gates().map(|gate| (gate.to_owned(), format!("run {:#}", run.run)))))
+    fitting(
+        started,
+        runs.iter().flat_map(|run| {
+            run.open_gates()
+                .map(|gate| (gate.to_owned(), format!("run {:#}", run.run)))
+        }),
+    )
 }
 
 fn steps(started: &OsStr) -> Vec<CompletionCandidate> {
     let runs = chosen();
-    let steps = runs.iter().flat_map(|run| run.open.keys().filter_map(|step| Some((step, run.activity(*step)?))));
-    fitting(started, steps.map(|(step, activity)| (step.0.to_string(), activity.summary.clone())))
+    let steps = runs.iter().flat_map(|run| {
+        run.open
+            .keys()
+            .filter_map(|step| Some((step, run.activity(*step)?)))
+    });
+    fitting(
+        started,
+        steps.map(|(step, activity)| (step.0.to_string(), activity.summary.clone())),
+    )
 }
 
 fn chosen() -> Vec<OpenRun> {
     let typed = typed();
-    let Some(journal) = journal(&typed) else { return Vec::new() };
+    let Some(journal) = journal(&typed) else {
+        return Vec::new();
+    };
     let mut runs = journal.runs().runs;
     runs.retain(|run| run.ended.is_none());
-    let named = typed.iter().skip(2).find_map(|word| journal.resolve(word).ok());
+    let named = typed
+        .iter()
+        .skip(2)
+        .find_map(|word| journal.resolve(word).ok());
     runs.retain(|run| named.is_none_or(|named| named == run.run));
     runs
 }
 
 fn contexts(started: &OsStr) -> Vec<CompletionCandidate> {
-    let connection = Connection { kubeconfig: value_of(&typed(), "--kubeconfig"), context: None };
-    fitting(started, connection.contexts().into_iter().map(|name| (name, String::new())))
+    let connection = Connection {
+        kubeconfig: value_of(&typed(), "--kubeconfig"),
+        context: None,
+    };
+    fitting(
+        started,
+        connection
+            .contexts()
+            .into_iter()
+            .map(|name| (name, String::new())),
+    )
 }

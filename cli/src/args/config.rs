@@ -1,6 +1,7 @@
 //! The config file: default values for options.
 //!
-//! Each setting maps to an option, which is appended to the command line unless already present. Commands are unaware of the file.
+//! Each setting maps to an option, which is appended to the command line unless already present.
+//! Commands are unaware of the file.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -103,7 +104,13 @@ pub(crate) static SETTINGS: [Setting; 10] = [
         about: "Command to run when a person is needed, and when a run ends.",
         example: "notify-send windlass \"$WINDLASS_TEXT\"",
     },
-    Setting { key: BELL, option: None, unless: &[], about: "Whether to ring the terminal bell then, too.", example: "true" },
+    Setting {
+        key: BELL,
+        option: None,
+        unless: &[],
+        about: "Whether to ring the terminal bell then, too.",
+        example: "true",
+    },
 ];
 
 /// A setting present in the file.
@@ -126,23 +133,42 @@ impl Config {
     /// A missing file counts as empty, unless the environment names it.
     pub(crate) fn load() -> Result<Self, Failure> {
         let named = std::env::var_os(VARIABLE).map(PathBuf::from);
-        let Some(path) = named.clone().or_else(usual_path).filter(|path| !path.as_os_str().is_empty()) else {
+        let Some(path) = named
+            .clone()
+            .or_else(usual_path)
+            .filter(|path| !path.as_os_str().is_empty())
+        else {
             return Ok(Self::default());
         };
         if named.is_none() && !path.exists() {
-            return Ok(Self { path: Some(path), entries: Vec::new() });
+            return Ok(Self {
+                path: Some(path),
+                entries: Vec::new(),
+            });
         }
         Self::parse(&path, &text_file::read(&path, "the settings")?)
     }
 
     fn parse(path: &Path, text: &str) -> Result<Self, Failure> {
         let shown = path.display();
-        let refuse = |line: usize, fault: &str, next: &str| Failure::usage(format!("{shown} line {line}: {fault}"), next);
+        let refuse = |line: usize, fault: &str, next: &str| {
+            Failure::usage(format!("{shown} line {line}: {fault}"), next)
+        };
         let how = "write one `key: value` per line; docs/config.md has an example";
         let is_comment = |line: &str| line.trim().is_empty() || line.trim_start().starts_with('#');
-        let file = if text.lines().all(is_comment) { Ok(Value::Null) } else { serde_saphyr::from_str(text) };
+        let file = if text.lines().all(is_comment) {
+            Ok(Value::Null)
+        } else {
+            serde_saphyr::from_str(text)
+        };
         let file = file.map_err(|error| {
-            let fault = error.to_string().lines().next().unwrap_or_default().trim_start_matches("error: ").to_owned();
+            let fault = error
+                .to_string()
+                .lines()
+                .next()
+                .unwrap_or_default()
+                .trim_start_matches("error: ")
+                .to_owned();
             Failure::usage(format!("{shown}: {fault}"), how)
         })?;
         let file = match file {
@@ -156,15 +182,37 @@ impl Config {
         for (key, value) in flattened(file) {
             let line = line_of(text, &key);
             let Some(setting) = SETTINGS.iter().find(|setting| setting.key == key) else {
-                let keys = SETTINGS.iter().map(|setting| setting.key).collect::<Vec<_>>().join(", ");
-                return Err(refuse(line, &format!("there is no setting {key}"), &format!("the settings are {keys}")));
+                let keys = SETTINGS
+                    .iter()
+                    .map(|setting| setting.key)
+                    .collect::<Vec<_>>()
+                    .join(", ");
+                return Err(refuse(
+                    line,
+                    &format!("there is no setting {key}"),
+                    &format!("the settings are {keys}"),
+                ));
             };
-            let values = texts(&value)
-                .ok_or_else(|| refuse(line, &format!("{key} has no value"), &format!("write it as in: {}", setting.sample())))?;
-            entries.push(ConfigEntry { setting, values, line });
+            let values = texts(&value).ok_or_else(|| {
+                refuse(
+                    line,
+                    &format!("{key} has no value"),
+                    &format!("write it as in: {}", setting.sample()),
+                )
+            })?;
+            entries.push(ConfigEntry {
+                setting,
+                values,
+                line,
+            });
         }
-        let config = Self { path: Some(path.to_owned()), entries };
-        config.check().map_err(|(line, fault, next)| refuse(line, &fault, &next))?;
+        let config = Self {
+            path: Some(path.to_owned()),
+            entries,
+        };
+        config
+            .check()
+            .map_err(|(line, fault, next)| refuse(line, &fault, &next))?;
         Ok(config)
     }
 
@@ -173,15 +221,30 @@ impl Config {
     }
 
     fn values(&self, key: &str) -> &[String] {
-        self.entry(key).map(|entry| entry.values.as_slice()).unwrap_or_default()
+        self.entry(key)
+            .map(|entry| entry.values.as_slice())
+            .unwrap_or_default()
     }
 
-    /// Validates every value now, not mid-maintenance. The error holds the line, the mistake and the correct form.
+    /// Validates every value now, not mid-maintenance. The error holds the line, the mistake and
+    /// the correct form.
     fn check(&self) -> Result<(), (usize, String, String)> {
-        if let Err(error) = Calendar::from_flags(self.values("window"), self.values("blackout"), local_time::zone_name()) {
+        if let Err(error) = Calendar::from_flags(
+            self.values("window"),
+            self.values("blackout"),
+            local_time::zone_name(),
+        ) {
             let entry = self.entry("window").or(self.entry("blackout"));
-            let failure = Failure::with_advice(FailureClass::Usage, &error.to_string(), "docs/windows.md describes the format");
-            return Err((entry.map_or(1, |entry| entry.line), failure.message, failure.next));
+            let failure = Failure::with_advice(
+                FailureClass::Usage,
+                &error.to_string(),
+                "docs/windows.md describes the format",
+            );
+            return Err((
+                entry.map_or(1, |entry| entry.line),
+                failure.message,
+                failure.next,
+            ));
         }
         for entry in &self.entries {
             let Setting { key, .. } = entry.setting;
@@ -200,7 +263,11 @@ impl Config {
                 } else {
                     format!("{shown:?} is not a valid value of {key}")
                 };
-                return Err((entry.line, fault, format!("write it as in: {}", entry.setting.sample())));
+                return Err((
+                    entry.line,
+                    fault,
+                    format!("write it as in: {}", entry.setting.sample()),
+                ));
             }
         }
         Ok(())
@@ -208,16 +275,26 @@ impl Config {
 
     /// Resolves a path relative to the config file's directory.
     fn beside(&self, path: &str) -> PathBuf {
-        self.path.as_deref().and_then(Path::parent).map_or_else(|| PathBuf::from(path), |folder| folder.join(path))
+        self.path
+            .as_deref()
+            .and_then(Path::parent)
+            .map_or_else(|| PathBuf::from(path), |folder| folder.join(path))
     }
 
     /// Whether to ring the terminal bell when a run needs attention.
     pub(crate) fn bell(&self) -> bool {
-        self.values(BELL).first().is_none_or(|value| value == "true")
+        self.values(BELL)
+            .first()
+            .is_none_or(|value| value == "true")
     }
 
-    /// The entries that apply to a command and are not on its command line. `has_mirror` returns whether the journal already has a replica.
-    pub(crate) fn applicable(&self, matches: &ArgMatches, has_replica: impl Fn() -> bool) -> Vec<&ConfigEntry> {
+    /// The entries that apply to a command and are not on its command line. `has_mirror` returns
+    /// whether the journal already has a replica.
+    pub(crate) fn applicable(
+        &self,
+        matches: &ArgMatches,
+        has_replica: impl Fn() -> bool,
+    ) -> Vec<&ConfigEntry> {
         if self.entries.is_empty() {
             return Vec::new();
         }
@@ -230,13 +307,22 @@ impl Config {
         {
             (command, options) = (next, inner);
         }
-        let has = |long: &str| command.get_arguments().find(|arg| arg.get_long() == Some(long));
+        let has = |long: &str| {
+            command
+                .get_arguments()
+                .find(|arg| arg.get_long() == Some(long))
+        };
         let is_typed = |long: &&str| {
             let source = has(long).and_then(|arg| options.value_source(arg.get_id().as_str()));
-            matches!(source, Some(ValueSource::CommandLine | ValueSource::EnvVariable))
+            matches!(
+                source,
+                Some(ValueSource::CommandLine | ValueSource::EnvVariable)
+            )
         };
         let applies = |entry: &&ConfigEntry| {
-            let Some(option) = entry.setting.option else { return false };
+            let Some(option) = entry.setting.option else {
+                return false;
+            };
             let open = has(option).is_some() && !entry.setting.unless.iter().any(is_typed);
             open && !(option == "mirror" && has_replica())
         };
@@ -245,7 +331,10 @@ impl Config {
 
     /// The file's path for display.
     pub(crate) fn place(&self) -> String {
-        self.path.as_ref().map(|path| path.display().to_string()).unwrap_or_default()
+        self.path
+            .as_ref()
+            .map(|path| path.display().to_string())
+            .unwrap_or_default()
     }
 
     /// Converts entries to command-line options.
@@ -253,8 +342,17 @@ impl Config {
         let mut options = Vec::new();
         for entry in entries {
             for value in &entry.values {
-                let value = if entry.setting.key == "probes" { self.beside(value).display().to_string() } else { value.clone() };
-                options.extend(entry.setting.option.map(|option| OsString::from(format!("--{option}={value}"))));
+                let value = if entry.setting.key == "probes" {
+                    self.beside(value).display().to_string()
+                } else {
+                    value.clone()
+                };
+                options.extend(
+                    entry
+                        .setting
+                        .option
+                        .map(|option| OsString::from(format!("--{option}={value}"))),
+                );
             }
         }
         options
@@ -269,13 +367,19 @@ impl Setting {
 
     /// An example line for the file.
     fn sample(&self) -> String {
-        format!("{}: {}", self.key.rsplit('.').next().unwrap_or(self.key), self.example)
+        format!(
+            "{}: {}",
+            self.key.rsplit('.').next().unwrap_or(self.key),
+            self.example
+        )
     }
 }
 
 /// A starter file with every setting commented out.
 pub(crate) fn template() -> String {
-    let mut text = "# Defaults for windlass. Command-line options and environment variables override them.\n".to_owned();
+    let mut text =
+        "# Defaults for windlass. Command-line options and environment variables override them.\n"
+            .to_owned();
     let mut section = "";
     for setting in &SETTINGS {
         let parent = setting.key.split_once('.').map_or("", |(parent, _)| parent);
@@ -284,15 +388,24 @@ pub(crate) fn template() -> String {
             text.extend(["#", parent, ":\n"]);
             section = parent;
         }
-        text.extend([if parent.is_empty() { "#" } else { "#  " }, &setting.sample(), "\n"]);
+        text.extend([
+            if parent.is_empty() { "#" } else { "#  " },
+            &setting.sample(),
+            "\n",
+        ]);
     }
     text
 }
 
 /// In the XDG config directory.
 fn usual_path() -> Option<PathBuf> {
-    let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    let folder = absolute("XDG_CONFIG_HOME").or_else(|| absolute("HOME").map(|home| home.join(".config")))?;
+    let absolute = |name: &str| {
+        std::env::var_os(name)
+            .map(PathBuf::from)
+            .filter(|path| path.is_absolute())
+    };
+    let folder = absolute("XDG_CONFIG_HOME")
+        .or_else(|| absolute("HOME").map(|home| home.join(".config")))?;
     Some(folder.join("windlass/config.yaml"))
 }
 
@@ -309,7 +422,11 @@ fn flattened(file: Map<String, Value>) -> Vec<(String, Value)> {
     let mut flat = Vec::new();
     for (key, value) in file {
         match value.as_object().filter(|_| key == NOTIFY) {
-            Some(inner) => flat.extend(inner.iter().map(|(below, value)| (format!("{key}.{below}"), value.clone()))),
+            Some(inner) => flat.extend(
+                inner
+                    .iter()
+                    .map(|(below, value)| (format!("{key}.{below}"), value.clone())),
+            ),
             None => flat.push((key, value)),
         }
     }
@@ -318,13 +435,25 @@ fn flattened(file: Map<String, Value>) -> Vec<(String, Value)> {
 
 /// The line number of a key.
 fn line_of(text: &str, key: &str) -> usize {
-    let (parent, name) = key.split_once('.').map_or((None, key), |(parent, name)| (Some(parent), name));
+    let (parent, name) = key
+        .split_once('.')
+        .map_or((None, key), |(parent, name)| (Some(parent), name));
     let is_key = |line: &str, name: &str| {
         let line = line.trim_start().trim_start_matches(['"', '\'', '{', ' ']);
-        line.strip_prefix(name).is_some_and(|rest| rest.trim_start_matches(['"', '\'']).trim_start().starts_with(':'))
+        line.strip_prefix(name).is_some_and(|rest| {
+            rest.trim_start_matches(['"', '\''])
+                .trim_start()
+                .starts_with(':')
+        })
     };
-    let begin = parent.and_then(|parent| text.lines().position(|line| is_key(line, parent))).unwrap_or(0);
-    text.lines().skip(begin).position(|line| is_key(line, name)).map_or(begin, |line| begin + line) + 1
+    let begin = parent
+        .and_then(|parent| text.lines().position(|line| is_key(line, parent)))
+        .unwrap_or(0);
+    text.lines()
+        .skip(begin)
+        .position(|line| is_key(line, name))
+        .map_or(begin, |line| begin + line)
+        + 1
 }
 
 /// One value or several, as text.
@@ -355,18 +484,45 @@ mod tests {
     fn errors_report_their_line() {
         let check = |text: &str, line: usize, fault: &str| {
             let failure = parsed(text).unwrap_err();
-            let message = failure.message.strip_prefix(&format!("{PATH} line {line}: ")).unwrap_or(&failure.message);
+            let message = failure
+                .message
+                .strip_prefix(&format!("{PATH} line {line}: "))
+                .unwrap_or(&failure.message);
             assert!(message.starts_with(fault), "{text:?}: {}", failure.message);
             assert!(!failure.next.is_empty());
         };
         check("output: table\nwindwo: x", 2, "there is no setting windwo");
-        check("window: Sat 22:00-06:00", 1, "window \"Sat 22:00-06:00\" names no time zone");
-        check("\n\nexpect-hop: soon", 3, "\"soon\" is not a valid value of expect-hop");
-        check("output: [json, yaml]", 1, "\"json, yaml\" is not a valid value of output");
-        check("probes: gone.yaml", 1, "probes: there is no file /etc/windlass/gone.yaml");
+        check(
+            "window: Sat 22:00-06:00",
+            1,
+            "window \"Sat 22:00-06:00\" names no time zone",
+        );
+        check(
+            "\n\nexpect-hop: soon",
+            3,
+            "\"soon\" is not a valid value of expect-hop",
+        );
+        check(
+            "output: [json, yaml]",
+            1,
+            "\"json, yaml\" is not a valid value of output",
+        );
+        check(
+            "probes: gone.yaml",
+            1,
+            "probes: there is no file /etc/windlass/gone.yaml",
+        );
         check("mirror:\n", 1, "mirror has no value");
-        check("output: json\nnotify:\n  bell: loud", 3, "\"loud\" is not a valid value of notify.bell");
-        check("notify:\n  comand: x", 2, "there is no setting notify.comand");
+        check(
+            "output: json\nnotify:\n  bell: loud",
+            3,
+            "\"loud\" is not a valid value of notify.bell",
+        );
+        check(
+            "notify:\n  comand: x",
+            2,
+            "there is no setting notify.comand",
+        );
         check("- window", 1, "it has no settings");
     }
 
@@ -376,26 +532,62 @@ mod tests {
         // After the `#`, a comment has one space; a setting has none, or two if nested.
         let is_setting = |line: &&str| !line.starts_with(' ') || line.starts_with("  ");
         let template = template();
-        let lines = template.lines().filter_map(|line| line.strip_prefix('#')).filter(is_setting);
-        let text = lines.filter(|line| !line.contains("probes")).collect::<Vec<_>>().join("\n");
-        assert_eq!(parsed(&text).unwrap().entries.len(), SETTINGS.len() - 1, "{text}");
+        let lines = template
+            .lines()
+            .filter_map(|line| line.strip_prefix('#'))
+            .filter(is_setting);
+        let text = lines
+            .filter(|line| !line.contains("probes"))
+            .collect::<Vec<_>>()
+            .join("\n");
+        assert_eq!(
+            parsed(&text).unwrap().entries.len(),
+            SETTINGS.len() - 1,
+            "{text}"
+        );
     }
 
     /// Catches: the file overrides the command line, or a typed freeze replaces a configured one.
     #[test]
     fn command_line_overrides_file_but_freezes_accumulate() {
-        let config = parsed("window: Sat 22:00-06:00 UTC\nblackout: 2026-12-24 year end\noutput: json\nmirror: /mnt").unwrap();
+        let config = parsed(
+            "window: Sat 22:00-06:00 UTC\nblackout: 2026-12-24 year end\noutput: json\nmirror: \
+             /mnt",
+        )
+        .unwrap();
         let check = |line: &str, has_replica: bool, expect: &str| {
-            let matches = help::command().try_get_matches_from(shlex::split(line).unwrap()).unwrap();
+            let matches = help::command()
+                .try_get_matches_from(shlex::split(line).unwrap())
+                .unwrap();
             let entries = config.applicable(&matches, || has_replica);
             let keys: Vec<&str> = entries.iter().map(|entry| entry.setting.key).collect();
             assert_eq!(keys.join(" "), expect, "{line}");
         };
-        check("windlass plan eus-update --to 4.18", false, "blackout output window");
-        check("windlass start eus-update --to 4.18", false, "blackout mirror output window");
-        check("windlass start eus-update --to 4.18", true, "blackout output window");
-        check("windlass plan eus-update --window 'Sun 22:00-06:00 UTC' --blackout 2026-12-27", false, "blackout output");
-        check("windlass -o yaml plan eus-update --windows FILE", false, "blackout");
+        check(
+            "windlass plan eus-update --to 4.18",
+            false,
+            "blackout output window",
+        );
+        check(
+            "windlass start eus-update --to 4.18",
+            false,
+            "blackout mirror output window",
+        );
+        check(
+            "windlass start eus-update --to 4.18",
+            true,
+            "blackout output window",
+        );
+        check(
+            "windlass plan eus-update --window 'Sun 22:00-06:00 UTC' --blackout 2026-12-27",
+            false,
+            "blackout output",
+        );
+        check(
+            "windlass -o yaml plan eus-update --windows FILE",
+            false,
+            "blackout",
+        );
         check("windlass start --mirror none --plan FILE", false, "output");
         check("windlass list", false, "output");
     }

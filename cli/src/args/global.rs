@@ -18,7 +18,8 @@ pub(crate) struct Global {
     /// Kubeconfig context [default: the current context]
     #[arg(long, value_name = "NAME", global = true, help_heading = GLOBAL)]
     pub(crate) context: Option<String>,
-    /// Allow credentials to go to this host over http://; may be repeated [env: WINDLASS_ALLOW_HTTP]
+    /// Allow credentials to go to this host over http://; may be repeated [env:
+    /// WINDLASS_ALLOW_HTTP]
     #[arg(long, value_name = "HOST", env = "WINDLASS_ALLOW_HTTP", hide_env = true, value_delimiter = ',', global = true, help_heading = GLOBAL)]
     pub(crate) allow_http: Vec<String>,
     /// Output format: table, json or yaml
@@ -51,7 +52,14 @@ impl Global {
 
 /// The journal directory; defaults to one under the XDG state directory.
 pub(crate) fn journal_dir(named: Option<PathBuf>) -> Option<PathBuf> {
-    let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    let state = || absolute("XDG_STATE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".local/state")));
+    let absolute = |name: &str| {
+        std::env::var_os(name)
+            .map(PathBuf::from)
+            .filter(|path| path.is_absolute())
+    };
+    let state = || {
+        absolute("XDG_STATE_HOME")
+            .or_else(|| absolute("HOME").map(|home| home.join(".local/state")))
+    };
     named.or_else(|| state().map(|state| state.join("windlass")))
 }

@@ -8,13 +8,31 @@ use crate::args::root::Cli;
 /// The top-level page, in the order a maintenance uses the commands.
 const GROUPS: [(&str, &[&str]); 8] = [
     ("Prepare", &["preflight", "plan", "rbac"]),
-    ("Start and resume", &["start", "resume", "adopt", "adopt-procedure"]),
-    ("Inspect", &["list", "status", "explain", "history", "leftovers"]),
-    ("Control", &["approve", "reject", "pause", "unpause", "cancel", "note"]),
-    ("Fix a stuck step", &["retry", "skip", "mark-done", "set-timeout"]),
+    (
+        "Start and resume",
+        &["start", "resume", "adopt", "adopt-procedure"],
+    ),
+    (
+        "Inspect",
+        &["list", "status", "explain", "history", "leftovers"],
+    ),
+    (
+        "Control",
+        &["approve", "reject", "pause", "unpause", "cancel", "note"],
+    ),
+    (
+        "Fix a stuck step",
+        &["retry", "skip", "mark-done", "set-timeout"],
+    ),
     ("Try it out", &["rehearse", "sim", "snapshot"]),
-    ("Journal", &["check", "verify", "repair", "export", "replay", "import"]),
-    ("This program", &["config", "completion", "man", "version", HELP]),
+    (
+        "Journal",
+        &["check", "verify", "repair", "export", "replay", "import"],
+    ),
+    (
+        "This program",
+        &["config", "completion", "man", "version", HELP],
+    ),
 ];
 
 /// Heading for ungrouped commands.
@@ -28,27 +46,67 @@ const HELP_ABOUT: &str = "Show the help of a command: windlass help plan eus-upd
 const EXAMPLES: &[(&str, &str)] = &[
     ("preflight", "windlass preflight eus-update --to 4.18"),
     ("plan", "windlass plan eus-update --to 4.18 --out plan.json"),
-    ("rbac", "windlass rbac eus-update --to-user ana | oc apply -f -"),
-    ("start", "windlass start eus-update --to 4.18\nwindlass start --plan plan.json --reason CHG-4711"),
-    ("resume", "windlass resume\nwindlass resume 708192a3 --now --reason 'agreed with the shop'"),
+    (
+        "rbac",
+        "windlass rbac eus-update --to-user ana | oc apply -f -",
+    ),
+    (
+        "start",
+        "windlass start eus-update --to 4.18\nwindlass start --plan plan.json --reason CHG-4711",
+    ),
+    (
+        "resume",
+        "windlass resume\nwindlass resume 708192a3 --now --reason 'agreed with the shop'",
+    ),
     ("adopt", "windlass adopt --from /mnt/share/windlass"),
     ("list", "windlass list --open"),
-    ("status", "windlass status\nwindlass status 708192a3 -o json"),
+    (
+        "status",
+        "windlass status\nwindlass status 708192a3 -o json",
+    ),
     ("explain", "windlass explain"),
     ("history", "windlass history --follow"),
     ("leftovers", "windlass leftovers"),
-    ("approve", "windlass approve 708192a3 release-pool-worker --reason 'graphs are quiet'"),
-    ("reject", "windlass reject 708192a3 release-pool-worker --reason 'big sale tonight'"),
-    ("pause", "windlass pause 708192a3 --reason 'incident INC-12'"),
+    (
+        "approve",
+        "windlass approve 708192a3 release-pool-worker --reason 'graphs are quiet'",
+    ),
+    (
+        "reject",
+        "windlass reject 708192a3 release-pool-worker --reason 'big sale tonight'",
+    ),
+    (
+        "pause",
+        "windlass pause 708192a3 --reason 'incident INC-12'",
+    ),
     ("unpause", "windlass unpause 708192a3"),
     ("cancel", "windlass cancel 708192a3 --reason 'window over'"),
-    ("note", "windlass note 708192a3 'replaced the fan of worker-3'"),
-    ("retry", "windlass retry 708192a3 21 --reason 'the registry is back'"),
+    (
+        "note",
+        "windlass note 708192a3 'replaced the fan of worker-3'",
+    ),
+    (
+        "retry",
+        "windlass retry 708192a3 21 --reason 'the registry is back'",
+    ),
     ("skip", "windlass skip 708192a3 21 --reason 'done by hand'"),
-    ("mark-done", "windlass mark-done 708192a3 21 --evidence 'oc get mcp worker' --reason 'done by hand'"),
-    ("set-timeout", "windlass set-timeout 708192a3 21 6h --reason 'slow disks'"),
-    ("rehearse", "windlass rehearse eus-update\nwindlass rehearse eus-update --from cluster.yaml --faults harsh"),
-    ("sim", "windlass sim --speed 600\nwindlass sim --speed 60 --faults F1"),
+    (
+        "mark-done",
+        "windlass mark-done 708192a3 21 --evidence 'oc get mcp worker' --reason 'done by hand'",
+    ),
+    (
+        "set-timeout",
+        "windlass set-timeout 708192a3 21 6h --reason 'slow disks'",
+    ),
+    (
+        "rehearse",
+        "windlass rehearse eus-update\nwindlass rehearse eus-update --from cluster.yaml --faults \
+         harsh",
+    ),
+    (
+        "sim",
+        "windlass sim --speed 600\nwindlass sim --speed 60 --faults F1",
+    ),
     ("snapshot", "windlass snapshot > cluster.yaml"),
     ("check", "windlass check"),
     ("verify", "windlass verify\nwindlass verify run.jsonl"),
@@ -59,7 +117,8 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("config", "windlass config\nwindlass config init"),
     (
         "completion",
-        "source <(windlass completion bash)      in ~/.bashrc\nwindlass completion fish | source       in ~/.config/fish/config.fish",
+        "source <(windlass completion bash)      in ~/.bashrc\nwindlass completion fish | \
+         source       in ~/.config/fish/config.fish",
     ),
     ("man", "windlass man ~/.local/share/man/man1"),
 ];
@@ -70,17 +129,53 @@ const NEEDED: [(&str, &str); 5] = [
     ("cluster-update", " --to latest"),
     ("ovn-central-remove", " --node control-plane-2"),
     ("ovn-central-add", " --node worker-0"),
-    ("ovn-central-replace", " --node control-plane-2 --with worker-0"),
+    (
+        "ovn-central-replace",
+        " --node control-plane-2 --with worker-0",
+    ),
 ];
 
 /// The headings of the options that several commands share.
 const HEADINGS: [(&str, &[&str]); 6] = [
-    ("When", &["window", "windows", "blackout", "expect-hop", "expect-node", "pause-days"]),
-    ("Safety", &["canary", "probes", "pause-for", "accept-check", "accept-risk"]),
+    (
+        "When",
+        &[
+            "window",
+            "windows",
+            "blackout",
+            "expect-hop",
+            "expect-node",
+            "pause-days",
+        ],
+    ),
+    (
+        "Safety",
+        &[
+            "canary",
+            "probes",
+            "pause-for",
+            "accept-check",
+            "accept-risk",
+        ],
+    ),
     ("Update service", &["channel", "upstream", "graph"]),
-    ("Cloud credentials", &["credentials-manifests", "credentials-commands", "ccoctl"]),
+    (
+        "Cloud credentials",
+        &["credentials-manifests", "credentials-commands", "ccoctl"],
+    ),
     ("Plan file", &["out", "valid", "plan", "signer"]),
-    ("Approval and records", &["digest", "yes", "approve", "reason", "mirror", "mirror-required", "notify"]),
+    (
+        "Approval and records",
+        &[
+            "digest",
+            "yes",
+            "approve",
+            "reason",
+            "mirror",
+            "mirror-required",
+            "notify",
+        ],
+    ),
 ];
 
 /// The commands that drive runs, and so send notifications.
@@ -97,14 +192,22 @@ fn first_page(command: &Command) -> String {
     let heading = command.get_styles().get_header();
     let mut page = "{about}\n\n{usage-heading} {usage}\n".to_owned();
     let grouped = |name: &str| GROUPS.iter().any(|(_, names)| names.contains(&name));
-    let visible = command.get_subcommands().filter(|command| !command.is_hide_set()).map(Command::get_name);
+    let visible = command
+        .get_subcommands()
+        .filter(|command| !command.is_hide_set())
+        .map(Command::get_name);
     let others: Vec<&str> = visible.filter(|name| !grouped(name)).collect();
     for (group, names) in GROUPS.into_iter().chain([(OTHERS, others.as_slice())]) {
         let about = |name: &str| {
             let about = command.find_subcommand(name).and_then(Command::get_about);
-            about.map(ToString::to_string).or_else(|| (name == HELP).then(|| HELP_ABOUT.to_owned()))
+            about
+                .map(ToString::to_string)
+                .or_else(|| (name == HELP).then(|| HELP_ABOUT.to_owned()))
         };
-        let lines: String = names.iter().filter_map(|name| about(name).map(|about| format!("  {name:<15}  {about}\n"))).collect();
+        let lines: String = names
+            .iter()
+            .filter_map(|name| about(name).map(|about| format!("  {name:<15}  {about}\n")))
+            .collect();
         if !lines.is_empty() {
             page.extend(["\n", &headed(heading, group), &lines]);
         }
@@ -122,19 +225,39 @@ fn page(command: Command) -> Command {
     let heading = *command.get_styles().get_header();
     let examples = |lines: &str| {
         let lines: String = lines.lines().flat_map(|line| ["  ", line, "\n"]).collect();
-        headed(&heading, if lines.lines().count() == 1 { "Example" } else { "Examples" }) + lines.trim_end()
+        headed(
+            &heading,
+            if lines.lines().count() == 1 {
+                "Example"
+            } else {
+                "Examples"
+            },
+        ) + lines.trim_end()
     };
-    let command = if DRIVING.contains(&name.as_str()) { command.arg(notify()) } else { command };
+    let command = if DRIVING.contains(&name.as_str()) {
+        command.arg(notify())
+    } else {
+        command
+    };
     // Plan file and export options are central to these commands, so they get no heading.
-    let command =
-        if ["verify", "import", "approve"].contains(&name.as_str()) { command } else { command.mut_args(under_heading) };
+    let command = if ["verify", "import", "approve"].contains(&name.as_str()) {
+        command
+    } else {
+        command.mut_args(under_heading)
+    };
     let mut command = command.mut_subcommands(|workflow| {
         let line = example_of(&name, workflow.get_name());
         workflow.mut_args(under_heading).after_help(examples(&line))
     });
-    let mut end = EXAMPLES.iter().find(|(command, _)| *command == name).map(|(_, lines)| examples(lines)).unwrap_or_default();
+    let mut end = EXAMPLES
+        .iter()
+        .find(|(command, _)| *command == name)
+        .map(|(_, lines)| examples(lines))
+        .unwrap_or_default();
     if takes_workflow(&command) {
-        end = format!("Each workflow has options of its own: windlass {name} eus-update --help\n\n{end}");
+        end = format!(
+            "Each workflow has options of its own: windlass {name} eus-update --help\n\n{end}"
+        );
         if name == "adopt-procedure" {
             end = format!("Each has options of its own: windlass {name} sdn-to-ovn --help");
         }
@@ -147,12 +270,18 @@ fn page(command: Command) -> Command {
 
 /// Whether the command takes a workflow subcommand.
 pub(crate) fn takes_workflow(command: &Command) -> bool {
-    let is_workflow = |name: &str| name.contains("-to-") || NEEDED.iter().any(|(workflow, _)| *workflow == name);
-    command.get_subcommands().any(|workflow| is_workflow(workflow.get_name()))
+    let is_workflow =
+        |name: &str| name.contains("-to-") || NEEDED.iter().any(|(workflow, _)| *workflow == name);
+    command
+        .get_subcommands()
+        .any(|workflow| is_workflow(workflow.get_name()))
 }
 
 fn example_of(command: &str, workflow: &str) -> String {
-    let needed = NEEDED.iter().find(|(name, _)| *name == workflow).map_or("", |(_, options)| options);
+    let needed = NEEDED
+        .iter()
+        .find(|(name, _)| *name == workflow)
+        .map_or("", |(_, options)| options);
     format!("windlass {command} {workflow}{needed}")
 }
 
@@ -170,7 +299,10 @@ fn notify() -> Arg {
         .long(crate::live::notify::OPTION)
         .value_name("COMMAND")
         .global(true)
-        .help("Run this command when a person is needed, and when the run ends; docs/config.md has examples")
+        .help(
+            "Run this command when a person is needed, and when the run ends; docs/config.md has \
+             examples",
+        )
 }
 
 #[cfg(test)]
@@ -182,7 +314,13 @@ mod tests {
     fn every_example_can_be_typed() {
         let lines = EXAMPLES.iter().flat_map(|(_, lines)| lines.lines());
         for line in lines.filter(|line| !line.starts_with("source")) {
-            let typed = line.split(" | ").next().unwrap().split(" > ").next().unwrap();
+            let typed = line
+                .split(" | ")
+                .next()
+                .unwrap()
+                .split(" > ")
+                .next()
+                .unwrap();
             let parsed = command().try_get_matches_from(shlex::split(typed).unwrap());
             assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
         }
@@ -192,17 +330,23 @@ mod tests {
     #[test]
     fn every_command_in_the_manual_can_be_typed() {
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let docs = std::fs::read_dir(root.join("docs")).unwrap().map(|entry| entry.unwrap().path());
-        let pages = docs.chain([root.join("README.md")]).filter(|path| path.extension().is_some_and(|ending| ending == "md"));
+        let docs = std::fs::read_dir(root.join("docs"))
+            .unwrap()
+            .map(|entry| entry.unwrap().path());
+        let pages = docs
+            .chain([root.join("README.md")])
+            .filter(|path| path.extension().is_some_and(|ending| ending == "md"));
         let mut wrong = Vec::new();
         for page in pages {
             let text = std::fs::read_to_string(&page).unwrap();
             // Every second part is a fenced code block.
-            let typed = text
-                .split("\n```")
-                .skip(1)
-                .step_by(2)
-                .flat_map(|block| block.replace("\\\n", " ").lines().map(str::to_owned).collect::<Vec<_>>());
+            let typed = text.split("\n```").skip(1).step_by(2).flat_map(|block| {
+                block
+                    .replace("\\\n", " ")
+                    .lines()
+                    .map(str::to_owned)
+                    .collect::<Vec<_>>()
+            });
             for line in typed.filter(|line| line.starts_with("windlass ")) {
                 let command = [" #", "   ", " | ", " > ", " &", " <"]
                     .iter()
@@ -212,7 +356,10 @@ mod tests {
                     continue;
                 }
                 if let Err(error) = command_line(&words) {
-                    wrong.push(format!("{}: {command}: {error}", page.file_name().unwrap().display()));
+                    wrong.push(format!(
+                        "{}: {command}: {error}",
+                        page.file_name().unwrap().display()
+                    ));
                 }
             }
         }
@@ -222,7 +369,12 @@ mod tests {
     fn command_line(words: &[String]) -> Result<(), String> {
         let words: Vec<std::ffi::OsString> = words.iter().map(std::ffi::OsString::from).collect();
         match crate::args::usage::parse(&words) {
-            Err(error) if error.use_stderr() => Err(error.to_string().lines().next().unwrap_or_default().to_owned()),
+            Err(error) if error.use_stderr() => Err(error
+                .to_string()
+                .lines()
+                .next()
+                .unwrap_or_default()
+                .to_owned()),
             _ => Ok(()),
         }
     }
@@ -231,10 +383,21 @@ mod tests {
     fn the_first_page_fits_a_narrow_terminal() {
         let mut command = command().term_width(80);
         let page = command.render_help().to_string();
-        assert!(page.lines().all(|line| line.chars().count() <= 80), "{page}");
-        assert!(!page.contains(OTHERS), "a command stands in no group:\n{page}");
+        assert!(
+            page.lines().all(|line| line.chars().count() <= 80),
+            "{page}"
+        );
+        assert!(
+            !page.contains(OTHERS),
+            "a command stands in no group:\n{page}"
+        );
         for (_, names) in GROUPS {
-            assert!(names.iter().all(|name| page.contains(&format!("\n  {name} "))), "{names:?}\n{page}");
+            assert!(
+                names
+                    .iter()
+                    .all(|name| page.contains(&format!("\n  {name} "))),
+                "{names:?}\n{page}"
+            );
         }
     }
 }

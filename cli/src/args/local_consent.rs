@@ -1,4 +1,5 @@
-//! Trusting a plan for the cluster does not let its author run programs locally. That needs separate consent up front.
+//! Trusting a plan for the cluster does not let its author run programs locally. That needs
+//! separate consent up front.
 
 use windlass_runner::{Failure, FailureClass, LocalUseApprover, RunnerFuture};
 
@@ -9,21 +10,32 @@ use crate::render::essentials;
 /// The answer in advance, for scripts.
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct LocalConsent {
-    /// Allow what someone else's plan or run does on this machine, by the digest printed with that list; --yes does not
+    /// Allow what someone else's plan or run does on this machine, by the digest printed with that
+    /// list; --yes does not
     #[arg(long, value_name = "DIGEST", overrides_with = "allow_local")]
     allow_local: Option<String>,
 }
 
 impl LocalConsent {
-    /// Shows what `source` would do on this machine, and returns only if the person allows exactly that.
-    pub(crate) async fn require(&self, ui: &Ui, source: &str, uses: &[String]) -> Result<(), Failure> {
+    /// Shows what `source` would do on this machine, and returns only if the person allows exactly
+    /// that.
+    pub(crate) async fn require(
+        &self,
+        ui: &Ui,
+        source: &str,
+        uses: &[String],
+    ) -> Result<(), Failure> {
         if uses.is_empty() {
             return Ok(());
         }
         ui.notice(&format!("{source} would do this on this machine, as you:"));
         ui.page(&essentials::local(uses));
-        let digest = blake3::hash(serde_json::Value::from(uses).to_string().as_bytes()).to_hex()[..32].to_owned();
-        if self.allow_local.as_ref() == Some(&digest) || (ui.asks && ui.confirm("Allow this on your machine? [y/N]").await) {
+        let digest = blake3::hash(serde_json::Value::from(uses).to_string().as_bytes()).to_hex()
+            [..32]
+            .to_owned();
+        if self.allow_local.as_ref() == Some(&digest)
+            || (ui.asks && ui.confirm("Allow this on your machine? [y/N]").await)
+        {
             return Ok(());
         }
         if ui.asks {

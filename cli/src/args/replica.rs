@@ -5,18 +5,21 @@ use windlass_runner::ReplicaOptions;
 /// Where the records of a journal are kept besides.
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct ReplicaArgs {
-    /// Copy every record to a second place: a directory (such as a share), `cluster` for the cluster itself, or `none` to stop;
-    /// remembered for later runs
+    /// Copy every record to a second place: a directory (such as a share), `cluster` for the
+    /// cluster itself, or `none` to stop; remembered for later runs
     #[arg(long, value_name = "PLACE", global = true)]
     mirror: Option<String>,
-    /// Don't change the cluster until the mirror has recorded the step; remembered with the mirror. A mirror in the cluster can't
-    /// record while the API is down
+    /// Don't change the cluster until the mirror has recorded the step; remembered with the mirror.
+    /// A mirror in the cluster can't record while the API is down
     #[arg(long, global = true)]
     mirror_required: bool,
 }
 
 impl ReplicaArgs {
     pub(crate) fn options(&self) -> ReplicaOptions {
-        ReplicaOptions { target: self.mirror.clone(), required: self.mirror_required }
+        ReplicaOptions {
+            target: self.mirror.clone(),
+            required: self.mirror_required,
+        }
     }
 }

@@ -10,7 +10,9 @@ pub(crate) fn parse(text: &str, now: Timestamp) -> Result<Timestamp, String> {
     let text = text.trim().trim_end_matches("ago").trim();
     if let Ok(length) = format::parse_duration(text) {
         let micros = i64::try_from(length.as_micros()).unwrap_or(i64::MAX);
-        return Ok(Timestamp::from_micros(now.as_micros().saturating_sub(micros)));
+        return Ok(Timestamp::from_micros(
+            now.as_micros().saturating_sub(micros),
+        ));
     }
     if let Ok(at) = DateTime::parse_from_rfc3339(text) {
         return Ok(at.to_utc().into());
@@ -19,7 +21,12 @@ pub(crate) fn parse(text: &str, now: Timestamp) -> Result<Timestamp, String> {
     local(text, today.naive_local())
         .and_then(|at| Local.from_local_datetime(&at).earliest())
         .map(|at| at.to_utc().into())
-        .ok_or_else(|| format!("{text:?} is not a valid time; write it as in 2h, 22:00, 2026-12-22 or \"2026-12-22 22:00\""))
+        .ok_or_else(|| {
+            format!(
+                "{text:?} is not a valid time; write it as in 2h, 22:00, 2026-12-22 or \
+                 \"2026-12-22 22:00\""
+            )
+        })
 }
 
 fn local(text: &str, now: NaiveDateTime) -> Option<NaiveDateTime> {
@@ -29,7 +36,11 @@ fn local(text: &str, now: NaiveDateTime) -> Option<NaiveDateTime> {
     if let Ok(time) = NaiveTime::parse_from_str(text, "%H:%M") {
         let today = now.date().and_time(time);
         // At 02:00, 22:00 is last night.
-        return if today <= now { Some(today) } else { today.checked_sub_days(Days::new(1)) };
+        return if today <= now {
+            Some(today)
+        } else {
+            today.checked_sub_days(Days::new(1))
+        };
     }
     ["%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M", "%Y-%m-%d %H:%M:%S"]
         .iter()
@@ -42,9 +53,12 @@ mod tests {
 
     #[test]
     fn parses_times_and_dates() {
-        let time = |text: &str| NaiveDateTime::parse_from_str(text, "%Y-%m-%d %H:%M").expect("a time");
+        let time =
+            |text: &str| NaiveDateTime::parse_from_str(text, "%Y-%m-%d %H:%M").expect("a time");
         let now = time("2026-12-23 02:10");
-        let check = |text: &str, expect: Option<&str>| assert_eq!(local(text, now), expect.map(time), "{text}");
+        let check = |text: &str, expect: Option<&str>| {
+            assert_eq!(local(text, now), expect.map(time), "{text}")
+        };
         check("22:00", Some("2026-12-22 22:00"));
         check("02:10", Some("2026-12-23 02:10"));
         check("2026-12-22", Some("2026-12-22 00:00"));
@@ -58,8 +72,17 @@ mod tests {
     fn a_duration_counts_back_from_now() {
         let now = Timestamp::from_micros(10_000_000_000);
         assert_eq!(parse("2h", now), Ok(Timestamp::from_micros(2_800_000_000)));
-        assert_eq!(parse("90m ago", now), Ok(Timestamp::from_micros(4_600_000_000)));
-        assert_eq!(parse("1970-01-01T01:00:00Z", now), Ok(Timestamp::from_micros(3_600_000_000)));
-        assert!(parse("soon", now).is_err_and(|error| error.starts_with("\"soon\" is not a valid time; ")));
+        assert_eq!(
+            parse("90m ago", now),
+            Ok(Timestamp::from_micros(4_600_000_000))
+        );
+        assert_eq!(
+            parse("1970-01-01T01:00:00Z", now),
+            Ok(Timestamp::from_micros(3_600_000_000))
+        );
+        assert!(
+            parse("soon", now)
+                .is_err_and(|error| error.starts_with("\"soon\" is not a valid time; "))
+        );
     }
 }

@@ -12,23 +12,41 @@ pub(crate) struct RequestTarget {
 
 impl RequestTarget {
     /// Parses one or two words. A word that names no run is a gate or step of the only open run.
-    pub(crate) fn of(journal: &JournalView, first: Option<&str>, second: Option<&str>) -> Result<Self, Failure> {
+    pub(crate) fn of(
+        journal: &JournalView,
+        first: Option<&str>,
+        second: Option<&str>,
+    ) -> Result<Self, Failure> {
         let Some(word) = first.filter(|_| second.is_none()) else {
-            return Ok(Self { run: journal.resolve_or_open(first)?, part: second.map(str::to_owned) });
+            return Ok(Self {
+                run: journal.resolve_or_open(first)?,
+                part: second.map(str::to_owned),
+            });
         };
         match journal.resolve(word) {
-            Err(failure) if failure.kind == FailureClass::NotFound => {
-                Ok(Self { run: journal.only_open()?, part: Some(word.to_owned()) })
-            }
-            found => Ok(Self { run: found?, part: None }),
+            Err(failure) if failure.kind == FailureClass::NotFound => Ok(Self {
+                run: journal.only_open()?,
+                part: Some(word.to_owned()),
+            }),
+            found => Ok(Self {
+                run: found?,
+                part: None,
+            }),
         }
     }
 
     /// As [`of`](Self::of), where a step must be named.
-    pub(crate) fn step(journal: &JournalView, first: &str, second: Option<&str>) -> Result<(RunId, String), Failure> {
+    pub(crate) fn step(
+        journal: &JournalView,
+        first: &str,
+        second: Option<&str>,
+    ) -> Result<(RunId, String), Failure> {
         let Self { run, part } = Self::of(journal, Some(first), second)?;
         let step = part.ok_or_else(|| {
-            Failure::usage("no step is named", format!("`windlass status {run:#}` shows the open steps and their numbers"))
+            Failure::usage(
+                "no step is named",
+                format!("`windlass status {run:#}` shows the open steps and their numbers"),
+            )
         })?;
         Ok((run, step))
     }

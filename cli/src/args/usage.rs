@@ -34,7 +34,10 @@ const READING: [&str; 17] = [
 
 /// Commands familiar from other tools, and what to suggest instead.
 const MEANT: [(&[&str], &str); 9] = [
-    (&["upgrade", "update", "eus-update"], "plan eus-update --help"),
+    (
+        &["upgrade", "update", "eus-update"],
+        "plan eus-update --help",
+    ),
     (&["apply", "run", "begin", "launch"], "start --help"),
     (&["continue", "go", "unpark"], "resume --help"),
     (&["stop", "abort", "kill", "delete"], "cancel --help"),
@@ -46,8 +49,12 @@ const MEANT: [(&[&str], &str); 9] = [
 ];
 
 /// The same for options.
-const MEANT_OPTIONS: [(&str, &str); 4] =
-    [("--version", "--to"), ("--target", "--to"), ("--release", "--to"), ("--watch", "--follow")];
+const MEANT_OPTIONS: [(&str, &str); 4] = [
+    ("--version", "--to"),
+    ("--target", "--to"),
+    ("--release", "--to"),
+    ("--watch", "--follow"),
+];
 
 /// Parses a command line, moving workflow options after their workflow.
 pub(crate) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
@@ -55,9 +62,14 @@ pub(crate) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
         Err(error) if error.kind() == ErrorKind::UnknownArgument => error,
         outcome => return outcome,
     };
-    let texts: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
+    let texts: Vec<String> = words
+        .iter()
+        .map(|word| word.to_string_lossy().into_owned())
+        .collect();
     let moved = reordered(&texts).map(|order| order.into_iter().map(|place| words[place].clone()));
-    moved.and_then(|words| help::command().try_get_matches_from(words).ok()).ok_or(error)
+    moved
+        .and_then(|words| help::command().try_get_matches_from(words).ok())
+        .ok_or(error)
 }
 
 /// Word indices, reordered so that each workflow precedes its own options.
@@ -93,24 +105,42 @@ fn option<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
     let is_named = |arg: &&Arg| match word.strip_prefix("--") {
         Some(long) => {
             let long = long.split('=').next().unwrap_or_default();
-            arg.get_long() == Some(long) || arg.get_all_aliases().is_some_and(|aliases| aliases.contains(&long))
+            arg.get_long() == Some(long)
+                || arg
+                    .get_all_aliases()
+                    .is_some_and(|aliases| aliases.contains(&long))
         }
-        None => word.starts_with('-') && arg.get_short().is_some() && arg.get_short() == word.chars().nth(1),
+        None => {
+            word.starts_with('-')
+                && arg.get_short().is_some()
+                && arg.get_short() == word.chars().nth(1)
+        }
     };
     command.get_arguments().find(is_named)
 }
 
 /// Whether the next word is the option's value.
 fn takes_next(option: &Arg, word: &str) -> bool {
-    let apart = if word.starts_with("--") { !word.contains('=') } else { word.chars().count() == 2 };
-    apart && option.get_action().takes_values() && option.get_num_args().is_none_or(|count| count.min_values() > 0)
+    let apart = if word.starts_with("--") {
+        !word.contains('=')
+    } else {
+        word.chars().count() == 2
+    };
+    apart
+        && option.get_action().takes_values()
+        && option
+            .get_num_args()
+            .is_none_or(|count| count.min_values() > 0)
 }
 
 /// The error for an invalid command line.
 pub(crate) fn failure(error: &clap::Error, words: &[String]) -> Failure {
     let mut root = help::command();
     root.build();
-    let typed = PartialCommand { path: path(&root, words), words };
+    let typed = PartialCommand {
+        path: path(&root, words),
+        words,
+    };
     let context = |kind| match error.get(kind) {
         Some(ContextValue::String(text)) => Some(text.clone()),
         Some(ContextValue::Strings(texts)) => texts.first().cloned(),
@@ -120,7 +150,10 @@ pub(crate) fn failure(error: &clap::Error, words: &[String]) -> Failure {
         return typed.no_command(&context(ContextKind::InvalidSubcommand).unwrap_or_default());
     }
     if error.kind() == ErrorKind::UnknownArgument {
-        return typed.no_option(&context(ContextKind::InvalidArg).unwrap_or_default(), context(ContextKind::SuggestedArg));
+        return typed.no_option(
+            &context(ContextKind::InvalidArg).unwrap_or_default(),
+            context(ContextKind::SuggestedArg),
+        );
     }
     Failure::usage(first_paragraph(error), typed.page())
 }
@@ -128,8 +161,15 @@ pub(crate) fn failure(error: &clap::Error, words: &[String]) -> Failure {
 /// clap's message without its tips, on one line.
 fn first_paragraph(error: &clap::Error) -> String {
     let text = error.to_string();
-    let lines = text.lines().take_while(|line| !line.is_empty()).map(str::trim);
-    lines.collect::<Vec<_>>().join(" ").trim_start_matches("error: ").to_owned()
+    let lines = text
+        .lines()
+        .take_while(|line| !line.is_empty())
+        .map(str::trim);
+    lines
+        .collect::<Vec<_>>()
+        .join(" ")
+        .trim_start_matches("error: ")
+        .to_owned()
 }
 
 /// The commands that a command line names, from the program down.
@@ -164,7 +204,11 @@ impl<'a> PartialCommand<'a> {
     }
 
     fn name(&self) -> String {
-        self.path.iter().map(|command| command.get_name()).collect::<Vec<_>>().join(" ")
+        self.path
+            .iter()
+            .map(|command| command.get_name())
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
     /// The page that lists what can be typed here.
@@ -180,26 +224,45 @@ impl<'a> PartialCommand<'a> {
 
     fn no_command(&self, name: &str) -> Failure {
         let is_workflow = help::takes_workflow(self.here());
-        let there: Vec<&str> = self.here().get_subcommands().filter(|one| !one.is_hide_set()).map(Command::get_name).collect();
+        let there: Vec<&str> = self
+            .here()
+            .get_subcommands()
+            .filter(|one| !one.is_hide_set())
+            .map(Command::get_name)
+            .collect();
         let close = closest(name, &there);
         let mut message = if is_workflow {
-            format!("there is no workflow {name}; there are {}", there.join(", "))
+            format!(
+                "there is no workflow {name}; there are {}",
+                there.join(", ")
+            )
         } else {
             format!("there is no command {name}")
         };
-        if let Some((_, meant)) = MEANT.iter().find(|(names, _)| !is_workflow && names.contains(&name)) {
+        if let Some((_, meant)) = MEANT
+            .iter()
+            .find(|(names, _)| !is_workflow && names.contains(&name))
+        {
             return Failure::usage(message, format!("windlass {meant}"));
         }
-        let Some(close) = close else { return Failure::usage(message, self.page()) };
+        let Some(close) = close else {
+            return Failure::usage(message, self.page());
+        };
         if !is_workflow {
             message = format!("{message}; did you mean {close}?");
         }
-        let corrected = self.words.iter().map(|word| if word == name { close } else { word.as_str() });
+        let corrected = self
+            .words
+            .iter()
+            .map(|word| if word == name { close } else { word.as_str() });
         let next = self.reads(close).then(|| typeable(corrected)).flatten();
         // `windlass help strat` is about a command, too.
         let name = self.name();
         let above = name.strip_suffix(" help").unwrap_or(&name);
-        Failure::usage(message, next.unwrap_or_else(|| format!("{above} {close} --help")))
+        Failure::usage(
+            message,
+            next.unwrap_or_else(|| format!("{above} {close} --help")),
+        )
     }
 
     fn no_option(&self, word: &str, similar: Option<String>) -> Failure {
@@ -210,24 +273,53 @@ impl<'a> PartialCommand<'a> {
         }
         if word == "--dry-run" {
             let top = self.path.get(1).map_or("", |command| command.get_name());
-            let plan =
-                self.words.iter().filter(|typed| *typed != word).map(|typed| if typed == top { "plan" } else { typed.as_str() });
+            let plan = self
+                .words
+                .iter()
+                .filter(|typed| *typed != word)
+                .map(|typed| if typed == top { "plan" } else { typed.as_str() });
             let next = typeable(plan).unwrap_or_else(|| "windlass plan --help".to_owned());
-            return Failure::usage("`windlass plan` is the dry run: it shows each step and changes nothing", next);
+            return Failure::usage(
+                "`windlass plan` is the dry run: it shows each step and changes nothing",
+                next,
+            );
         }
-        let workflows = here.get_subcommands().filter(|workflow| option(workflow, word).is_some());
+        let workflows = here
+            .get_subcommands()
+            .filter(|workflow| option(workflow, word).is_some());
         let knowing: Vec<&str> = workflows.map(Command::get_name).collect();
-        if let Some(first) = knowing.iter().find(|name| **name == "eus-update").or(knowing.first()) {
-            let message = format!("{word} is an option of {}; name one of them first", knowing.join(", "));
+        if let Some(first) = knowing
+            .iter()
+            .find(|name| **name == "eus-update")
+            .or(knowing.first())
+        {
+            let message = format!(
+                "{word} is an option of {}; name one of them first",
+                knowing.join(", ")
+            );
             return Failure::usage(message, format!("{name} {first} --help"));
         }
-        let same_kind = MEANT_OPTIONS.iter().find(|(typed, _)| *typed == word).map(|(_, meant)| (*meant).to_owned());
-        let long: Vec<String> = here.get_arguments().filter_map(Arg::get_long).map(|long| format!("--{long}")).collect();
+        let same_kind = MEANT_OPTIONS
+            .iter()
+            .find(|(typed, _)| *typed == word)
+            .map(|(_, meant)| (*meant).to_owned());
+        let long: Vec<String> = here
+            .get_arguments()
+            .filter_map(Arg::get_long)
+            .map(|long| format!("--{long}"))
+            .collect();
         let long: Vec<&str> = long.iter().map(String::as_str).collect();
-        let meant = same_kind.filter(|meant| option(here, meant).is_some()).or(similar);
+        let meant = same_kind
+            .filter(|meant| option(here, meant).is_some())
+            .or(similar);
         let meant = meant.or_else(|| closest(word, &long).map(str::to_owned));
-        let question = meant.map(|meant| format!("; did you mean {meant}?")).unwrap_or_default();
-        Failure::usage(format!("`{name}` has no option {word}{question}"), self.page())
+        let question = meant
+            .map(|meant| format!("; did you mean {meant}?"))
+            .unwrap_or_default();
+        Failure::usage(
+            format!("`{name}` has no option {word}{question}"),
+            self.page(),
+        )
     }
 }
 
@@ -236,10 +328,19 @@ fn closest<'a>(word: &str, names: &[&'a str]) -> Option<&'a str> {
     let word = word.to_lowercase();
     let slips = |name: &str| {
         let started = word.len() >= 3 && name.starts_with(&word);
-        if started { 0 } else { strsim::damerau_levenshtein(&word, name) }
+        if started {
+            0
+        } else {
+            strsim::damerau_levenshtein(&word, name)
+        }
     };
-    let ranked = names.iter().map(|name| (slips(name), !READING.contains(name), *name));
-    ranked.min().filter(|(slips, ..)| slips * 3 <= word.len()).map(|(.., name)| name)
+    let ranked = names
+        .iter()
+        .map(|name| (slips(name), !READING.contains(name), *name));
+    ranked
+        .min()
+        .filter(|(slips, ..)| slips * 3 <= word.len())
+        .map(|(.., name)| name)
 }
 
 /// The words quoted for a shell, if they form a valid command line.
@@ -267,12 +368,32 @@ mod tests {
     fn typos_are_reported_with_a_suggestion() {
         let check = |line: &str, message: &str, next: &str| {
             let failure = refused(line);
-            assert_eq!((failure.message.as_str(), failure.next.as_str()), (message, next), "{line}");
+            assert_eq!(
+                (failure.message.as_str(), failure.next.as_str()),
+                (message, next),
+                "{line}"
+            );
         };
-        check("windlass statsu", "there is no command statsu; did you mean status?", "windlass status");
-        check("windlass strat eus-update --to 4.18", "there is no command strat; did you mean start?", "windlass start --help");
-        check("windlass upgrade --to 4.18", "there is no command upgrade", "windlass plan eus-update --help");
-        check("windlass nonsense", "there is no command nonsense", "windlass --help");
+        check(
+            "windlass statsu",
+            "there is no command statsu; did you mean status?",
+            "windlass status",
+        );
+        check(
+            "windlass strat eus-update --to 4.18",
+            "there is no command strat; did you mean start?",
+            "windlass start --help",
+        );
+        check(
+            "windlass upgrade --to 4.18",
+            "there is no command upgrade",
+            "windlass plan eus-update --help",
+        );
+        check(
+            "windlass nonsense",
+            "there is no command nonsense",
+            "windlass --help",
+        );
         check(
             "windlass pln eus-update --to 4.18",
             "there is no command pln; did you mean plan?",
@@ -298,7 +419,11 @@ mod tests {
             "`windlass plan` is the dry run: it shows each step and changes nothing",
             "windlass plan eus-update --to 4.18",
         );
-        check("windlass list everything", "`windlass list` takes no argument everything", "windlass list --help");
+        check(
+            "windlass list everything",
+            "`windlass list` takes no argument everything",
+            "windlass list --help",
+        );
     }
 
     /// Catches: a suggestion that changes a cluster or a run when it is pasted.
@@ -307,15 +432,28 @@ mod tests {
         let root = help::command();
         for name in root.get_subcommands().map(Command::get_name) {
             let slips = (0..name.len()).map(|at| format!("{}{}", &name[..at], &name[at + 1..]));
-            for slip in slips.filter(|slip| !slip.is_empty() && root.find_subcommand(slip).is_none()) {
+            for slip in
+                slips.filter(|slip| !slip.is_empty() && root.find_subcommand(slip).is_none())
+            {
                 let next = refused(&format!("windlass {slip}")).next;
                 let command = next.split(' ').nth(1).unwrap();
-                assert!(next.ends_with(" --help") || READING.contains(&command), "{slip}: {next}");
+                assert!(
+                    next.ends_with(" --help") || READING.contains(&command),
+                    "{slip}: {next}"
+                );
             }
         }
-        for typed in MEANT.iter().flat_map(|(names, _)| names.iter()).filter(|name| root.find_subcommand(name).is_none()) {
+        for typed in MEANT
+            .iter()
+            .flat_map(|(names, _)| names.iter())
+            .filter(|name| root.find_subcommand(name).is_none())
+        {
             let next = refused(&format!("windlass {typed}")).next;
-            assert!(typeable(next.split(' ').filter(|word| *word != "--help")).is_some() || next.ends_with("--help"), "{next}");
+            assert!(
+                typeable(next.split(' ').filter(|word| *word != "--help")).is_some()
+                    || next.ends_with("--help"),
+                "{next}"
+            );
         }
     }
 
@@ -326,7 +464,11 @@ mod tests {
             let matches = parse(&typed).expect(line);
             let (_, plan) = matches.subcommand().unwrap();
             let (workflow, options) = plan.subcommand().unwrap();
-            assert_eq!((workflow, options.get_one::<String>("to").unwrap().as_str()), ("eus-update", "4.18"), "{line}");
+            assert_eq!(
+                (workflow, options.get_one::<String>("to").unwrap().as_str()),
+                ("eus-update", "4.18"),
+                "{line}"
+            );
         };
         check("windlass plan --to 4.18 eus-update");
         check("windlass plan --out plan.json --to=4.18 eus-update --pause-days 30");

@@ -11,8 +11,9 @@ use crate::live::drive::drive;
 
 /// Take over the open runs of a lost machine from the mirror of its journal, and continue them.
 ///
-/// A required mirror has every step, so its runs continue at once. Any other may lack the last steps, which may have changed the
-/// cluster: its runs are taken over paused, so that you can check first.
+/// A required mirror has every step, so its runs continue at once. Any other may lack the last
+/// steps, which may have changed the cluster: its runs are taken over paused, so that you can check
+/// first.
 ///
 /// For a migration that was started by hand, without a run, use `windlass adopt-procedure`.
 #[derive(clap::Args)]
@@ -45,8 +46,18 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         reason: args.reason.clone(),
         replica: args.replica.options(),
     };
-    let prompt = ConsentPrompt { ui: &app.ui, consent: &args.local };
-    let Adopted { session, runs, paused } = app.runner.adopt(&app.cluster_access(), &options, &prompt).await?;
+    let prompt = ConsentPrompt {
+        ui: &app.ui,
+        consent: &args.local,
+    };
+    let Adopted {
+        session,
+        runs,
+        paused,
+    } = app
+        .runner
+        .adopt(&app.cluster_access(), &options, &prompt)
+        .await?;
     if args.no_drive || paused == runs.len() {
         session.close().await?;
         return Ok(print_next(app, &runs, paused));
@@ -57,8 +68,17 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 /// Reports runs that were adopted but not driven, and the next command.
 fn print_next(app: &App, runs: &[RunId], paused: usize) -> Exit {
     for run in runs {
-        let unpause = if paused > 0 { format!("`windlass unpause {run:#} --reason '…'`, then ") } else { String::new() };
-        app.ui.info(&format!("next: {unpause}`windlass resume {run:#}`"));
+        let unpause = if paused > 0 {
+            format!("`windlass unpause {run:#} --reason '…'`, then ")
+        } else {
+            String::new()
+        };
+        app.ui
+            .info(&format!("next: {unpause}`windlass resume {run:#}`"));
     }
-    if paused > 0 { Exit::NeedsPerson } else { Exit::Done }
+    if paused > 0 {
+        Exit::NeedsPerson
+    } else {
+        Exit::Done
+    }
 }

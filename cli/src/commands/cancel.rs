@@ -18,5 +18,12 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let run = app.runner.view()?.resolve_or_open(args.run.as_deref())?;
-    steer::send(app, run, args.reason, Action::Cancel, "cancellation recorded").await
+    steer::send(
+        app,
+        run,
+        args.reason,
+        Action::Cancel,
+        "cancellation recorded",
+    )
+    .await
 }

@@ -9,7 +9,8 @@ use crate::output::format;
 use crate::output::ui::Format;
 use crate::render::check::{ReplayCheck, table};
 
-/// Check whether this version of windlass can continue the open runs. Changes nothing, takes no lock.
+/// Check whether this version of windlass can continue the open runs. Changes nothing, takes no
+/// lock.
 ///
 /// Run it with the new version before an upgrade. Ends with code 3 if a run could not continue.
 #[derive(clap::Args)]
@@ -20,7 +21,11 @@ pub(crate) struct Args {
 
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let journal = app.runner.view()?;
-    let only = args.run.as_ref().map(|run| journal.resolve(run)).transpose()?;
+    let only = args
+        .run
+        .as_ref()
+        .map(|run| journal.resolve(run))
+        .transpose()?;
     let registry = offline_registry();
     let read = journal.runs();
     let wanted = |run: &OpenRun| only.map_or(run.ended.is_none(), |only| only == run.run);
@@ -47,16 +52,28 @@ fn conclude(app: &App, verdicts: &[ReplayCheck]) -> Outcome {
         return Ok(Exit::Done);
     }
     let runs = format::count(verdicts.len(), "run");
-    let bad: Vec<&ReplayCheck> = verdicts.iter().filter(|verdict| !verdict.is_good()).collect();
+    let bad: Vec<&ReplayCheck> = verdicts
+        .iter()
+        .filter(|verdict| !verdict.is_good())
+        .collect();
     let build = env!("CARGO_PKG_VERSION");
     let Some(first) = bad.first() else {
-        app.ui.info(&format!("{runs} checked: this version of windlass ({build}) can continue all of them"));
+        app.ui.info(&format!(
+            "{runs} checked: this version of windlass ({build}) can continue all of them"
+        ));
         return Ok(Exit::Done);
     };
     let failure = Failure::new(
         FailureClass::NeedsPerson,
-        format!("{} of {runs} can't continue with this version of windlass ({build}); nothing was changed", bad.len()),
-        format!("finish it with the version that recorded it (`windlass resume {:#}`), then upgrade", first.run),
+        format!(
+            "{} of {runs} can't continue with this version of windlass ({build}); nothing was \
+             changed",
+            bad.len()
+        ),
+        format!(
+            "finish it with the version that recorded it (`windlass resume {:#}`), then upgrade",
+            first.run
+        ),
     );
     Err(failure)
 }

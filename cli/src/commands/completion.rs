@@ -17,8 +17,12 @@ pub(crate) struct Args {
 
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let script = completion::script(&args.shell);
-    let script =
-        script.ok_or_else(|| Failure::usage(format!("there is no script for {}", args.shell), "windlass completion --help"))?;
+    let script = script.ok_or_else(|| {
+        Failure::usage(
+            format!("there is no script for {}", args.shell),
+            "windlass completion --help",
+        )
+    })?;
     app.ui.exact(&script)?;
     Ok(Exit::Done)
 }

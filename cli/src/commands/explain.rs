@@ -19,7 +19,10 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let found = StatusSources::load(app, &args.run).await?;
-    let width = app.ui.out_width().filter(|_| app.ui.format == Format::Table);
+    let width = app
+        .ui
+        .out_width()
+        .filter(|_| app.ui.format == Format::Table);
     let answer = explain(&found.details(), width);
     match app.ui.format {
         Format::Table => {
@@ -28,8 +31,14 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             app.ui.repeat_headline(&page, &answer.headline)?;
         }
         Format::Json | Format::Yaml => {
-            let evidence: Vec<&str> = answer.evidence.iter().flat_map(|item| item.lines()).collect();
-            app.ui.value(&json!({"why": answer.headline, "evidence": evidence, "options": answer.options}))?;
+            let evidence: Vec<&str> = answer
+                .evidence
+                .iter()
+                .flat_map(|item| item.lines())
+                .collect();
+            app.ui.value(
+                &json!({"why": answer.headline, "evidence": evidence, "options": answer.options}),
+            )?;
         }
     }
     found.done()

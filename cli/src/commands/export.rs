@@ -17,10 +17,12 @@ use crate::files::text_file;
 use crate::output::format;
 use crate::output::ui::Ui;
 
-/// Export a run's history to a signed file that anyone can verify: JSON lines, signed with this journal's key.
+/// Export a run's history to a signed file that anyone can verify: JSON lines, signed with this
+/// journal's key.
 ///
-/// `windlass verify FILE` checks it and `windlass replay FILE` replays it, on any machine and without this journal. Values that look
-/// like secrets (private keys, tokens, passwords) are replaced by placeholders, the same value by the same placeholder.
+/// `windlass verify FILE` checks it and `windlass replay FILE` replays it, on any machine and
+/// without this journal. Values that look like secrets (private keys, tokens, passwords) are
+/// replaced by placeholders, the same value by the same placeholder.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The run: its id, or a unique prefix or suffix of it
@@ -43,25 +45,57 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let journal = JournalView::open(&dir)?;
     let run = journal.resolve(&args.run)?;
     // A run that starts after the damage is unreadable.
-    journal.records_of(run).next().ok_or_else(|| no_such_run(&args.run))??;
-    let listed = args.redact_file.as_deref().map(|path| text_file::read(path, "the values to redact")).transpose()?;
-    let listed = listed.iter().flat_map(|text| text.lines()).map(str::trim).filter(|line| !line.is_empty());
-    let named: Vec<String> = args.redact.iter().cloned().chain(listed.map(str::to_owned)).collect();
-    let redactor = if args.no_redact { None } else { Some(Redactor::new(&named).map_err(|e| refused(e, None))?) };
-    let source = ExportSource { reader: JournalReader::open(&dir)?, run, key: key_of(&dir)? };
+    journal
+        .records_of(run)
+        .next()
+        .ok_or_else(|| no_such_run(&args.run))??;
+    let listed = args
+        .redact_file
+        .as_deref()
+        .map(|path| text_file::read(path, "the values to redact"))
+        .transpose()?;
+    let listed = listed
+        .iter()
+        .flat_map(|text| text.lines())
+        .map(str::trim)
+        .filter(|line| !line.is_empty());
+    let named: Vec<String> = args
+        .redact
+        .iter()
+        .cloned()
+        .chain(listed.map(str::to_owned))
+        .collect();
+    let redactor = if args.no_redact {
+        None
+    } else {
+        Some(Redactor::new(&named).map_err(|e| refused(e, None))?)
+    };
+    let source = ExportSource {
+        reader: JournalReader::open(&dir)?,
+        run,
+        key: key_of(&dir)?,
+    };
     let Some(path) = &args.file else {
-        let exported = source.write(redactor, &mut Stdout(&app.ui)).map_err(|e| refused(e, None))?;
+        let exported = source
+            .write(redactor, &mut Stdout(&app.ui))
+            .map_err(|e| refused(e, None))?;
         return conclude(exported);
     };
     let mut file = temp_file_beside(path)?;
-    let exported = source.write(redactor, &mut file).map_err(|e| refused(e, Some(path)))?;
+    let exported = source
+        .write(redactor, &mut file)
+        .map_err(|e| refused(e, Some(path)))?;
     publish(file, path)?;
     let redacted = match exported.redacted {
         0 => String::new(),
         some => format!(", {some} of them redacted"),
     };
     let events = usize::try_from(exported.events).unwrap_or(usize::MAX);
-    app.ui.info(&format!("{} written to {}{redacted}", format::count(events, "event"), path.display()));
+    app.ui.info(&format!(
+        "{} written to {}{redacted}",
+        format::count(events, "event"),
+        path.display()
+    ));
     app.ui.info(&format!(
         "`windlass verify {} --signer {}` checks it on any machine",
         quote(path.display()),
@@ -87,11 +121,26 @@ struct ExportSource {
 }
 
 impl ExportSource {
-    fn write(&self, redactor: Option<Redactor>, out: &mut dyn Write) -> Result<Exported, ExportError> {
+    fn write(
+        &self,
+        redactor: Option<Redactor>,
+        out: &mut dyn Write,
+    ) -> Result<Exported, ExportError> {
         let sign = |bytes: &[u8]| self.key.sign(bytes);
         let build = env!("CARGO_PKG_VERSION");
         let key = self.key.public();
-        export(&self.reader, Export { run: self.run, build, journal: None, key, sign: &sign, redactor }, out)
+        export(
+            &self.reader,
+            Export {
+                run: self.run,
+                build,
+                journal: None,
+                key,
+                sign: &sign,
+                redactor,
+            },
+            out,
+        )
     }
 }
 
@@ -100,13 +149,18 @@ fn temp_file_beside(path: &Path) -> Result<NamedTempFile, Failure> {
     if path.exists() {
         return Err(exists(path));
     }
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let folder = path
+        .parent()
+        .filter(|folder| !folder.as_os_str().is_empty())
+        .unwrap_or(Path::new("."));
     NamedTempFile::new_in(folder).map_err(|e| Failure::io("creating", path, &e))
 }
 
 /// Syncs the file and renames it into place. Never overwrites.
 fn publish(file: NamedTempFile, path: &Path) -> Result<(), Failure> {
-    file.as_file().sync_all().map_err(|e| Failure::io("writing", path, &e))?;
+    file.as_file()
+        .sync_all()
+        .map_err(|e| Failure::io("writing", path, &e))?;
     match file.persist_noclobber(path) {
         Ok(_) => Ok(()),
         Err(e) if e.error.kind() == io::ErrorKind::AlreadyExists => Err(exists(path)),
@@ -115,23 +169,31 @@ fn publish(file: NamedTempFile, path: &Path) -> Result<(), Failure> {
 }
 
 fn exists(path: &Path) -> Failure {
-    Failure::usage(format!("{} already exists", path.display()), "choose another file, or remove this one first")
+    Failure::usage(
+        format!("{} already exists", path.display()),
+        "choose another file, or remove this one first",
+    )
 }
 
 /// Fails if unreadable records are missing from the export.
 fn conclude(exported: Exported) -> Outcome {
-    exported.damage.map_or(Ok(Exit::Done), |damage| Err(damage.into()))
+    exported
+        .damage
+        .map_or(Ok(Exit::Done), |damage| Err(damage.into()))
 }
 
 fn refused(error: ExportError, path: Option<&Path>) -> Failure {
     match error {
         ExportError::Write(e) => Failure::io("writing", path.unwrap_or(Path::new("stdout")), &e),
         ExportError::Journal(e) => e.into(),
-        ExportError::Unredactable { .. } => {
-            Failure::usage(error.to_string(), "use a longer TEXT, or --no-redact and keep the file private")
-        }
+        ExportError::Unredactable { .. } => Failure::usage(
+            error.to_string(),
+            "use a longer TEXT, or --no-redact and keep the file private",
+        ),
         ExportError::Redaction(_) => Failure::usage(error.to_string(), "give --redact a value"),
-        ExportError::Unwritable { .. } => Failure::new(FailureClass::Failed, error.to_string(), "windlass verify"),
+        ExportError::Unwritable { .. } => {
+            Failure::new(FailureClass::Failed, error.to_string(), "windlass verify")
+        }
     }
 }
 
@@ -140,7 +202,9 @@ struct Stdout<'a>(&'a Ui);
 impl Write for Stdout<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let text = std::str::from_utf8(bytes).map_err(io::Error::other)?;
-        self.0.exact(text).map_err(|failure| io::Error::other(failure.message))?;
+        self.0
+            .exact(text)
+            .map_err(|failure| io::Error::other(failure.message))?;
         Ok(bytes.len())
     }
 

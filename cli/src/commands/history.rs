@@ -21,7 +21,8 @@ use crate::render::logbook::{LogEntry, Logbook};
 /// Show what happened in a run: one line per event, or with `-o json` one object per line.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The run: its id, a unique prefix or suffix of it, or `latest`; or a file that `windlass export` has written
+    /// The run: its id, a unique prefix or suffix of it, or `latest`; or a file that
+    /// `windlass export` has written
     #[arg(default_value = LATEST)]
     run: String,
     /// Print new events until the run ends or its worker stops
@@ -42,7 +43,11 @@ pub(crate) struct Args {
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let since = args.since.as_ref().map(|text| since::parse(text, app.clock().now())).transpose();
+    let since = args
+        .since
+        .as_ref()
+        .map(|text| since::parse(text, app.clock().now()))
+        .transpose();
     let since = since.map_err(|e| Failure::usage(e, "windlass history --help"))?;
     let mut printer = Printer::new(&app.ui, args, since);
     let file = Path::new(&args.run);
@@ -67,7 +72,9 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             }
         }
         printer.catch_up(&app.ui)?;
-        let Some(ended) = ended else { return Err(no_such_run(&args.run)) };
+        let Some(ended) = ended else {
+            return Err(no_such_run(&args.run));
+        };
         if !args.follow || ended {
             return Ok(Exit::Done);
         }
@@ -93,7 +100,8 @@ fn print_file(app: &App, file: &Path, mut printer: Printer) -> Outcome {
     if ExportTrust::of(app, &archive, &[]) != Ok(ExportTrust::Ours) {
         let file = quote(file.display());
         app.ui.notice(&format!(
-            "warning: this file is not signed with your key; check it with `windlass verify {file} --signer KEY`"
+            "warning: this file is not signed with your key; check it with `windlass verify \
+             {file} --signer KEY`"
         ));
     }
     Ok(Exit::Done)
@@ -115,7 +123,9 @@ impl WorkerWatch {
             }
             return true;
         }
-        let Ok(remote) = Remote::connect(&journal.dir).await else { return false };
+        let Ok(remote) = Remote::connect(&journal.dir).await else {
+            return false;
+        };
         self.watch = remote.watch().await.ok();
         if self.watch.is_none() {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -149,7 +159,11 @@ impl Printer {
             Format::Table => Form::Logbook(Box::new(Logbook::new(ui).detailed(args.all))),
             Format::Json | Format::Yaml => Form::Objects(Flattener::default()),
         };
-        Self { form, since, kept: args.lines.map(|lines| (lines, VecDeque::new())) }
+        Self {
+            form,
+            since,
+            kept: args.lines.map(|lines| (lines, VecDeque::new())),
+        }
     }
 
     fn print(&mut self, ui: &Ui, record: &Record) -> Result<(), Failure> {
@@ -158,8 +172,12 @@ impl Printer {
             Form::Logbook(logbook) => logbook.entry(record).map(RenderedRecord::LogEntry),
             Form::Objects(flattener) => Some(RenderedRecord::Object(flattener.object(record))),
         };
-        let Some(said) = said.filter(|_| self.since.is_none_or(|since| record.at >= since)) else { return Ok(()) };
-        let Some((lines, kept)) = &mut self.kept else { return self.write(ui, said) };
+        let Some(said) = said.filter(|_| self.since.is_none_or(|since| record.at >= since)) else {
+            return Ok(());
+        };
+        let Some((lines, kept)) = &mut self.kept else {
+            return self.write(ui, said);
+        };
         kept.push_back(said);
         if kept.len() > *lines {
             kept.pop_front();
@@ -175,7 +193,9 @@ impl Printer {
 
     fn write(&mut self, ui: &Ui, said: RenderedRecord) -> Result<(), Failure> {
         match (said, &mut self.form) {
-            (RenderedRecord::LogEntry(entry), Form::Logbook(logbook)) => ui.styled(&logbook.dated(entry)),
+            (RenderedRecord::LogEntry(entry), Form::Logbook(logbook)) => {
+                ui.styled(&logbook.dated(entry))
+            }
             (RenderedRecord::Object(object), _) if ui.format == Format::Yaml => {
                 ui.data("---\n")?;
                 ui.yaml(&object)

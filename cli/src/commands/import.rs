@@ -10,7 +10,8 @@ use crate::exit::{Exit, Outcome};
 use crate::files::archive_file::{self, ExportTrust};
 use crate::output::format;
 
-/// Import the exported history of a finished run. It must be complete, unredacted and signed with a known key.
+/// Import the exported history of a finished run. It must be complete, unredacted and signed with a
+/// known key.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// A file that `windlass export` has written
@@ -26,9 +27,14 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     refuse(app, args, &archive)?;
     let run = archive.run;
     match app.runner.import(&args.file, run, records, &app.clock())? {
-        0 => app.ui.info(&format!("run {run:#} is already in this journal")),
+        0 => app
+            .ui
+            .info(&format!("run {run:#} is already in this journal")),
         new => {
-            app.ui.info(&format!("run {run:#}: {} imported; `windlass history {run:#}` shows them", format::count(new, "event")));
+            app.ui.info(&format!(
+                "run {run:#}: {} imported; `windlass history {run:#}` shows them",
+                format::count(new, "event")
+            ));
         }
     }
     Ok(Exit::Done)
@@ -40,19 +46,40 @@ fn refuse(app: &App, args: &Args, archive: &Archive) -> Result<(), Failure> {
     ExportTrust::of(app, archive, &args.signer)?.demand(&args.file, archive, "import")?;
     if let Some(damage) = &archive.damage {
         let message = format!("{name} is incomplete, its journal was damaged: {damage}");
-        return Err(Failure::usage(message, "export it again from an undamaged copy of that journal"));
+        return Err(Failure::usage(
+            message,
+            "export it again from an undamaged copy of that journal",
+        ));
     }
     if let Some(first) = archive.redacted.first() {
-        let message = format!("{name} is redacted (first in event {first}), and a journal takes complete histories only");
-        return Err(Failure::usage(message, "export it again with `windlass export RUN FILE --no-redact`"));
+        let message = format!(
+            "{name} is redacted (first in event {first}), and a journal takes complete histories \
+             only"
+        );
+        return Err(Failure::usage(
+            message,
+            "export it again with `windlass export RUN FILE --no-redact`",
+        ));
     }
     if let Some(event) = archive.beyond {
-        let message = format!("event {event} of {name} has fields that this windlass does not know; a newer version wrote it");
-        return Err(Failure::usage(message, format!("import it with windlass {} or newer", archive.build)));
+        let message = format!(
+            "event {event} of {name} has fields that this windlass does not know; a newer version \
+             wrote it"
+        );
+        return Err(Failure::usage(
+            message,
+            format!("import it with windlass {} or newer", archive.build),
+        ));
     }
     if !archive.ended {
-        let message = format!("run {:#} in {name} has not ended, and only one journal may drive a run", archive.run);
-        return Err(Failure::usage(message, "to take over an open run, use `windlass adopt --from MIRROR`"));
+        let message = format!(
+            "run {:#} in {name} has not ended, and only one journal may drive a run",
+            archive.run
+        );
+        return Err(Failure::usage(
+            message,
+            "to take over an open run, use `windlass adopt --from MIRROR`",
+        ));
     }
     Ok(())
 }

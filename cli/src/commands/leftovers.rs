@@ -9,22 +9,31 @@ use crate::exit::{Exit, Outcome};
 use crate::output::ui::Format;
 use crate::render::leftovers::{Leftover, text};
 
-/// List temporary changes that have not been reverted: those of open runs, and those that ended runs left behind.
+/// List temporary changes that have not been reverted: those of open runs, and those that ended
+/// runs left behind.
 #[derive(clap::Args)]
 pub(crate) struct Args {}
 
 pub(crate) fn run(app: &App, _: &Args) -> Outcome {
     let dir = app.journal()?;
-    let (leftovers, damage) = if matches!(JournalReader::open(&dir), Err(JournalError::Missing { .. })) {
-        (Vec::new(), None)
-    } else {
-        let journal = JournalView::open(&dir)?;
-        let mut read = journal.runs();
-        if read.runs.iter().any(|run| run.ended.is_some() && !run.held.is_empty()) {
-            forget_taken_over(&journal, &mut read.runs);
-        }
-        (read.runs.iter().flat_map(Leftover::of_run).collect(), read.damage)
-    };
+    let (leftovers, damage) =
+        if matches!(JournalReader::open(&dir), Err(JournalError::Missing { .. })) {
+            (Vec::new(), None)
+        } else {
+            let journal = JournalView::open(&dir)?;
+            let mut read = journal.runs();
+            if read
+                .runs
+                .iter()
+                .any(|run| run.ended.is_some() && !run.held.is_empty())
+            {
+                forget_taken_over(&journal, &mut read.runs);
+            }
+            (
+                read.runs.iter().flat_map(Leftover::of_run).collect(),
+                read.damage,
+            )
+        };
     match app.ui.format {
         Format::Table => app.ui.data(&text(&leftovers))?,
         Format::Json | Format::Yaml => app.ui.value(&leftovers)?,
@@ -44,6 +53,7 @@ fn forget_taken_over(journal: &JournalView, runs: &mut [OpenRun]) {
     for run in runs.iter_mut().filter(|run| run.ended.is_some()) {
         let id = run.run;
         let cluster = run.cluster.clone();
-        run.held.retain(|key, _| holders.get(&(cluster.clone(), key.clone())) == Some(&id));
+        run.held
+            .retain(|key, _| holders.get(&(cluster.clone(), key.clone())) == Some(&id));
     }
 }

@@ -40,7 +40,10 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         if app.ui.format != Format::Table {
             app.ui.value(&Vec::<Item>::new())?;
         }
-        app.ui.info(&format!("there is no journal at {} yet; `windlass start` creates one", dir.display()));
+        app.ui.info(&format!(
+            "there is no journal at {} yet; `windlass start` creates one",
+            dir.display()
+        ));
         return Ok(Exit::Done);
     }
     let journal = JournalView::open(&dir)?;
@@ -63,7 +66,9 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 
 /// Prints the list again whenever it changes, in place on a terminal.
 async fn watch(app: &App, args: &Args, journal: &JournalView) -> Outcome {
-    let mut screen = (app.ui.format == Format::Table && app.ui.draws && app.ui.out_width().is_some()).then(Screen::new);
+    let mut screen =
+        (app.ui.format == Format::Table && app.ui.draws && app.ui.out_width().is_some())
+            .then(Screen::new);
     let mut printed = String::new();
     loop {
         let list = RunList::read(app, args, journal).await;
@@ -73,7 +78,11 @@ async fn watch(app: &App, args: &Args, journal: &JournalView) -> Outcome {
         };
         if let Some(screen) = &mut screen {
             let canvas = screen.canvas(&app.ui);
-            let lines: Vec<String> = text.lines().map(visible).chain(list.notes().iter().map(|note| visible(note))).collect();
+            let lines: Vec<String> = text
+                .lines()
+                .map(visible)
+                .chain(list.notes().iter().map(|note| visible(note)))
+                .collect();
             // The newest are last, and the header stays.
             let hidden = (lines.len() + 1).saturating_sub(canvas.height);
             let (header, rest) = lines.split_at(lines.len().min(1));
@@ -107,8 +116,16 @@ impl RunList {
         read.runs.retain(|run| !args.open || run.ended.is_none());
         // Programs and files get everything.
         let folds = !args.all && app.ui.format == Format::Table && app.ui.out_width().is_some();
-        let folded = if folds { fold(&mut read.runs, RECENT) } else { 0 };
-        Self { read, worker: journal.worker().await, folded }
+        let folded = if folds {
+            fold(&mut read.runs, RECENT)
+        } else {
+            0
+        };
+        Self {
+            read,
+            worker: journal.worker().await,
+            folded,
+        }
     }
 
     fn table(&self, width: Option<usize>) -> String {
@@ -116,17 +133,26 @@ impl RunList {
     }
 
     fn rows(&self) -> Vec<Item> {
-        self.read.runs.iter().map(|run| Item::of(run, self.worker.as_ref())).collect()
+        self.read
+            .runs
+            .iter()
+            .map(|run| Item::of(run, self.worker.as_ref()))
+            .collect()
     }
 
     fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         if self.folded > 0 {
-            notes.push(format!("{} older runs not shown; `windlass list --all` shows them", self.folded));
+            notes.push(format!(
+                "{} older runs not shown; `windlass list --all` shows them",
+                self.folded
+            ));
         }
         let open = self.read.runs.iter().any(|run| run.ended.is_none());
         match &self.worker {
-            Some(owner) if open => notes.push(format!("worker: pid {} on {}", owner.pid, owner.host)),
+            Some(owner) if open => {
+                notes.push(format!("worker: pid {} on {}", owner.pid, owner.host))
+            }
             None if self.read.runs.iter().any(|run| is_interrupted(run, None)) => {
                 notes.push("next: `windlass resume` continues the interrupted runs".to_owned());
             }
@@ -138,8 +164,15 @@ impl RunList {
 
 /// Drops older ended runs and returns how many were dropped.
 fn fold(runs: &mut Vec<OpenRun>, recent: usize) -> usize {
-    let ended: Vec<RunId> = runs.iter().filter(|run| run.ended.is_some()).map(|run| run.run).collect();
-    let old: BTreeSet<RunId> = ended[..ended.len().saturating_sub(recent)].iter().copied().collect();
+    let ended: Vec<RunId> = runs
+        .iter()
+        .filter(|run| run.ended.is_some())
+        .map(|run| run.run)
+        .collect();
+    let old: BTreeSet<RunId> = ended[..ended.len().saturating_sub(recent)]
+        .iter()
+        .copied()
+        .collect();
     runs.retain(|run| !old.contains(&run.run));
     old.len()
 }

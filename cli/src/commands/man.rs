@@ -16,8 +16,13 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(app: &App, args: &Args) -> Outcome {
-    std::fs::create_dir_all(&args.dir).map_err(|error| Failure::io("creating", &args.dir, &error))?;
-    clap_mangen::generate_to(help::command(), &args.dir).map_err(|error| Failure::io("writing to", &args.dir, &error))?;
-    app.ui.info(&format!("the man pages are in {}; start with `man windlass`", args.dir.display()));
+    std::fs::create_dir_all(&args.dir)
+        .map_err(|error| Failure::io("creating", &args.dir, &error))?;
+    clap_mangen::generate_to(help::command(), &args.dir)
+        .map_err(|error| Failure::io("writing to", &args.dir, &error))?;
+    app.ui.info(&format!(
+        "the man pages are in {}; start with `man windlass`",
+        args.dir.display()
+    ));
     Ok(Exit::Done)
 }

@@ -11,12 +11,15 @@ use crate::steer;
 
 /// Record that a step was done by hand, with the evidence; the run continues with the next one.
 #[derive(clap::Args)]
-#[command(override_usage = "windlass mark-done [OPTIONS] [RUN] <STEP> --evidence <TEXT> --reason <TEXT>")]
+#[command(
+    override_usage = "windlass mark-done [OPTIONS] [RUN] <STEP> --evidence <TEXT> --reason <TEXT>"
+)]
 pub(crate) struct Args {
     /// The run: its id, or a unique prefix or suffix of it; may be left out if one run is open
     #[arg(value_name = "RUN")]
     run: String,
-    /// The step: its number as `windlass status` shows it, or its activity if only one such step is open
+    /// The step: its number as `windlass status` shows it, or its activity if only one such step is
+    /// open
     #[arg(value_name = "STEP")]
     step: Option<String>,
     /// How you know that the step is done
@@ -34,11 +37,19 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let output = args.result.as_deref().map(json).transpose()?;
     let (run, step) = RequestTarget::step(&app.runner.view()?, &args.run, args.step.as_deref())?;
     let done = format!("step {step} marked as done");
-    let what = Action::MarkDone { step, evidence: args.evidence, output };
+    let what = Action::MarkDone {
+        step,
+        evidence: args.evidence,
+        output,
+    };
     steer::send(app, run, Some(args.reason), what, &done).await
 }
 
 fn json(text: &str) -> Result<Json, Failure> {
-    serde_json::from_str(text)
-        .map_err(|e| Failure::usage(format!("--result is not valid JSON: {e}"), "quote it as one word, as in: --result '{}'"))
+    serde_json::from_str(text).map_err(|e| {
+        Failure::usage(
+            format!("--result is not valid JSON: {e}"),
+            "quote it as one word, as in: --result '{}'",
+        )
+    })
 }

@@ -1,4 +1,5 @@
-//! One command per file: its arguments, whose doc comments are the help text, and a function that runs it.
+//! One command per file: its arguments, whose doc comments are the help text, and a function that
+//! runs it.
 
 mod adopt;
 mod adopt_procedure;
@@ -120,7 +121,14 @@ pub(crate) enum CliCommand {
 impl CliCommand {
     /// Whether the command makes a plan, which depends on config file defaults.
     pub(crate) const fn plans(&self) -> bool {
-        matches!(self, Self::Preflight(_) | Self::Plan(_) | Self::Start(_) | Self::AdoptProcedure(_) | Self::Rehearse(_))
+        matches!(
+            self,
+            Self::Preflight(_)
+                | Self::Plan(_)
+                | Self::Start(_)
+                | Self::AdoptProcedure(_)
+                | Self::Rehearse(_)
+        )
     }
 
     pub(crate) async fn run(self, app: &App) -> Outcome {

@@ -21,7 +21,10 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let RequestTarget { run, part } = RequestTarget::of(&app.runner.view()?, Some(&args.run), args.text.as_deref())?;
-    let text = part.ok_or_else(|| Failure::usage("the note has no text", format!("windlass note {run:#} '…'")))?;
+    let RequestTarget { run, part } =
+        RequestTarget::of(&app.runner.view()?, Some(&args.run), args.text.as_deref())?;
+    let text = part.ok_or_else(|| {
+        Failure::usage("the note has no text", format!("windlass note {run:#} '…'"))
+    })?;
     steer::send(app, run, None, Action::Note { text }, "note added").await
 }

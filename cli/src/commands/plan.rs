@@ -19,7 +19,11 @@ use crate::render::plan::Layout;
 
 /// Show what a workflow would do on this cluster, and how long it takes. Changes nothing.
 #[derive(clap::Args)]
-#[command(subcommand_value_name = "WORKFLOW", subcommand_help_heading = "Workflows", disable_help_subcommand = true)]
+#[command(
+    subcommand_value_name = "WORKFLOW",
+    subcommand_help_heading = "Workflows",
+    disable_help_subcommand = true
+)]
 pub(crate) struct Args {
     #[command(subcommand)]
     workflow: Procedure,
@@ -35,7 +39,8 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let valid = format::parse_duration(&args.valid).map_err(|e| Failure::usage(e, "write it as in: --valid 7d"))?;
+    let valid = format::parse_duration(&args.valid)
+        .map_err(|e| Failure::usage(e, "write it as in: --valid 7d"))?;
     if args.out.is_some() {
         // The signing key is stored with the journal.
         refuse_newer(&app.journal()?)?;
@@ -55,28 +60,53 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         Format::Table => {
             let width = app.ui.out_width();
             let open_run = open.as_ref().map(BlockingRun::id);
-            let layout = Layout { width, in_full: args.requests || app.ui.verbose(), requests: args.requests, open_run };
+            let layout = Layout {
+                width,
+                in_full: args.requests || app.ui.verbose(),
+                requests: args.requests,
+                open_run,
+            };
             app.ui.data(&render::plan::text(plan, outline, layout))?;
         }
-        Format::Json | Format::Yaml => app.ui.value(&render::plan::value(plan, outline).map_err(|e| unwritable(&e))?)?,
+        Format::Json | Format::Yaml => app
+            .ui
+            .value(&render::plan::value(plan, outline).map_err(|e| unwritable(&e))?)?,
     }
-    prepared.refuse_blocked_as_printed().map_err(|failure| match &open {
-        Some(open) => open.blocks(&prepared.plan.workflow),
-        None => failure,
-    })?;
+    prepared
+        .refuse_blocked_as_printed()
+        .map_err(|failure| match &open {
+            Some(open) => open.blocks(&prepared.plan.workflow),
+            None => failure,
+        })?;
     if let Some(path) = &args.out {
         let dir = app.journal()?;
         let key = SigningKey::of(&dir)?;
-        let file = PlanFile::new(prepared.plan.clone(), &prepared.input, current_user(), planner.now(), valid);
+        let file = PlanFile::new(
+            prepared.plan.clone(),
+            &prepared.input,
+            current_user(),
+            planner.now(),
+            valid,
+        );
         plan_file::write(file, path, &key)?;
         let path = quote(path.display());
-        app.ui.info(&format!("plan {} is in {path}, signed with your key {}", prepared.plan.digest, key.public()));
-        app.ui.info("A colleague starts it with --signer KEY. Send that key separately from the file.");
+        app.ui.info(&format!(
+            "plan {} is in {path}, signed with your key {}",
+            prepared.plan.digest,
+            key.public()
+        ));
+        app.ui.info(
+            "A colleague starts it with --signer KEY. Send that key separately from the file.",
+        );
         app.ui.info(&format!("next: windlass start --plan {path}"));
     }
     Ok(Exit::Done)
 }
 
 fn unwritable(error: &serde_json::Error) -> Failure {
-    Failure::new(FailureClass::Failed, format!("the plan can't be written as JSON: {error}"), "leave out -o")
+    Failure::new(
+        FailureClass::Failed,
+        format!("the plan can't be written as JSON: {error}"),
+        "leave out -o",
+    )
 }

@@ -11,9 +11,14 @@ use crate::output::ui::Format;
 use crate::procedure::Procedure;
 use crate::render;
 
-/// Check whether a workflow can start on this cluster, and predict how each node drains. Changes nothing; exits with code 1 if a check fails.
+/// Check whether a workflow can start on this cluster, and predict how each node drains. Changes
+/// nothing; exits with code 1 if a check fails.
 #[derive(clap::Args)]
-#[command(subcommand_value_name = "WORKFLOW", subcommand_help_heading = "Workflows", disable_help_subcommand = true)]
+#[command(
+    subcommand_value_name = "WORKFLOW",
+    subcommand_help_heading = "Workflows",
+    disable_help_subcommand = true
+)]
 pub(crate) struct Args {
     #[command(subcommand)]
     workflow: Procedure,
@@ -28,7 +33,11 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         open.annotate_checks(&mut report);
     }
     match app.ui.format {
-        Format::Table => app.ui.data(&render::preflight::text(&report, app.ui.out_width(), app.ui.verbose()))?,
+        Format::Table => app.ui.data(&render::preflight::text(
+            &report,
+            app.ui.out_width(),
+            app.ui.verbose(),
+        ))?,
         Format::Json | Format::Yaml => app.ui.value(&report)?,
     }
     blocked(&report).map_or(Ok(Exit::Done), Err)
@@ -37,7 +46,12 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 /// The failed checks, by the names that `--accept-check` takes.
 fn blocked(report: &PreflightReport) -> Option<Failure> {
     let ids: Vec<&str> = report.blockers().map(|check| check.id.as_str()).collect();
-    let message = format!("{} failed: {}", format::count(ids.len(), "check"), ids.join(", "));
-    let next = "follow the advice under each, then run preflight again (--accept-check CHECK --reason TEXT accepts one)";
+    let message = format!(
+        "{} failed: {}",
+        format::count(ids.len(), "check"),
+        ids.join(", ")
+    );
+    let next = "follow the advice under each, then run preflight again (--accept-check CHECK \
+         --reason TEXT accepts one)";
     (!ids.is_empty()).then(|| Failure::new(FailureClass::Failed, message, next))
 }

@@ -24,7 +24,8 @@ pub(crate) struct Args {
     /// Options that the run will use; may be repeated
     #[arg(long, value_name = "OPTION", value_enum, value_delimiter = ',')]
     with: Vec<With>,
-    /// Add what `--mirror cluster` and `adopt --from cluster` need; other mirrors need no permissions
+    /// Add what `--mirror cluster` and `adopt --from cluster` need; other mirrors need no
+    /// permissions
     #[arg(long, value_name = "cluster", value_parser = [IN_CLUSTER], hide_possible_values = true)]
     mirror: Option<String>,
     /// Where Kube-OVN is installed, for the ovn-central workflows
@@ -73,8 +74,13 @@ impl With {
 
 fn service_account(text: &str) -> Result<Grantee, String> {
     match text.split_once(':') {
-        Some((namespace, name)) if !namespace.is_empty() && !name.is_empty() && !name.contains(':') => {
-            Ok(Grantee::ServiceAccount { namespace: namespace.to_owned(), name: name.to_owned() })
+        Some((namespace, name))
+            if !namespace.is_empty() && !name.is_empty() && !name.contains(':') =>
+        {
+            Ok(Grantee::ServiceAccount {
+                namespace: namespace.to_owned(),
+                name: name.to_owned(),
+            })
         }
         Some(_) | None => Err("write it as NAMESPACE:NAME".to_owned()),
     }
@@ -87,14 +93,20 @@ impl Args {
             Purpose::Always => true,
             Purpose::Hosts => !is_named,
             Purpose::Mirror => self.mirror.is_some(),
-            Purpose::Canary | Purpose::Disconnected | Purpose::AdoptProcedure | Purpose::Secrets => is_named,
+            Purpose::Canary
+            | Purpose::Disconnected
+            | Purpose::AdoptProcedure
+            | Purpose::Secrets => is_named,
         }
     }
 
     fn grantees(&self) -> Vec<Grantee> {
         let users = self.to_user.iter().cloned().map(Grantee::User);
         let groups = self.to_group.iter().cloned().map(Grantee::Group);
-        users.chain(groups).chain(self.to_serviceaccount.iter().cloned()).collect()
+        users
+            .chain(groups)
+            .chain(self.to_serviceaccount.iter().cloned())
+            .collect()
     }
 }
 
@@ -112,9 +124,18 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         roles::of(workflow, &args.kube_ovn_namespace)
     };
     let roles = roles.ok_or_else(|| {
-        let known = windlass_workflows::CATALOGUE.iter().map(|known| known.name).collect::<Vec<_>>();
-        let message = format!("there is no workflow {workflow}; choose one of {}, {SNAPSHOT}", known.join(", "));
-        Failure::usage(message, format!("windlass rbac {}", known.first().unwrap_or(&EUS_UPDATE)))
+        let known = windlass_workflows::CATALOGUE
+            .iter()
+            .map(|known| known.name)
+            .collect::<Vec<_>>();
+        let message = format!(
+            "there is no workflow {workflow}; choose one of {}, {SNAPSHOT}",
+            known.join(", ")
+        );
+        Failure::usage(
+            message,
+            format!("windlass rbac {}", known.first().unwrap_or(&EUS_UPDATE)),
+        )
     })?;
     let mut objects: Vec<Value> = Vec::new();
     for (purpose, permissions) in roles.iter().filter(|(purpose, _)| args.wants(**purpose)) {
@@ -124,9 +145,19 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
             objects.push(role);
         }
     }
-    if let Some(first) = objects.iter().position(|role| role["metadata"]["namespace"] == lease::NAMESPACE) {
+    if let Some(first) = objects
+        .iter()
+        .position(|role| role["metadata"]["namespace"] == lease::NAMESPACE)
+    {
         // A role needs its namespace; with it in place, the run needs no right to create one.
-        objects.insert(first, json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": lease::NAMESPACE}}));
+        objects.insert(
+            first,
+            json!({
+                "apiVersion": "v1",
+                "kind": "Namespace",
+                "metadata": {"name": lease::NAMESPACE},
+            }),
+        );
     }
     let grantees = args.grantees();
     if !grantees.is_empty() {
@@ -137,11 +168,19 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         let purpose = with.concerns();
         purpose != Purpose::Hosts && !args.wants(purpose) && roles.contains_key(&purpose)
     };
-    for option in With::value_variants().iter().filter(is_left_out).filter_map(With::to_possible_value) {
-        app.ui.info(&format!("not included: --with {}", option.get_name()));
+    for option in With::value_variants()
+        .iter()
+        .filter(is_left_out)
+        .filter_map(With::to_possible_value)
+    {
+        app.ui
+            .info(&format!("not included: --with {}", option.get_name()));
     }
     if grantees.is_empty() {
-        app.ui.info("these roles are not bound yet; add the bindings with --to-user, --to-group or --to-serviceaccount");
+        app.ui.info(
+            "these roles are not bound yet; add the bindings with --to-user, --to-group or \
+             --to-serviceaccount",
+        );
     }
     Ok(Exit::Done)
 }
@@ -153,7 +192,13 @@ fn print(app: &App, objects: &[Value]) -> Result<(), Failure> {
     }
     for object in objects {
         app.ui.data("---\n")?;
-        for line in wrap(object["metadata"]["annotations"][DESCRIPTION].as_str().unwrap_or_default(), 100, 0) {
+        for line in wrap(
+            object["metadata"]["annotations"][DESCRIPTION]
+                .as_str()
+                .unwrap_or_default(),
+            100,
+            0,
+        ) {
             app.ui.data(&format!("# {line}\n"))?;
         }
         app.ui.yaml(object)?;
@@ -163,12 +208,21 @@ fn print(app: &App, objects: &[Value]) -> Result<(), Failure> {
 
 /// The permissions to snapshot one kind of object.
 fn reads(kept: &CapturedKind) -> Vec<Permission> {
-    let group = kept.api_version.split_once('/').map_or("", |(group, _)| group);
+    let group = kept
+        .api_version
+        .split_once('/')
+        .map_or("", |(group, _)| group);
     match kept.scope {
         CaptureScope::All | CaptureScope::Without(_) => vec![on("list", group, kept.plural)],
         CaptureScope::Named(names) | CaptureScope::MetadataOf(names) => {
             let get = on("get", group, kept.plural);
-            names.iter().map(|(namespace, name)| Permission { namespace: Some(namespace), ..get.named(name) }).collect()
+            names
+                .iter()
+                .map(|(namespace, name)| Permission {
+                    namespace: Some(namespace),
+                    ..get.named(name)
+                })
+                .collect()
         }
     }
 }

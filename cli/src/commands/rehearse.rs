@@ -23,7 +23,11 @@ use crate::simulation::{self, ShapeArgs, SimulatedTime, cloud_access};
 
 /// Run a workflow on a simulated cluster: the real workflow, engine and journal, in seconds.
 #[derive(clap::Args)]
-#[command(subcommand_value_name = "WORKFLOW", subcommand_help_heading = "Workflows", disable_help_subcommand = true)]
+#[command(
+    subcommand_value_name = "WORKFLOW",
+    subcommand_help_heading = "Workflows",
+    disable_help_subcommand = true
+)]
 pub(crate) struct Args {
     #[command(subcommand)]
     workflow: Procedure,
@@ -54,26 +58,46 @@ pub(crate) async fn run(app: &App, mut args: Args) -> Outcome {
     let client = kube::Client::new(sim.service(), "default");
     let settings = Settings::simulated(clock.clone()).with_cloud(cloud_access(&sim));
     let dir = journal_dir(app)?;
-    let starter = new_runner(&app.ui, Some(dir.clone())).rehearsal_starter(client, settings, args.shape.seed()).await?;
+    let starter = new_runner(&app.ui, Some(dir.clone()))
+        .rehearsal_starter(client, settings, args.shape.seed())
+        .await?;
     let baseline = RehearsalBaseline::of(&sim);
     let prepared = args.workflow.prepare(starter.planner()).await?;
     prepared.refuse_blocked()?;
-    let log = if args.speed.is_none() && !app.ui.draws && !app.ui.verbose() { " (-v prints the log)" } else { "" };
-    app.ui.info(&format!("rehearsing {} on a simulated cluster{log}", args.workflow.name()));
+    let log = if args.speed.is_none() && !app.ui.draws && !app.ui.verbose() {
+        " (-v prints the log)"
+    } else {
+        ""
+    };
+    app.ui.info(&format!(
+        "rehearsing {} on a simulated cluster{log}",
+        args.workflow.name()
+    ));
     let options = StartOptions {
         shown: plan::text(&prepared.plan, &prepared.outline, Layout::default()),
         approvals: prepared.approvals(!args.ask, &[])?,
         ..StartOptions::default()
     };
     let (run, session) = starter.start(&prepared, options).await?;
-    let exit = rehearse(app, &args, session, &dir).await?.conclude_one(app, run);
+    let exit = rehearse(app, &args, session, &dir)
+        .await?
+        .conclude_one(app, run);
     report(app, &prepared.plan, (&sim, &baseline), run, dir, exit).await
 }
 
-async fn rehearse(app: &App, args: &Args, session: Session, dir: &Path) -> Result<DriveOutcome, Failure> {
+async fn rehearse(
+    app: &App,
+    args: &Args,
+    session: Session,
+    dir: &Path,
+) -> Result<DriveOutcome, Failure> {
     let mut ui = app.ui.clone();
     ui.asks = ui.asks && args.ask;
-    let gates = if args.ask { gate_policy(&ui) } else { GatePolicy::AutoApprove };
+    let gates = if args.ask {
+        gate_policy(&ui)
+    } else {
+        GatePolicy::AutoApprove
+    };
     let mut live = LiveView::new(&ui, dir, session.clock().clone(), session.only_run());
     if args.speed.is_none() {
         live = live.virtual_time();
@@ -81,14 +105,19 @@ async fn rehearse(app: &App, args: &Args, session: Session, dir: &Path) -> Resul
     show(live, session.drive(gates)?).await
 }
 
-/// The journal given on the command line, or a scratch directory kept for later inspection. The environment's journal is ignored because it holds real runs.
+/// The journal given on the command line, or a scratch directory kept for later inspection. The
+/// environment's journal is ignored because it holds real runs.
 fn journal_dir(app: &App) -> Result<PathBuf, Failure> {
     let named = std::env::args().any(|word| word == "--journal" || word.starts_with("--journal="));
     if let Some(dir) = app.global.journal.as_ref().filter(|_| named) {
         return Ok(dir.clone());
     }
-    let scratch = tempfile::Builder::new().prefix("windlass-rehearsal-").permissions(Permissions::from_mode(0o700)).tempdir();
-    let scratch = scratch.map_err(|e| Failure::io("creating a scratch directory in", &std::env::temp_dir(), &e))?;
+    let scratch = tempfile::Builder::new()
+        .prefix("windlass-rehearsal-")
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir();
+    let scratch = scratch
+        .map_err(|e| Failure::io("creating a scratch directory in", &std::env::temp_dir(), &e))?;
     Ok(scratch.keep())
 }
 
@@ -103,8 +132,14 @@ async fn report(
     let view = JournalView::open(&dir)?.run(run)?.view;
     let rehearsal = Rehearsal::of(&view, plan, sim, baseline, dir).await;
     match app.ui.format {
-        Format::Table => app.ui.data(&rehearsal.text(app.ui.out_width().unwrap_or(usize::MAX)))?,
+        Format::Table => app
+            .ui
+            .data(&rehearsal.text(app.ui.out_width().unwrap_or(usize::MAX)))?,
         Format::Json | Format::Yaml => app.ui.value(&rehearsal)?,
     }
-    Ok(if exit == Exit::Done && !rehearsal.is_sound() { Exit::RunFailed } else { exit })
+    Ok(if exit == Exit::Done && !rehearsal.is_sound() {
+        Exit::RunFailed
+    } else {
+        exit
+    })
 }

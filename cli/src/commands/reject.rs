@@ -16,7 +16,8 @@ use crate::steer;
 pub(crate) struct Args {
     /// The run: its id, or a unique prefix or suffix of it [default: the only open run]
     run: Option<String>,
-    /// The gate's name, as `windlass status` shows it [default: the only open gate, after a confirmation]
+    /// The gate's name, as `windlass status` shows it [default: the only open gate, after a
+    /// confirmation]
     gate: Option<String>,
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
@@ -25,7 +26,8 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let journal = app.runner.view()?;
-    let RequestTarget { run, part } = RequestTarget::of(&journal, args.run.as_deref(), args.gate.as_deref())?;
+    let RequestTarget { run, part } =
+        RequestTarget::of(&journal, args.run.as_deref(), args.gate.as_deref())?;
     let gate = if let Some(gate) = part {
         gate
     } else {
@@ -34,8 +36,17 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         for line in &quoted(&local_time::local_times(&gate.text)) {
             app.ui.info(line);
         }
-        let question = format!("Reject gate {}? This ends run {run:#} permanently. [y/N]", gate.name);
-        if !confirms(app, &question, format!("windlass reject {run:#} {}", quote(&gate.name))).await? {
+        let question = format!(
+            "Reject gate {}? This ends run {run:#} permanently. [y/N]",
+            gate.name
+        );
+        if !confirms(
+            app,
+            &question,
+            format!("windlass reject {run:#} {}", quote(&gate.name)),
+        )
+        .await?
+        {
             return Ok(Exit::NeedsPerson);
         }
         gate.name.clone()

@@ -10,10 +10,11 @@ use crate::exit::{Exit, Outcome};
 use crate::output::format::{self, PushLine as _};
 use crate::output::ui::Format;
 
-/// Salvage the valid part of a damaged journal and set the rest aside. Asks before it changes anything.
+/// Salvage the valid part of a damaged journal and set the rest aside. Asks before it changes
+/// anything.
 ///
-/// Runs that lost events, or may have, are paused, because their last changes to the cluster are unknown. Restoring a copy of the
-/// journal loses less.
+/// Runs that lost events, or may have, are paused, because their last changes to the cluster are
+/// unknown. Restoring a copy of the journal loses less.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Skip the confirmation
@@ -28,10 +29,15 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         Examined::Damaged(repair) => repair,
         Examined::Sound(report) => {
             if app.ui.format != Format::Table {
-                app.ui.value(&json!({"damage": null, "kept": report.records, "repaired": false}))?;
+                app.ui
+                    .value(&json!({"damage": null, "kept": report.records, "repaired": false}))?;
             }
-            let records = format::count(usize::try_from(report.records).unwrap_or(usize::MAX), "record");
-            app.ui.info(&format!("nothing to repair: {records}, all valid"));
+            let records = format::count(
+                usize::try_from(report.records).unwrap_or(usize::MAX),
+                "record",
+            );
+            app.ui
+                .info(&format!("nothing to repair: {records}, all valid"));
             return Ok(Exit::Done);
         }
     };
@@ -47,7 +53,12 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             "restore a copy of the journal if you have one, else `windlass repair --yes`",
         ));
     }
-    if !args.yes && !app.ui.confirm("Repair the journal and lose this? [y/N]").await {
+    if !args.yes
+        && !app
+            .ui
+            .confirm("Repair the journal and lose this? [y/N]")
+            .await
+    {
         print_object(app, &loss, None)?;
         app.ui.info("nothing was changed");
         return Ok(Exit::NeedsPerson);
@@ -62,7 +73,8 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     ));
     for run in &repaired.paused {
         app.ui.info(&format!(
-            "run {run:#} is paused: check the cluster against `windlass explain {run:#}`, then `windlass unpause {run:#}`"
+            "run {run:#} is paused: check the cluster against `windlass explain {run:#}`, then \
+             `windlass unpause {run:#}`"
         ));
     }
     Ok(Exit::Done)
@@ -70,14 +82,25 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 
 /// Describes the loss for review before the repair.
 fn describe(loss: &Loss) -> String {
-    let Loss { damage, kept, readable, accounted, runs, .. } = loss;
+    let Loss {
+        damage,
+        kept,
+        readable,
+        accounted,
+        runs,
+        ..
+    } = loss;
     let mut text = format!("{}\n", verify::describe(damage));
     let readable = format::count(usize::try_from(*readable).unwrap_or(usize::MAX), "record");
     text.line(format!(
-        "the {kept} records before it are valid and stay; everything from there on is removed, of which {readable} can still be read"
+        "the {kept} records before it are valid and stay; everything from there on is removed, of \
+         which {readable} can still be read"
     ));
     if damage.at_tail {
-        text.line("only the last write is damaged: after a crash, `windlass resume` removes it and no progress is lost");
+        text.line(
+            "only the last write is damaged: after a crash, `windlass resume` removes it and no \
+             progress is lost",
+        );
     }
     if !accounted {
         text.line("more may be lost, so every open run may have lost events");
@@ -89,8 +112,17 @@ fn describe(loss: &Loss) -> String {
 }
 
 fn of_run(lost: &RunLoss, accounted: bool) -> String {
-    let RunLoss { last_good, last_seen, ended, .. } = *lost;
-    let keeps = if last_good == 0 { "is lost completely".to_owned() } else { format!("keeps its events up to {last_good}") };
+    let RunLoss {
+        last_good,
+        last_seen,
+        ended,
+        ..
+    } = *lost;
+    let keeps = if last_good == 0 {
+        "is lost completely".to_owned()
+    } else {
+        format!("keeps its events up to {last_good}")
+    };
     if last_seen == last_good {
         return format!("{keeps} and may have lost more");
     }
@@ -112,8 +144,14 @@ fn print_object(app: &App, loss: &Loss, repaired: Option<&Repaired>) -> Result<(
     if app.ui.format == Format::Table {
         return Ok(());
     }
-    let run =
-        |lost: &RunLoss| json!({"run": lost.run, "last_good": lost.last_good, "last_seen": lost.last_seen, "ended": lost.ended});
+    let run = |lost: &RunLoss| {
+        json!({
+            "run": lost.run,
+            "last_good": lost.last_good,
+            "last_seen": lost.last_seen,
+            "ended": lost.ended,
+        })
+    };
     app.ui.value(&json!({
         "damage": verify::object(&loss.damage),
         "kept": loss.kept,

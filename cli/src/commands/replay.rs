@@ -14,7 +14,8 @@ use crate::files::archive_file;
 use crate::output::format::{self, PushLine as _};
 use crate::output::ui::Format;
 
-/// Replay an exported history with this version of windlass, to see whether its workflow still matches and what comes next.
+/// Replay an exported history with this version of windlass, to see whether its workflow still
+/// matches and what comes next.
 ///
 /// Needs neither a journal nor a cluster, and changes nothing.
 #[derive(clap::Args)]
@@ -27,10 +28,18 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let (archive, records) = archive_file::read_all(&args.file)?;
     let Some(view) = RunView::fold(&records) else {
         let message = format!("{}: event 1 does not start a run", args.file.display());
-        return Err(Failure::new(FailureClass::Damaged, message, "export it again from its journal"));
+        return Err(Failure::new(
+            FailureClass::Damaged,
+            message,
+            "export it again from its journal",
+        ));
     };
     let outcome = replay(records, &offline_registry());
-    let report = ReplayReport { archive: &archive, view: &view, outcome: &outcome };
+    let report = ReplayReport {
+        archive: &archive,
+        view: &view,
+        outcome: &outcome,
+    };
     match app.ui.format {
         Format::Table => app.ui.data(&report.text())?,
         Format::Json | Format::Yaml => app.ui.value(&report.object())?,
@@ -47,12 +56,22 @@ fn deviates(name: &str, archive: &Archive) -> Failure {
         0 => String::new(),
         some => format!(
             "; this may be because {} redacted",
-            if some == 1 { "1 event is".to_owned() } else { format!("{some} events are") }
+            if some == 1 {
+                "1 event is".to_owned()
+            } else {
+                format!("{some} events are")
+            }
         ),
     };
-    let next =
-        format!("continue such runs with the version that recorded them (windlass {}), or fix the workflow", archive.build);
-    Failure::new(FailureClass::NeedsPerson, format!("{name} can't be replayed with this version of windlass{perhaps}"), next)
+    let next = format!(
+        "continue such runs with the version that recorded them (windlass {}), or fix the workflow",
+        archive.build
+    );
+    Failure::new(
+        FailureClass::NeedsPerson,
+        format!("{name} can't be replayed with this version of windlass{perhaps}"),
+        next,
+    )
 }
 
 struct ReplayReport<'a> {
@@ -67,7 +86,10 @@ impl ReplayReport<'_> {
         let events = usize::try_from(self.archive.events).unwrap_or(usize::MAX);
         let mut text = String::new();
         let count = format::count(events, "event");
-        text.line(format!("run {:#} ({}, revision {}), {count}", state.run, state.workflow, state.revision));
+        text.line(format!(
+            "run {:#} ({}, revision {}), {count}",
+            state.run, state.workflow, state.revision
+        ));
         let step = match self.outcome {
             Ok(step) => step,
             Err(mismatch) => {
@@ -96,7 +118,9 @@ impl ReplayReport<'_> {
             Err(mismatch) => ("deviates", Some(&mismatch.message)),
         };
         let step = self.outcome.as_ref().ok();
-        let asked: Vec<&Event> = step.map(|step| step.asked.iter().collect()).unwrap_or_default();
+        let asked: Vec<&Event> = step
+            .map(|step| step.asked.iter().collect())
+            .unwrap_or_default();
         json!({
             "run": state.run.to_string(),
             "workflow": state.workflow,
@@ -128,11 +152,21 @@ fn describe(step: &StepView) -> String {
 }
 
 /// One-line summary of the command the code would issue.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others need no more than their names")]
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the others need no more than their names"
+)]
 fn asked(event: &Event) -> String {
     match event {
-        Event::ActivityScheduled { activity, summary, site, .. } => format!("activity {activity} ({summary}) at {site}"),
-        Event::TimerStarted { due_at, site, .. } => format!("timer until {} at {site}", format::rfc3339(*due_at)),
+        Event::ActivityScheduled {
+            activity,
+            summary,
+            site,
+            ..
+        } => format!("activity {activity} ({summary}) at {site}"),
+        Event::TimerStarted { due_at, site, .. } => {
+            format!("timer until {} at {site}", format::rfc3339(*due_at))
+        }
         Event::SignalAwaited { signal, site, .. } => format!("signal {signal} at {site}"),
         Event::GateOpened { gate, site, .. } => format!("gate {gate} at {site}"),
         Event::ChangeHeld { key, .. } => format!("temporary change {key}"),

@@ -42,15 +42,20 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         Resumed::Suspended(runs) => Ok(conclude(app, &runs, WatchEnd::Settled)),
         Resumed::AdoptedElsewhere => Ok(Exit::Done),
         Resumed::Forwarded { run, delivery } => {
-            app.ui.info(&format!("run {run:#}: no longer waiting for the window"));
+            app.ui
+                .info(&format!("run {run:#}: no longer waiting for the window"));
             steer::print_next(app, run, delivery);
             Ok(Exit::Done)
         }
         Resumed::NothingOpen { unreverted } => {
-            app.ui.info("no run is open; `windlass list` shows all runs");
+            app.ui
+                .info("no run is open; `windlass list` shows all runs");
             if let Some(run) = unreverted {
-                app.ui.info(&format!("run {run:#} ended with changes still in place"));
-                app.ui.info(&format!("next: windlass explain {run:#}    says how to finish"));
+                app.ui
+                    .info(&format!("run {run:#} ended with changes still in place"));
+                app.ui.info(&format!(
+                    "next: windlass explain {run:#}    says how to finish"
+                ));
             }
             Ok(Exit::Done)
         }

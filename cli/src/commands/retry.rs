@@ -7,16 +7,19 @@ use crate::args::target::RequestTarget;
 use crate::exit::Outcome;
 use crate::steer;
 
-/// Retry a step now: one that waits for its next attempt, that has used up its attempts, or whose outcome is unknown.
+/// Retry a step now: one that waits for its next attempt, that has used up its attempts, or whose
+/// outcome is unknown.
 ///
-/// A wait that is running starts over. A step whose outcome is unknown is checked again, never simply repeated.
+/// A wait that is running starts over. A step whose outcome is unknown is checked again, never
+/// simply repeated.
 #[derive(clap::Args)]
 #[command(override_usage = "windlass retry [OPTIONS] [RUN] <STEP> --reason <TEXT>")]
 pub(crate) struct Args {
     /// The run: its id, or a unique prefix or suffix of it; may be left out if one run is open
     #[arg(value_name = "RUN")]
     run: String,
-    /// The step: its number as `windlass status` shows it, or its activity if only one such step is open
+    /// The step: its number as `windlass status` shows it, or its activity if only one such step is
+    /// open
     #[arg(value_name = "STEP")]
     step: Option<String>,
     /// Why, for the record

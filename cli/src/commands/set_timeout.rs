@@ -9,11 +9,15 @@ use crate::exit::Outcome;
 use crate::output::format;
 use crate::steer;
 
-/// Set the timeout of a step's attempts. It applies to the running attempt too, counted from its start.
+/// Set the timeout of a step's attempts. It applies to the running attempt too, counted from its
+/// start.
 #[derive(clap::Args)]
-#[command(override_usage = "windlass set-timeout [OPTIONS] [RUN] <STEP> <DURATION> --reason <TEXT>")]
+#[command(
+    override_usage = "windlass set-timeout [OPTIONS] [RUN] <STEP> <DURATION> --reason <TEXT>"
+)]
 pub(crate) struct Args {
-    /// The run (may be left out if only one is open), the step as `windlass status` numbers it, and the timeout: 90m, 2h, 1d12h
+    /// The run (may be left out if only one is open), the step as `windlass status` numbers it, and
+    /// the timeout: 90m, 2h, 1d12h
     #[arg(value_names = ["RUN", "STEP", "DURATION"], num_args = 2..=3, required = true)]
     words: Vec<String>,
     /// Why, for the record
@@ -22,12 +26,22 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let (duration, named) = args.words.split_last().map_or(("", &[][..]), |(last, named)| (last.as_str(), named));
-    let timeout = format::parse_duration(duration).map_err(|e| Failure::usage(e, "windlass set-timeout --help"))?;
+    let (duration, named) = args
+        .words
+        .split_last()
+        .map_or(("", &[][..]), |(last, named)| (last.as_str(), named));
+    let timeout = format::parse_duration(duration)
+        .map_err(|e| Failure::usage(e, "windlass set-timeout --help"))?;
     let first = named.first().map_or("", String::as_str);
     let second = named.get(1).map(String::as_str);
     let (run, step) = RequestTarget::step(&app.runner.view()?, first, second)?;
-    let done = format!("the timeout of step {step} is now {}", format::duration(timeout));
-    let what = Action::SetTimeout { step, seconds: timeout.as_secs() };
+    let done = format!(
+        "the timeout of step {step} is now {}",
+        format::duration(timeout)
+    );
+    let what = Action::SetTimeout {
+        step,
+        seconds: timeout.as_secs(),
+    };
     steer::send(app, run, Some(args.reason), what, &done).await
 }

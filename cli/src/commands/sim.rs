@@ -17,7 +17,8 @@ use crate::simulation::{self, ShapeArgs};
 
 /// Serve a simulated cluster on loopback until it is interrupted.
 ///
-/// Prints the path of its kubeconfig. DIR/audit.jsonl gets one line for each write: {at, who, verb, path, body, code}.
+/// Prints the path of its kubeconfig. DIR/audit.jsonl gets one line for each write: {at, who, verb,
+/// path, body, code}.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Directory for the kubeconfig and the audit log
@@ -29,10 +30,12 @@ pub(crate) struct Args {
     /// Speed-up factor: simulated seconds per real second
     #[arg(long, value_parser = simulation::speed, value_name = "FACTOR", default_value_t = 1.0)]
     speed: f64,
-    /// What runs OVN's databases: a model, or the real servers of this machine's Open vSwitch, in real time
+    /// What runs OVN's databases: a model, or the real servers of this machine's Open vSwitch, in
+    /// real time
     #[arg(long, value_name = "KIND", value_enum, default_value_t = RaftMode::Modelled, requires = "kube_ovn")]
     raft: RaftMode,
-    /// Run no controllers: serve exactly the objects of --from FILE (`oc get … -o yaml` or `windlass snapshot`), or none
+    /// Run no controllers: serve exactly the objects of --from FILE (`oc get … -o yaml` or
+    /// `windlass snapshot`), or none
     #[arg(long, conflicts_with_all = ["raft", "nodes", "pools", "version", "kube_ovn", "network", "seed", "faults", "with"])]
     frozen: bool,
     /// Delay of each API response, for instance 20ms
@@ -70,22 +73,42 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         RaftMode::Real => planned.start_on_real_raft(clock)?,
     };
     sim.service().set_latency(args.latency.unwrap_or_default());
-    let server = sim.serve(&args.dir, args.port).await.map_err(|e| Failure::io("serving from", &args.dir, &e))?;
-    let faults = args.shape.faults().map(|faults| format!(", with faults {faults}")).unwrap_or_default();
-    let what = format!("cluster {} listens at https://{}, {speed} times real time{faults}", sim.cluster_id(), server.address());
+    let server = sim
+        .serve(&args.dir, args.port)
+        .await
+        .map_err(|e| Failure::io("serving from", &args.dir, &e))?;
+    let faults = args
+        .shape
+        .faults()
+        .map(|faults| format!(", with faults {faults}"))
+        .unwrap_or_default();
+    let what = format!(
+        "cluster {} listens at https://{}, {speed} times real time{faults}",
+        sim.cluster_id(),
+        server.address()
+    );
     introduce(app, &server, &what)?;
     if let Some(clouds) = server.clouds() {
-        app.ui.info(&format!("      export OS_CLIENT_CONFIG_FILE={}", clouds.display()));
+        app.ui.info(&format!(
+            "      export OS_CLIENT_CONFIG_FILE={}",
+            clouds.display()
+        ));
     }
     if let Some(updates) = server.update_service() {
-        app.ui.info(&format!("its update service listens at {updates}, with a certificate of the cluster's ingress"));
+        app.ui.info(&format!(
+            "its update service listens at {updates}, with a certificate of the cluster's ingress"
+        ));
     }
     until_stopped().await
 }
 
 /// Locks the directory: a second cluster there would replace the only kubeconfig of the first.
 fn claim(dir: &Path) -> Result<File, Failure> {
-    let opened = DirBuilder::new().recursive(true).mode(0o700).create(dir).and_then(|()| File::open(dir));
+    let opened = DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(dir)
+        .and_then(|()| File::open(dir));
     let claim = opened.map_err(|e| Failure::io("serving from", dir, &e))?;
     match claim.try_lock() {
         Err(TryLockError::WouldBlock) => Err(Failure::new(
@@ -100,16 +123,28 @@ fn claim(dir: &Path) -> Result<File, Failure> {
 
 /// Serves objects that only clients modify.
 async fn serve_frozen(app: &App, args: &Args, clock: SimClock) -> Outcome {
-    let cluster = args.shape.from.as_deref().map(load).transpose()?.unwrap_or_default();
+    let cluster = args
+        .shape
+        .from
+        .as_deref()
+        .map(load)
+        .transpose()?
+        .unwrap_or_default();
     for (kind, count) in cluster.left_out() {
-        app.ui.info(&format!("note: {kind} left out ({count}): the simulated API server has no such type"));
+        app.ui.info(&format!(
+            "note: {kind} left out ({count}): the simulated API server has no such type"
+        ));
     }
     let _claim = claim(&args.dir)?;
     let service = cluster.serve(clock);
     service.set_latency(args.latency.unwrap_or_default());
     let server = SimServer::start(service, &args.dir, args.port).await;
     let server = server.map_err(|e| Failure::io("serving from", &args.dir, &e))?;
-    let what = format!("serving {} objects, without controllers, at https://{}", cluster.len(), server.address());
+    let what = format!(
+        "serving {} objects, without controllers, at https://{}",
+        cluster.len(),
+        server.address()
+    );
     introduce(app, &server, &what)?;
     until_stopped().await
 }
@@ -118,39 +153,62 @@ fn load(path: &Path) -> Result<FrozenCluster, Failure> {
     FrozenCluster::load(path).map_err(|error| Failure::usage(error.to_string(), error.advice()))
 }
 
-/// Prints the kubeconfig path and the setup for another terminal, using a journal without real runs.
+/// Prints the kubeconfig path and the setup for another terminal, using a journal without real
+/// runs.
 fn introduce(app: &App, server: &SimServer, what: &str) -> Result<(), Failure> {
     // The other terminal may be in another directory.
-    let kubeconfig = std::path::absolute(server.kubeconfig()).map_err(|e| Failure::io("using", server.kubeconfig(), &e))?;
+    let kubeconfig = std::path::absolute(server.kubeconfig())
+        .map_err(|e| Failure::io("using", server.kubeconfig(), &e))?;
     let journal = kubeconfig.with_file_name("journal");
     let quoted = |path: &Path| quote(path.display());
     app.ui.data(&format!("{}\n", kubeconfig.display()))?;
     app.ui.info(&format!("{what}; Ctrl-C ends it"));
-    if JournalView::open(&journal).is_ok_and(|journal| journal.runs().runs.iter().any(|run| run.ended.is_none())) {
+    if JournalView::open(&journal)
+        .is_ok_and(|journal| journal.runs().runs.iter().any(|run| run.ended.is_none()))
+    {
         app.ui.info(&format!(
-            "note: open runs of an earlier simulated cluster can't continue here; to forget them: rm -r {}",
+            "note: open runs of an earlier simulated cluster can't continue here; to forget them: \
+             rm -r {}",
             quoted(&journal)
         ));
     }
     app.ui.info("next: paste this into another terminal");
-    app.ui.info(&format!("      export KUBECONFIG={} WINDLASS_JOURNAL={}", quoted(&kubeconfig), quoted(&journal)));
+    app.ui.info(&format!(
+        "      export KUBECONFIG={} WINDLASS_JOURNAL={}",
+        quoted(&kubeconfig),
+        quoted(&journal)
+    ));
     Ok(())
 }
 
 /// Parses `20ms` or `1s`.
 fn latency(text: &str) -> Result<Duration, String> {
-    let number =
-        |text: &str| text.parse().ok().filter(|number| *number <= LONGEST_LATENCY.as_millis().try_into().unwrap_or(u64::MAX));
+    let number = |text: &str| {
+        text.parse()
+            .ok()
+            .filter(|number| *number <= LONGEST_LATENCY.as_millis().try_into().unwrap_or(u64::MAX))
+    };
     let read = match text.strip_suffix("ms") {
         Some(millis) => number(millis).map(Duration::from_millis),
-        None => format::parse_duration(text).ok().filter(|latency| *latency <= LONGEST_LATENCY),
+        None => format::parse_duration(text)
+            .ok()
+            .filter(|latency| *latency <= LONGEST_LATENCY),
     };
-    read.ok_or_else(|| format!("{text:?} is not a latency of at most a minute; write it as in 20ms"))
+    read.ok_or_else(|| {
+        format!("{text:?} is not a latency of at most a minute; write it as in 20ms")
+    })
 }
 
 async fn until_stopped() -> Outcome {
-    let listen =
-        |kind| signal(kind).map_err(|e| Failure::new(FailureClass::Failed, format!("can't listen for signals: {e}"), "retry"));
+    let listen = |kind| {
+        signal(kind).map_err(|e| {
+            Failure::new(
+                FailureClass::Failed,
+                format!("can't listen for signals: {e}"),
+                "retry",
+            )
+        })
+    };
     let mut int = listen(SignalKind::interrupt())?;
     let mut term = listen(SignalKind::terminate())?;
     tokio::select! {

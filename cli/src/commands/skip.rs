@@ -9,15 +9,16 @@ use crate::steer;
 
 /// Mark a step as done without running it; the run continues with the next one.
 ///
-/// Refused while an attempt that changes the cluster is running, and where later steps need a result that only the cluster can
-/// give.
+/// Refused while an attempt that changes the cluster is running, and where later steps need a
+/// result that only the cluster can give.
 #[derive(clap::Args)]
 #[command(override_usage = "windlass skip [OPTIONS] [RUN] <STEP> --reason <TEXT>")]
 pub(crate) struct Args {
     /// The run: its id, or a unique prefix or suffix of it; may be left out if one run is open
     #[arg(value_name = "RUN")]
     run: String,
-    /// The step: its number as `windlass status` shows it, or its activity if only one such step is open
+    /// The step: its number as `windlass status` shows it, or its activity if only one such step is
+    /// open
     #[arg(value_name = "STEP")]
     step: Option<String>,
     /// Why, for the record

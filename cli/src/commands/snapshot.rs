@@ -15,16 +15,22 @@ use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::output::ui::Format;
 
-/// Export the cluster's layout for rehearsals: windlass snapshot > cluster.yaml, then
-/// windlass rehearse --from cluster.yaml eus-update --to 4.18
+/// Export the cluster's layout for rehearsals: windlass snapshot > cluster.yaml, then windlass
+/// rehearse --from cluster.yaml eus-update --to 4.18
 ///
-/// Changes nothing. Keeps only the fields that affect an update: no secret data, no environment variables, no images, and only
-/// the platform's own annotations. Prints YAML, or JSON with -o json.
+/// Changes nothing. Keeps only the fields that affect an update: no secret data, no environment
+/// variables, no images, and only the platform's own annotations. Prints YAML, or JSON with -o
+/// json.
 #[derive(clap::Args)]
 pub(crate) struct Args {}
 
 /// Without these there is nothing to rehearse on.
-const NEEDED: [&str; 4] = ["ClusterVersion", "ClusterOperator", "MachineConfigPool", "Node"];
+const NEEDED: [&str; 4] = [
+    "ClusterVersion",
+    "ClusterOperator",
+    "MachineConfigPool",
+    "Node",
+];
 
 pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     let access = app.cluster_access();
@@ -36,23 +42,37 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         match read_with_retries(&cluster, &clock, kept).await {
             Ok(objects) => snapshot.objects.extend(objects),
             Err(SnapshotReadError::Forbidden(permission)) if !NEEDED.contains(&kept.kind) => {
-                app.ui.info(&format!("left out: this login may not {permission}"));
-                snapshot.unread.push(format!("{} (needs {permission})", kept.plural));
+                app.ui
+                    .info(&format!("left out: this login may not {permission}"));
+                snapshot
+                    .unread
+                    .push(format!("{} (needs {permission})", kept.plural));
             }
             Err(error) => return Err(unreadable(kept, error)),
         }
-        tracing::debug!(kind = kept.kind, objects = snapshot.objects.len() - before, "read");
+        tracing::debug!(
+            kind = kept.kind,
+            objects = snapshot.objects.len() - before,
+            "read"
+        );
     }
     // The cluster's time is only known after a response.
     snapshot.taken = cluster.time().to_datetime();
-    snapshot.check().map_err(|what| Failure::new(FailureClass::Failed, format!("the snapshot is unusable: {what}"), "retry"))?;
+    snapshot.check().map_err(|what| {
+        Failure::new(
+            FailureClass::Failed,
+            format!("the snapshot is unusable: {what}"),
+            "retry",
+        )
+    })?;
     write(app, &snapshot)?;
     app.ui.info(&format!(
         "exported {} objects of cluster {}; what looks like a secret is left out",
         snapshot.objects.len(),
         cluster.id()
     ));
-    app.ui.info("next: windlass rehearse --from FILE eus-update");
+    app.ui
+        .info("next: windlass rehearse --from FILE eus-update");
     Ok(Exit::Done)
 }
 
@@ -61,9 +81,12 @@ fn write(app: &App, snapshot: &SnapshotFile) -> Result<(), Failure> {
         return app.ui.value(snapshot);
     }
     app.ui.data(&format!(
-        "# The layout of a cluster, exported by windlass {} on {}. It has names, sizes and conditions; what looks like a secret is left out.\n",
+        "# The layout of a cluster, exported by windlass {} on {}. It has names, sizes and \
+         conditions; what looks like a secret is left out.\n",
         snapshot.build,
-        snapshot.taken.to_rfc3339_opts(chrono::SecondsFormat::Secs, true)
+        snapshot
+            .taken
+            .to_rfc3339_opts(chrono::SecondsFormat::Secs, true)
     ))?;
     app.ui.yaml(snapshot)
 }
@@ -80,7 +103,11 @@ enum SnapshotReadError {
 
 impl From<CallError> for SnapshotReadError {
     fn from(error: CallError) -> Self {
-        if error.is_forbidden() { Self::Forbidden(error.call.permission()) } else { Self::Failed(error.into()) }
+        if error.is_forbidden() {
+            Self::Forbidden(error.call.permission())
+        } else {
+            Self::Failed(error.into())
+        }
     }
 }
 
@@ -92,7 +119,9 @@ async fn read_with_retries(
     for look in 1..LOOKS {
         match read(cluster, kept).await.map_err(SnapshotReadError::from) {
             Err(SnapshotReadError::Failed(error)) if error.kind == FailureKind::Transient => {
-                let pause = Duration::from_secs(error.retry_after_seconds.unwrap_or(1)).min(Duration::from_secs(10)) * look;
+                let pause = Duration::from_secs(error.retry_after_seconds.unwrap_or(1))
+                    .min(Duration::from_secs(10))
+                    * look;
                 clock.sleep_until(clock.now().plus(pause)).await;
             }
             outcome => return outcome,
@@ -102,12 +131,19 @@ async fn read_with_retries(
 }
 
 async fn read(cluster: &Cluster, kept: &CapturedKind) -> Result<Vec<Value>, CallError> {
-    let served = ApiResource { api_version: kept.api_version, plural: kept.plural };
+    let served = ApiResource {
+        api_version: kept.api_version,
+        plural: kept.plural,
+    };
     let mut objects = Vec::new();
     let mut take = |object: Value| objects.extend(kept.trim(&named(object, kept)));
     match kept.scope {
         CaptureScope::All => cluster.each_object(served, None, take).await?,
-        CaptureScope::Without(label) => cluster.each_object(served, Some(&format!("!{label}")), take).await?,
+        CaptureScope::Without(label) => {
+            cluster
+                .each_object(served, Some(&format!("!{label}")), take)
+                .await?
+        }
         CaptureScope::Named(names) | CaptureScope::MetadataOf(names) => {
             let only_metadata = matches!(kept.scope, CaptureScope::MetadataOf(_));
             for name in names {
@@ -134,11 +170,16 @@ fn unreadable(kept: &CapturedKind, error: SnapshotReadError) -> Failure {
     match error {
         SnapshotReadError::Forbidden(permission) => Failure::new(
             FailureClass::Failed,
-            format!("a snapshot needs the {} of the cluster, but this login may not {permission}", kept.plural),
+            format!(
+                "a snapshot needs the {} of the cluster, but this login may not {permission}",
+                kept.plural
+            ),
             "`windlass rbac snapshot` prints the permissions to ask for; nothing was changed",
         ),
-        SnapshotReadError::Failed(error) => {
-            Failure::with_advice(FailureClass::Failed, &error.message, "fix this and retry; nothing was changed")
-        }
+        SnapshotReadError::Failed(error) => Failure::with_advice(
+            FailureClass::Failed,
+            &error.message,
+            "fix this and retry; nothing was changed",
+        ),
     }
 }

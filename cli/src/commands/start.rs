@@ -17,13 +17,19 @@ use crate::procedure::{ManualProcedure, Procedure, typed};
 use crate::render::essentials;
 use crate::render::plan::{self, Layout};
 
-/// Show the plan, ask, then start the run. Ctrl-C stops it; `windlass resume` continues. To see the plan alone: `windlass plan`
+/// Show the plan, ask, then start the run. Ctrl-C stops it; `windlass resume` continues. To see the
+/// plan alone: `windlass plan`
 #[derive(clap::Args)]
-#[command(subcommand_value_name = "WORKFLOW", subcommand_help_heading = "Workflows", disable_help_subcommand = true)]
+#[command(
+    subcommand_value_name = "WORKFLOW",
+    subcommand_help_heading = "Workflows",
+    disable_help_subcommand = true
+)]
 pub(crate) struct Args {
     #[command(subcommand)]
     workflow: Option<Procedure>,
-    /// Carry out exactly the plan in this file (`windlass plan … --out FILE`), instead of naming a workflow
+    /// Carry out exactly the plan in this file (`windlass plan … --out FILE`), instead of naming a
+    /// workflow
     #[arg(long, value_name = "FILE")]
     plan: Option<PathBuf>,
     /// Plan author's public key, obtained separately; may be repeated
@@ -71,7 +77,14 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let starter = app.runner.starter(&app.cluster_access()).await?;
     let ProposedRun { prepared, drift } = propose(app, args, starter.planner()).await?;
     starter.refuse_plain_http(&prepared)?;
-    let shown = plan::text(&prepared.plan, &prepared.outline, Layout { width: width_of_stderr(), ..Layout::default() });
+    let shown = plan::text(
+        &prepared.plan,
+        &prepared.outline,
+        Layout {
+            width: width_of_stderr(),
+            ..Layout::default()
+        },
+    );
     app.ui.page(&shown);
     prepared.refuse_blocked_as_printed()?;
     let approvals = prepared.approvals(args.consent.yes, &args.consent.approve)?;
@@ -86,7 +99,12 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         app.ui.info("nothing was changed");
         return Ok(Exit::NeedsPerson);
     }
-    let options = StartOptions { shown, approvals, reason: args.consent.reason.clone(), replica: args.consent.replica.options() };
+    let options = StartOptions {
+        shown,
+        approvals,
+        reason: args.consent.reason.clone(),
+        replica: args.consent.replica.options(),
+    };
     let (run, session) = starter.start(&prepared, options).await?;
     app.ui.info(&format!("run {run:#}"));
     let driven = drive(app, session).await?;
@@ -107,16 +125,26 @@ async fn propose(app: &App, args: &Args, planner: &Planner) -> Result<ProposedRu
     match (&args.plan, &args.workflow) {
         (None, Some(workflow)) => {
             let _reading = ReadProgress::of(planner.cluster(), &app.ui);
-            Ok(ProposedRun { prepared: workflow.prepare(planner).await?, drift: Vec::new() })
+            Ok(ProposedRun {
+                prepared: workflow.prepare(planner).await?,
+                drift: Vec::new(),
+            })
         }
         (Some(path), None) => {
             let own = SigningKey::of(&app.journal()?)?.public();
-            let file = plan_file::read(path, planner.now(), &[args.signer.as_slice(), std::slice::from_ref(&own)].concat())?;
+            let file = plan_file::read(
+                path,
+                planner.now(),
+                &[args.signer.as_slice(), std::slice::from_ref(&own)].concat(),
+            )?;
             let input = WorkflowInput::read(&file.plan.workflow, &plan_file::input(&file)?)?;
-            // Planning already contacts what the input names. Plans of earlier versions did not show it to their author.
+            // Planning already contacts what the input names. Plans of earlier versions did not
+            // show it to their author.
             let uses = input.local_use()?.lines();
             if file.signer() != Some(&own) || file.plan.local != uses {
-                args.local.require(&app.ui, &format!("The plan in {}", path.display()), &uses).await?;
+                args.local
+                    .require(&app.ui, &format!("The plan in {}", path.display()), &uses)
+                    .await?;
             }
             let _reading = ReadProgress::of(planner.cluster(), &app.ui);
             let prepared = planner.replan(input).await?;
@@ -124,10 +152,16 @@ async fn propose(app: &App, args: &Args, planner: &Planner) -> Result<ProposedRu
             Ok(ProposedRun { prepared, drift })
         }
         (Some(_), Some(workflow)) => {
-            let message = format!("--plan already names the workflow; {} can't be given as well", workflow.name());
+            let message = format!(
+                "--plan already names the workflow; {} can't be given as well",
+                workflow.name()
+            );
             Err(Failure::usage(message, "leave out the workflow or --plan"))
         }
-        (None, None) => Err(Failure::usage("start needs a workflow or a plan", "windlass start --help")),
+        (None, None) => Err(Failure::usage(
+            "start needs a workflow or a plan",
+            "windlass start --help",
+        )),
     }
 }
 
@@ -135,15 +169,29 @@ async fn propose(app: &App, args: &Args, planner: &Planner) -> Result<ProposedRu
 fn refuse_other_digest(args: &Args, plan: &Plan) -> Result<(), Failure> {
     match &args.consent.digest {
         Some(digest) if *digest != plan.digest => {
-            let message = format!("you approved plan {digest}, but the plan for this cluster is now {}", plan.digest);
-            Err(Failure::usage(message, format!("read it above, then approve it with --digest {}", plan.digest)))
+            let message = format!(
+                "you approved plan {digest}, but the plan for this cluster is now {}",
+                plan.digest
+            );
+            Err(Failure::usage(
+                message,
+                format!(
+                    "read it above, then approve it with --digest {}",
+                    plan.digest
+                ),
+            ))
         }
         Some(_) | None => Ok(()),
     }
 }
 
 /// Whether the user approves exactly this plan. Without a terminal, requires `--yes` or `--digest`.
-async fn consents(app: &App, args: &Args, prepared: &PreparedRun, drift: &[String]) -> Result<bool, Failure> {
+async fn consents(
+    app: &App,
+    args: &Args,
+    prepared: &PreparedRun,
+    drift: &[String],
+) -> Result<bool, Failure> {
     let plan = &prepared.plan;
     let agreed = args.consent.digest.is_some() || (args.consent.yes && drift.is_empty());
     if agreed {
@@ -151,21 +199,36 @@ async fn consents(app: &App, args: &Args, prepared: &PreparedRun, drift: &[Strin
     }
     if app.ui.asks {
         // The plan may have scrolled away.
-        app.ui.page(essentials::text(plan, &prepared.outline).trim_end());
+        app.ui
+            .page(essentials::text(plan, &prepared.outline).trim_end());
         return Ok(app.ui.confirm("Start this run? [y/N]").await);
     }
-    if drift.is_empty() { Err(needs_confirmation(plan, std::env::args())) } else { Err(drifted(args, drift, plan)) }
+    if drift.is_empty() {
+        Err(needs_confirmation(plan, std::env::args()))
+    } else {
+        Err(drifted(args, drift, plan))
+    }
 }
 
 /// Nothing starts without consent, even in a pipe, a script or CI.
 fn needs_confirmation(plan: &Plan, command: impl Iterator<Item = String>) -> Failure {
     let gates = match plan.gates().len() {
         0 => String::new(),
-        gates => format!("; --yes instead also pre-approves {}", format::count(gates, "gate")),
+        gates => format!(
+            "; --yes instead also pre-approves {}",
+            format::count(gates, "gate")
+        ),
     };
-    let message = format!("nothing was changed: there is no terminal to confirm on. --digest starts exactly this plan{gates}");
+    let message = format!(
+        "nothing was changed: there is no terminal to confirm on. --digest starts exactly this \
+         plan{gates}"
+    );
     let consent = ["--digest".to_owned(), plan.digest.clone()];
-    Failure::new(FailureClass::NeedsPerson, message, typed(command.chain(consent)))
+    Failure::new(
+        FailureClass::NeedsPerson,
+        message,
+        typed(command.chain(consent)),
+    )
 }
 
 /// Terminal width of stderr, where the plan is shown.
@@ -176,10 +239,21 @@ fn width_of_stderr() -> Option<usize> {
 
 /// Drift from the plan needs a human decision.
 fn drifted(args: &Args, drift: &[String], plan: &Plan) -> Failure {
-    let file = args.plan.as_deref().unwrap_or(Path::new("the plan")).display();
+    let file = args
+        .plan
+        .as_deref()
+        .unwrap_or(Path::new("the plan"))
+        .display();
     let changes = format::count(drift.len(), "difference");
     let message = format!("the plan has changed since {file} was made: {changes}, listed above");
-    Failure::new(FailureClass::NeedsPerson, message, format!("approve the new plan with --digest {}, or plan again", plan.digest))
+    Failure::new(
+        FailureClass::NeedsPerson,
+        message,
+        format!(
+            "approve the new plan with --digest {}, or plan again",
+            plan.digest
+        ),
+    )
 }
 
 #[cfg(test)]
@@ -192,9 +266,16 @@ mod tests {
 
     #[test]
     fn suggested_command_can_be_pasted() {
-        let plan = Plan { digest: "6cc22ef1134a389d".to_owned(), ..Plan::default() };
-        let failure = needs_confirmation(&plan, words("/usr/bin/windlass start eus-update --to 4.18"));
+        let plan = Plan {
+            digest: "6cc22ef1134a389d".to_owned(),
+            ..Plan::default()
+        };
+        let failure =
+            needs_confirmation(&plan, words("/usr/bin/windlass start eus-update --to 4.18"));
         assert_eq!(failure.kind, FailureClass::NeedsPerson);
-        assert_eq!(failure.next, "windlass start eus-update --to 4.18 --digest 6cc22ef1134a389d");
+        assert_eq!(
+            failure.next,
+            "windlass start eus-update --to 4.18 --digest 6cc22ef1134a389d"
+        );
     }
 }

@@ -15,7 +15,8 @@ use crate::output::ui::Format;
 use crate::render::explain::explain;
 use crate::render::run_details::RunDetails;
 
-/// Show where a run stands: what it is doing, what holds it up, its gates and its temporary changes.
+/// Show where a run stands: what it is doing, what holds it up, its gates and its temporary
+/// changes.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The run: its id, a unique prefix or suffix of it, or `latest`
@@ -41,7 +42,8 @@ pub(crate) async fn print(app: &App, run: &str) -> Outcome {
         Format::Table => {
             let page = details.text(&app.ui);
             app.ui.styled(&page)?;
-            app.ui.repeat_headline(&page.to_string(), &explain(&details, None).headline)?;
+            app.ui
+                .repeat_headline(&page.to_string(), &explain(&details, None).headline)?;
         }
         Format::Json | Format::Yaml => app.ui.value(&details.object())?,
     }
@@ -65,12 +67,30 @@ impl StatusSources {
         let journal = app.runner.view()?;
         let run = journal.resolve(run)?;
         let read = journal.run(run)?;
-        let worker = journal.worker().await.filter(|worker| !is_interrupted(&read.view.state, Some(worker)));
-        let progress = if worker.is_some() { progress_of(&journal.dir, run).await } else { Vec::new() };
-        let planned = journal.plan_of(run).map(|plan| plan.steps).unwrap_or_default();
+        let worker = journal
+            .worker()
+            .await
+            .filter(|worker| !is_interrupted(&read.view.state, Some(worker)));
+        let progress = if worker.is_some() {
+            progress_of(&journal.dir, run).await
+        } else {
+            Vec::new()
+        };
+        let planned = journal
+            .plan_of(run)
+            .map(|plan| plan.steps)
+            .unwrap_or_default();
         let registry = offline_registry();
         let replica = ReplicaStatus::read(&journal, read.view.state.cluster.as_deref())?;
-        Ok(Self { read, worker, progress, planned, registry, replica, now: app.clock().now() })
+        Ok(Self {
+            read,
+            worker,
+            progress,
+            planned,
+            registry,
+            replica,
+            now: app.clock().now(),
+        })
     }
 
     pub(crate) fn details(&self) -> RunDetails<'_> {
@@ -96,7 +116,9 @@ impl StatusSources {
 
 /// Empty if the worker has just exited.
 async fn progress_of(dir: &Path, run: RunId) -> Vec<Progress> {
-    let Ok(mut remote) = Remote::connect(dir).await else { return Vec::new() };
+    let Ok(mut remote) = Remote::connect(dir).await else {
+        return Vec::new();
+    };
     let mut progress = remote.progress().await.unwrap_or_default();
     progress.retain(|progress| progress.run == run);
     progress

@@ -15,8 +15,8 @@ use crate::output::ui::Format;
 
 /// Verify every record of the journal, or an exported history: checksums, order and hash chain.
 ///
-/// Changes nothing. For a file, exit code 0 means that it is unchanged and signed with a known key: this journal's own, or one
-/// given with --signer.
+/// Changes nothing. For a file, exit code 0 means that it is unchanged and signed with a known key:
+/// this journal's own, or one given with --signer.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// A file that `windlass export` has written [default: the journal]
@@ -57,7 +57,11 @@ fn verify_file(app: &App, path: &Path, named: &[String]) -> Outcome {
 /// Describes what was and was not verified.
 fn proof(archive: &Archive, trust: ExportTrust) -> String {
     let events = usize::try_from(archive.events).unwrap_or(usize::MAX);
-    let end = if archive.ended { "to its end" } else { "still open" };
+    let end = if archive.ended {
+        "to its end"
+    } else {
+        "still open"
+    };
     let mut text = String::new();
     text.line(format!(
         "{} of run {:#}, {end}; exported by windlass {}",
@@ -74,7 +78,10 @@ fn proof(archive: &Archive, trust: ExportTrust) -> String {
             return text;
         }
     };
-    text.line(format!("hash chain valid; signed with {vouches}: {}", archive.signer.as_deref().unwrap_or_default()));
+    text.line(format!(
+        "hash chain valid; signed with {vouches}: {}",
+        archive.signer.as_deref().unwrap_or_default()
+    ));
     if !archive.redacted.is_empty() {
         let redacted = format::count(archive.redacted.len(), "event");
         text.line(format!("{redacted} redacted: order verified, content not"));
@@ -91,7 +98,11 @@ fn verify_journal(app: &App) -> Outcome {
     match app.ui.format {
         Format::Table => {
             let records = usize::try_from(report.records).unwrap_or(usize::MAX);
-            let sound = if report.damage.is_none() { "all valid" } else { "valid before the damage" };
+            let sound = if report.damage.is_none() {
+                "all valid"
+            } else {
+                "valid before the damage"
+            };
             app.ui.data(&format!(
                 "{} of {} in {}, {sound}\nhead {}\n",
                 format::count(records, "record"),
@@ -118,19 +129,38 @@ fn damaged(damage: &Damage) -> Failure {
     let next = if damage.at_tail {
         "`windlass resume` removes this incomplete last write; no progress is lost"
     } else {
-        "restore a copy of the journal; without one, `windlass repair` keeps everything before the damage"
+        "restore a copy of the journal; without one, `windlass repair` keeps everything before \
+         the damage"
     };
     Failure::new(FailureClass::Damaged, describe(damage), next)
 }
 
 /// Where the log is damaged, in one line.
 pub(crate) fn describe(damage: &Damage) -> String {
-    let Damage { record, segment, offset, detail, .. } = damage;
+    let Damage {
+        record,
+        segment,
+        offset,
+        detail,
+        ..
+    } = damage;
     format!("the journal is damaged at record {record} ({segment}, byte {offset}): {detail}")
 }
 
 /// The damage location as JSON.
 pub(crate) fn object(damage: &Damage) -> Value {
-    let Damage { record, segment, offset, detail, at_tail } = damage;
-    json!({"record": record, "segment": segment, "offset": offset, "detail": detail, "at_tail": at_tail})
+    let Damage {
+        record,
+        segment,
+        offset,
+        detail,
+        at_tail,
+    } = damage;
+    json!({
+        "record": record,
+        "segment": segment,
+        "offset": offset,
+        "detail": detail,
+        "at_tail": at_tail,
+    })
 }

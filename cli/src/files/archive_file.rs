@@ -28,7 +28,9 @@ pub(crate) enum ExportTrust {
 impl ExportTrust {
     /// Classifies the key that signed an export.
     pub(crate) fn of(app: &App, archive: &Archive, named: &[String]) -> Result<Self, Failure> {
-        let Some(signer) = &archive.signer else { return Ok(Self::Unsigned) };
+        let Some(signer) = &archive.signer else {
+            return Ok(Self::Unsigned);
+        };
         if named.contains(signer) {
             return Ok(Self::Named);
         }
@@ -37,19 +39,31 @@ impl ExportTrust {
     }
 
     /// Rejects an export without a trusted signature.
-    pub(crate) fn demand(self, path: &Path, archive: &Archive, command: &str) -> Result<(), Failure> {
+    pub(crate) fn demand(
+        self,
+        path: &Path,
+        archive: &Archive,
+        command: &str,
+    ) -> Result<(), Failure> {
         let name = quote(path.display());
         match self {
             Self::Ours | Self::Named => Ok(()),
             Self::UnknownKey => {
                 let key = archive.signer.as_deref().unwrap_or_default();
                 let message = format!("{name} is unchanged, but signed with an unknown key: {key}");
-                let next = format!("check the key with the exporter, then `windlass {command} {name} --signer {key}`");
+                let next = format!(
+                    "check the key with the exporter, then `windlass {command} {name} --signer \
+                     {key}`"
+                );
                 Err(Failure::new(FailureClass::NeedsPerson, message, next))
             }
             Self::Unsigned => {
-                let message = format!("{name} can't be verified: its format {} has no signature", archive.format);
-                let next = "export it again from its journal with this version: `windlass export RUN FILE`";
+                let message = format!(
+                    "{name} can't be verified: its format {} has no signature",
+                    archive.format
+                );
+                let next = "export it again from its journal with this version: `windlass export \
+                     RUN FILE`";
                 Err(Failure::new(FailureClass::NeedsPerson, message, next))
             }
         }
@@ -79,14 +93,19 @@ pub(crate) fn read_all(path: &Path) -> Result<(Archive, Vec<Record>), Failure> {
 
 fn refused(path: &Path, error: &ReadError) -> Failure {
     let (kind, next) = match error {
-        ReadError::Io(_) => (FailureClass::Failed, "check that you can read it, then retry"),
+        ReadError::Io(_) => (
+            FailureClass::Failed,
+            "check that you can read it, then retry",
+        ),
         ReadError::Foreign(_) => (FailureClass::Usage, NO_EXPORT),
-        ReadError::NewerFormat { .. } | ReadError::UnknownEvent { .. } => {
-            (FailureClass::Damaged, "use the windlass that wrote it, or a newer one; nothing was changed")
-        }
-        ReadError::Wrong { .. } => {
-            (FailureClass::Damaged, "don't rely on it; export it again from its journal (`windlass export RUN FILE`)")
-        }
+        ReadError::NewerFormat { .. } | ReadError::UnknownEvent { .. } => (
+            FailureClass::Damaged,
+            "use the windlass that wrote it, or a newer one; nothing was changed",
+        ),
+        ReadError::Wrong { .. } => (
+            FailureClass::Damaged,
+            "don't rely on it; export it again from its journal (`windlass export RUN FILE`)",
+        ),
     };
     Failure::new(kind, format!("{}: {error}", path.display()), next)
 }

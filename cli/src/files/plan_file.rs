@@ -29,14 +29,23 @@ const NEXT: &str = "make a new one with `windlass plan WORKFLOW … --out FILE`"
 
 /// Signs a plan and writes it to a file that only its owner can read.
 pub(crate) fn write(plan: PlanFile, path: &Path, key: &SigningKey) -> Result<(), Failure> {
-    let text = plan.signed(key.public(), &|bytes| key.sign(bytes)).map_err(|e| {
-        let message = format!("the plan can't be written as JSON: {e}");
-        Failure::new(FailureClass::Failed, message, "plan again")
-    })?;
+    let text = plan
+        .signed(key.public(), &|bytes| key.sign(bytes))
+        .map_err(|e| {
+            let message = format!("the plan can't be written as JSON: {e}");
+            Failure::new(FailureClass::Failed, message, "plan again")
+        })?;
     let failed = |e| Failure::io("writing the plan to", path, &e);
     // Leave the mode of a pipe or terminal, such as /dev/stdout, alone.
-    let is_stream = path.metadata().is_ok_and(|found| found.file_type().is_fifo() || found.file_type().is_char_device());
-    let mut file = if is_stream { OpenOptions::new().write(true).open(path) } else { private::create(path) }.map_err(failed)?;
+    let is_stream = path
+        .metadata()
+        .is_ok_and(|found| found.file_type().is_fifo() || found.file_type().is_char_device());
+    let mut file = if is_stream {
+        OpenOptions::new().write(true).open(path)
+    } else {
+        private::create(path)
+    }
+    .map_err(failed)?;
     file.write_all(text.as_bytes()).map_err(failed)
 }
 
@@ -45,9 +54,19 @@ pub(crate) fn read(path: &Path, now: Timestamp, trusted: &[String]) -> Result<Pl
     let failed = |e| Failure::io("reading the plan in", path, &e);
     let mut text = Vec::new();
     // A special file reports no length and may be endless.
-    File::open(path).map_err(failed)?.take(MOST_BYTES + 1).read_to_end(&mut text).map_err(failed)?;
+    File::open(path)
+        .map_err(failed)?
+        .take(MOST_BYTES + 1)
+        .read_to_end(&mut text)
+        .map_err(failed)?;
     if text.len() as u64 > MOST_BYTES {
-        return Err(Failure::usage(format!("{} is not a plan file: it has more than {MOST_BYTES} bytes", path.display()), NEXT));
+        return Err(Failure::usage(
+            format!(
+                "{} is not a plan file: it has more than {MOST_BYTES} bytes",
+                path.display()
+            ),
+            NEXT,
+        ));
     }
     let text = decode(&text).map_err(|error| text_file::wrong(path, &error.to_string()))?;
     PlanFile::read(text.as_bytes(), now, trusted).map_err(|error| refused(path, &error))
@@ -55,20 +74,28 @@ pub(crate) fn read(path: &Path, now: Timestamp, trusted: &[String]) -> Result<Pl
 
 /// The plan's workflow input as JSON.
 pub(crate) fn input(plan: &PlanFile) -> Result<Json, Failure> {
-    Json::of(&plan.input).map_err(|e| Failure::usage(format!("the plan's input can't be read: {e}"), "plan again"))
+    Json::of(&plan.input)
+        .map_err(|e| Failure::usage(format!("the plan's input can't be read: {e}"), "plan again"))
 }
 
 fn refused(path: &Path, error: &PlanFileError) -> Failure {
     let name = path.display();
     match error {
-        PlanFileError::Expired { made_at, expires_at } => {
+        PlanFileError::Expired {
+            made_at,
+            expires_at,
+        } => {
             let made = local_time::moment(*made_at);
             let expired = local_time::moment(*expires_at);
-            Failure::usage(format!("{name}, made at {made}, expired at {expired}"), NEXT)
+            Failure::usage(
+                format!("{name}, made at {made}, expired at {expired}"),
+                NEXT,
+            )
         }
         PlanFileError::Stranger { by, .. } => {
             let next = format!(
-                "get the key from {by}, separately from the file (`windlass plan --out` printed it), then add --signer KEY"
+                "get the key from {by}, separately from the file (`windlass plan --out` printed \
+                 it), then add --signer KEY"
             );
             Failure::usage(format!("{name} {error}"), next)
         }
@@ -101,9 +128,15 @@ impl SigningKey {
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(e) => {
                 let name = quote(path.display());
-                let next =
-                    format!("if no one else can have read it: chmod 600 {name}; otherwise remove it, and a new one is created");
-                Err(Failure::new(FailureClass::Failed, format!("can't use the signing key {name}: {e}"), next))
+                let next = format!(
+                    "if no one else can have read it: chmod 600 {name}; otherwise remove it, and \
+                     a new one is created"
+                );
+                Err(Failure::new(
+                    FailureClass::Failed,
+                    format!("can't use the signing key {name}: {e}"),
+                    next,
+                ))
             }
         }
     }
@@ -111,7 +144,10 @@ impl SigningKey {
     fn parse(bytes: &[u8], journal: &Path) -> Result<Self, Failure> {
         let key = Ed25519KeyPair::from_pkcs8(bytes).map_err(|e| {
             let name = journal.join(KEY_FILE).display().to_string();
-            Failure::usage(format!("{name} is not a signing key: {e}"), "move it aside, then retry; a new one is created")
+            Failure::usage(
+                format!("{name} is not a signing key: {e}"),
+                "move it aside, then retry; a new one is created",
+            )
         })?;
         Ok(Self(key))
     }
@@ -119,7 +155,10 @@ impl SigningKey {
     fn make(journal: &Path, path: &Path) -> Result<Vec<u8>, Failure> {
         use std::os::unix::fs::DirBuilderExt as _;
         private::check(journal)?;
-        let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(journal);
+        let made = std::fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(journal);
         made.map_err(|e| Failure::io("creating the journal's directory", journal, &e))?;
         let document = Ed25519KeyPair::generate_pkcs8(&SystemRandom::new()).map_err(|_| {
             Failure::new(
@@ -134,8 +173,10 @@ impl SigningKey {
             .mode(0o600)
             .open(path)
             .map_err(|e| Failure::io("creating the key in", path, &e))?;
-        file.write_all(document.as_ref()).map_err(|e| Failure::io("creating the key in", path, &e))?;
-        file.sync_all().map_err(|e| Failure::io("creating the key in", path, &e))?;
+        file.write_all(document.as_ref())
+            .map_err(|e| Failure::io("creating the key in", path, &e))?;
+        file.sync_all()
+            .map_err(|e| Failure::io("creating the key in", path, &e))?;
         Ok(document.as_ref().to_vec())
     }
 

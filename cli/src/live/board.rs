@@ -18,7 +18,12 @@ pub(crate) struct WatchedRun {
 
 impl WatchedRun {
     pub(crate) fn new(view: RunView) -> Self {
-        Self { view, status: None, progress: Vec::new(), planned: Vec::new() }
+        Self {
+            view,
+            status: None,
+            progress: Vec::new(),
+            planned: Vec::new(),
+        }
     }
 
     /// Applies the next record; ignores duplicates.
@@ -38,17 +43,26 @@ impl WatchedRun {
     }
 
     pub(crate) fn on_progress(&mut self, progress: &Progress) {
-        self.progress.retain(|known| known.command != progress.command);
+        self.progress
+            .retain(|known| known.command != progress.command);
         self.progress.push(progress.clone());
     }
 
     pub(crate) fn at(&self, now: Timestamp) -> Situation<'_> {
-        Situation { view: &self.view, progress: &self.progress, planned: &self.planned, now }
+        Situation {
+            view: &self.view,
+            progress: &self.progress,
+            planned: &self.planned,
+            now,
+        }
     }
 
-    /// The run's name and why it needs attention, if it does. The text is stable while the cause lasts.
+    /// The run's name and why it needs attention, if it does. The text is stable while the cause
+    /// lasts.
     pub(crate) fn needs_person(&self, now: Timestamp) -> Option<String> {
         let state = &self.view.state;
-        self.at(now).needs_person().map(|why| format!("{} {:#}: {why}", state.workflow, state.run))
+        self.at(now)
+            .needs_person()
+            .map(|why| format!("{} {:#}: {why}", state.workflow, state.run))
     }
 }

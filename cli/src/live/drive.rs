@@ -37,24 +37,37 @@ impl DriveOutcome {
 /// Drives until every run has ended, is parked, or waits for input that is not available here.
 pub(crate) async fn drive(app: &App, session: Session) -> Result<DriveOutcome, Failure> {
     let dir = app.journal()?;
-    let live = LiveView::new(&app.ui, &dir, session.clock().clone(), session.only_run()).notifying(Notifier::driving(
-        &app.ui,
-        &app.notify,
-        &dir,
-    ));
+    let live = LiveView::new(&app.ui, &dir, session.clock().clone(), session.only_run())
+        .notifying(Notifier::driving(&app.ui, &app.notify, &dir));
     show(live, session.drive(gate_policy(&app.ui))?).await
 }
 
 pub(crate) fn gate_policy(ui: &Ui) -> GatePolicy {
-    if ui.asks { GatePolicy::Wait } else { GatePolicy::Stop }
+    if ui.asks {
+        GatePolicy::Wait
+    } else {
+        GatePolicy::Stop
+    }
 }
 
-pub(crate) async fn show(mut live: LiveView<'_>, mut worker: ActiveWorker) -> Result<DriveOutcome, Failure> {
+pub(crate) async fn show(
+    mut live: LiveView<'_>,
+    mut worker: ActiveWorker,
+) -> Result<DriveOutcome, Failure> {
     let handle = worker.handle().clone();
-    let ending = live.watch(Feed::Local(handle.watch()), &RequestSink::Local(handle), Some(&mut worker)).await?;
+    let ending = live
+        .watch(
+            Feed::Local(handle.watch()),
+            &RequestSink::Local(handle),
+            Some(&mut worker),
+        )
+        .await?;
     let runs = worker.finish().await;
     live.notified().await;
-    Ok(DriveOutcome { ending, runs: runs? })
+    Ok(DriveOutcome {
+        ending,
+        runs: runs?,
+    })
 }
 
 /// Follows a run that the worker of another process drives.
@@ -65,10 +78,14 @@ pub(crate) async fn follow(app: &App, dir: &Path, run: RunId) -> Outcome {
 
 /// Reports the status of a run driven by another process. Detaching does not stop it.
 async fn conclude_watched(app: &App, dir: &Path, run: Option<OpenRun>, ending: WatchEnd) -> Exit {
-    let Some(run) = run else { return Exit::NeedsPerson };
+    let Some(run) = run else {
+        return Exit::NeedsPerson;
+    };
     if ending == WatchEnd::Interrupted && run.ended.is_none() && find_worker(dir).await.is_some() {
-        app.ui.info(&format!("run {:#} continues in its worker", run.run));
-        app.ui.info(&format!("next: windlass status --watch {:#}", run.run));
+        app.ui
+            .info(&format!("run {:#} continues in its worker", run.run));
+        app.ui
+            .info(&format!("next: windlass status --watch {:#}", run.run));
         return Exit::NeedsPerson;
     }
     conclude(app, &[run], ending)
@@ -91,8 +108,16 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
         let (line, next, one) = conclusion(run, ending);
         app.ui.prose(&line);
         for held in run.held.iter().filter(|_| run.ended.is_some()) {
-            // Prefer suggesting a run that finishes the rest; `windlass leftovers` lists the manual commands.
-            let lines = if next.iter().any(|command| command.starts_with("windlass start")) { 1 } else { usize::MAX };
+            // Prefer suggesting a run that finishes the rest; `windlass leftovers` lists the manual
+            // commands.
+            let lines = if next
+                .iter()
+                .any(|command| command.starts_with("windlass start"))
+            {
+                1
+            } else {
+                usize::MAX
+            };
             for line in change::not_reverted(held.1).iter().take(lines) {
                 app.ui.notice(line);
             }
@@ -121,9 +146,19 @@ fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
     let took = format::duration(run.last_at.since(run.started_at));
     match RunStatus::of(run) {
         RunStatus::Completed => {
-            let output = if let Some(RunEnd::Completed(output)) = &run.ended { result(output) } else { None };
-            let output = output.map(|output| format!(": {output}")).unwrap_or_default();
-            (format!("run {id:#} completed after {took}{output}"), Vec::new(), Exit::Done)
+            let output = if let Some(RunEnd::Completed(output)) = &run.ended {
+                result(output)
+            } else {
+                None
+            };
+            let output = output
+                .map(|output| format!(": {output}"))
+                .unwrap_or_default();
+            (
+                format!("run {id:#} completed after {took}{output}"),
+                Vec::new(),
+                Exit::Done,
+            )
         }
         status @ (RunStatus::Failed | RunStatus::Cancelled) => {
             let error = match &run.ended {
@@ -132,9 +167,19 @@ fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
             };
             let (error, again) = split_next_command(&error);
             let again = again.map(|command| format!("{command}    # finishes the paused pools"));
-            let error = if error == status.as_str() { String::new() } else { format!(": {}", local_time::local_times(&error)) };
-            let next = std::iter::once(format!("windlass history {id:#}")).chain(again).collect();
-            (format!("run {id:#} {status} after {took}{error}"), next, Exit::RunFailed)
+            let error = if error == status.as_str() {
+                String::new()
+            } else {
+                format!(": {}", local_time::local_times(&error))
+            };
+            let next = std::iter::once(format!("windlass history {id:#}"))
+                .chain(again)
+                .collect();
+            (
+                format!("run {id:#} {status} after {took}{error}"),
+                next,
+                Exit::RunFailed,
+            )
         }
         RunStatus::Parked => {
             let why = logbook::suspension_reason(run).unwrap_or_default();
@@ -145,15 +190,31 @@ fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
             )
         }
         RunStatus::Running | RunStatus::Waiting if ending == WatchEnd::Interrupted => {
-            let step = crate::render::list::step(run).map(|step| format!(" at: {step}")).unwrap_or_default();
-            (format!("run {id:#} stopped{step}. Progress is saved"), vec![format!("windlass resume {id:#}")], Exit::NeedsPerson)
+            let step = crate::render::list::step(run)
+                .map(|step| format!(" at: {step}"))
+                .unwrap_or_default();
+            (
+                format!("run {id:#} stopped{step}. Progress is saved"),
+                vec![format!("windlass resume {id:#}")],
+                Exit::NeedsPerson,
+            )
         }
         RunStatus::Running | RunStatus::Waiting => {
             let gates: Vec<String> = run.open_gates().map(str::to_owned).collect();
-            let mut next: Vec<String> =
-                gates.iter().map(quote).map(|gate| format!("windlass approve {id:#} {gate} --reason '…'")).collect();
+            let mut next: Vec<String> = gates
+                .iter()
+                .map(quote)
+                .map(|gate| format!("windlass approve {id:#} {gate} --reason '…'"))
+                .collect();
             next.push(format!("windlass resume {id:#}"));
-            (format!("run {id:#} is waiting for approval at gate {}", gates.join(", ")), next, Exit::NeedsPerson)
+            (
+                format!(
+                    "run {id:#} is waiting for approval at gate {}",
+                    gates.join(", ")
+                ),
+                next,
+                Exit::NeedsPerson,
+            )
         }
     }
 }

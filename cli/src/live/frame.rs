@@ -32,8 +32,11 @@ pub(crate) fn frame(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<
     let mut done = done(board, canvas);
     let mut ahead = ahead(&situation, canvas);
     let under_way = under_way(&situation, canvas);
-    // Keep one line for the cursor. When space is short, drop upcoming steps first, then finished steps, then nodes.
-    let mut room = canvas.height.saturating_sub(lines.len() + under_way.len() + 1);
+    // Keep one line for the cursor. When space is short, drop upcoming steps first, then finished
+    // steps, then nodes.
+    let mut room = canvas
+        .height
+        .saturating_sub(lines.len() + under_way.len() + 1);
     let table = rollouts(&situation, canvas, usize::MAX).len().min(TABLE);
     if done.len() + table + ahead.len() > room {
         ahead.truncate(1);
@@ -60,17 +63,35 @@ pub(crate) fn brief(board: &WatchedRun, now: Timestamp, canvas: &Canvas) -> Vec<
 
 fn header(board: &WatchedRun, situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
     let state = &board.view.state;
-    let elapsed = format::duration(board.view.ended_at.unwrap_or(situation.now).since(state.started_at));
-    let mut lines = vec![canvas.row(&title(state, canvas.width.saturating_sub(elapsed.len() + 2)), &elapsed, &canvas.head)];
+    let elapsed = format::duration(
+        board
+            .view
+            .ended_at
+            .unwrap_or(situation.now)
+            .since(state.started_at),
+    );
+    let mut lines = vec![canvas.row(
+        &title(state, canvas.width.saturating_sub(elapsed.len() + 2)),
+        &elapsed,
+        &canvas.head,
+    )];
     let status = board.view.status();
     let said = match status {
         RunStatus::Running => board.status.clone(),
-        RunStatus::Waiting if board.view.open_gates().next().is_some() => Some("waiting for approval".to_owned()),
+        RunStatus::Waiting if board.view.open_gates().next().is_some() => {
+            Some("waiting for approval".to_owned())
+        }
         RunStatus::Waiting => board.status.clone().or_else(|| Some("waiting".to_owned())),
         RunStatus::Parked if state.paused.is_some() => logbook::suspension_reason(state),
-        RunStatus::Parked | RunStatus::Completed | RunStatus::Failed | RunStatus::Cancelled => Some(status.to_string()),
+        RunStatus::Parked | RunStatus::Completed | RunStatus::Failed | RunStatus::Cancelled => {
+            Some(status.to_string())
+        }
     };
-    let cancelling = if state.cancelling && !status.is_end() { "being cancelled: " } else { "" };
+    let cancelling = if state.cancelling && !status.is_end() {
+        "being cancelled: "
+    } else {
+        ""
+    };
     let time_remaining = match situation.time_remaining() {
         TimeRemaining::Unknown => String::new(),
         TimeRemaining::Left(left) if left.is_zero() => String::new(),
@@ -78,7 +99,11 @@ fn header(board: &WatchedRun, situation: &Situation<'_>, canvas: &Canvas) -> Vec
         TimeRemaining::Overdue(late) => format!("overdue by {}", rough(late)),
     };
     if said.is_some() || !time_remaining.is_empty() {
-        lines.push(canvas.row(&format!("{cancelling}{}", said.unwrap_or_default()), &time_remaining, &canvas.dim));
+        lines.push(canvas.row(
+            &format!("{cancelling}{}", said.unwrap_or_default()),
+            &time_remaining,
+            &canvas.dim,
+        ));
     }
     lines
 }
@@ -86,42 +111,83 @@ fn header(board: &WatchedRun, situation: &Situation<'_>, canvas: &Canvas) -> Vec
 /// `eus-update to 4.18  run 3f2a91cc  cluster 5a2c0f6e`; the cluster as space allows.
 fn title(run: &OpenRun, room: usize) -> String {
     let input = run.input.to_value();
-    let release = input["target"].as_str().or_else(|| input["planned"]["release"]["version"].as_str());
-    let to = release.map(|release| format!(" to {release}")).unwrap_or_default();
+    let release = input["target"]
+        .as_str()
+        .or_else(|| input["planned"]["release"]["version"].as_str());
+    let to = release
+        .map(|release| format!(" to {release}"))
+        .unwrap_or_default();
     let title = format!("{}{to}  run {:#}", run.workflow, run.run);
     let cluster = run.cluster.as_deref().unwrap_or_default();
     let short = cluster.split('-').next().unwrap_or_default();
-    let mut whole = [cluster, short].into_iter().filter(|id| !id.is_empty()).map(|id| format!("{title}  cluster {id}"));
+    let mut whole = [cluster, short]
+        .into_iter()
+        .filter(|id| !id.is_empty())
+        .map(|id| format!("{title}  cluster {id}"));
     whole.find(|title| title.len() <= room).unwrap_or(title)
 }
 
 fn done(board: &WatchedRun, canvas: &Canvas) -> Vec<String> {
-    let over: Vec<&StepView> = board.view.steps.iter().filter(|step| step.state.is_over() && cause::is_shown(step)).collect();
+    let over: Vec<&StepView> = board
+        .view
+        .steps
+        .iter()
+        .filter(|step| step.state.is_over() && cause::is_shown(step))
+        .collect();
     let (folded, named) = over.split_at(over.len().saturating_sub(DONE));
     let mut lines = Vec::new();
     if !folded.is_empty() {
-        let failed =
-            folded.iter().filter(|step| step.state == StepState::Failed && !matches!(step.kind, StepKind::Gate { .. })).count();
-        let failed = if failed == 0 { String::new() } else { format!(", {failed} of them failed") };
-        lines.push(canvas.row(&format!(" ✓ {} done{failed}", format::count(folded.len(), "step")), "", &canvas.dim));
+        let failed = folded
+            .iter()
+            .filter(|step| {
+                step.state == StepState::Failed && !matches!(step.kind, StepKind::Gate { .. })
+            })
+            .count();
+        let failed = if failed == 0 {
+            String::new()
+        } else {
+            format!(", {failed} of them failed")
+        };
+        lines.push(canvas.row(
+            &format!(" ✓ {} done{failed}", format::count(folded.len(), "step")),
+            "",
+            &canvas.dim,
+        ));
     }
     for step in named {
-        let took = step.ended_at.map(|end| format::duration(end.since(step.started_at))).unwrap_or_default();
-        let tries = if step.attempts > 1 { format!("attempt {}, ", step.attempts) } else { String::new() };
+        let took = step
+            .ended_at
+            .map(|end| format::duration(end.since(step.started_at)))
+            .unwrap_or_default();
+        let tries = if step.attempts > 1 {
+            format!("attempt {}, ", step.attempts)
+        } else {
+            String::new()
+        };
         let (mark, style) = match step.state {
             StepState::Failed => ("✗", &canvas.bad),
             StepState::GivenUp | StepState::Skipped => ("–", &canvas.dim),
-            StepState::Done | StepState::Running | StepState::Waiting | StepState::InDoubt | StepState::RetryDue { .. } => {
-                ("✓", &canvas.good)
-            }
+            StepState::Done
+            | StepState::Running
+            | StepState::Waiting
+            | StepState::InDoubt
+            | StepState::RetryDue { .. } => ("✓", &canvas.good),
         };
-        lines.push(canvas.row(&format!(" {mark} {}", step.summary), &format!("{tries}{took}"), style));
+        lines.push(canvas.row(
+            &format!(" {mark} {}", step.summary),
+            &format!("{tries}{took}"),
+            style,
+        ));
     }
     lines
 }
 
 fn under_way(situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
-    situation.steps().into_iter().flat_map(|step| current(situation, step, canvas)).collect()
+    situation
+        .steps()
+        .into_iter()
+        .flat_map(|step| current(situation, step, canvas))
+        .collect()
 }
 
 /// An open step and its blockers: problems in full, the rest abridged.
@@ -131,11 +197,18 @@ fn current(situation: &Situation<'_>, step: &StepView, canvas: &Canvas) -> Vec<S
         (_, StepState::RetryDue { .. } | StepState::InDoubt) => "!",
         (_, _) => "▸",
     };
-    let mut lines = canvas.rows(&format!(" {mark} {}", step.summary), &situation.pace(step), &canvas.now);
+    let mut lines = canvas.rows(
+        &format!(" {mark} {}", step.summary),
+        &situation.pace(step),
+        &canvas.now,
+    );
     let below = |text: &str| canvas.text(&format!("   {text}"), &canvas.dim);
     if let StepState::RetryDue { due_at } = step.state {
         let next = format::duration(due_at.since(situation.now));
-        lines.extend(below(&format!("attempt {} failed, the next one is in {next}", step.attempts)));
+        lines.extend(below(&format!(
+            "attempt {} failed, the next one is in {next}",
+            step.attempts
+        )));
     }
     if step.state == StepState::InDoubt {
         lines.extend(below("interrupted: checking whether it took effect"));
@@ -144,13 +217,32 @@ fn current(situation: &Situation<'_>, step: &StepView, canvas: &Canvas) -> Vec<S
     if let (true, Some(error)) = (report.findings.is_empty(), &step.error) {
         lines.extend(below(&error.message));
     }
-    let (grave, light): (Vec<_>, Vec<_>) = report.findings.iter().partition(|finding| finding.severity <= Severity::Slow);
+    let (grave, light): (Vec<_>, Vec<_>) = report
+        .findings
+        .iter()
+        .partition(|finding| finding.severity <= Severity::Slow);
     for finding in &grave {
-        lines.extend(canvas.text(&format!("   {}", cause::line(finding, situation.now)), &canvas.bad));
-        lines.extend(finding.look.iter().flat_map(|look| below(&format!("   {look}"))));
+        lines.extend(canvas.text(
+            &format!("   {}", cause::line(finding, situation.now)),
+            &canvas.bad,
+        ));
+        lines.extend(
+            finding
+                .look
+                .iter()
+                .flat_map(|look| below(&format!("   {look}"))),
+        );
     }
-    let light = light.into_iter().filter(|finding| !cause::is_in_table(finding, &report.rollouts));
-    let light = light.map(|finding| canvas.row(&format!("   {}", cause::line(finding, situation.now)), "", &canvas.dim));
+    let light = light
+        .into_iter()
+        .filter(|finding| !cause::is_in_table(finding, &report.rollouts));
+    let light = light.map(|finding| {
+        canvas.row(
+            &format!("   {}", cause::line(finding, situation.now)),
+            "",
+            &canvas.dim,
+        )
+    });
     lines.extend(light.take(if grave.is_empty() { WAITS } else { 1 }));
     if let (true, Some(quiet)) = (grave.is_empty(), situation.quiet_for(step)) {
         lines.extend(below(&format!("(nothing new for {})", rough(quiet))));
@@ -164,10 +256,26 @@ fn rollouts(situation: &Situation<'_>, canvas: &Canvas, room: usize) -> Vec<Stri
     for pool in situation.rollouts() {
         let room = room.saturating_sub(lines.len());
         // The title, header and omitted count take a line each.
-        let table = |rows: usize| rollout::table(&pool, situation.now, Some(canvas.width.saturating_sub(3)), rows);
+        let table = |rows: usize| {
+            rollout::table(
+                &pool,
+                situation.now,
+                Some(canvas.width.saturating_sub(3)),
+                rows,
+            )
+        };
         let whole = table(usize::MAX);
-        let table = if whole.len() <= room { whole } else { table(room.saturating_sub(3)) };
-        lines.extend(table.into_iter().take(room).map(|line| canvas.row(&format!("   {line}"), "", &Style::new())));
+        let table = if whole.len() <= room {
+            whole
+        } else {
+            table(room.saturating_sub(3))
+        };
+        lines.extend(
+            table
+                .into_iter()
+                .take(room)
+                .map(|line| canvas.row(&format!("   {line}"), "", &Style::new())),
+        );
     }
     lines
 }
@@ -179,13 +287,29 @@ fn ahead(situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
     let ahead = situation.ahead();
     let mut lines: Vec<String> = Vec::new();
     for planned in ahead.iter().take(AHEAD) {
-        let gate = if planned.is_gate() { ": asks for approval" } else { "" };
+        let gate = if planned.is_gate() {
+            ": asks for approval"
+        } else {
+            ""
+        };
         let expected = Duration::from_secs(planned.p50_seconds);
-        let expected = if expected.as_secs() > 60 { format!("about {}", rough(expected)) } else { String::new() };
-        lines.push(canvas.row(&format!(" · {}{gate}", planned.summary), &expected, &canvas.dim));
+        let expected = if expected.as_secs() > 60 {
+            format!("about {}", rough(expected))
+        } else {
+            String::new()
+        };
+        lines.push(canvas.row(
+            &format!(" · {}{gate}", planned.summary),
+            &expected,
+            &canvas.dim,
+        ));
     }
     if ahead.len() > AHEAD {
-        lines.push(canvas.row(&format!(" · {} more", format::count(ahead.len() - AHEAD, "step")), "", &canvas.dim));
+        lines.push(canvas.row(
+            &format!(" · {} more", format::count(ahead.len() - AHEAD, "step")),
+            "",
+            &canvas.dim,
+        ));
     }
     lines
 }

@@ -1,6 +1,7 @@
 //! Notifications: the terminal bell and a user-supplied command.
 //!
-//! Each event notifies once, even if another process resumes the run. The command never blocks the run, and its failure is only reported.
+//! Each event notifies once, even if another process resumes the run. The command never blocks the
+//! run, and its failure is only reported.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -98,7 +99,13 @@ impl Notifier {
         // Without the file a notification is repeated, which is harmless.
         let read = |path: &PathBuf| serde_json::from_slice(&fs::read(path).ok()?).ok();
         let called = store.as_ref().and_then(read).unwrap_or_default();
-        Self { ui, channels, store, called, calls: JoinSet::new() }
+        Self {
+            ui,
+            channels,
+            store,
+            called,
+            calls: JoinSet::new(),
+        }
     }
 
     /// Notifies about new events in a run. Returns errors from earlier notifications.
@@ -106,9 +113,16 @@ impl Notifier {
         let needs = needs(board, now);
         let run = board.view.state.run.to_string();
         // A wait's reasons can flap, so a stuck step counts as notified until it ends.
-        let is_live = |key: &str| board.view.current().any(|step| key.starts_with(&stuck_key(&run, step.command)));
+        let is_live = |key: &str| {
+            board
+                .view
+                .current()
+                .any(|step| key.starts_with(&stuck_key(&run, step.command)))
+        };
         let before = self.called.len();
-        self.called.retain(|key| !key.starts_with(&run) || needs.iter().any(|need| need.key == *key) || is_live(key));
+        self.called.retain(|key| {
+            !key.starts_with(&run) || needs.iter().any(|need| need.key == *key) || is_live(key)
+        });
         let mut changed = self.called.len() != before;
         for need in needs {
             if self.called.insert(need.key) {
@@ -119,7 +133,9 @@ impl Notifier {
         if changed {
             self.save();
         }
-        std::iter::from_fn(|| self.calls.try_join_next()).filter_map(trouble).collect()
+        std::iter::from_fn(|| self.calls.try_join_next())
+            .filter_map(trouble)
+            .collect()
     }
 
     /// Waits for pending notifications; each has a timeout.
@@ -174,34 +190,71 @@ fn needs(board: &WatchedRun, now: Timestamp) -> Vec<Need> {
         let took = format::duration(state.last_at.since(state.started_at));
         let (why, next) = match end {
             RunEnd::Completed(_) => (String::new(), String::new()),
-            RunEnd::Failed(error) | RunEnd::Cancelled(error) => (format!(": {error}"), format!("windlass history {short}")),
+            RunEnd::Failed(error) | RunEnd::Cancelled(error) => {
+                (format!(": {error}"), format!("windlass history {short}"))
+            }
         };
-        let text = format!("{} {} after {took}{why}", state.workflow, RunStatus::of(state));
+        let text = format!(
+            "{} {} after {took}{why}",
+            state.workflow,
+            RunStatus::of(state)
+        );
         return vec![need("ended", format!("{run}/ended"), "", &text, next)];
     }
     let mut needs = Vec::new();
     if let Some(why) = &state.parked {
         let text = format!("parked: {}", logbook::park_reason(why));
-        needs.push(need("parked", format!("{run}/parked"), "", &text, format!("windlass explain {short}")));
+        needs.push(need(
+            "parked",
+            format!("{run}/parked"),
+            "",
+            &text,
+            format!("windlass explain {short}"),
+        ));
     }
     for gate in board.view.open_gates() {
         let opened = gate.opened_at.unwrap_or_default().as_micros();
         let text = format!("gate {} needs approval: {}", gate.name, gate.text);
-        let next = format!("windlass approve {short} {} --reason '…'", quote(&gate.name));
-        needs.push(need("gate", format!("{run}/gate/{}/{opened}", gate.name), &gate.name, &text, next));
+        let next = format!(
+            "windlass approve {short} {} --reason '…'",
+            quote(&gate.name)
+        );
+        needs.push(need(
+            "gate",
+            format!("{run}/gate/{}/{opened}", gate.name),
+            &gate.name,
+            &text,
+            next,
+        ));
     }
     if let Some((step, why)) = board.at(now).trouble() {
         // The text after the second colon varies over time.
-        let subject = why.split('(').next().unwrap_or(&why).splitn(3, ':').take(2).collect::<Vec<_>>().join(":");
+        let subject = why
+            .split('(')
+            .next()
+            .unwrap_or(&why)
+            .splitn(3, ':')
+            .take(2)
+            .collect::<Vec<_>>()
+            .join(":");
         let key = format!("{}{}", stuck_key(&run, step.command), subject.trim());
-        needs.push(need("stuck", key, "", &why, format!("windlass explain {short}")));
+        needs.push(need(
+            "stuck",
+            key,
+            "",
+            &why,
+            format!("windlass explain {short}"),
+        ));
     }
     needs
 }
 
 /// Notifications may reach people who can't read the journal.
 fn without_secrets(notice: Notice) -> Notice {
-    Notice { text: visible(&scrub(&notice.text)), ..notice }
+    Notice {
+        text: visible(&scrub(&notice.text)),
+        ..notice
+    }
 }
 
 fn trouble(ended: Result<Result<(), String>, tokio::task::JoinError>) -> Option<String> {
@@ -226,10 +279,18 @@ async fn deliver(command: String, notice: Notice) -> Result<(), String> {
         ("NEXT", &notice.next),
     ];
     let mut shell = Command::new("/bin/sh");
-    shell.args(["-c", &command]).envs(variables.map(|(name, value)| (format!("WINDLASS_{name}"), value)));
+    shell
+        .args(["-c", &command])
+        .envs(variables.map(|(name, value)| (format!("WINDLASS_{name}"), value)));
     // In its own process group it survives Ctrl-C and can be killed with its children.
-    shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).process_group(0);
-    let mut child = shell.spawn().map_err(|error| format!("could not be started: {error}"))?;
+    shell
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .process_group(0);
+    let mut child = shell
+        .spawn()
+        .map_err(|error| format!("could not be started: {error}"))?;
     let group = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
     let text = serde_json::to_vec(&notice).unwrap_or_default();
     let Ok(ended) = tokio::time::timeout(LIMIT, ended(&mut child, &text)).await else {
@@ -237,7 +298,10 @@ async fn deliver(command: String, notice: Notice) -> Result<(), String> {
             // It may have just exited.
             let _ = kill_process_group(group, Signal::KILL);
         }
-        return Err(format!("did not end within {} s and was stopped", LIMIT.as_secs()));
+        return Err(format!(
+            "did not end within {} s and was stopped",
+            LIMIT.as_secs()
+        ));
     };
     ended
 }
@@ -250,13 +314,24 @@ async fn ended(child: &mut Child, text: &[u8]) -> Result<(), String> {
     let mut said = Vec::new();
     if let Some(mut stderr) = child.stderr.take() {
         // Keep only enough for the message; drain the rest so the command can exit.
-        let _ = (&mut stderr).take(LONGEST_COMPLAINT).read_to_end(&mut said).await;
+        let _ = (&mut stderr)
+            .take(LONGEST_COMPLAINT)
+            .read_to_end(&mut said)
+            .await;
         let _ = tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await;
     }
     let status = child.wait().await.map_err(|error| error.to_string())?;
     let said = String::from_utf8_lossy(&said);
-    let last = said.lines().rfind(|line| !line.trim().is_empty()).map(|line| format!(": {}", scrub(line))).unwrap_or_default();
-    if status.success() { Ok(()) } else { Err(format!("failed ({status}){last}")) }
+    let last = said
+        .lines()
+        .rfind(|line| !line.trim().is_empty())
+        .map(|line| format!(": {}", scrub(line)))
+        .unwrap_or_default();
+    if status.success() {
+        Ok(())
+    } else {
+        Err(format!("failed ({status}){last}"))
+    }
 }
 
 #[cfg(test)]

@@ -21,16 +21,33 @@ pub(super) struct Printed {
 impl Printed {
     pub(super) fn new(progress: &Progress, at: Timestamp) -> Self {
         let findings = cause::report(progress).findings;
-        let is_grave = findings.first().is_some_and(|finding| finding.severity <= Severity::Slow);
-        let told = findings.iter().take_while(|finding| finding.severity <= Severity::Slow).count().max(1);
+        let is_grave = findings
+            .first()
+            .is_some_and(|finding| finding.severity <= Severity::Slow);
+        let told = findings
+            .iter()
+            .take_while(|finding| finding.severity <= Severity::Slow)
+            .count()
+            .max(1);
         let line = |text: String| text.split_whitespace().collect::<Vec<_>>().join(" ");
-        Self { at, lines: findings.iter().take(told).map(|finding| line(cause::marked(finding))).collect(), is_grave }
+        Self {
+            at,
+            lines: findings
+                .iter()
+                .take(told)
+                .map(|finding| line(cause::marked(finding)))
+                .collect(),
+            is_grave,
+        }
     }
 
     /// Whether to print this after `known`: a new problem at once, other changes after a delay.
     pub(super) fn is_news_after(&self, known: &Self) -> bool {
-        let is_new_problem =
-            self.is_grave && !self.lines.iter().all(|line| known.lines.iter().any(|other| is_alike(line, other)));
+        let is_new_problem = self.is_grave
+            && !self
+                .lines
+                .iter()
+                .all(|line| known.lines.iter().any(|other| is_alike(line, other)));
         self.lines != known.lines && (is_new_problem || self.at.since(known.at) >= AGAIN)
     }
 }
@@ -38,8 +55,15 @@ impl Printed {
 /// Whether two lines are equal apart from numbers.
 fn is_alike(one: &str, other: &str) -> bool {
     let words = |text: &str| -> Vec<String> {
-        let is_number = |word: &&str| word.trim_matches(|c: char| !c.is_alphanumeric()).chars().all(|c| c.is_ascii_digit());
-        text.split_whitespace().filter(|word| !is_number(word)).map(str::to_owned).collect()
+        let is_number = |word: &&str| {
+            word.trim_matches(|c: char| !c.is_alphanumeric())
+                .chars()
+                .all(|c| c.is_ascii_digit())
+        };
+        text.split_whitespace()
+            .filter(|word| !is_number(word))
+            .map(str::to_owned)
+            .collect()
     };
     words(one) == words(other)
 }
@@ -56,7 +80,16 @@ mod tests {
         let printed = |text: &str, seconds: i64| {
             let run = RunId::from_bytes([1; 16]);
             let command = CommandId(0);
-            Printed::new(&Progress { run, command, text: text.to_owned(), at: at(seconds), details: None }, at(seconds))
+            Printed::new(
+                &Progress {
+                    run,
+                    command,
+                    text: text.to_owned(),
+                    at: at(seconds),
+                    details: None,
+                },
+                at(seconds),
+            )
         };
         let known = printed("3 of 900 done", 0);
         assert!(!printed("4 of 900 done", 10).is_news_after(&known));

@@ -3,7 +3,8 @@
 use tokio::task::JoinHandle;
 use windlass_engine::RunId;
 
-/// Reads answers from the terminal off the event loop. A paused clock does not advance during a prompt.
+/// Reads answers from the terminal off the event loop. A paused clock does not advance during a
+/// prompt.
 #[derive(Default)]
 pub(crate) struct GatePrompt {
     /// A pending read. It can't be cancelled, so the next prompt reuses it.
@@ -30,7 +31,8 @@ impl GatePrompt {
 
     pub(crate) fn ask(&mut self, run: RunId, gate: &str) {
         self.question = Some((run, gate.to_owned()));
-        self.reading.get_or_insert_with(|| tokio::task::spawn_blocking(read_line));
+        self.reading
+            .get_or_insert_with(|| tokio::task::spawn_blocking(read_line));
     }
 
     /// The question is moot, or answered.
@@ -40,7 +42,9 @@ impl GatePrompt {
 
     /// The next answer; waits indefinitely while no question is open.
     pub(crate) async fn answer(&mut self) -> GateReply {
-        let (Some(reading), true) = (&mut self.reading, self.question.is_some()) else { return std::future::pending().await };
+        let (Some(reading), true) = (&mut self.reading, self.question.is_some()) else {
+            return std::future::pending().await;
+        };
         let line = reading.await.ok().flatten();
         self.reading = None;
         // A closed terminal is not a decision.
@@ -58,8 +62,13 @@ fn read_line() -> Option<String> {
 
 /// Parses `y`, `n` or `l`, with an optional reason.
 fn understand(line: &str) -> GateReply {
-    let (word, reason) = line.trim().split_once(char::is_whitespace).unwrap_or((line.trim(), ""));
-    let reason = Some(reason.trim()).filter(|reason| !reason.is_empty()).map(str::to_owned);
+    let (word, reason) = line
+        .trim()
+        .split_once(char::is_whitespace)
+        .unwrap_or((line.trim(), ""));
+    let reason = Some(reason.trim())
+        .filter(|reason| !reason.is_empty())
+        .map(str::to_owned);
     match word.to_ascii_lowercase().as_str() {
         "y" | "yes" => GateReply::Approve(reason),
         "n" | "no" => GateReply::Reject(reason),
@@ -74,10 +83,17 @@ mod tests {
 
     #[test]
     fn parses_a_letter_and_an_optional_reason() {
-        let check = |line: &str, expect: GateReply| assert_eq!(understand(line), expect, "{line:?}");
+        let check =
+            |line: &str, expect: GateReply| assert_eq!(understand(line), expect, "{line:?}");
         check("y\n", GateReply::Approve(None));
-        check("Yes  checked the graphs \n", GateReply::Approve(Some("checked the graphs".to_owned())));
-        check("n too late tonight", GateReply::Reject(Some("too late tonight".to_owned())));
+        check(
+            "Yes  checked the graphs \n",
+            GateReply::Approve(Some("checked the graphs".to_owned())),
+        );
+        check(
+            "n too late tonight",
+            GateReply::Reject(Some("too late tonight".to_owned())),
+        );
         check("l", GateReply::Later);
         check("\n", GateReply::Unclear);
         check("maybe", GateReply::Unclear);

@@ -11,11 +11,16 @@ use crate::live::feed::{Feed, RequestSink};
 use crate::live::notify::Notifier;
 use crate::live::view::{LiveView, WatchEnd};
 
-/// Shows a run until it no longer needs its worker, the worker stops, or the user detaches. Returns its last state, or `None` if the journal has no such run.
+/// Shows a run until it no longer needs its worker, the worker stops, or the user detaches. Returns
+/// its last state, or `None` if the journal has no such run.
 ///
 /// # Errors
 /// When no worker holds the journal in `dir`.
-pub(crate) async fn watch_remote(app: &App, dir: &Path, run: RunId) -> Result<(WatchEnd, Option<OpenRun>), Failure> {
+pub(crate) async fn watch_remote(
+    app: &App,
+    dir: &Path,
+    run: RunId,
+) -> Result<(WatchEnd, Option<OpenRun>), Failure> {
     let clock = app.clock();
     let watch = Remote::connect(dir).await?.watch().await?;
     // Fetched after the stream opens; otherwise a wait with no new progress would stay blank.

@@ -1,4 +1,5 @@
-//! A region at the bottom of the terminal that is redrawn in place, in one write, so that nothing flickers.
+//! A region at the bottom of the terminal that is redrawn in place, in one write, so that nothing
+//! flickers.
 
 use std::io::Write;
 
@@ -17,7 +18,11 @@ pub(crate) struct Screen {
 impl Screen {
     /// An empty region on stderr.
     pub(crate) fn new() -> Self {
-        Self { term: Term::stderr(), drawn: Vec::new(), columns: 0 }
+        Self {
+            term: Term::stderr(),
+            drawn: Vec::new(),
+            columns: 0,
+        }
     }
 
     /// The current width; the window may have been resized.
@@ -27,7 +32,11 @@ impl Screen {
 
     /// A canvas of the current size.
     pub(crate) fn canvas(&self, ui: &Ui) -> Canvas {
-        Canvas::new(ui, self.columns() - 1, usize::from(self.term.size().0).max(6))
+        Canvas::new(
+            ui,
+            self.columns() - 1,
+            usize::from(self.term.size().0).max(6),
+        )
     }
 
     /// Replaces what is drawn.
@@ -62,7 +71,11 @@ impl Screen {
     /// Moves to the top of the region, allowing for lines wrapped by a narrowed window.
     fn top(&self, columns: usize) -> String {
         let rows: usize = self.drawn.iter().map(|line| rows(line, columns)).sum();
-        if rows == 0 { String::new() } else { format!("\x1b[{rows}A\r") }
+        if rows == 0 {
+            String::new()
+        } else {
+            format!("\x1b[{rows}A\r")
+        }
     }
 
     fn write(&mut self, text: &str) {
@@ -74,7 +87,9 @@ impl Screen {
 
 /// How many rows of the terminal a line takes.
 fn rows(line: &str, columns: usize) -> usize {
-    console::measure_text_width(line).max(1).div_ceil(columns.max(1))
+    console::measure_text_width(line)
+        .max(1)
+        .div_ceil(columns.max(1))
 }
 
 #[cfg(test)]
@@ -83,7 +98,9 @@ mod tests {
 
     #[test]
     fn a_narrower_window_breaks_lines() {
-        let check = |line: &str, columns: usize, expect: usize| assert_eq!(rows(line, columns), expect, "{line:?}");
+        let check = |line: &str, columns: usize, expect: usize| {
+            assert_eq!(rows(line, columns), expect, "{line:?}")
+        };
         check("", 80, 1);
         check(&"x".repeat(79), 80, 1);
         check(&"x".repeat(79), 40, 2);

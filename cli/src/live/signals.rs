@@ -22,10 +22,20 @@ pub(crate) struct Signals {
 impl Signals {
     pub(crate) fn new() -> Result<Self, Failure> {
         let listen = |kind: SignalKind| {
-            signal(kind).map_err(|e| Failure::new(FailureClass::Failed, format!("can't listen for signals: {e}"), "retry"))
+            signal(kind).map_err(|e| {
+                Failure::new(
+                    FailureClass::Failed,
+                    format!("can't listen for signals: {e}"),
+                    "retry",
+                )
+            })
         };
         let cont = SignalKind::from_raw(Number::CONT.as_raw());
-        Ok(Self { int: listen(SignalKind::interrupt())?, term: listen(SignalKind::terminate())?, cont: listen(cont)? })
+        Ok(Self {
+            int: listen(SignalKind::interrupt())?,
+            term: listen(SignalKind::terminate())?,
+            cont: listen(cont)?,
+        })
     }
 
     pub(crate) async fn next(&mut self) -> ProcessSignal {

@@ -78,7 +78,12 @@ pub(crate) struct LiveView<'a> {
 
 impl<'a> LiveView<'a> {
     /// `dir` is the journal, for reading missed records.
-    pub(crate) fn new(ui: &'a Ui, dir: &std::path::Path, clock: Arc<dyn Clock>, focus: Option<RunId>) -> Self {
+    pub(crate) fn new(
+        ui: &'a Ui,
+        dir: &std::path::Path,
+        clock: Arc<dyn Clock>,
+        focus: Option<RunId>,
+    ) -> Self {
         Self {
             ui,
             journal: JournalView::open(dir).ok(),
@@ -108,9 +113,15 @@ impl<'a> LiveView<'a> {
     }
 
     fn notify(&mut self) {
-        let Some(notifier) = &mut self.notifier else { return };
+        let Some(notifier) = &mut self.notifier else {
+            return;
+        };
         let now = self.clock.now();
-        let lines: Vec<String> = self.boards.values().flat_map(|board| notifier.poll(board, now)).collect();
+        let lines: Vec<String> = self
+            .boards
+            .values()
+            .flat_map(|board| notifier.poll(board, now))
+            .collect();
         for line in lines {
             self.print(&line);
         }
@@ -132,7 +143,8 @@ impl<'a> LiveView<'a> {
         self
     }
 
-    /// Virtual time: nothing to redraw between updates, and months of log would scroll by in seconds.
+    /// Virtual time: nothing to redraw between updates, and months of log would scroll by in
+    /// seconds.
     #[must_use]
     pub(crate) fn virtual_time(mut self) -> Self {
         self.ticks = false;
@@ -155,8 +167,13 @@ impl<'a> LiveView<'a> {
                 TimeRemaining::Left(left) => format!(", about {} to go", format::duration(left)),
                 TimeRemaining::Unknown | TimeRemaining::Overdue(_) => String::new(),
             };
-            let step = situation.steps().first().map(|step| format!(": {}", step.summary)).unwrap_or_default();
-            self.ui.info(&format!("{} simulated{left}{step}", format::duration(done)));
+            let step = situation
+                .steps()
+                .first()
+                .map(|step| format!(": {}", step.summary))
+                .unwrap_or_default();
+            self.ui
+                .info(&format!("{} simulated{left}{step}", format::duration(done)));
         }
     }
 
@@ -242,9 +259,18 @@ impl<'a> LiveView<'a> {
         let Some(journal) = &self.journal else { return };
         let runs: Vec<RunId> = match self.focus {
             Some(run) => vec![run],
-            None => journal.runs().runs.iter().filter(|run| run.ended.is_none()).map(|run| run.run).collect(),
+            None => journal
+                .runs()
+                .runs
+                .iter()
+                .filter(|run| run.ended.is_none())
+                .map(|run| run.run)
+                .collect(),
         };
-        let records: Vec<Record> = runs.into_iter().flat_map(|run| journal.records_of(run).map_while(Result::ok)).collect();
+        let records: Vec<Record> = runs
+            .into_iter()
+            .flat_map(|run| journal.records_of(run).map_while(Result::ok))
+            .collect();
         for record in records {
             self.record(&record);
         }
@@ -278,7 +304,10 @@ impl<'a> LiveView<'a> {
             },
         };
         if fresh && self.prints_log() {
-            let logbook = self.logbooks.entry(record.run).or_insert_with(Logbook::plain);
+            let logbook = self
+                .logbooks
+                .entry(record.run)
+                .or_insert_with(Logbook::plain);
             let lines = logbook.lines(record);
             for line in lines.lines().filter(|_| !self.quiet) {
                 self.ui.info(line);
@@ -287,7 +316,9 @@ impl<'a> LiveView<'a> {
     }
 
     fn progress(&mut self, progress: &Progress) {
-        let Some(board) = self.boards.get_mut(&progress.run) else { return };
+        let Some(board) = self.boards.get_mut(&progress.run) else {
+            return;
+        };
         board.on_progress(progress);
         if !self.prints_log() {
             return;
@@ -295,9 +326,14 @@ impl<'a> LiveView<'a> {
         let key = (progress.run, progress.command);
         let now = self.clock.now();
         let new = Printed::new(progress, now);
-        if self.printed.get(&key).is_none_or(|known| new.is_news_after(known)) {
+        if self
+            .printed
+            .get(&key)
+            .is_none_or(|known| new.is_news_after(known))
+        {
             for line in &new.lines {
-                self.ui.info(&format!("{}              … {line}", local_time::clock(now)));
+                self.ui
+                    .info(&format!("{}              … {line}", local_time::clock(now)));
             }
             self.printed.insert(key, new);
         }
@@ -307,7 +343,8 @@ impl<'a> LiveView<'a> {
         self.screen.is_none() && self.paced_at.is_none()
     }
 
-    /// Detects when a run needs attention. A frame shows this; line mode prints it at once and then hourly.
+    /// Detects when a run needs attention. A frame shows this; line mode prints it at once and then
+    /// hourly.
     fn flag_needed_input(&mut self) {
         let now = self.clock.now();
         for (run, board) in &self.boards {
@@ -315,10 +352,16 @@ impl<'a> LiveView<'a> {
                 self.called.remove(run);
                 continue;
             };
-            let is_known = self.called.get(run).is_some_and(|(known, at)| *known == why && now.since(*at) < REMINDER_INTERVAL);
+            let is_known = self
+                .called
+                .get(run)
+                .is_some_and(|(known, at)| *known == why && now.since(*at) < REMINDER_INTERVAL);
             if !is_known {
                 if self.screen.is_none() {
-                    self.ui.info(&format!("{}              needs a person: {why}", local_time::clock(now)));
+                    self.ui.info(&format!(
+                        "{}              needs a person: {why}",
+                        local_time::clock(now)
+                    ));
                 }
                 self.called.insert(*run, (why, now));
             }
@@ -327,7 +370,9 @@ impl<'a> LiveView<'a> {
 
     fn draw(&mut self) {
         let fresh = self.drawn_at.is_some_and(|at| at.elapsed() < FRAME);
-        let Some(screen) = &mut self.screen else { return };
+        let Some(screen) = &mut self.screen else {
+            return;
+        };
         if fresh || self.prompt.question().is_some() {
             return;
         }

@@ -26,7 +26,11 @@ impl PushLine for String {
 pub(crate) fn duration(length: Duration) -> String {
     let seconds = length.as_secs();
     let two = |big: u64, big_unit: &str, small: u64, small_unit: &str| {
-        if small == 0 { format!("{big} {big_unit}") } else { format!("{big} {big_unit} {small} {small_unit}") }
+        if small == 0 {
+            format!("{big} {big_unit}")
+        } else {
+            format!("{big} {big_unit} {small} {small_unit}")
+        }
     };
     match seconds {
         0 => "0 s".to_owned(),
@@ -43,12 +47,20 @@ pub(crate) fn elapsed(length: Duration) -> String {
     let hours = seconds / 3600;
     let minutes = seconds % 3600 / 60;
     let seconds = seconds % 60;
-    if hours == 0 { format!("{minutes}:{seconds:02}") } else { format!("{hours}:{minutes:02}:{seconds:02}") }
+    if hours == 0 {
+        format!("{minutes}:{seconds:02}")
+    } else {
+        format!("{hours}:{minutes:02}:{seconds:02}")
+    }
 }
 
 /// The value before a temporary change: ` (was 3)`. Empty if obvious.
 pub(crate) fn was(prior: &windlass_engine::Json) -> String {
-    if ["null", "false"].contains(&prior.as_str()) { String::new() } else { format!(" (was {prior})") }
+    if ["null", "false"].contains(&prior.as_str()) {
+        String::new()
+    } else {
+        format!(" (was {prior})")
+    }
 }
 
 /// Describes whether a step with an unknown outcome can be repeated.
@@ -69,7 +81,11 @@ pub(crate) fn rfc3339(at: Timestamp) -> String {
 
 /// `1 step`, `2 steps`.
 pub(crate) fn count(n: usize, thing: &str) -> String {
-    if n == 1 { format!("1 {thing}") } else { format!("{n} {thing}s") }
+    if n == 1 {
+        format!("1 {thing}")
+    } else {
+        format!("{n} {thing}s")
+    }
 }
 
 /// The text on one line of at most `width` characters.
@@ -86,7 +102,10 @@ mod tests {
     fn durations_have_at_most_two_units() {
         let check = |seconds: u64, words: &str, column: &str| {
             let length = Duration::from_secs(seconds);
-            assert_eq!((duration(length).as_str(), elapsed(length).as_str()), (words, column));
+            assert_eq!(
+                (duration(length).as_str(), elapsed(length).as_str()),
+                (words, column)
+            );
         };
         check(0, "0 s", "0:00");
         check(59, "59 s", "0:59");
@@ -99,7 +118,8 @@ mod tests {
 
     #[test]
     fn a_line_is_cut_where_the_column_ends() {
-        let check = |text: &str, width: usize, expect: &str| assert_eq!(one_line(text, width), expect);
+        let check =
+            |text: &str, width: usize, expect: &str| assert_eq!(one_line(text, width), expect);
         check("two\n  lines", 20, "two lines");
         check("exactly ten", 11, "exactly ten");
         check("exactly ten", 8, "exactly…");

@@ -4,23 +4,31 @@ use std::fmt::{self, Write as _};
 
 use console::Style;
 
-/// Longer text is truncated to half this many characters, so that indenting does not truncate it again.
+/// Longer text is truncated to half this many characters, so that indenting does not truncate it
+/// again.
 pub(crate) const LONGEST: usize = 16_000;
 
 /// Marks a line that continues the text above it, or is quoted.
 pub(crate) const GUTTER: &str = "| ";
 
-/// Escapes control and invisible characters and bounds the length. Continuation lines are indented after a [`GUTTER`], so they can't pass for our own output.
+/// Escapes control and invisible characters and bounds the length. Continuation lines are indented
+/// after a [`GUTTER`], so they can't pass for our own output.
 pub(crate) fn visible(text: &str) -> String {
     let length = text.chars().count();
-    let kept = if length > LONGEST { LONGEST / 2 } else { length };
+    let kept = if length > LONGEST {
+        LONGEST / 2
+    } else {
+        length
+    };
     let indent = text.len() - text.trim_start_matches(' ').len();
     let mut shown = String::new();
     for letter in text.trim_end_matches(['\r', '\n']).chars().take(kept) {
         match letter {
             '\n' => shown.extend(["\n", &text[..indent.min(24)], "  ", GUTTER]),
             '\t' => shown.push(' '),
-            _ if letter.is_control() || is_invisible(letter) => shown.extend(letter.escape_default()),
+            _ if letter.is_control() || is_invisible(letter) => {
+                shown.extend(letter.escape_default())
+            }
             _ => shown.push(letter),
         }
     }
@@ -38,7 +46,11 @@ fn is_invisible(letter: char) -> bool {
 
 /// Prefixes each line of a recorded text, such as a gate's, with a [`GUTTER`].
 pub(crate) fn quoted(text: &str) -> Vec<String> {
-    visible(&format!("\n{text}")).lines().skip(1).map(|line| line.trim().to_owned()).collect()
+    visible(&format!("\n{text}"))
+        .lines()
+        .skip(1)
+        .map(|line| line.trim().to_owned())
+        .collect()
 }
 
 /// Lines that may be printed as they are: their only escape sequences are our own colours.
@@ -48,7 +60,13 @@ pub(crate) struct Printable(String);
 impl Printable {
     /// Wraps lines that we formatted.
     pub(crate) fn of(lines: &str) -> Self {
-        Self(lines.split('\n').map(visible).collect::<Vec<_>>().join("\n"))
+        Self(
+            lines
+                .split('\n')
+                .map(visible)
+                .collect::<Vec<_>>()
+                .join("\n"),
+        )
     }
 
     /// Appends lines that we formatted.
@@ -77,12 +95,21 @@ mod tests {
 
     #[test]
     fn control_characters_never_reach_the_terminal() {
-        assert_eq!(visible("a\x1b[2J\rb\u{202e}\u{9b}\x07"), r"a\u{1b}[2J\rb\u{202e}\u{9b}\u{7}");
-        assert_eq!(visible("  degraded\nnext: windlass cancel\n"), "  degraded\n    | next: windlass cancel");
+        assert_eq!(
+            visible("a\x1b[2J\rb\u{202e}\u{9b}\x07"),
+            r"a\u{1b}[2J\rb\u{202e}\u{9b}\u{7}"
+        );
+        assert_eq!(
+            visible("  degraded\nnext: windlass cancel\n"),
+            "  degraded\n    | next: windlass cancel"
+        );
         assert_eq!(visible("größer 節点 ✓ \"a\" \\"), "größer 節点 ✓ \"a\" \\");
         assert_eq!(quoted("Unpause?\n  - a"), ["| Unpause?", "|   - a"]);
         let red = Style::new().red().force_styling(true);
-        assert_eq!(Printable::default().styled("\x1b[8m", &red).to_string(), "\x1b[31m\\u{1b}[8m\x1b[0m");
+        assert_eq!(
+            Printable::default().styled("\x1b[8m", &red).to_string(),
+            "\x1b[31m\\u{1b}[8m\x1b[0m"
+        );
     }
 
     #[test]

@@ -22,7 +22,9 @@ impl ReadProgress {
                 let text = format!("reading {}", call.resource);
                 let width = usize::from(term.size().1).saturating_sub(1);
                 // Ignore a closed terminal.
-                let _ = term.clear_line().and_then(|()| term.write_str(&truncate_str(&text, width, "…")));
+                let _ = term
+                    .clear_line()
+                    .and_then(|()| term.write_str(&truncate_str(&text, width, "…")));
             }
         });
         Self { line }
@@ -31,7 +33,12 @@ impl ReadProgress {
 
 impl Drop for ReadProgress {
     fn drop(&mut self) {
-        if let Some(term) = self.line.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        if let Some(term) = self
+            .line
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take()
+        {
             let _ = term.clear_line();
         }
     }

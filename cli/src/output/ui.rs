@@ -59,12 +59,22 @@ impl Ui {
     pub(crate) fn new(format: Format, detail: Detail, colour: bool) -> Self {
         let colour = colour && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
         let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
-        let of = |term: Term| Stream { coloured: colour && !dumb && term.is_term(), term };
+        let of = |term: Term| Stream {
+            coloured: colour && !dumb && term.is_term(),
+            term,
+        };
         let out = of(Term::stdout());
         let err = of(Term::stderr());
         let attended = err.term.is_term();
         let draws = attended && !dumb && detail > Detail::Quiet;
-        Self { format, detail, draws, asks: attended && std::io::stdin().is_terminal(), out, err }
+        Self {
+            format,
+            detail,
+            draws,
+            asks: attended && std::io::stdin().is_terminal(),
+            out,
+            err,
+        }
     }
 
     pub(crate) fn verbose(&self) -> bool {
@@ -87,7 +97,10 @@ impl Ui {
         if !self.out.term.is_term() || page.lines().count() < usize::from(rows) {
             return Ok(());
         }
-        self.data(&format!("\n{}\n", wrap(headline, usize::from(columns), 2).join("\n")))
+        self.data(&format!(
+            "\n{}\n",
+            wrap(headline, usize::from(columns), 2).join("\n")
+        ))
     }
 
     /// Writes coloured lines to stdout.
@@ -95,7 +108,8 @@ impl Ui {
         self.exact(&lines.to_string())
     }
 
-    /// Writes machine-readable output to stdout unchanged. Exits quietly on a broken pipe (`| head`).
+    /// Writes machine-readable output to stdout unchanged. Exits quietly on a broken pipe
+    /// (`| head`).
     pub(crate) fn exact(&self, text: &str) -> Result<(), Failure> {
         let mut out = &self.out.term;
         match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -132,7 +146,8 @@ impl Ui {
         }
     }
 
-    /// Writes a line to stderr even with `--quiet`: a result, a prompt and its context, or an error.
+    /// Writes a line to stderr even with `--quiet`: a result, a prompt and its context, or an
+    /// error.
     pub(crate) fn notice(&self, line: &str) {
         self.page(&visible(line));
     }
@@ -148,7 +163,11 @@ impl Ui {
 
     /// Writes prose to stderr even with `--quiet`, word-wrapped on a terminal.
     pub(crate) fn prose(&self, text: &str) {
-        let width = self.err.term.is_term().then(|| usize::from(self.err.term.size().1));
+        let width = self
+            .err
+            .term
+            .is_term()
+            .then(|| usize::from(self.err.term.size().1));
         for line in &wrap(text, width.unwrap_or(usize::MAX), 2) {
             self.notice(line);
         }
@@ -157,7 +176,11 @@ impl Ui {
     /// Writes an input prompt.
     pub(crate) fn prompt(&self, text: &'static str) {
         // There are no prompts without a terminal.
-        let _ = self.err.term.write_str(text).and_then(|()| self.err.term.flush());
+        let _ = self
+            .err
+            .term
+            .write_str(text)
+            .and_then(|()| self.err.term.flush());
     }
 
     /// Rings the terminal's bell, if there is a terminal.
@@ -167,7 +190,8 @@ impl Ui {
         }
     }
 
-    /// Prompts for confirmation; only an explicit yes counts. Reads off the event loop, so Ctrl-C works.
+    /// Prompts for confirmation; only an explicit yes counts. Reads off the event loop, so Ctrl-C
+    /// works.
     pub(crate) async fn confirm(&self, question: &str) -> bool {
         self.notice(question);
         let read = tokio::task::spawn_blocking(|| {
@@ -181,9 +205,22 @@ impl Ui {
     /// Prints an error and its suggested fix.
     pub(crate) fn fail(&self, failure: &Failure) {
         let red = self.on_err(Style::new().red().bold());
-        let width = self.err.term.is_term().then(|| usize::from(self.err.term.size().1));
-        let message = wrap(&format!("error: {}", scrub(&failure.message)), width.unwrap_or(usize::MAX), 7).join("\n");
-        self.print(&Printable::default().styled("error:", &red).plain(message.trim_start_matches("error:")));
+        let width = self
+            .err
+            .term
+            .is_term()
+            .then(|| usize::from(self.err.term.size().1));
+        let message = wrap(
+            &format!("error: {}", scrub(&failure.message)),
+            width.unwrap_or(usize::MAX),
+            7,
+        )
+        .join("\n");
+        self.print(
+            &Printable::default()
+                .styled("error:", &red)
+                .plain(message.trim_start_matches("error:")),
+        );
         self.notice(&format!("next: {}", scrub(&failure.next)));
     }
 
@@ -199,10 +236,17 @@ impl Ui {
 
     /// Terminal width of stdout; `None` without a terminal, so nothing is truncated.
     pub(crate) fn out_width(&self) -> Option<usize> {
-        self.out.term.is_term().then(|| usize::from(self.out.term.size().1))
+        self.out
+            .term
+            .is_term()
+            .then(|| usize::from(self.out.term.size().1))
     }
 }
 
 fn unprintable(error: &dyn std::fmt::Display) -> Failure {
-    Failure::new(FailureClass::Failed, format!("the data can't be printed: {error}"), "try another format with -o")
+    Failure::new(
+        FailureClass::Failed,
+        format!("the data can't be printed: {error}"),
+        "try another format with -o",
+    )
 }

@@ -3,7 +3,9 @@
 use windlass_cluster::NodeName;
 use windlass_cluster::hosts::HostAccess;
 use windlass_runner::Failure;
-use windlass_workflows::ovn_central::{CentralTerms, OvnCentralAdd, OvnCentralRemove, OvnCentralReplace};
+use windlass_workflows::ovn_central::{
+    CentralTerms, OvnCentralAdd, OvnCentralRemove, OvnCentralReplace,
+};
 
 use crate::args::calendar::CalendarArgs;
 
@@ -26,7 +28,8 @@ pub(crate) struct CentralReplaceArgs {
     /// The node that joins; it may be the one that leaves, which then starts with empty databases
     #[arg(long, value_name = "NODE")]
     pub(super) with: Option<String>,
-    /// Add the new member before removing the old one: never fewer than three members, but not the vendor's order
+    /// Add the new member before removing the old one: never fewer than three members, but not the
+    /// vendor's order
     #[arg(long)]
     add_first: bool,
     #[command(flatten)]
@@ -50,20 +53,36 @@ impl CentralTermsArgs {
     fn terms(&self) -> Result<CentralTerms, Failure> {
         let access = match self.host_access.split_once(':') {
             None if self.host_access == "pod" => None,
-            Some(("ssh", user)) if is_login(user) => Some(HostAccess::Ssh { user: user.to_owned() }),
+            Some(("ssh", user)) if is_login(user) => Some(HostAccess::Ssh {
+                user: user.to_owned(),
+            }),
             Some(_) | None => {
-                let message = format!("{:?} is not a known way to reach a node's disk", self.host_access);
-                return Err(Failure::usage(message, "write it as in: --host-access pod, or --host-access ssh:root"));
+                let message = format!(
+                    "{:?} is not a known way to reach a node's disk",
+                    self.host_access
+                );
+                return Err(Failure::usage(
+                    message,
+                    "write it as in: --host-access pod, or --host-access ssh:root",
+                ));
             }
         };
-        Ok(CentralTerms { access, move_stale: self.move_stale, windows: self.calendar.calendar()?, planned: None })
+        Ok(CentralTerms {
+            access,
+            move_stale: self.move_stale,
+            windows: self.calendar.calendar()?,
+            planned: None,
+        })
     }
 }
 
 /// Whether this is a login name that `ssh` can't mistake for an option or a host.
 pub(super) fn is_login(user: &str) -> bool {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
-    user.chars().next().is_some_and(|first| first.is_ascii_alphabetic() || first == '_') && user.chars().all(plain)
+    user.chars()
+        .next()
+        .is_some_and(|first| first.is_ascii_alphabetic() || first == '_')
+        && user.chars().all(plain)
 }
 
 fn named(node: Option<&String>, workflow: &str, option: &str) -> Result<NodeName, Failure> {
@@ -78,13 +97,27 @@ fn named(node: Option<&String>, workflow: &str, option: &str) -> Result<NodeName
 
 impl CentralArgs {
     pub(super) fn removal(&self) -> Result<OvnCentralRemove, Failure> {
-        let node = named(self.node.as_ref(), windlass_workflows::OVN_CENTRAL_REMOVE, "node")?;
-        Ok(OvnCentralRemove { node, terms: self.terms.terms()? })
+        let node = named(
+            self.node.as_ref(),
+            windlass_workflows::OVN_CENTRAL_REMOVE,
+            "node",
+        )?;
+        Ok(OvnCentralRemove {
+            node,
+            terms: self.terms.terms()?,
+        })
     }
 
     pub(super) fn addition(&self) -> Result<OvnCentralAdd, Failure> {
-        let node = named(self.node.as_ref(), windlass_workflows::OVN_CENTRAL_ADD, "node")?;
-        Ok(OvnCentralAdd { node, terms: self.terms.terms()? })
+        let node = named(
+            self.node.as_ref(),
+            windlass_workflows::OVN_CENTRAL_ADD,
+            "node",
+        )?;
+        Ok(OvnCentralAdd {
+            node,
+            terms: self.terms.terms()?,
+        })
     }
 }
 
@@ -99,6 +132,11 @@ impl CentralReplaceArgs {
                 "leave --add-first out, or name another node",
             ));
         }
-        Ok(OvnCentralReplace { node, with, add_first: self.add_first, terms: self.terms.terms()? })
+        Ok(OvnCentralReplace {
+            node,
+            with,
+            add_first: self.add_first,
+            terms: self.terms.terms()?,
+        })
     }
 }

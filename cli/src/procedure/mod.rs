@@ -18,7 +18,8 @@ use windlass_workflows::cluster_update::ClusterUpdate;
 use windlass_workflows::eus_update::EusUpdate;
 use windlass_workflows::plan::Outline;
 use windlass_workflows::{
-    CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE, OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN,
+    CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE,
+    OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN,
 };
 
 pub(crate) use terms::{accepted_in, typed};
@@ -88,7 +89,8 @@ pub(crate) struct ClusterUpdateArgs {
     /// Target release: a version, or `latest` for the newest that the channel recommends
     #[arg(long, value_name = "VERSION", conflicts_with = "to_image")]
     to: Option<String>,
-    /// Target release by digest, for clusters without an update service: registry/repository@sha256:…
+    /// Target release by digest, for clusters without an update service:
+    /// registry/repository@sha256:…
     #[arg(long, value_name = "IMAGE")]
     to_image: Option<String>,
     /// The update channel [default: the cluster's current one]
@@ -149,8 +151,12 @@ impl Procedure {
             Self::OvnCentralRemove(args) => args.removal().map(WorkflowInput::Remove),
             Self::OvnCentralAdd(args) => args.addition().map(WorkflowInput::Add),
             Self::OvnCentralReplace(args) => args.exchange().map(WorkflowInput::Replace),
-            Self::SdnToOvn(args) => args.migration(ToOvnArgs::migration).map(WorkflowInput::ToOvn),
-            Self::OvnToSdn(args) => args.migration(ToSdnArgs::migration).map(WorkflowInput::ToSdn),
+            Self::SdnToOvn(args) => args
+                .migration(ToOvnArgs::migration)
+                .map(WorkflowInput::ToOvn),
+            Self::OvnToSdn(args) => args
+                .migration(ToSdnArgs::migration)
+                .map(WorkflowInput::ToSdn),
             Self::KuryrToOvn(args) => args.migration().map(WorkflowInput::FromKuryr),
         }?;
         input.refuse_secrets()?;
@@ -206,15 +212,27 @@ impl Procedure {
         Ok(prepared)
     }
 
-    /// An EUS update targets its channel's newest release. Refuses a different explicit version rather than silently replacing it.
+    /// An EUS update targets its channel's newest release. Refuses a different explicit version
+    /// rather than silently replacing it.
     fn refuse_other_release(&self, outline: &Outline) -> Result<(), Failure> {
-        let Self::EusUpdate(args) = self else { return Ok(()) };
-        let typed = args.to.as_deref().and_then(|to| parse::version(to).ok()).map(|version| version.to_string());
+        let Self::EusUpdate(args) = self else {
+            return Ok(());
+        };
+        let typed = args
+            .to
+            .as_deref()
+            .and_then(|to| parse::version(to).ok())
+            .map(|version| version.to_string());
         match (typed, outline.updates.last()) {
-            (Some(typed), Some(last)) if typed != *last && parse::version(last).is_ok() => Err(Failure::usage(
-                format!("eus-update goes to the newest release that the channel offers, {last}, not to {typed}"),
-                format!("--to {last}"),
-            )),
+            (Some(typed), Some(last)) if typed != *last && parse::version(last).is_ok() => {
+                Err(Failure::usage(
+                    format!(
+                        "eus-update goes to the newest release that the channel offers, {last}, \
+                         not to {typed}"
+                    ),
+                    format!("--to {last}"),
+                ))
+            }
             _ => Ok(()),
         }
     }
@@ -228,8 +246,13 @@ const JOINS: &str = "worker-0";
 
 /// Parses a number of days: `60`, `60d`, `8 weeks`.
 fn days(text: &str) -> Result<u32, String> {
-    let days = text.trim().parse().ok().or_else(|| u32::try_from(parse::duration(text).ok()?.as_secs() / 86_400).ok());
-    days.filter(|days| *days > 0).ok_or_else(|| format!("{text:?} is not a number of days, as in 60"))
+    let days = text
+        .trim()
+        .parse()
+        .ok()
+        .or_else(|| u32::try_from(parse::duration(text).ok()?.as_secs() / 86_400).ok());
+    days.filter(|days| *days > 0)
+        .ok_or_else(|| format!("{text:?} is not a number of days, as in 60"))
 }
 
 /// Keyword for the newest release.
@@ -237,13 +260,25 @@ const LATEST: &str = "latest";
 
 impl EusUpdateArgs {
     fn input(&self) -> Result<EusUpdate, Failure> {
-        let asked = self
-            .to
-            .as_ref()
-            .ok_or_else(|| Failure::usage("eus-update needs the target minor release", "add --to, for instance: --to 4.18"))?;
-        let target = parse::minor(asked).map_err(|error| Failure::usage(error, "write it as in: --to 4.18"))?;
-        let channel = self.channel.clone().map_or_else(|| Channel::new(format!("eus-{target}")), Channel::new);
-        Ok(EusUpdate { channel, target, pause_days: self.pause_days, planned: None, terms: self.terms.terms()? })
+        let asked = self.to.as_ref().ok_or_else(|| {
+            Failure::usage(
+                "eus-update needs the target minor release",
+                "add --to, for instance: --to 4.18",
+            )
+        })?;
+        let target = parse::minor(asked)
+            .map_err(|error| Failure::usage(error, "write it as in: --to 4.18"))?;
+        let channel = self
+            .channel
+            .clone()
+            .map_or_else(|| Channel::new(format!("eus-{target}")), Channel::new);
+        Ok(EusUpdate {
+            channel,
+            target,
+            pause_days: self.pause_days,
+            planned: None,
+            terms: self.terms.terms()?,
+        })
     }
 }
 
@@ -254,14 +289,25 @@ impl ClusterUpdateArgs {
             (Some(version), None) if version.eq_ignore_ascii_case(LATEST) => Wanted::Newest,
             (Some(version), None) => {
                 let next = "write the whole version, or --to latest for the newest in the channel";
-                Wanted::Version(parse::version(version).map_err(|error| Failure::usage(error, next))?)
+                Wanted::Version(
+                    parse::version(version).map_err(|error| Failure::usage(error, next))?,
+                )
             }
             (None, None) => {
                 let next = "add --to, for instance: --to 4.16.30, or --to latest";
-                return Err(Failure::usage("cluster-update needs the target release", next));
+                return Err(Failure::usage(
+                    "cluster-update needs the target release",
+                    next,
+                ));
             }
         };
         let channel = self.channel.clone().map(Channel::new);
-        Ok(ClusterUpdate { channel, wanted, pause_days: self.pause_days, planned: None, terms: self.terms.terms()? })
+        Ok(ClusterUpdate {
+            channel,
+            wanted,
+            pause_days: self.pause_days,
+            planned: None,
+            terms: self.terms.terms()?,
+        })
     }
 }

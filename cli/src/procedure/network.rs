@@ -35,18 +35,28 @@ pub(crate) struct OrLive<A: clap::Args> {
 
 impl<A: clap::Args> OrLive<A> {
     pub(super) fn map<B: clap::Args>(&self, convert: fn(&A) -> B) -> OrLive<B> {
-        OrLive { live: self.live, args: convert(&self.args) }
+        OrLive {
+            live: self.live,
+            args: convert(&self.args),
+        }
     }
 
-    pub(super) fn migration(&self, read: fn(&A) -> Result<NetworkMigration, Failure>) -> Result<NetworkMigration, Failure> {
-        Ok(NetworkMigration { live: self.live, ..read(&self.args)? })
+    pub(super) fn migration(
+        &self,
+        read: fn(&A) -> Result<NetworkMigration, Failure>,
+    ) -> Result<NetworkMigration, Failure> {
+        Ok(NetworkMigration {
+            live: self.live,
+            ..read(&self.args)?
+        })
     }
 }
 
 /// What a migration to OVN-Kubernetes is told.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct ToOvnArgs {
-    /// MTU of the pods in bytes, 100 less than the smallest MTU of the nodes [default: chosen by the plugin]
+    /// MTU of the pods in bytes, 100 less than the smallest MTU of the nodes [default: chosen by
+    /// the plugin]
     #[arg(long, value_name = "BYTES")]
     mtu: Option<u32>,
     /// UDP port of the Geneve tunnels [default: 6081]
@@ -68,7 +78,8 @@ pub(crate) struct ToOvnArgs {
 /// What a migration back to OpenShift SDN is told.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct ToSdnArgs {
-    /// MTU of the pods in bytes, 50 less than the smallest MTU of the nodes [default: chosen by the plugin]
+    /// MTU of the pods in bytes, 50 less than the smallest MTU of the nodes [default: chosen by the
+    /// plugin]
     #[arg(long, value_name = "BYTES")]
     mtu: Option<u32>,
     /// UDP port of the VXLAN tunnels [default: 4789]
@@ -96,14 +107,20 @@ struct CommonArgs {
     /// New address ranges for the pods, each with the prefix length per node, e.g. 10.132.0.0/14:23
     #[arg(long, value_name = "CIDR:PREFIX,…", value_delimiter = ',')]
     cluster_network: Vec<String>,
-    /// How long to wait for a healthy cluster before anything is changed, in seconds or as in 30m; 0 means 20m
+    /// How long to wait for a healthy cluster before anything is changed, in seconds or as in 30m;
+    /// 0 means 20m
     #[arg(long, value_name = "SECONDS", env = TIMEOUT)]
     health_timeout: Option<String>,
-    /// How to reboot the hosts: `daemon` for a command in the machine-config daemon's pods, ssh or ssh:USER, openstack or
-    /// openstack:CLOUD for a soft reboot by Nova
-    #[arg(long, value_name = "daemon|ssh[:USER]|openstack[:CLOUD]", default_value = "daemon")]
+    /// How to reboot the hosts: `daemon` for a command in the machine-config daemon's pods, ssh or
+    /// ssh:USER, openstack or openstack:CLOUD for a soft reboot by Nova
+    #[arg(
+        long,
+        value_name = "daemon|ssh[:USER]|openstack[:CLOUD]",
+        default_value = "daemon"
+    )]
     reboot_by: String,
-    /// Reboot one host after the other, this far apart, as in 3m; it makes the outage longer [default: all at once]
+    /// Reboot one host after the other, this far apart, as in 3m; it makes the outage longer
+    /// [default: all at once]
     #[arg(long, value_name = "DURATION")]
     reboot_interval: Option<String>,
     #[command(flatten)]
@@ -116,7 +133,8 @@ struct CommonArgs {
     os_cloud: Option<String>,
 }
 
-/// The arguments of a migration that was started by hand: the cluster has the settings of the new plugin already.
+/// The arguments of a migration that was started by hand: the cluster has the settings of the new
+/// plugin already.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct ManualArgs {
     #[command(flatten)]
@@ -134,7 +152,10 @@ pub(crate) struct ManualKuryrArgs {
 
 impl ManualKuryrArgs {
     pub(super) fn kuryr(&self) -> FromKuryrArgs {
-        FromKuryrArgs { os_cloud: self.os_cloud.clone(), to_ovn: self.started.to_ovn() }
+        FromKuryrArgs {
+            os_cloud: self.os_cloud.clone(),
+            to_ovn: self.started.to_ovn(),
+        }
     }
 }
 
@@ -159,11 +180,19 @@ impl ManualArgs {
     }
 
     pub(super) fn to_sdn(&self) -> ToSdnArgs {
-        ToSdnArgs { mtu: None, vxlan_port: None, leave_behind: Vec::new(), common: self.adopting() }
+        ToSdnArgs {
+            mtu: None,
+            vxlan_port: None,
+            leave_behind: Vec::new(),
+            common: self.adopting(),
+        }
     }
 
     fn adopting(&self) -> CommonArgs {
-        CommonArgs { adopt: true, ..self.common.clone() }
+        CommonArgs {
+            adopt: true,
+            ..self.common.clone()
+        }
     }
 }
 
@@ -178,10 +207,17 @@ impl ToOvnArgs {
             vxlan_port: None,
             mtu: self.mtu,
             geneve_port: self.geneve_port,
-            v4_internal_subnet: read::<Ipv4Net>(self.v4_internal_subnet.as_deref(), "--v4-internal-subnet 100.68.0.0/16")?,
-            v6_internal_subnet: read::<Ipv6Net>(self.v6_internal_subnet.as_deref(), "--v6-internal-subnet fd99::/64")?,
+            v4_internal_subnet: read::<Ipv4Net>(
+                self.v4_internal_subnet.as_deref(),
+                "--v4-internal-subnet 100.68.0.0/16",
+            )?,
+            v6_internal_subnet: read::<Ipv6Net>(
+                self.v6_internal_subnet.as_deref(),
+                "--v6-internal-subnet fd99::/64",
+            )?,
         };
-        self.common.migration(settings, features(&self.leave_behind)?)
+        self.common
+            .migration(settings, features(&self.leave_behind)?)
     }
 }
 
@@ -189,15 +225,24 @@ impl FromKuryrArgs {
     pub(super) fn migration(&self) -> Result<KuryrMigration, Failure> {
         let cloud = self.os_cloud.os_cloud.clone();
         if cloud.is_empty() {
-            return Err(Failure::usage("the name of the cloud is empty", "name it as in: --os-cloud openstack"));
+            return Err(Failure::usage(
+                "the name of the cloud is empty",
+                "name it as in: --os-cloud openstack",
+            ));
         }
         if !self.to_ovn.leave_behind.is_empty() {
             let next = "leave out --leave-behind";
-            return Err(Failure::usage("--leave-behind does not apply to kuryr-to-ovn, which carries no settings over", next));
+            return Err(Failure::usage(
+                "--leave-behind does not apply to kuryr-to-ovn, which carries no settings over",
+                next,
+            ));
         }
         let mut to_ovn = self.to_ovn.clone();
         to_ovn.common.os_cloud = Some(cloud.clone());
-        Ok(KuryrMigration { cloud, migration: to_ovn.migration()? })
+        Ok(KuryrMigration {
+            cloud,
+            migration: to_ovn.migration()?,
+        })
     }
 }
 
@@ -208,8 +253,13 @@ impl ToSdnArgs {
     }
 
     pub(super) fn migration(&self) -> Result<NetworkMigration, Failure> {
-        let settings = OvnSettings { mtu: self.mtu, vxlan_port: self.vxlan_port, ..OvnSettings::default() };
-        self.common.migration(settings, features(&self.leave_behind)?)
+        let settings = OvnSettings {
+            mtu: self.mtu,
+            vxlan_port: self.vxlan_port,
+            ..OvnSettings::default()
+        };
+        self.common
+            .migration(settings, features(&self.leave_behind)?)
     }
 }
 
@@ -222,7 +272,10 @@ fn features(left_behind: &[String]) -> Result<Features, Failure> {
             "multicast" => &mut features.multicast,
             _ => {
                 let next = "name one of: egress-ip, egress-firewall, multicast";
-                return Err(Failure::usage(format!("{name:?} is not a feature that a migration carries over"), next));
+                return Err(Failure::usage(
+                    format!("{name:?} is not a feature that a migration carries over"),
+                    next,
+                ));
             }
         };
         *feature = Some(false);
@@ -231,8 +284,16 @@ fn features(left_behind: &[String]) -> Result<Features, Failure> {
 }
 
 impl CommonArgs {
-    fn migration(&self, settings: OvnSettings, features: Features) -> Result<NetworkMigration, Failure> {
-        let cluster_network = self.cluster_network.iter().map(|text| range(text)).collect::<Result<_, _>>()?;
+    fn migration(
+        &self,
+        settings: OvnSettings,
+        features: Features,
+    ) -> Result<NetworkMigration, Failure> {
+        let cluster_network = self
+            .cluster_network
+            .iter()
+            .map(|text| range(text))
+            .collect::<Result<_, _>>()?;
         let windows = self.calendar.calendar()?;
         let health_seconds = self.health_seconds()?;
         let reboot_by = self.reboot_by()?;
@@ -250,29 +311,56 @@ impl CommonArgs {
     }
 
     fn reboot_interval_seconds(&self) -> Result<Option<u32>, Failure> {
-        let Some(text) = &self.reboot_interval else { return Ok(None) };
+        let Some(text) = &self.reboot_interval else {
+            return Ok(None);
+        };
         if self.needs_openstack() {
-            let message = "--reboot-interval needs hosts that can be given a time to reboot at, and OpenStack takes none";
-            return Err(Failure::usage(message, "use --reboot-by daemon or --reboot-by ssh"));
+            let message = "--reboot-interval needs hosts that can be given a time to reboot at, \
+                 and OpenStack takes none";
+            return Err(Failure::usage(
+                message,
+                "use --reboot-by daemon or --reboot-by ssh",
+            ));
         }
         let next = "write it as in: --reboot-interval 3m";
         let interval = parse::duration(text).map_err(|error| Failure::usage(error, next))?;
-        let seconds = u32::try_from(interval.as_secs()).ok().filter(|seconds| *seconds <= LONGEST_INTERVAL_SECONDS);
-        seconds.map(Some).ok_or_else(|| Failure::usage(format!("--reboot-interval {text} is longer than an hour"), next))
+        let seconds = u32::try_from(interval.as_secs())
+            .ok()
+            .filter(|seconds| *seconds <= LONGEST_INTERVAL_SECONDS);
+        seconds.map(Some).ok_or_else(|| {
+            Failure::usage(
+                format!("--reboot-interval {text} is longer than an hour"),
+                next,
+            )
+        })
     }
 
     fn reboot_by(&self) -> Result<RebootMethod, Failure> {
         let text = self.reboot_by.as_str();
-        let (way, whose) = text.split_once(':').map_or((text, None), |(way, whose)| (way, Some(whose)));
+        let (way, whose) = text
+            .split_once(':')
+            .map_or((text, None), |(way, whose)| (way, Some(whose)));
         match (way, whose) {
             ("daemon", None) => Ok(RebootMethod::Daemon),
-            ("ssh", None) => Ok(RebootMethod::Ssh { user: RebootMethod::USER.to_owned() }),
-            ("ssh", Some(user)) if is_login(user) => Ok(RebootMethod::Ssh { user: user.to_owned() }),
-            ("openstack", None) => Ok(RebootMethod::OpenStack { cloud: self.os_cloud.clone().unwrap_or_else(usual_cloud) }),
-            ("openstack", Some(cloud)) if !cloud.is_empty() => Ok(RebootMethod::OpenStack { cloud: cloud.to_owned() }),
+            ("ssh", None) => Ok(RebootMethod::Ssh {
+                user: RebootMethod::USER.to_owned(),
+            }),
+            ("ssh", Some(user)) if is_login(user) => Ok(RebootMethod::Ssh {
+                user: user.to_owned(),
+            }),
+            ("openstack", None) => Ok(RebootMethod::OpenStack {
+                cloud: self.os_cloud.clone().unwrap_or_else(usual_cloud),
+            }),
+            ("openstack", Some(cloud)) if !cloud.is_empty() => Ok(RebootMethod::OpenStack {
+                cloud: cloud.to_owned(),
+            }),
             _ => {
-                let next = "write it as in: --reboot-by daemon, --reboot-by ssh:core, or --reboot-by openstack:CLOUD";
-                Err(Failure::usage(format!("{text:?} is not a known way to reboot a host"), next))
+                let next = "write it as in: --reboot-by daemon, --reboot-by ssh:core, or \
+                     --reboot-by openstack:CLOUD";
+                Err(Failure::usage(
+                    format!("{text:?} is not a known way to reboot a host"),
+                    next,
+                ))
             }
         }
     }
@@ -283,7 +371,13 @@ impl CommonArgs {
 
     /// Like the vendor's script, accepts `1200s` and treats `0s` as unset.
     fn health_seconds(&self) -> Result<Option<u64>, Failure> {
-        let Some(text) = self.health_timeout.as_deref().filter(|text| !text.is_empty()) else { return Ok(None) };
+        let Some(text) = self
+            .health_timeout
+            .as_deref()
+            .filter(|text| !text.is_empty())
+        else {
+            return Ok(None);
+        };
         let bad = |error| {
             let next = "write it as in: --health-timeout 1800, or 30m";
             Failure::usage(format!("{error}, in --health-timeout or {TIMEOUT}"), next)
@@ -298,13 +392,21 @@ impl CommonArgs {
 
 /// The cloud that the OpenStack tools would use.
 fn usual_cloud() -> String {
-    std::env::var(CLOUD).ok().filter(|name| !name.is_empty()).unwrap_or_else(|| DEFAULT_CLOUD.to_owned())
+    std::env::var(CLOUD)
+        .ok()
+        .filter(|name| !name.is_empty())
+        .unwrap_or_else(|| DEFAULT_CLOUD.to_owned())
 }
 
 fn read<T: FromStr>(text: Option<&str>, example: &str) -> Result<Option<T>, Failure> {
-    let bad =
-        |text: &str| Failure::usage(format!("{text:?} is not a valid range of addresses"), format!("write it as in: {example}"));
-    text.map(|text| text.trim().parse().map_err(|_| bad(text))).transpose()
+    let bad = |text: &str| {
+        Failure::usage(
+            format!("{text:?} is not a valid range of addresses"),
+            format!("write it as in: {example}"),
+        )
+    };
+    text.map(|text| text.trim().parse().map_err(|_| bad(text)))
+        .transpose()
 }
 
 fn range(text: &str) -> Result<ClusterRange, Failure> {
@@ -315,7 +417,10 @@ fn range(text: &str) -> Result<ClusterRange, Failure> {
     });
     parsed.ok_or_else(|| {
         let next = "write it as in: --cluster-network 10.132.0.0/14:23";
-        Failure::usage(format!("{text:?} is not a cluster network with the prefix length of each node"), next)
+        Failure::usage(
+            format!("{text:?} is not a cluster network with the prefix length of each node"),
+            next,
+        )
     })
 }
 
@@ -335,14 +440,37 @@ mod tests {
     #[test]
     fn a_cloud_that_reboots_hosts_is_the_one_under_the_cluster_unless_it_is_named() {
         let check = |text: &str, expect: Option<RebootMethod>| {
-            let line = Line::try_parse_from(["windlass", "--os-cloud", "prod", "--reboot-by", text]).unwrap();
-            assert_eq!(line.args.migration().ok().map(|input| input.migration.reboot_by), expect, "{text}");
+            let line =
+                Line::try_parse_from(["windlass", "--os-cloud", "prod", "--reboot-by", text])
+                    .unwrap();
+            assert_eq!(
+                line.args
+                    .migration()
+                    .ok()
+                    .map(|input| input.migration.reboot_by),
+                expect,
+                "{text}"
+            );
         };
-        let cloud = |name: &str| Some(RebootMethod::OpenStack { cloud: name.to_owned() });
+        let cloud = |name: &str| {
+            Some(RebootMethod::OpenStack {
+                cloud: name.to_owned(),
+            })
+        };
         check("openstack", cloud("prod"));
         check("openstack:other", cloud("other"));
-        check("ssh:admin", Some(RebootMethod::Ssh { user: "admin".to_owned() }));
-        check("ssh", Some(RebootMethod::Ssh { user: "core".to_owned() }));
+        check(
+            "ssh:admin",
+            Some(RebootMethod::Ssh {
+                user: "admin".to_owned(),
+            }),
+        );
+        check(
+            "ssh",
+            Some(RebootMethod::Ssh {
+                user: "core".to_owned(),
+            }),
+        );
         check("daemon", Some(RebootMethod::Daemon));
         for wrong in ["openstack:", "ssh:", "ssh:-o", "daemon:x", "nova", ""] {
             check(wrong, None);

@@ -36,13 +36,15 @@ pub(crate) struct TermsArgs {
     /// Nodes to update first and watch: 10%, canary=10%,second=30%, canary=worker-3, or a YAML file
     #[arg(long, value_name = "WAVES|FILE", help_heading = TERMS)]
     canary: Option<String>,
-    /// Health probes that must pass before each disruptive step: a YAML file of alerts, URLs and commands
+    /// Health probes that must pass before each disruptive step: a YAML file of alerts, URLs and
+    /// commands
     #[arg(long, value_name = "FILE", help_heading = TERMS)]
     probes: Option<PathBuf>,
     /// Accept a risk of a conditional update, by its name; may be repeated
     #[arg(long, value_name = "RISK", help_heading = TERMS)]
     accept_risk: Vec<String>,
-    /// Start although this preflight check fails, by id or number, e.g. budgets or P09; needs --reason; may be repeated
+    /// Start although this preflight check fails, by id or number, e.g. budgets or P09; needs
+    /// --reason; may be repeated
     #[arg(long, value_name = "CHECK", help_heading = TERMS)]
     accept_check: Vec<String>,
     /// Why, for the record
@@ -51,7 +53,8 @@ pub(crate) struct TermsArgs {
     /// Use this update service instead of the cluster's own
     #[arg(long, value_name = "URL", help_heading = TERMS)]
     upstream: Option<String>,
-    /// Read the update graph from this file instead of asking the update service; may be repeated, for several channels
+    /// Read the update graph from this file instead of asking the update service; may be repeated,
+    /// for several channels
     #[arg(long, value_name = "FILE", help_heading = TERMS)]
     graph: Vec<PathBuf>,
     /// Directory with the manifests of manually managed cloud credentials
@@ -63,7 +66,8 @@ pub(crate) struct TermsArgs {
     /// Arguments for `ccoctl`, without the directory options: "aws create-iam-roles --name=prod"
     #[arg(long, value_name = "ARGUMENTS", requires = "credentials_commands", help_heading = TERMS)]
     ccoctl: Option<String>,
-    /// Stop after each hop so that this product can be updated; may be repeated; `none` for no stop [default: all installed ones]
+    /// Stop after each hop so that this product can be updated; may be repeated; `none` for no stop
+    /// [default: all installed ones]
     #[arg(long, value_name = "PRODUCT", help_heading = TERMS)]
     pause_for: Vec<String>,
     /// Whether the cluster is simulated: nothing outside of it is asked then.
@@ -79,20 +83,46 @@ impl TermsArgs {
 
     /// The terms given on the command line.
     pub(crate) fn terms(&self) -> Result<Terms, Failure> {
-        let probes = self.asked(self.probes.as_deref().map(read_probes).transpose()?.unwrap_or_default());
+        let probes = self.asked(
+            self.probes
+                .as_deref()
+                .map(read_probes)
+                .transpose()?
+                .unwrap_or_default(),
+        );
         refuse_missing_programs(&probes)?;
-        let layered = listed(&self.pause_for).into_iter().filter(|product| product != "none").collect();
-        let manifests_dir = self.credentials_manifests.as_ref().map(|dir| dir.display().to_string());
-        let ccoctl_arguments = self.ccoctl.iter().flat_map(|text| text.split_whitespace()).map(str::to_owned).collect();
+        let layered = listed(&self.pause_for)
+            .into_iter()
+            .filter(|product| product != "none")
+            .collect();
+        let manifests_dir = self
+            .credentials_manifests
+            .as_ref()
+            .map(|dir| dir.display().to_string());
+        let ccoctl_arguments = self
+            .ccoctl
+            .iter()
+            .flat_map(|text| text.split_whitespace())
+            .map(str::to_owned)
+            .collect();
         let canary = self.canary.as_deref().map(read_canary).transpose()?;
-        let canary = canary.map(|spec| CanarySpec { probes: self.asked(spec.probes.clone()), ..spec });
-        canary.as_ref().map_or(Ok(()), |spec| refuse_missing_programs(&spec.probes))?;
+        let canary = canary.map(|spec| CanarySpec {
+            probes: self.asked(spec.probes.clone()),
+            ..spec
+        });
+        canary
+            .as_ref()
+            .map_or(Ok(()), |spec| refuse_missing_programs(&spec.probes))?;
         Ok(Terms {
             windows: self.calendar.calendar()?,
             longest_window_seconds: None,
             estimates: self.expectations()?,
             canary,
-            credentials: Some(CredentialsSpec { manifests_dir, use_commands: self.credentials_commands, ccoctl_arguments }),
+            credentials: Some(CredentialsSpec {
+                manifests_dir,
+                use_commands: self.credentials_commands,
+                ccoctl_arguments,
+            }),
             probes,
             layered,
             accepted_risks: listed(&self.accept_risk),
@@ -108,8 +138,13 @@ impl TermsArgs {
     fn accepted_checks(&self) -> Result<Vec<AcceptedCheck>, Failure> {
         let mut accepted: Vec<AcceptedCheck> = Vec::new();
         for name in &listed(&self.accept_check) {
-            let checks = acceptable(name).map_err(|e| Failure::usage(e.to_string(), "`windlass preflight` shows the ids"))?;
-            let Some(reason) = self.reason.as_ref().filter(|reason| !reason.trim().is_empty()) else {
+            let checks = acceptable(name)
+                .map_err(|e| Failure::usage(e.to_string(), "`windlass preflight` shows the ids"))?;
+            let Some(reason) = self
+                .reason
+                .as_ref()
+                .filter(|reason| !reason.trim().is_empty())
+            else {
                 let command = typed(std::env::args());
                 return Err(Failure::usage(
                     format!("accepting the check {name} needs a reason, for the record"),
@@ -127,7 +162,11 @@ impl TermsArgs {
     }
 
     fn asked(&self, probes: HealthProbes) -> HealthProbes {
-        if self.simulated { rehearsal_probes(probes) } else { probes }
+        if self.simulated {
+            rehearsal_probes(probes)
+        } else {
+            probes
+        }
     }
 
     /// The user's estimates; zero means unspecified.
@@ -136,13 +175,23 @@ impl TermsArgs {
             return Ok(None);
         }
         let spread = |text: &Option<String>, option: &str| -> Result<Spread, Failure> {
-            let Some(text) = text else { return Ok(Spread { p50_seconds: 0, p90_seconds: 0 }) };
-            let most = format::parse_duration(text).map_err(|e| Failure::usage(e, format!("write it as in: --{option} 4h")))?;
+            let Some(text) = text else {
+                return Ok(Spread {
+                    p50_seconds: 0,
+                    p90_seconds: 0,
+                });
+            };
+            let most = format::parse_duration(text)
+                .map_err(|e| Failure::usage(e, format!("write it as in: --{option} 4h")))?;
             Ok(half_of(most))
         };
         let hop = spread(&self.expect_hop, "expect-hop")?;
         let node = spread(&self.expect_node, "expect-node")?;
-        Ok(Some(Estimates { hop, node, source: Vec::new() }))
+        Ok(Some(Estimates {
+            hop,
+            node,
+            source: Vec::new(),
+        }))
     }
 }
 
@@ -159,41 +208,62 @@ pub(crate) fn accepted_in(input: &Json) -> Vec<AcceptedCheck> {
         terms: RecordedTerms,
     }
     // Other workflows have other terms, or none.
-    input.to::<RecordedInput>().unwrap_or_default().terms.accepted_checks
+    input
+        .to::<RecordedInput>()
+        .unwrap_or_default()
+        .terms
+        .accepted_checks
 }
 
 /// The command line as it was typed, quoted for a shell.
 pub(crate) fn typed(mut words: impl Iterator<Item = String>) -> String {
     let program = words.next().unwrap_or_default();
-    let program =
-        Path::new(&program).file_name().map_or_else(|| "windlass".to_owned(), |name| name.to_string_lossy().into_owned());
+    let program = Path::new(&program).file_name().map_or_else(
+        || "windlass".to_owned(),
+        |name| name.to_string_lossy().into_owned(),
+    );
     shell::join(std::iter::once(program).chain(words))
 }
 
 /// A run may be resumed from another directory.
 fn whole(path: &Path) -> String {
-    std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string()
+    std::path::absolute(path)
+        .unwrap_or_else(|_| path.to_owned())
+        .display()
+        .to_string()
 }
 
 /// Treats the user's bound as P90, and half of it as P50.
 fn half_of(most: Duration) -> Spread {
-    Spread { p50_seconds: most.as_secs().div_ceil(2), p90_seconds: most.as_secs() }
+    Spread {
+        p50_seconds: most.as_secs().div_ceil(2),
+        p90_seconds: most.as_secs(),
+    }
 }
 
 /// An option that may be repeated, or given a list: `a, b`.
 fn listed(texts: &[String]) -> Vec<String> {
     let parts = texts.iter().flat_map(|text| text.split(','));
-    parts.map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect()
+    parts
+        .map(str::trim)
+        .filter(|part| !part.is_empty())
+        .map(str::to_owned)
+        .collect()
 }
 
 fn service(text: &str) -> Result<String, Failure> {
     let text = text.trim();
-    let host = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
+    let host = text
+        .strip_prefix("https://")
+        .or_else(|| text.strip_prefix("http://"));
     if host.is_some_and(|host| host.starts_with(char::is_alphanumeric) || host.starts_with('[')) {
         return Ok(text.to_owned());
     }
     let next = "write it as in: --upstream https://updates.example.com/api/upgrades_info/v1/graph";
-    Err(Failure::usage(format!("{text:?} is not the address of an update service"), next))
+    Err(Failure::usage(
+        format!("{text:?} is not the address of an update service"),
+        next,
+    ))
 }
 
 /// Waves, or a file of them.
@@ -201,18 +271,23 @@ fn read_canary(text: &str) -> Result<CanarySpec, Failure> {
     let path = Path::new(text);
     if path.exists() {
         let yaml = text_file::read(path, "the canary waves")?;
-        return CanarySpec::parse(&yaml).map_err(|error| text_file::wrong(path, &error.to_string()));
+        return CanarySpec::parse(&yaml)
+            .map_err(|error| text_file::wrong(path, &error.to_string()));
     }
     if !text.contains(['=', '%']) {
         let next = if text.chars().all(|c| c.is_ascii_digit()) {
             format!("write --canary {text}% for a share of the pool")
         } else {
-            format!("name a file, or write waves as in: --canary canary=10%, or --canary canary={text} for a node")
+            format!(
+                "name a file, or write waves as in: --canary canary=10%, or --canary \
+                 canary={text} for a node"
+            )
         };
         return Err(Failure::usage(format!("there is no file {text}"), next));
     }
     let otherwise = "write it as in: --canary canary=10%,second=30%";
-    CanarySpec::from_flag(text).map_err(|error| Failure::with_advice(FailureClass::Usage, &error.to_string(), otherwise))
+    CanarySpec::from_flag(text)
+        .map_err(|error| Failure::with_advice(FailureClass::Usage, &error.to_string(), otherwise))
 }
 
 fn read_probes(path: &Path) -> Result<HealthProbes, Failure> {
@@ -228,7 +303,10 @@ fn rehearsal_probes(probes: HealthProbes) -> HealthProbes {
         ca_file: None,
         allow: probe.allow,
     });
-    HealthProbes { prometheus, ..HealthProbes::default() }
+    HealthProbes {
+        prometheus,
+        ..HealthProbes::default()
+    }
 }
 
 #[cfg(test)]
@@ -245,13 +323,26 @@ mod tests {
 
     fn terms(words: &[&str]) -> Result<Terms, (String, String)> {
         let line = std::iter::once("windlass").chain(words.iter().copied());
-        Line::try_parse_from(line).unwrap().terms.terms().map_err(|failure| (failure.message, failure.next))
+        Line::try_parse_from(line)
+            .unwrap()
+            .terms
+            .terms()
+            .map_err(|failure| (failure.message, failure.next))
     }
 
     #[test]
     fn lists_and_durations_are_read_as_people_write_them() {
-        let settled =
-            terms(&["--accept-risk", "A, B", "--accept-risk", "C", "--expect-hop", "4 Hours", "--canary", "10%"]).unwrap();
+        let settled = terms(&[
+            "--accept-risk",
+            "A, B",
+            "--accept-risk",
+            "C",
+            "--expect-hop",
+            "4 Hours",
+            "--canary",
+            "10%",
+        ])
+        .unwrap();
         assert_eq!(settled.accepted_risks, ["A", "B", "C"]);
         assert_eq!(settled.estimates.unwrap().hop.p90_seconds, 4 * 3600);
         assert_eq!(settled.canary, CanarySpec::from_flag("canary=10%").ok());
@@ -260,17 +351,43 @@ mod tests {
     #[test]
     fn errors_suggest_the_correct_form() {
         let check = |words: &[&str], message: &str, next: &str| {
-            assert_eq!(terms(words).err(), Some((message.to_owned(), next.to_owned())), "{words:?}");
+            assert_eq!(
+                terms(words).err(),
+                Some((message.to_owned(), next.to_owned())),
+                "{words:?}"
+            );
         };
         let hour = "write it as in: --expect-hop 4h";
-        check(&["--expect-hop", "4"], "\"4\" has no unit: write 4m for minutes, or 4h for hours", hour);
-        let named = "name a file, or write waves as in: --canary canary=10%, or --canary canary=worker-3 for a node";
-        check(&["--canary", "worker-3"], "there is no file worker-3", named);
-        check(&["--canary", "10"], "there is no file 10", "write --canary 10% for a share of the pool");
+        check(
+            &["--expect-hop", "4"],
+            "\"4\" has no unit: write 4m for minutes, or 4h for hours",
+            hour,
+        );
+        let named = "name a file, or write waves as in: --canary canary=10%, or --canary \
+             canary=worker-3 for a node";
+        check(
+            &["--canary", "worker-3"],
+            "there is no file worker-3",
+            named,
+        );
+        check(
+            &["--canary", "10"],
+            "there is no file 10",
+            "write --canary 10% for a share of the pool",
+        );
         let percent = "write canary=10% for a share of the pool";
-        check(&["--canary", "canary=10"], "\"canary=10\" is not a canary wave: 10 is not the name of a node", percent);
-        let service = "write it as in: --upstream https://updates.example.com/api/upgrades_info/v1/graph";
-        check(&["--upstream", "foo"], "\"foo\" is not the address of an update service", service);
+        check(
+            &["--canary", "canary=10"],
+            "\"canary=10\" is not a canary wave: 10 is not the name of a node",
+            percent,
+        );
+        let service =
+            "write it as in: --upstream https://updates.example.com/api/upgrades_info/v1/graph";
+        check(
+            &["--upstream", "foo"],
+            "\"foo\" is not the address of an update service",
+            service,
+        );
     }
 
     /// Catches: a program is found to be missing in the night, after the pools were paused.
@@ -282,21 +399,48 @@ mod tests {
             std::fs::write(&path, text).unwrap();
             path.display().to_string()
         };
-        let missing = file("missing.yaml", "commands:\n- {program: /nonexistent/check}\n");
-        let canary =
-            file("canary.yaml", "waves: [{name: a, select: {percent: 10}}]\nprobes: {commands: {program: /nonexistent/check}}");
+        let missing = file(
+            "missing.yaml",
+            "commands:\n- {program: /nonexistent/check}\n",
+        );
+        let canary = file(
+            "canary.yaml",
+            "waves: [{name: a, select: {percent: 10}}]\nprobes: {commands: {program: \
+             /nonexistent/check}}",
+        );
         let said = "probe \"/nonexistent/check\": this machine has no such program".to_owned();
         let next = "install it, or correct its path".to_owned();
-        assert_eq!(terms(&["--probes", &missing]).err(), Some((said.clone(), next.clone())));
+        assert_eq!(
+            terms(&["--probes", &missing]).err(),
+            Some((said.clone(), next.clone()))
+        );
         assert_eq!(terms(&["--canary", &canary]).err(), Some((said, next)));
         let empty = file("empty.yaml", "# commands:\n");
-        assert!(terms(&["--probes", &empty]).unwrap_err().0.ends_with("there are no probes in it"));
+        assert!(
+            terms(&["--probes", &empty])
+                .unwrap_err()
+                .0
+                .ends_with("there are no probes in it")
+        );
     }
 
     #[test]
     fn command_line_is_quoted_for_the_shell() {
-        let words = ["/usr/bin/windlass", "start", "--to", "4.18", "--canary", "canary=10%", "--reason", "it's fine", ""];
+        let words = [
+            "/usr/bin/windlass",
+            "start",
+            "--to",
+            "4.18",
+            "--canary",
+            "canary=10%",
+            "--reason",
+            "it's fine",
+            "",
+        ];
         let shown = typed(words.into_iter().map(str::to_owned));
-        assert_eq!(shown, r"windlass start --to 4.18 --canary canary=10% --reason 'it'\''s fine' ''");
+        assert_eq!(
+            shown,
+            r"windlass start --to 4.18 --canary canary=10% --reason 'it'\''s fine' ''"
+        );
     }
 }

@@ -24,18 +24,38 @@ pub(crate) struct Planned {
     pub(crate) placement: Placement,
 }
 
-/// A summary line, upcoming windows with their steps, all remaining blackouts, and a note if there is no window. Shows more than `windows` if a step falls into a later one.
-pub(crate) fn text(calendar: &Calendar, now: Timestamp, windows: usize, steps: &[Planned]) -> String {
-    let mut text = format!("maintenance windows, in {} time: {}\n", calendar.zone, calendar.summary());
+/// A summary line, upcoming windows with their steps, all remaining blackouts, and a note if there
+/// is no window. Shows more than `windows` if a step falls into a later one.
+pub(crate) fn text(
+    calendar: &Calendar,
+    now: Timestamp,
+    windows: usize,
+    steps: &[Planned],
+) -> String {
+    let mut text = format!(
+        "maintenance windows, in {} time: {}\n",
+        calendar.zone,
+        calendar.summary()
+    );
     let rows = rows(calendar, now, windows, steps);
     let lines: Vec<[String; 4]> = rows.iter().map(|row| columns(calendar, now, row)).collect();
-    let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
+    let width = |column: usize| {
+        lines
+            .iter()
+            .map(|line| line[column].chars().count())
+            .max()
+            .unwrap_or(0)
+    };
     let widths = [width(0), width(1), width(2)];
     for ([when, length, utc, remark], row) in lines.iter().zip(&rows) {
-        let line = format!("  {when:<0$}  {length:>1$}  {utc:<2$}  {remark}", widths[0], widths[1], widths[2]);
+        let line = format!(
+            "  {when:<0$}  {length:>1$}  {utc:<2$}  {remark}",
+            widths[0], widths[1], widths[2]
+        );
         text.line(line.trim_end());
         for Planned { step, placement } in row.planned(steps) {
-            let [from, latest] = [placement.begin_at, placement.latest_start].map(|at| calendar.local(at).format("%a %H:%M"));
+            let [from, latest] = [placement.begin_at, placement.latest_start]
+                .map(|at| calendar.local(at).format("%a %H:%M"));
             text.line(format!("      {step}: from {from}, not after {latest}"));
         }
     }
@@ -54,12 +74,19 @@ impl CalendarRow<'_> {
             Self::Open(window) => Some(*window),
             Self::Closed(..) => None,
         };
-        steps.iter().filter(move |planned| window.is_some_and(|window| is_open(window, planned.placement.begin_at)))
+        steps.iter().filter(move |planned| {
+            window.is_some_and(|window| is_open(window, planned.placement.begin_at))
+        })
     }
 }
 
 /// The next windows with their steps, and the blackouts, as JSON.
-pub(crate) fn value(calendar: &Calendar, now: Timestamp, windows: usize, steps: &[Planned]) -> Value {
+pub(crate) fn value(
+    calendar: &Calendar,
+    now: Timestamp,
+    windows: usize,
+    steps: &[Planned],
+) -> Value {
     let rows = rows(calendar, now, windows, steps);
     let open = rows.iter().filter_map(|row| match row {
         CalendarRow::Open(window) => Some(json!({
@@ -88,19 +115,36 @@ pub(crate) fn value(calendar: &Calendar, now: Timestamp, windows: usize, steps: 
 }
 
 fn planned_value(planned: &Planned) -> Value {
-    let Placement { begin_at, latest_start, .. } = planned.placement;
-    json!({"step": planned.step, "begin_at": format::rfc3339(begin_at), "latest_start": format::rfc3339(latest_start)})
+    let Placement {
+        begin_at,
+        latest_start,
+        ..
+    } = planned.placement;
+    json!({
+        "step": planned.step,
+        "begin_at": format::rfc3339(begin_at),
+        "latest_start": format::rfc3339(latest_start),
+    })
 }
 
-fn rows<'a>(calendar: &'a Calendar, now: Timestamp, windows: usize, steps: &[Planned]) -> Vec<CalendarRow<'a>> {
+fn rows<'a>(
+    calendar: &'a Calendar,
+    now: Timestamp,
+    windows: usize,
+    steps: &[Planned],
+) -> Vec<CalendarRow<'a>> {
     let mut rows = Vec::new();
     let mut open = 0;
     let last = steps.iter().map(|planned| planned.placement.begin_at).max();
     for entry in calendar.agenda(now) {
         match (entry.blackout, rows.last_mut()) {
-            (Some(blackout), Some(CalendarRow::Closed(last, count))) if *last == blackout => *count += 1,
+            (Some(blackout), Some(CalendarRow::Closed(last, count))) if *last == blackout => {
+                *count += 1
+            }
             (Some(blackout), _) => rows.push(CalendarRow::Closed(blackout, 1)),
-            (None, _) if open >= windows && last.is_none_or(|last| last < entry.window.begins) => break,
+            (None, _) if open >= windows && last.is_none_or(|last| last < entry.window.begins) => {
+                break;
+            }
             (None, _) => {
                 open += 1;
                 rows.push(CalendarRow::Open(entry.window));
@@ -110,9 +154,14 @@ fn rows<'a>(calendar: &'a Calendar, now: Timestamp, windows: usize, steps: &[Pla
     // Show all, so the user can verify the parsed dates.
     let today = calendar.local(now).date_naive();
     let is_shown = |rows: &[CalendarRow], blackout: &Blackout| {
-        rows.iter().any(|row| matches!(row, CalendarRow::Closed(shown, _) if *shown == blackout))
+        rows.iter()
+            .any(|row| matches!(row, CalendarRow::Closed(shown, _) if *shown == blackout))
     };
-    for blackout in calendar.blackouts.iter().filter(|blackout| blackout.last >= today) {
+    for blackout in calendar
+        .blackouts
+        .iter()
+        .filter(|blackout| blackout.last >= today)
+    {
         if !is_shown(&rows, blackout) {
             rows.push(CalendarRow::Closed(blackout, 0));
         }
@@ -131,24 +180,59 @@ fn columns(calendar: &Calendar, now: Timestamp, row: &CalendarRow) -> [String; 4
             let begins = calendar.local(window.begins);
             let ends = calendar.local(window.ends);
             // After six days a weekday name is ambiguous.
-            let end = if ends - begins < TimeDelta::days(6) { "%a %H:%M" } else { "%a %Y-%m-%d %H:%M" };
-            let local = format!("{} to {}", begins.format("%a %Y-%m-%d %H:%M"), ends.format(end));
-            let [begins_utc, ends_utc] = [window.begins, window.ends].map(|at| at.to_datetime().format("%m-%d %H:%M"));
+            let end = if ends - begins < TimeDelta::days(6) {
+                "%a %H:%M"
+            } else {
+                "%a %Y-%m-%d %H:%M"
+            };
+            let local = format!(
+                "{} to {}",
+                begins.format("%a %Y-%m-%d %H:%M"),
+                ends.format(end)
+            );
+            let [begins_utc, ends_utc] =
+                [window.begins, window.ends].map(|at| at.to_datetime().format("%m-%d %H:%M"));
             let length = format::duration(window.ends.since(window.begins));
-            let open = is_open(*window, now).then(|| format!("open now, {} left", format::duration(window.ends.since(now))));
+            let open = is_open(*window, now).then(|| {
+                format!(
+                    "open now, {} left",
+                    format::duration(window.ends.since(now))
+                )
+            });
             let change = (begins.offset() != ends.offset()).then(|| "clocks change".to_owned());
-            let remark = [open, change].into_iter().flatten().collect::<Vec<_>>().join("; ");
-            [local, length, format!("{begins_utc} to {ends_utc} UTC"), remark]
+            let remark = [open, change]
+                .into_iter()
+                .flatten()
+                .collect::<Vec<_>>()
+                .join("; ");
+            [
+                local,
+                length,
+                format!("{begins_utc} to {ends_utc} UTC"),
+                remark,
+            ]
         }
         CalendarRow::Closed(blackout, windows) => {
             let days = if blackout.first == blackout.last {
                 blackout.first.format("%a %Y-%m-%d").to_string()
             } else {
-                format!("{} to {}", blackout.first.format("%a %Y-%m-%d"), blackout.last.format("%a %Y-%m-%d"))
+                format!(
+                    "{} to {}",
+                    blackout.first.format("%a %Y-%m-%d"),
+                    blackout.last.format("%a %Y-%m-%d")
+                )
             };
             let length = format!("{} d", (blackout.last - blackout.first).num_days() + 1);
-            let reason = if blackout.reason.is_empty() { String::new() } else { format!(": {}", blackout.reason) };
-            let cut = if *windows == 0 { String::new() } else { format!("; {} cut", format::count(*windows, "window")) };
+            let reason = if blackout.reason.is_empty() {
+                String::new()
+            } else {
+                format!(": {}", blackout.reason)
+            };
+            let cut = if *windows == 0 {
+                String::new()
+            } else {
+                format!("; {} cut", format::count(*windows, "window"))
+            };
             [days, length, String::new(), format!("no work{reason}{cut}")]
         }
     }
@@ -169,14 +253,28 @@ mod tests {
     }
 
     fn calendar(windows: &[&str], blackouts: &[&str]) -> Calendar {
-        let texts = |flags: &[&str]| flags.iter().map(|&flag| flag.to_owned()).collect::<Vec<_>>();
-        Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC").unwrap().unwrap()
+        let texts = |flags: &[&str]| {
+            flags
+                .iter()
+                .map(|&flag| flag.to_owned())
+                .collect::<Vec<_>>()
+        };
+        Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC")
+            .unwrap()
+            .unwrap()
     }
 
     #[test]
     fn windows_ahead() {
-        let windows = ["Sat,Sun 22:00-06:00 Europe/Berlin", "2026-12-22 18:00..2026-12-24 18:00"];
-        let blackouts = ["2026-12-24..2027-01-02 year end", "2026-12-13 fair", "2026-12-20"];
+        let windows = [
+            "Sat,Sun 22:00-06:00 Europe/Berlin",
+            "2026-12-22 18:00..2026-12-24 18:00",
+        ];
+        let blackouts = [
+            "2026-12-24..2027-01-02 year end",
+            "2026-12-13 fair",
+            "2026-12-20",
+        ];
         let calendar = calendar(&windows, &blackouts);
         insta::assert_snapshot!(text(&calendar, at("2026-12-06T01:30:00Z"), 8, &[]));
     }
@@ -188,22 +286,35 @@ mod tests {
             let need = std::time::Duration::from_secs(hours * 3600);
             let placement = calendar.place(now, need).unwrap();
             now = placement.begin_at.plus(need);
-            Planned { step: format!("unpause {pool}"), placement }
+            Planned {
+                step: format!("unpause {pool}"),
+                placement,
+            }
         };
-        [("infra", 3), ("canary", 4), ("worker", 5)].map(place).into()
+        [("infra", 3), ("canary", 4), ("worker", 5)]
+            .map(place)
+            .into()
     }
 
     /// Catches: a freeze misparsed as only its first day is never shown.
     #[test]
     fn every_blackout_ahead_is_shown() {
-        let blackouts = ["2026-12-24 - 2027-01-02 year end", "2026-12-09 audit", "2026-11-27 over", "2027-03-01"];
+        let blackouts = [
+            "2026-12-24 - 2027-01-02 year end",
+            "2026-12-09 audit",
+            "2026-11-27 over",
+            "2027-03-01",
+        ];
         let calendar = calendar(&["Sat 22:00-06:00 EST"], &blackouts);
         insta::assert_snapshot!(text(&calendar, at("2026-12-06T12:00:00Z"), 1, &[]));
     }
 
     #[test]
     fn steps_in_their_windows() {
-        let calendar = calendar(&["Sat 22:00-06:00 Europe/Berlin"], &["2026-12-12..2026-12-13 fair"]);
+        let calendar = calendar(
+            &["Sat 22:00-06:00 Europe/Berlin"],
+            &["2026-12-12..2026-12-13 fair"],
+        );
         let now = "2026-12-06T01:30:00Z";
         insta::assert_snapshot!(text(&calendar, at(now), 2, &planned(&calendar, now)));
     }
@@ -219,7 +330,12 @@ mod tests {
             ("Australia/Lord_Howe", "2026-10-01T12:00:00Z"),
             ("Australia/Lord_Howe", "2026-04-02T12:00:00Z"),
         ] {
-            all.push_str(&text(&calendar(&[&format!("Sat 22:00-06:00 {zone}")], &[]), at(now), 2, &[]));
+            all.push_str(&text(
+                &calendar(&[&format!("Sat 22:00-06:00 {zone}")], &[]),
+                at(now),
+                2,
+                &[],
+            ));
         }
         insta::assert_snapshot!(all);
     }
@@ -227,17 +343,27 @@ mod tests {
     #[test]
     fn nothing_ahead_and_always_open() {
         let over = calendar(&["2026-12-05 22:00..2026-12-06 06:00 Europe/Berlin"], &[]);
-        let frozen = calendar(&["2026-12-25 22:00..2026-12-26 06:00 Europe/Berlin"], &["2026-12-24..2027-01-02 year end"]);
+        let frozen = calendar(
+            &["2026-12-25 22:00..2026-12-26 06:00 Europe/Berlin"],
+            &["2026-12-24..2027-01-02 year end"],
+        );
         let always = calendar(&["daily 00:00-24:00 UTC"], &[]);
         let now = at("2026-12-07T12:00:00Z");
-        let all = [&over, &frozen, &always].map(|calendar| text(calendar, now, 4, &[])).concat();
+        let all = [&over, &frozen, &always]
+            .map(|calendar| text(calendar, now, 4, &[]))
+            .concat();
         insta::assert_snapshot!(all);
     }
 
     #[test]
     fn renders_as_json() {
         let calendar = calendar(&["Sat 22:00-06:00 Europe/Berlin"], &["2026-12-12 fair"]);
-        let value = value(&calendar, at("2026-12-06T01:30:00Z"), 2, &planned(&calendar, "2026-12-06T01:30:00Z"));
+        let value = value(
+            &calendar,
+            at("2026-12-06T01:30:00Z"),
+            2,
+            &planned(&calendar, "2026-12-06T01:30:00Z"),
+        );
         insta::assert_snapshot!(serde_json::to_string_pretty(&value).unwrap());
     }
 }

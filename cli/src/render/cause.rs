@@ -47,20 +47,33 @@ const QUIET: Duration = Duration::from_secs(5 * 60);
 impl<'a> Situation<'a> {
     /// The open steps worth showing; omits the background deadline watch.
     pub(crate) fn steps(&self) -> Vec<&'a StepView> {
-        let (watches, steps): (Vec<_>, Vec<_>) =
-            self.view.current().filter(|step| is_shown(step)).partition(|step| is_watch(step));
+        let (watches, steps): (Vec<_>, Vec<_>) = self
+            .view
+            .current()
+            .filter(|step| is_shown(step))
+            .partition(|step| is_watch(step));
         if steps.is_empty() { watches } else { steps }
     }
 
     /// The next deadline check, if other work is in progress.
     pub(crate) fn next_check(&self) -> Option<String> {
-        let timer = self.view.current().find(|step| is_watch(step) && matches!(step.kind, StepKind::Timer { .. }))?;
-        Some(format!("{} {}, {}", timer.command, timer.summary, self.pace(timer)))
+        let timer = self
+            .view
+            .current()
+            .find(|step| is_watch(step) && matches!(step.kind, StepKind::Timer { .. }))?;
+        Some(format!(
+            "{} {}, {}",
+            timer.command,
+            timer.summary,
+            self.pace(timer)
+        ))
     }
 
     /// A step's latest progress.
     pub(crate) fn progress_of(&self, step: &StepView) -> Option<&'a Progress> {
-        self.progress.iter().find(|progress| progress.command == step.command)
+        self.progress
+            .iter()
+            .find(|progress| progress.command == step.command)
     }
 
     /// A step's latest progress, as findings.
@@ -70,15 +83,27 @@ impl<'a> Situation<'a> {
 
     /// The most severe finding that blocks the run; `None` if progress is normal.
     pub(crate) fn cause(&self) -> Option<Finding> {
-        let findings = self.steps().into_iter().flat_map(|step| self.report(step).findings);
-        findings.filter(|finding| finding.severity <= Severity::Slow).min_by_key(|finding| finding.severity)
+        let findings = self
+            .steps()
+            .into_iter()
+            .flat_map(|step| self.report(step).findings);
+        findings
+            .filter(|finding| finding.severity <= Severity::Slow)
+            .min_by_key(|finding| finding.severity)
     }
 
     /// The cause in one line: `Stuck for 1 h 51 min: node worker-0 does not drain: …`.
     pub(crate) fn headline(&self) -> Option<String> {
         let cause = self.cause()?;
-        let lasted = cause.since.map(|since| format!(" for {}", rough(self.now.since(since)))).unwrap_or_default();
-        let how = if cause.severity == Severity::Problem { "Stuck" } else { "Delayed" };
+        let lasted = cause
+            .since
+            .map(|since| format!(" for {}", rough(self.now.since(since))))
+            .unwrap_or_default();
+        let how = if cause.severity == Severity::Problem {
+            "Stuck"
+        } else {
+            "Delayed"
+        };
         Some(format!("{how}{lasted}: {}", cause.text))
     }
 
@@ -88,17 +113,29 @@ impl<'a> Situation<'a> {
         let reports = self.steps().into_iter().map(|step| self.report(step));
         let lines = |report: WaitReport| {
             let left_out = (report.more > 0).then(|| format!("and {} more", report.more));
-            let findings: Vec<Finding> =
-                report.findings.iter().filter(|one| !is_in_table(one, &report.rollouts)).cloned().collect();
-            let others = findings.into_iter().filter(|finding| Some(finding) != cause.as_ref());
-            others.map(|finding| line(&finding, self.now)).chain(left_out).collect::<Vec<_>>()
+            let findings: Vec<Finding> = report
+                .findings
+                .iter()
+                .filter(|one| !is_in_table(one, &report.rollouts))
+                .cloned()
+                .collect();
+            let others = findings
+                .into_iter()
+                .filter(|finding| Some(finding) != cause.as_ref());
+            others
+                .map(|finding| line(&finding, self.now))
+                .chain(left_out)
+                .collect::<Vec<_>>()
         };
         reports.flat_map(lines).collect()
     }
 
     /// The pools that are rolling out.
     pub(crate) fn rollouts(&self) -> Vec<PoolRollout> {
-        self.steps().into_iter().flat_map(|step| self.report(step).rollouts).collect()
+        self.steps()
+            .into_iter()
+            .flat_map(|step| self.report(step).rollouts)
+            .collect()
     }
 
     /// How long a step has reported nothing new, if notable.
@@ -109,7 +146,10 @@ impl<'a> Situation<'a> {
 
     /// The step's plan entry; `None` for very short steps.
     fn expected(&self, step: &StepView) -> Option<&'a PlannedStep> {
-        self.planned.iter().find(|planned| matches_planned(planned, &step.summary)).filter(|planned| planned.p50_seconds > SHORT)
+        self.planned
+            .iter()
+            .find(|planned| matches_planned(planned, &step.summary))
+            .filter(|planned| planned.p50_seconds > SHORT)
     }
 
     /// By how much a step is late.
@@ -119,16 +159,24 @@ impl<'a> Situation<'a> {
         (late > TOLERANCE.max(expected / 4)).then_some(late)
     }
 
-    /// How long a step has taken, against its plan: `6 min of about 1 h 21 min`, `2 h, overdue by 39 min`.
+    /// How long a step has taken, against its plan: `6 min of about 1 h 21 min`,
+    /// `2 h, overdue by 39 min`.
     pub(crate) fn pace(&self, step: &StepView) -> String {
         if let StepKind::Timer { due_at } = step.kind {
             let left = due_at.since(self.now);
-            return if left.is_zero() { "due".to_owned() } else { format!("in {}", rough(left)) };
+            return if left.is_zero() {
+                "due".to_owned()
+            } else {
+                format!("in {}", rough(left))
+            };
         }
         let elapsed = rough(self.now.since(step.started_at));
         match (self.overdue(step), self.expected(step)) {
             (Some(late), _) => format!("{elapsed}, overdue by {}", rough(late)),
-            (None, Some(planned)) => format!("{elapsed} of about {}", rough(Duration::from_secs(planned.p50_seconds))),
+            (None, Some(planned)) => format!(
+                "{elapsed} of about {}",
+                rough(Duration::from_secs(planned.p50_seconds))
+            ),
             (None, None) => elapsed,
         }
     }
@@ -137,7 +185,10 @@ impl<'a> Situation<'a> {
     pub(crate) fn ahead(&self) -> &'a [PlannedStep] {
         let mut rest = self.planned;
         for step in &self.view.steps {
-            if let Some(at) = rest.iter().position(|planned| matches_planned(planned, &step.summary)) {
+            if let Some(at) = rest
+                .iter()
+                .position(|planned| matches_planned(planned, &step.summary))
+            {
                 rest = &rest[at + 1..];
             }
         }
@@ -148,27 +199,47 @@ impl<'a> Situation<'a> {
         if self.planned.is_empty() || self.view.status().is_end() {
             return TimeRemaining::Unknown;
         }
-        if let Some(late) = self.steps().into_iter().filter_map(|step| self.overdue(step)).max() {
+        if let Some(late) = self
+            .steps()
+            .into_iter()
+            .filter_map(|step| self.overdue(step))
+            .max()
+        {
             return TimeRemaining::Overdue(late);
         }
         // There is no estimate until the problem is fixed.
-        if self.cause().is_some_and(|cause| cause.severity == Severity::Problem) {
+        if self
+            .cause()
+            .is_some_and(|cause| cause.severity == Severity::Problem)
+        {
             return TimeRemaining::Unknown;
         }
-        let expected = |step: &StepView| Duration::from_secs(self.expected(step).map_or(0, |planned| planned.p50_seconds));
-        let under_way = self.steps().into_iter().map(|step| expected(step).saturating_sub(self.now.since(step.started_at)));
-        let ahead = self.ahead().iter().map(|planned| Duration::from_secs(planned.p50_seconds));
+        let expected = |step: &StepView| {
+            Duration::from_secs(self.expected(step).map_or(0, |planned| planned.p50_seconds))
+        };
+        let under_way = self
+            .steps()
+            .into_iter()
+            .map(|step| expected(step).saturating_sub(self.now.since(step.started_at)));
+        let ahead = self
+            .ahead()
+            .iter()
+            .map(|planned| Duration::from_secs(planned.p50_seconds));
         TimeRemaining::Left(under_way.sum::<Duration>() + ahead.sum::<Duration>())
     }
 
-    /// Why the run needs attention: a gate, parking, a persistent problem, or a step past its P90. The text is stable while the cause lasts.
+    /// Why the run needs attention: a gate, parking, a persistent problem, or a step past its P90.
+    /// The text is stable while the cause lasts.
     pub(crate) fn needs_person(&self) -> Option<String> {
         let state = &self.view.state;
         if state.ended.is_some() || state.paused.is_some() {
             return None;
         }
         if let Some(why) = &state.parked {
-            return Some(format!("parked: {}", crate::render::logbook::park_reason(why)));
+            return Some(format!(
+                "parked: {}",
+                crate::render::logbook::park_reason(why)
+            ));
         }
         if let Some(gate) = self.view.open_gates().next() {
             return Some(format!("waiting for approval at gate {}", gate.name));
@@ -179,18 +250,28 @@ impl<'a> Situation<'a> {
     /// The stuck step, and why.
     pub(crate) fn trouble(&self) -> Option<(&'a StepView, String)> {
         let lasting = |finding: &Finding| {
-            finding.severity == Severity::Problem && finding.since.is_some_and(|since| self.now.since(since) >= LASTING)
+            finding.severity == Severity::Problem
+                && finding
+                    .since
+                    .is_some_and(|since| self.now.since(since) >= LASTING)
         };
-        let stuck = |step: &'a StepView| Some((step, self.report(step).findings.into_iter().find(lasting)?));
+        let stuck = |step: &'a StepView| {
+            Some((step, self.report(step).findings.into_iter().find(lasting)?))
+        };
         if let Some((step, finding)) = self.steps().into_iter().find_map(stuck) {
             return Some((step, format!("stuck: {}", finding.text)));
         }
         let is_late = |step: &&StepView| {
-            let longest = self.expected(step).map(|planned| Duration::from_secs(planned.p90_seconds));
+            let longest = self
+                .expected(step)
+                .map(|planned| Duration::from_secs(planned.p90_seconds));
             longest.is_some_and(|longest| self.now.since(step.started_at) > longest)
         };
         let late = self.steps().into_iter().find(is_late)?;
-        Some((late, format!("taking longer than its P90 estimate: {}", late.summary)))
+        Some((
+            late,
+            format!("taking longer than its P90 estimate: {}", late.summary),
+        ))
     }
 }
 
@@ -211,54 +292,93 @@ fn is_watch(step: &StepView) -> bool {
 /// A later hop's acknowledgements are only known after the previous hop.
 const ACKNOWLEDGE: &str = "acknowledge ";
 
-/// Whether a planned step matches a run's step. The workflow makes its own plan, so the summaries are equal.
+/// Whether a planned step matches a run's step. The workflow makes its own plan, so the summaries
+/// are equal.
 pub(crate) fn matches_planned(planned: &PlannedStep, started: &str) -> bool {
-    let unknown_then = planned.summary.ends_with(UNKNOWN_UNTIL_HOP) && started.starts_with(ACKNOWLEDGE);
+    let unknown_then =
+        planned.summary.ends_with(UNKNOWN_UNTIL_HOP) && started.starts_with(ACKNOWLEDGE);
     planned.summary == started || unknown_then
 }
 
-/// The structured report, or one parsed from the text. Older workers and most activities report only text.
+/// The structured report, or one parsed from the text. Older workers and most activities report
+/// only text.
 pub(crate) fn report(progress: &Progress) -> WaitReport {
-    let details: Option<WaitReport> = progress.details.as_ref().and_then(|details| details.to().ok());
-    let lines = || progress.text.lines().map(|line| line.trim().trim_end_matches(';')).filter(|line| !line.is_empty());
+    let details: Option<WaitReport> = progress
+        .details
+        .as_ref()
+        .and_then(|details| details.to().ok());
+    let lines = || {
+        progress
+            .text
+            .lines()
+            .map(|line| line.trim().trim_end_matches(';'))
+            .filter(|line| !line.is_empty())
+    };
     details
         .filter(|report| !report.findings.is_empty())
-        .unwrap_or_else(|| WaitReport { findings: lines().map(finding).collect(), ..WaitReport::default() })
+        .unwrap_or_else(|| WaitReport {
+            findings: lines().map(finding).collect(),
+            ..WaitReport::default()
+        })
 }
 
 /// Severity prefixes in progress text.
-const MARKS: [(Severity, &str); 3] = [(Severity::Problem, "!! "), (Severity::Slow, "slow: "), (Severity::Note, "note: ")];
+const MARKS: [(Severity, &str); 3] = [
+    (Severity::Problem, "!! "),
+    (Severity::Slow, "slow: "),
+    (Severity::Note, "note: "),
+];
 
 fn finding(line: &str) -> Finding {
-    let marked = MARKS.iter().find_map(|(severity, mark)| line.strip_prefix(mark).map(|text| (*severity, text)));
+    let marked = MARKS
+        .iter()
+        .find_map(|(severity, mark)| line.strip_prefix(mark).map(|text| (*severity, text)));
     let (severity, text) = marked.unwrap_or((Severity::Waiting, line));
-    Finding { severity, text: text.to_owned(), since: None, look: None, remedy: None }
+    Finding {
+        severity,
+        text: text.to_owned(),
+        since: None,
+        look: None,
+        remedy: None,
+    }
 }
 
 /// A finding with its mark: `!! node worker-0 does not drain: …`.
 pub(crate) fn marked(finding: &Finding) -> String {
-    let mark = MARKS.iter().find(|(severity, _)| *severity == finding.severity).map_or("", |(_, mark)| mark);
+    let mark = MARKS
+        .iter()
+        .find(|(severity, _)| *severity == finding.severity)
+        .map_or("", |(_, mark)| mark);
     format!("{mark}{}", finding.text)
 }
 
 /// A finding on a line: `!! node worker-0 does not drain: … (for 1 h 51 min)`.
 pub(crate) fn line(finding: &Finding, now: Timestamp) -> String {
-    let lasted = finding.since.map(|since| format!(" (for {})", rough(now.since(since)))).unwrap_or_default();
+    let lasted = finding
+        .since
+        .map(|since| format!(" (for {})", rough(now.since(since))))
+        .unwrap_or_default();
     format!("{}{lasted}", marked(finding))
 }
 
 /// Whether the node table already shows the finding.
 pub(crate) fn is_in_table(finding: &Finding, rollouts: &[PoolRollout]) -> bool {
     let text = &finding.text;
-    let of_nodes =
-        ["node ", "pool "].iter().any(|subject| text.starts_with(subject)) || text.contains(" nodes wait for their turn");
+    let of_nodes = ["node ", "pool "]
+        .iter()
+        .any(|subject| text.starts_with(subject))
+        || text.contains(" nodes wait for their turn");
     finding.severity == Severity::Waiting && !rollouts.is_empty() && of_nodes
 }
 
 /// Formats a duration, with seconds only below two minutes.
 pub(crate) fn rough(length: Duration) -> String {
     let seconds = length.as_secs();
-    format::duration(Duration::from_secs(if seconds < 120 { seconds } else { seconds - seconds % 60 }))
+    format::duration(Duration::from_secs(if seconds < 120 {
+        seconds
+    } else {
+        seconds - seconds % 60
+    }))
 }
 
 #[cfg(test)]
@@ -280,8 +400,15 @@ mod tests {
 
     #[test]
     fn a_text_is_read_line_by_line_where_there_are_no_details() {
-        let found = report(&progress("!! node a does not drain;\nslow: operator dns is degraded;\npool worker is moving", None));
-        let seen: Vec<(Severity, &str)> = found.findings.iter().map(|one| (one.severity, one.text.as_str())).collect();
+        let found = report(&progress(
+            "!! node a does not drain;\nslow: operator dns is degraded;\npool worker is moving",
+            None,
+        ));
+        let seen: Vec<(Severity, &str)> = found
+            .findings
+            .iter()
+            .map(|one| (one.severity, one.text.as_str()))
+            .collect();
         let expect = [
             (Severity::Problem, "node a does not drain"),
             (Severity::Slow, "operator dns is degraded"),
@@ -289,13 +416,17 @@ mod tests {
         ];
         assert_eq!(seen, expect);
         // An activity that reports only text has empty details.
-        assert_eq!(report(&progress("reading", Some(&WaitReport::default()))).findings[0].text, "reading");
+        assert_eq!(
+            report(&progress("reading", Some(&WaitReport::default()))).findings[0].text,
+            "reading"
+        );
         assert_eq!(report(&progress("words", Some(&found))), found);
     }
 
     #[test]
     fn durations_lose_their_seconds_when_they_no_longer_matter() {
-        let check = |seconds: u64, expect: &str| assert_eq!(rough(Duration::from_secs(seconds)), expect);
+        let check =
+            |seconds: u64, expect: &str| assert_eq!(rough(Duration::from_secs(seconds)), expect);
         check(45, "45 s");
         check(119, "1 min 59 s");
         check(125, "2 min");

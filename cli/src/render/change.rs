@@ -25,16 +25,25 @@ pub(crate) fn not_reverted(change: &PendingRevert) -> Vec<String> {
     lines
 }
 
-/// Workflows write `X is so. To revert it by hand, …: COMMAND`; earlier builds wrote `X is so; by hand: COMMAND`.
+/// Workflows write `X is so. To revert it by hand, …: COMMAND`; earlier builds wrote
+/// `X is so; by hand: COMMAND`.
 fn split(text: &str) -> (&str, Option<(&str, &str)>) {
     let parted = text
         .split_once(". To ")
         .map(|(describe, _)| describe)
         .or_else(|| text.split_once("; by hand: ").map(|(describe, _)| describe));
-    let way = parted.map(|describe| (describe, text[describe.len()..].trim_start_matches(['.', ';', ' '])));
+    let way = parted.map(|describe| {
+        (
+            describe,
+            text[describe.len()..].trim_start_matches(['.', ';', ' ']),
+        )
+    });
     // Some changes are not reverted by one command.
-    let is_command = |(how, rest): &(&str, &str)| how.contains("by hand") || rest.starts_with("windlass adopt-procedure");
-    let way = way.and_then(|(describe, way)| Some((describe, way.split_once(": ").filter(is_command)?)));
+    let is_command = |(how, rest): &(&str, &str)| {
+        how.contains("by hand") || rest.starts_with("windlass adopt-procedure")
+    };
+    let way =
+        way.and_then(|(describe, way)| Some((describe, way.split_once(": ").filter(is_command)?)));
     way.map_or((text, None), |(describe, way)| (describe, Some(way)))
 }
 
@@ -48,21 +57,36 @@ mod tests {
     fn revert_command_gets_its_own_line() {
         let check = |text: &str, prior: &serde_json::Value, expect: &[&str]| {
             let since = Timestamp::from_micros(0);
-            let change = PendingRevert { text: text.to_owned(), prior: Json::of(prior).unwrap(), since };
+            let change = PendingRevert {
+                text: text.to_owned(),
+                prior: Json::of(prior).unwrap(),
+                since,
+            };
             assert_eq!(with_revert_command(&change), expect);
         };
         let patch = "oc patch mcp/infra -p '{\"spec\":{\"paused\":false}}'";
         check(
-            &format!("pool infra is paused. To unpause it by hand, which reboots its nodes: {patch}"),
+            &format!(
+                "pool infra is paused. To unpause it by hand, which reboots its nodes: {patch}"
+            ),
             &false.into(),
-            &["pool infra is paused", "  To unpause it by hand, which reboots its nodes:", &format!("  {patch}")],
+            &[
+                "pool infra is paused",
+                "  To unpause it by hand, which reboots its nodes:",
+                &format!("  {patch}"),
+            ],
         );
         check(
             &format!("pool infra is paused; by hand: {patch}"),
             &"no".into(),
-            &["pool infra is paused (was \"no\")", "  by hand:", &format!("  {patch}")],
+            &[
+                "pool infra is paused (was \"no\")",
+                "  by hand:",
+                &format!("  {patch}"),
+            ],
         );
-        let unfinished = "the migration is not finished. To continue: windlass resume. Removing it would reboot every node";
+        let unfinished = "the migration is not finished. To continue: windlass resume. Removing \
+             it would reboot every node";
         check(unfinished, &serde_json::Value::Null, &[unfinished]);
         let adopt = "windlass adopt-procedure ovn-to-sdn";
         check(
@@ -70,6 +94,10 @@ mod tests {
             &false.into(),
             &["pool a is paused", "  To continue:", &format!("  {adopt}")],
         );
-        check("something is changed", &serde_json::Value::Null, &["something is changed"]);
+        check(
+            "something is changed",
+            &serde_json::Value::Null,
+            &["something is changed"],
+        );
     }
 }

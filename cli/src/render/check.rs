@@ -1,7 +1,9 @@
 //! Whether this build can replay a run, and if not, why.
 
 use serde::Serialize;
-use windlass_engine::{DeterminismCheck, Event, OpenCommand, OpenRun, Record, Registry, RunId, replay_with};
+use windlass_engine::{
+    DeterminismCheck, Event, OpenCommand, OpenRun, Record, Registry, RunId, replay_with,
+};
 
 use crate::output::printable::visible;
 use crate::render::columns::columns;
@@ -43,8 +45,8 @@ impl ReplayCheck {
             Err(mismatch) => Some(mismatch.message),
             Ok(_) if lacks.is_empty() => None,
             Ok(_) => Some(format!(
-                "run {run:#}: this build has no {}, which the run needs next\n  next:     `windlass resume {run:#}` with build {build}, or \
-                 a newer one that has it",
+                "run {run:#}: this build has no {}, which the run needs next\n  next:     \
+                 `windlass resume {run:#}` with build {build}, or a newer one that has it",
                 lacks.join(", "),
                 run = state.run
             )),
@@ -56,7 +58,11 @@ impl ReplayCheck {
             workflow: state.workflow,
             build,
             events,
-            verdict: if message.is_some() { ReplayVerdict::WouldPark } else { ReplayVerdict::Replays },
+            verdict: if message.is_some() {
+                ReplayVerdict::WouldPark
+            } else {
+                ReplayVerdict::Replays
+            },
             lacks,
             message,
         })
@@ -68,28 +74,47 @@ impl ReplayCheck {
 }
 
 fn built_by(record: &Record) -> Option<&str> {
-    if let Event::RunStarted { build, .. } | Event::RunResumed { build, .. } = &record.event { Some(build) } else { None }
+    if let Event::RunStarted { build, .. } | Event::RunResumed { build, .. } = &record.event {
+        Some(build)
+    } else {
+        None
+    }
 }
 
 /// The run's workflow and open activities that the registry lacks.
 fn lacks(state: &OpenRun, registry: &Registry) -> Vec<String> {
-    let workflow = registry.revision(&state.workflow).is_none().then(|| format!("workflow {}", state.workflow));
+    let workflow = registry
+        .revision(&state.workflow)
+        .is_none()
+        .then(|| format!("workflow {}", state.workflow));
     let activities = state.open.values().filter_map(|open| match open {
         OpenCommand::Activity(activity) => Some(activity.name.as_str()),
         OpenCommand::Timer { .. } | OpenCommand::Signal { .. } | OpenCommand::Gate { .. } => None,
     });
-    let mut missing: Vec<&str> = activities.filter(|name| !registry.has_activity(name)).collect();
+    let mut missing: Vec<&str> = activities
+        .filter(|name| !registry.has_activity(name))
+        .collect();
     missing.sort_unstable();
     missing.dedup();
-    workflow.into_iter().chain(missing.into_iter().map(|name| format!("activity {name}"))).collect()
+    workflow
+        .into_iter()
+        .chain(missing.into_iter().map(|name| format!("activity {name}")))
+        .collect()
 }
 
 /// One line per run, followed by its park message.
 pub(crate) fn table(verdicts: &[ReplayCheck], width: Option<usize>) -> String {
-    let header = ["RUN", "WORKFLOW", "REVISION", "HERE", "BUILD", "EVENTS", "RESULT"].map(str::to_owned);
-    let rows: Vec<[String; 7]> = std::iter::once(header).chain(verdicts.iter().map(cells)).collect();
-    let messages =
-        verdicts.iter().filter_map(|verdict| verdict.message.as_ref()).map(|message| format!("\n{}\n", visible(message)));
+    let header = [
+        "RUN", "WORKFLOW", "REVISION", "HERE", "BUILD", "EVENTS", "RESULT",
+    ]
+    .map(str::to_owned);
+    let rows: Vec<[String; 7]> = std::iter::once(header)
+        .chain(verdicts.iter().map(cells))
+        .collect();
+    let messages = verdicts
+        .iter()
+        .filter_map(|verdict| verdict.message.as_ref())
+        .map(|message| format!("\n{}\n", visible(message)));
     columns(&rows, width) + &messages.collect::<String>()
 }
 
@@ -102,7 +127,9 @@ fn cells(verdict: &ReplayCheck) -> [String; 7] {
         format!("{:#}", verdict.run),
         verdict.workflow.clone(),
         verdict.revision.to_string(),
-        verdict.revision_here.map_or_else(|| "-".to_owned(), |revision| revision.to_string()),
+        verdict
+            .revision_here
+            .map_or_else(|| "-".to_owned(), |revision| revision.to_string()),
         verdict.build.clone(),
         verdict.events.to_string(),
         judgement.to_owned(),

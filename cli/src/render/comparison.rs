@@ -48,7 +48,12 @@ impl Comparison {
     /// Pairs planned steps with the run's steps; both are in order.
     pub(crate) fn of(plan: &Plan, view: &RunView) -> Self {
         // A plan names the waits for windows, which are timers.
-        let is_act = |step: &&StepView| matches!(step.kind, StepKind::Activity { .. } | StepKind::Timer { .. });
+        let is_act = |step: &&StepView| {
+            matches!(
+                step.kind,
+                StepKind::Activity { .. } | StepKind::Timer { .. }
+            )
+        };
         let started: Vec<(&str, u64)> = view
             .steps
             .iter()
@@ -68,14 +73,25 @@ impl Comparison {
         if self.0.is_empty() {
             return text;
         }
-        let (moments, rows): (Vec<&StepComparison>, Vec<&StepComparison>) = self.0.iter().partition(|line| line.is_a_moment());
-        let names: Vec<String> = rows.iter().map(|line| format::one_line(&line.step, STEP_WIDTH)).collect();
-        let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
+        let (moments, rows): (Vec<&StepComparison>, Vec<&StepComparison>) =
+            self.0.iter().partition(|line| line.is_a_moment());
+        let names: Vec<String> = rows
+            .iter()
+            .map(|line| format::one_line(&line.step, STEP_WIDTH))
+            .collect();
+        let width = names
+            .iter()
+            .map(|name| name.chars().count())
+            .max()
+            .unwrap_or(0);
         // Figures that don't fit next to their step go below it.
         let is_narrow = width + FIGURES_WIDTH > columns;
         let width = if is_narrow { "STEP".len() } else { width };
         text.push_str("\nplanned and actual\n");
-        text.line(format!("  {:<width$}  {:>12}  {:>12}  {:>12}  VERDICT", "STEP", "P50", "P90", "ACTUAL"));
+        text.line(format!(
+            "  {:<width$}  {:>12}  {:>12}  {:>12}  VERDICT",
+            "STEP", "P50", "P90", "ACTUAL"
+        ));
         for (line, name) in rows.iter().zip(&names) {
             let time = |seconds: u64| format::duration(Duration::from_secs(seconds));
             let actual = line.actual_seconds.map_or_else(|| "-".to_owned(), time);
@@ -83,13 +99,21 @@ impl Comparison {
             let p90 = time(line.p90_seconds);
             let verdict = line.describe();
             if is_narrow {
-                text.line(format!("  {}", format::one_line(&line.step, columns.saturating_sub(2))));
+                text.line(format!(
+                    "  {}",
+                    format::one_line(&line.step, columns.saturating_sub(2))
+                ));
             }
             let name = if is_narrow { "" } else { name };
-            text.line(format!("  {name:<width$}  {p50:>12}  {p90:>12}  {actual:>12}  {verdict}"));
+            text.line(format!(
+                "  {name:<width$}  {p50:>12}  {p90:>12}  {actual:>12}  {verdict}"
+            ));
         }
         if !moments.is_empty() {
-            text.line(format!("  and {}, as planned", format::count(moments.len(), "short step")));
+            text.line(format!(
+                "  and {}, as planned",
+                format::count(moments.len(), "short step")
+            ));
         }
         text
     }
@@ -97,7 +121,10 @@ impl Comparison {
 
 impl StepComparison {
     fn is_a_moment(&self) -> bool {
-        self.p90_seconds <= MOMENT_SECONDS && self.actual_seconds.is_some_and(|seconds| seconds <= MOMENT_SECONDS)
+        self.p90_seconds <= MOMENT_SECONDS
+            && self
+                .actual_seconds
+                .is_some_and(|seconds| seconds <= MOMENT_SECONDS)
     }
 
     fn describe(&self) -> String {
@@ -105,7 +132,10 @@ impl StepComparison {
             TimingVerdict::WithinP50 => "within P50".to_owned(),
             TimingVerdict::WithinP90 => "within P90".to_owned(),
             TimingVerdict::Over => {
-                let over = self.actual_seconds.unwrap_or(0).saturating_sub(self.p90_seconds);
+                let over = self
+                    .actual_seconds
+                    .unwrap_or(0)
+                    .saturating_sub(self.p90_seconds);
                 format!("over by {}", format::duration(Duration::from_secs(over)))
             }
             TimingVerdict::NotRun => "not run".to_owned(),
@@ -118,12 +148,18 @@ fn matched(planned: &[&PlannedStep], started: &[(&str, u64)]) -> Vec<StepCompari
     let mut next = 0;
     let mut lines = Vec::with_capacity(planned.len());
     for (number, step) in planned.iter().enumerate() {
-        let found = started[next..].iter().position(|(summary, _)| matches_planned(step, summary)).map(|at| next + at);
+        let found = started[next..]
+            .iter()
+            .position(|(summary, _)| matches_planned(step, summary))
+            .map(|at| next + at);
         let actual_seconds = found.map(|at| {
             // Sum all restarts of the step up to the next planned step.
             let rest = &started[at + 1..];
             let following = planned[number + 1..].first();
-            let until = following.and_then(|following| rest.iter().position(|(summary, _)| matches_planned(following, summary)));
+            let until = following.and_then(|following| {
+                rest.iter()
+                    .position(|(summary, _)| matches_planned(following, summary))
+            });
             let again: Vec<(usize, u64)> = rest[..until.unwrap_or(0)]
                 .iter()
                 .enumerate()
@@ -141,7 +177,13 @@ fn matched(planned: &[&PlannedStep], started: &[(&str, u64)]) -> Vec<StepCompari
         };
         let p50_seconds = step.p50_seconds;
         let p90_seconds = step.p90_seconds;
-        lines.push(StepComparison { step: step.summary.clone(), p50_seconds, p90_seconds, actual_seconds, verdict });
+        lines.push(StepComparison {
+            step: step.summary.clone(),
+            p50_seconds,
+            p90_seconds,
+            actual_seconds,
+            verdict,
+        });
     }
     lines
 }
@@ -151,18 +193,33 @@ mod tests {
     use super::*;
 
     fn step(summary: &str, p50: u64, p90: u64) -> PlannedStep {
-        let json = serde_json::json!({ "summary": summary, "class": "observe", "p50_seconds": p50, "p90_seconds": p90 });
+        let json = serde_json::json!({
+            "summary": summary,
+            "class": "observe",
+            "p50_seconds": p50,
+            "p90_seconds": p90,
+        });
         serde_json::from_value(json).expect("a planned step")
     }
 
     #[test]
     fn planned_steps_are_paired_with_actual_steps() {
-        let check = |planned: &PlannedStep, started: &[(&str, u64)], expect: (Option<u64>, &str)| {
-            let lines = matched(&[planned], started);
-            assert_eq!((lines[0].actual_seconds, lines[0].describe().as_str()), expect, "{started:?}");
-        };
+        let check =
+            |planned: &PlannedStep, started: &[(&str, u64)], expect: (Option<u64>, &str)| {
+                let lines = matched(&[planned], started);
+                assert_eq!(
+                    (lines[0].actual_seconds, lines[0].describe().as_str()),
+                    expect,
+                    "{started:?}"
+                );
+            };
         let wait = step("wait until the control plane is at 4.17.11", 60, 600);
-        let started = |seconds| [("pause pool infra", 0), ("wait until the control plane is at 4.17.11", seconds)];
+        let started = |seconds| {
+            [
+                ("pause pool infra", 0),
+                ("wait until the control plane is at 4.17.11", seconds),
+            ]
+        };
         check(&wait, &started(60), (Some(60), "within P50"));
         check(&wait, &started(61), (Some(61), "within P90"));
         check(&wait, &started(720), (Some(720), "over by 2 min"));
@@ -171,8 +228,18 @@ mod tests {
 
     #[test]
     fn restarted_step_sums_its_durations() {
-        let planned = [step("ask", 1, 5), step("wait", 60, 600), step("verify", 1, 5)];
-        let started = [("ask", 1), ("wait", 100), ("ask", 1), ("wait", 200), ("verify", 2)];
+        let planned = [
+            step("ask", 1, 5),
+            step("wait", 60, 600),
+            step("verify", 1, 5),
+        ];
+        let started = [
+            ("ask", 1),
+            ("wait", 100),
+            ("ask", 1),
+            ("wait", 200),
+            ("verify", 2),
+        ];
         let lines = matched(&planned.iter().collect::<Vec<_>>(), &started);
         let seen: Vec<Option<u64>> = lines.iter().map(|line| line.actual_seconds).collect();
         assert_eq!(seen, [Some(1), Some(300), Some(2)]);
@@ -180,11 +247,21 @@ mod tests {
 
     #[test]
     fn a_step_that_did_not_run_does_not_shift_the_others() {
-        let planned = [step("pause pool infra", 1, 5), step("pause pool gpu", 1, 5), step("pause pool worker", 1, 5)];
-        let lines = matched(&planned.iter().collect::<Vec<_>>(), &[("pause pool infra", 2), ("pause pool worker", 9)]);
+        let planned = [
+            step("pause pool infra", 1, 5),
+            step("pause pool gpu", 1, 5),
+            step("pause pool worker", 1, 5),
+        ];
+        let lines = matched(
+            &planned.iter().collect::<Vec<_>>(),
+            &[("pause pool infra", 2), ("pause pool worker", 9)],
+        );
         let seen: Vec<Option<u64>> = lines.iter().map(|line| line.actual_seconds).collect();
         assert_eq!(seen, [Some(2), None, Some(9)]);
         let text = Comparison(lines).text(usize::MAX);
-        assert!(text.contains("pause pool gpu") && !text.contains("pause pool infra"), "{text}");
+        assert!(
+            text.contains("pause pool gpu") && !text.contains("pause pool infra"),
+            "{text}"
+        );
     }
 }

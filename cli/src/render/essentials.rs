@@ -13,7 +13,9 @@ use crate::output::printable::{GUTTER, LONGEST};
 pub(crate) fn title(plan: &Plan, outline: &Outline) -> String {
     let cluster = outline.cluster_name.as_ref().unwrap_or(&plan.cluster);
     match (&outline.from, outline.updates.last()) {
-        (Some(from), Some(to)) => format!("{} of cluster {cluster} from {from} to {to}", plan.workflow),
+        (Some(from), Some(to)) => {
+            format!("{} of cluster {cluster} from {from} to {to}", plan.workflow)
+        }
         (Some(from), None) => format!("{} of cluster {cluster} at {from}", plan.workflow),
         (None, _) => format!("{} on cluster {cluster}", plan.workflow),
     }
@@ -21,15 +23,28 @@ pub(crate) fn title(plan: &Plan, outline: &Outline) -> String {
 
 /// `2 updates, 9 nodes reboot, 3 approvals, about 3 h (P90 32 h)`
 pub(crate) fn summary(outline: &Outline) -> String {
-    let updates = (!outline.updates.is_empty()).then(|| format::count(outline.updates.len(), "update"));
+    let updates =
+        (!outline.updates.is_empty()).then(|| format::count(outline.updates.len(), "update"));
     let nodes = match outline.nodes_rebooted {
         0 => "no node reboots".to_owned(),
         1 => "1 node reboots".to_owned(),
         nodes => format!("{nodes} nodes reboot"),
     };
-    let approvals = if outline.approvals == 0 { "no approvals".to_owned() } else { format::count(outline.approvals, "approval") };
-    let time = format!("about {} (P90 {})", rounded(outline.p50_seconds), rounded(outline.p90_seconds));
-    updates.into_iter().chain([nodes, approvals, time]).collect::<Vec<_>>().join(", ")
+    let approvals = if outline.approvals == 0 {
+        "no approvals".to_owned()
+    } else {
+        format::count(outline.approvals, "approval")
+    };
+    let time = format!(
+        "about {} (P90 {})",
+        rounded(outline.p50_seconds),
+        rounded(outline.p90_seconds)
+    );
+    updates
+        .into_iter()
+        .chain([nodes, approvals, time])
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// The parsed calendar: its windows and blackouts.
@@ -39,8 +54,17 @@ pub(crate) fn calendar(calendar: &Calendar) -> Vec<(&'static str, String)> {
         let [from, until] = [&once.from, &once.until].map(|at| at.0.format("%a %Y-%m-%d %H:%M"));
         format!("{from} to {until}")
     });
-    let windows = weekly.chain(once).map(|window| ("window", format!("{window} {}", calendar.zone)));
-    windows.chain(calendar.blackouts.iter().map(|closed| ("no work", blackout(closed)))).collect()
+    let windows = weekly
+        .chain(once)
+        .map(|window| ("window", format!("{window} {}", calendar.zone)));
+    windows
+        .chain(
+            calendar
+                .blackouts
+                .iter()
+                .map(|closed| ("no work", blackout(closed))),
+        )
+        .collect()
 }
 
 fn slot(slot: &RecurringWindow) -> String {
@@ -49,14 +73,25 @@ fn slot(slot: &RecurringWindow) -> String {
             let days: Vec<String> = days.iter().map(|day| day.0.to_string()).collect();
             format!("{} {from} to {until}", days.join(", "))
         }
-        RecurringWindow::Cron { cron, length } => format!("cron {} for {}", cron.as_str(), format::duration(*length)),
+        RecurringWindow::Cron { cron, length } => {
+            format!("cron {} for {}", cron.as_str(), format::duration(*length))
+        }
     }
 }
 
 fn blackout(closed: &Blackout) -> String {
-    let [first, last] = [closed.first, closed.last].map(|day| day.format("%a %Y-%m-%d").to_string());
-    let days = if first == last { first } else { format!("{first} to {last}") };
-    if closed.reason.is_empty() { days } else { format!("{days} ({})", closed.reason) }
+    let [first, last] =
+        [closed.first, closed.last].map(|day| day.format("%a %Y-%m-%d").to_string());
+    let days = if first == last {
+        first
+    } else {
+        format!("{first} to {last}")
+    };
+    if closed.reason.is_empty() {
+        days
+    } else {
+        format!("{days} ({})", closed.reason)
+    }
 }
 
 /// Shown just above the prompt, since the plan may have scrolled away.
@@ -114,26 +149,63 @@ mod tests {
     #[test]
     fn summary_counts_the_planned_work() {
         let updates = vec!["4.17.11".to_owned(), "4.18.5".to_owned()];
-        let long =
-            Outline { updates, nodes_rebooted: 9, approvals: 3, p50_seconds: 11_820, p90_seconds: 115_200, ..Outline::default() };
-        assert_eq!(summary(&long), "2 updates, 9 nodes reboot, 3 approvals, about 3 h (P90 32 h)");
-        let short = Outline { nodes_rebooted: 1, approvals: 1, p50_seconds: 60, p90_seconds: 300, ..Outline::default() };
-        assert_eq!(summary(&short), "1 node reboots, 1 approval, about 1 min (P90 5 min)");
-        assert_eq!(summary(&Outline::default()), "no node reboots, no approvals, about 1 min (P90 1 min)");
+        let long = Outline {
+            updates,
+            nodes_rebooted: 9,
+            approvals: 3,
+            p50_seconds: 11_820,
+            p90_seconds: 115_200,
+            ..Outline::default()
+        };
+        assert_eq!(
+            summary(&long),
+            "2 updates, 9 nodes reboot, 3 approvals, about 3 h (P90 32 h)"
+        );
+        let short = Outline {
+            nodes_rebooted: 1,
+            approvals: 1,
+            p50_seconds: 60,
+            p90_seconds: 300,
+            ..Outline::default()
+        };
+        assert_eq!(
+            summary(&short),
+            "1 node reboots, 1 approval, about 1 min (P90 5 min)"
+        );
+        assert_eq!(
+            summary(&Outline::default()),
+            "no node reboots, no approvals, about 1 min (P90 1 min)"
+        );
     }
 
     #[test]
     fn calendar_is_shown_as_parsed() {
-        let texts = |texts: &[&str]| texts.iter().map(|&text| text.to_owned()).collect::<Vec<_>>();
-        let windows = texts(&["Sat,Sun 22:00-06:00 Europe/Berlin", "2026-12-22 18:00..2026-12-24 18:00"]);
+        let texts = |texts: &[&str]| {
+            texts
+                .iter()
+                .map(|&text| text.to_owned())
+                .collect::<Vec<_>>()
+        };
+        let windows = texts(&[
+            "Sat,Sun 22:00-06:00 Europe/Berlin",
+            "2026-12-22 18:00..2026-12-24 18:00",
+        ]);
         let blackouts = texts(&["2026-12-24..2027-01-02 year end", "2026-12-13"]);
-        let understood = Calendar::from_flags(&windows, &blackouts, "UTC").expect("it can be read").expect("there are windows");
+        let understood = Calendar::from_flags(&windows, &blackouts, "UTC")
+            .expect("it can be read")
+            .expect("there are windows");
         let expect = [
             ("window", "Sat, Sun 22:00 to 06:00 Europe/Berlin"),
-            ("window", "Tue 2026-12-22 18:00 to Thu 2026-12-24 18:00 Europe/Berlin"),
+            (
+                "window",
+                "Tue 2026-12-22 18:00 to Thu 2026-12-24 18:00 Europe/Berlin",
+            ),
             ("no work", "Thu 2026-12-24 to Sat 2027-01-02 (year end)"),
             ("no work", "Sun 2026-12-13"),
         ];
-        assert_eq!(calendar(&understood), expect.map(|(label, text)| (label, text.to_owned())));
+        assert_eq!(
+            calendar(&understood),
+            expect.map(|(label, text)| (label, text.to_owned()))
+        );
     }
 }

@@ -13,7 +13,9 @@ use crate::render::list::{ago, step};
 pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
     let is_warning = matches!(
         event,
-        RunnerEvent::JournalReadableByOthers { .. } | RunnerEvent::JournalNotPrivate { .. } | RunnerEvent::ProbeNotAllowed { .. }
+        RunnerEvent::JournalReadableByOthers { .. }
+            | RunnerEvent::JournalNotPrivate { .. }
+            | RunnerEvent::ProbeNotAllowed { .. }
     );
     for line in lines(event) {
         if is_warning {
@@ -27,59 +29,111 @@ pub(crate) fn print(ui: &Ui, event: RunnerEvent<'_>) {
 fn lines(event: RunnerEvent<'_>) -> Vec<String> {
     let line = match event {
         RunnerEvent::JournalReadableByOthers { dir } => {
-            format!("warning: other users can read the journal; fix it with: chmod -R go= {}", quote(dir.display()))
+            format!(
+                "warning: other users can read the journal; fix it with: chmod -R go= {}",
+                quote(dir.display())
+            )
         }
-        RunnerEvent::JournalNotPrivate { path, error } => format!("warning: {}: {error}", path.display()),
+        RunnerEvent::JournalNotPrivate { path, error } => {
+            format!("warning: {}: {error}", path.display())
+        }
         RunnerEvent::JournalRecovered(note) => return recovery(note).into_iter().collect(),
         RunnerEvent::ServerUnverified => SERVER_UNVERIFIED.to_owned(),
         RunnerEvent::OpenRunUnreachable { run, title } => open_run(run, title),
-        RunnerEvent::ApiUnavailable { cause, rebooting, hosts, until } => outage(cause, rebooting, hosts, until),
+        RunnerEvent::ApiUnavailable {
+            cause,
+            rebooting,
+            hosts,
+            until,
+        } => outage(cause, rebooting, hosts, until),
         RunnerEvent::LeaseProgress(text) => text.to_owned(),
         RunnerEvent::LeaseKept => LEASE_KEPT.to_owned(),
         RunnerEvent::LeaseNotReleased { cause } => {
             format!("could not release the cluster lease, it will expire on its own: {cause}")
         }
-        RunnerEvent::ReplicaUnavailable { replica, cause, required } => replica_unavailable(replica, cause, required),
+        RunnerEvent::ReplicaUnavailable {
+            replica,
+            cause,
+            required,
+        } => replica_unavailable(replica, cause, required),
         RunnerEvent::ReplicaIncomplete { replica } => {
             format!("mirror {replica}: the last records are missing; the next worker adds them")
         }
         RunnerEvent::RunSkipped(failure) => format!("{}: {}", failure.message, failure.next),
-        RunnerEvent::RunOnOtherCluster { run, bound_to, connected_to } => {
-            format!("run {run:#} skipped: it belongs to cluster {bound_to}, not to this one, {connected_to}")
+        RunnerEvent::RunOnOtherCluster {
+            run,
+            bound_to,
+            connected_to,
+        } => {
+            format!(
+                "run {run:#} skipped: it belongs to cluster {bound_to}, not to this one, \
+                 {connected_to}"
+            )
         }
-        RunnerEvent::RunStaysParked(run) => format!("run {run:#} stays parked; `windlass resume {run:#}` continues it"),
-        RunnerEvent::ProbeNotAllowed { run, cause } => format!("warning: run {run:#} will park at its next probe: {cause}"),
-        RunnerEvent::RunFound { replica, found, now } => return adoptable(replica, found, now),
+        RunnerEvent::RunStaysParked(run) => {
+            format!("run {run:#} stays parked; `windlass resume {run:#}` continues it")
+        }
+        RunnerEvent::ProbeNotAllowed { run, cause } => {
+            format!("warning: run {run:#} will park at its next probe: {cause}")
+        }
+        RunnerEvent::RunFound {
+            replica,
+            found,
+            now,
+        } => return adoptable(replica, found, now),
         RunnerEvent::ReplicaSuperseded { run, journal } => format!(
             "run {run:#} has since been adopted into journal {journal}, which this mirror does \
              not cover: later steps may have changed the cluster"
         ),
-        RunnerEvent::RunAdopted { run, events, journal } => {
-            format!("run {run:#} adopted: {} from journal {journal}", format::count(events, "event"))
+        RunnerEvent::RunAdopted {
+            run,
+            events,
+            journal,
+        } => {
+            format!(
+                "run {run:#} adopted: {} from journal {journal}",
+                format::count(events, "event")
+            )
         }
-        RunnerEvent::RunAlreadyAdopted(run) => format!("run {run:#} was already adopted into this journal"),
+        RunnerEvent::RunAlreadyAdopted(run) => {
+            format!("run {run:#} was already adopted into this journal")
+        }
     };
     vec![line]
 }
 
-const SERVER_UNVERIFIED: &str = "warning: the kubeconfig does not verify the API server (insecure-skip-tls-verify, or http://)";
-const LEASE_KEPT: &str = "the cluster lease is kept until it expires, because the result of the last write is unknown";
+const SERVER_UNVERIFIED: &str =
+    "warning: the kubeconfig does not verify the API server (insecure-skip-tls-verify, or http://)";
+const LEASE_KEPT: &str =
+    "the cluster lease is kept until it expires, because the result of the last write is unknown";
 
 fn recovery(note: &RecoveryNote) -> Option<String> {
     match note {
-        RecoveryNote::TailCut { segment, bytes, last_good } => Some(format!(
+        RecoveryNote::TailCut {
+            segment,
+            bytes,
+            last_good,
+        } => Some(format!(
             "journal: removed an incomplete last write from {} ({bytes} bytes after record \
              {last_good}); no progress was lost",
             segment.display()
         )),
-        RecoveryNote::StoreRebuilt { reason, records, moved_to } => {
-            let moved =
-                moved_to.as_ref().map(|path| format!("; the old one was moved to {}", path.display())).unwrap_or_default();
-            Some(format!("journal: rebuilt the index of {records} records: {reason}{moved}"))
+        RecoveryNote::StoreRebuilt {
+            reason,
+            records,
+            moved_to,
+        } => {
+            let moved = moved_to
+                .as_ref()
+                .map(|path| format!("; the old one was moved to {}", path.display()))
+                .unwrap_or_default();
+            Some(format!(
+                "journal: rebuilt the index of {records} records: {reason}{moved}"
+            ))
         }
-        RecoveryNote::StoreLost { reason } => {
-            Some(format!("journal: the index can't be used, reading runs takes longer: {reason}"))
-        }
+        RecoveryNote::StoreLost { reason } => Some(format!(
+            "journal: the index can't be used, reading runs takes longer: {reason}"
+        )),
         RecoveryNote::StoreCaughtUp { records } => {
             tracing::debug!(records, "added the last records, which the store lacked");
             None
@@ -89,7 +143,10 @@ fn recovery(note: &RecoveryNote) -> Option<String> {
 
 fn open_run(run: &OpenRun, title: &str) -> String {
     let cluster = run.cluster.as_deref().unwrap_or("unknown");
-    format!("{title} is open on cluster {cluster}; to continue it: windlass resume {:#}", run.run)
+    format!(
+        "{title} is open on cluster {cluster}; to continue it: windlass resume {:#}",
+        run.run
+    )
 }
 
 fn outage(cause: &str, rebooting: usize, hosts: Option<&str>, until: Timestamp) -> String {
@@ -103,13 +160,21 @@ fn outage(cause: &str, rebooting: usize, hosts: Option<&str>, until: Timestamp) 
 }
 
 fn replica_unavailable(replica: &str, cause: &str, required: bool) -> String {
-    let effect = if required { "the cluster is not changed until it is back" } else { "it will be updated later" };
+    let effect = if required {
+        "the cluster is not changed until it is back"
+    } else {
+        "it will be updated later"
+    };
     format!("mirror {replica}: {cause}; {effect}")
 }
 
 fn adoptable(replica: &str, found: &Adoptable, now: Timestamp) -> Vec<String> {
-    let Some((state, last)) = OpenRun::fold(&found.records).zip(found.records.last()) else { return Vec::new() };
-    let at = step(&state).map(|step| format!(", at: {step}")).unwrap_or_default();
+    let Some((state, last)) = OpenRun::fold(&found.records).zip(found.records.last()) else {
+        return Vec::new();
+    };
+    let at = step(&state)
+        .map(|step| format!(", at: {step}"))
+        .unwrap_or_default();
     let summary = format!(
         "run {:#} ({}) in mirror {replica} of journal {}: {}, the last {}{at}",
         found.run,

@@ -28,11 +28,20 @@ impl Explanation {
         let width = width.unwrap_or(usize::MAX);
         let inner = width.saturating_sub(2);
         let mut lines = wrap(&self.headline, width, 2);
-        lines.extend(self.evidence.iter().flat_map(|line| wrap(&format!("  {line}"), width, 2)));
+        lines.extend(
+            self.evidence
+                .iter()
+                .flat_map(|line| wrap(&format!("  {line}"), width, 2)),
+        );
         if !self.options.is_empty() {
             lines.push("you can".to_owned());
         }
-        lines.extend(self.options.iter().flat_map(|line| options::lay_out(line, inner)).map(|line| format!("  {line}")));
+        lines.extend(
+            self.options
+                .iter()
+                .flat_map(|line| options::lay_out(line, inner))
+                .map(|line| format!("  {line}")),
+        );
         let mut text = String::new();
         for line in lines {
             text.line(line);
@@ -54,13 +63,22 @@ pub(crate) fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explana
         return at_gates(details);
     }
     let mut evidence = Vec::new();
-    if let Some(since) = details.situation().cause().and_then(|cause| cause.since).filter(|_| details.worker.is_some()) {
+    if let Some(since) = details
+        .situation()
+        .cause()
+        .and_then(|cause| cause.since)
+        .filter(|_| details.worker.is_some())
+    {
         evidence.push(format!("since {}", local_time::moment(since)));
     }
     evidence.extend(details.evidence(width.unwrap_or(usize::MAX)));
     // Earlier approvals would push a cause off the screen.
     evidence.extend(decisions(details).filter(|_| details.situation().cause().is_none()));
-    Explanation { headline: headline(details), evidence, options: options::of_run(details) }
+    Explanation {
+        headline: headline(details),
+        evidence,
+        options: options::of_run(details),
+    }
 }
 
 fn headline(details: &RunDetails<'_>) -> String {
@@ -69,7 +87,9 @@ fn headline(details: &RunDetails<'_>) -> String {
     if details.worker.is_none() {
         let run = view.state.run;
         let last = local_time::moment(view.state.last_at);
-        return format!("Interrupted: no windlass process drives run {run:#}; its last event was at {last}.");
+        return format!(
+            "Interrupted: no windlass process drives run {run:#}; its last event was at {last}."
+        );
     }
     if let Some(awaited) = RunSchedule::of(view).awaited() {
         return format!("Waiting for a maintenance window {awaited}.");
@@ -78,21 +98,40 @@ fn headline(details: &RunDetails<'_>) -> String {
         return headline;
     }
     let steps = situation.steps();
-    let retry = steps.iter().find_map(|step| match (step.state, &step.error) {
-        (StepState::RetryDue { due_at }, Some(error)) => Some((step, due_at, error)),
-        (_, _) => None,
-    });
+    let retry = steps
+        .iter()
+        .find_map(|step| match (step.state, &step.error) {
+            (StepState::RetryDue { due_at }, Some(error)) => Some((step, due_at, error)),
+            (_, _) => None,
+        });
     if let Some((step, due, error)) = retry {
         let next = rough(due.since(details.now));
-        return format!("Attempt {} failed, the next one is in {next}: {}: {}", step.attempts, step.summary, error.message);
+        return format!(
+            "Attempt {} failed, the next one is in {next}: {}: {}",
+            step.attempts, step.summary, error.message
+        );
     }
-    let worked_on = steps.iter().find(|step| matches!(step.kind, StepKind::Activity { .. }));
+    let worked_on = steps
+        .iter()
+        .find(|step| matches!(step.kind, StepKind::Activity { .. }));
     match (worked_on, steps.first()) {
         (Some(step), _) if situation.overdue(step).is_some() => {
-            format!("In progress, later than planned; no problem is reported now: {} ({}).", step.summary, situation.pace(step))
+            format!(
+                "In progress, later than planned; no problem is reported now: {} ({}).",
+                step.summary,
+                situation.pace(step)
+            )
         }
-        (Some(step), _) => format!("In progress, nothing is wrong: {} ({}).", step.summary, situation.pace(step)),
-        (None, Some(step)) => format!("Nothing to do now: {} ({}).", step.summary, situation.pace(step)),
+        (Some(step), _) => format!(
+            "In progress, nothing is wrong: {} ({}).",
+            step.summary,
+            situation.pace(step)
+        ),
+        (None, Some(step)) => format!(
+            "Nothing to do now: {} ({}).",
+            step.summary,
+            situation.pace(step)
+        ),
         (None, None) => "In progress, between two steps.".to_owned(),
     }
 }
@@ -102,14 +141,24 @@ fn suspended(details: &RunDetails<'_>) -> Explanation {
     let headline = match (&state.parked, &state.paused) {
         (Some(why), _) => {
             let why = park_reason(why);
-            format!("Parked{}: {}", lasted(details, details.view.parked_at), why.lines().next().unwrap_or_default())
+            format!(
+                "Parked{}: {}",
+                lasted(details, details.view.parked_at),
+                why.lines().next().unwrap_or_default()
+            )
         }
         (None, pause) => {
-            let (since, reason) = pause.as_ref().map_or((None, ""), |pause| (Some(pause.since), pause.reason.as_str()));
+            let (since, reason) = pause.as_ref().map_or((None, ""), |pause| {
+                (Some(pause.since), pause.reason.as_str())
+            });
             format!("Paused{}: {reason}", lasted(details, since))
         }
     };
-    Explanation { headline, evidence: parked::explain(state), options: options::of_run(details) }
+    Explanation {
+        headline,
+        evidence: parked::explain(state),
+        options: options::of_run(details),
+    }
 }
 
 fn at_gates(details: &RunDetails<'_>) -> Explanation {
@@ -120,29 +169,62 @@ fn at_gates(details: &RunDetails<'_>) -> Explanation {
     for gate in details.view.open_gates() {
         names.push(gate.name.clone());
         evidence.push(gate.text.clone());
-        evidence.push(format!("gate {} opened at {}", gate.name, gate.opened_at.map(local_time::moment).unwrap_or_default()));
+        evidence.push(format!(
+            "gate {} opened at {}",
+            gate.name,
+            gate.opened_at.map(local_time::moment).unwrap_or_default()
+        ));
         evidence.push(format!("digest of that text: {}", gate.digest()));
-        options.push(format!("windlass approve {run:#} {} --digest {} --reason '…'", quote(&gate.name), gate.digest()));
-        options.push(format!("windlass reject {run:#} {} --reason '…'    ends the run", quote(&gate.name)));
+        options.push(format!(
+            "windlass approve {run:#} {} --digest {} --reason '…'",
+            quote(&gate.name),
+            gate.digest()
+        ));
+        options.push(format!(
+            "windlass reject {run:#} {} --reason '…'    ends the run",
+            quote(&gate.name)
+        ));
     }
     evidence.extend(decisions(details));
     if details.worker.is_none() {
-        options.push(format!("windlass resume {run:#}    afterwards, to continue: the run isn't being driven now"));
+        options.push(format!(
+            "windlass resume {run:#}    afterwards, to continue: the run isn't being driven now"
+        ));
     }
-    let since = details.view.open_gates().filter_map(|gate| gate.opened_at).min();
-    let headline = format!("Waiting for approval{}: gate {}", lasted(details, since), names.join(", "));
-    Explanation { headline, evidence, options }
+    let since = details
+        .view
+        .open_gates()
+        .filter_map(|gate| gate.opened_at)
+        .min();
+    let headline = format!(
+        "Waiting for approval{}: gate {}",
+        lasted(details, since),
+        names.join(", ")
+    );
+    Explanation {
+        headline,
+        evidence,
+        options,
+    }
 }
 
 /// The gate decisions so far, and who made them.
 fn decisions(details: &RunDetails<'_>) -> impl Iterator<Item = String> {
-    let decision = |gate: &GateView| gate.decision.as_ref().map(|decision| format!("gate {}", decided(gate, decision)));
+    let decision = |gate: &GateView| {
+        gate.decision
+            .as_ref()
+            .map(|decision| format!("gate {}", decided(gate, decision)))
+    };
     details.view.gates.iter().filter_map(decision)
 }
 
 fn ended(details: &RunDetails<'_>, end: &RunEnd) -> Explanation {
     let run = details.view.state.run;
-    let at = details.view.ended_at.map(local_time::moment).unwrap_or_default();
+    let at = details
+        .view
+        .ended_at
+        .map(local_time::moment)
+        .unwrap_or_default();
     let (error, again) = match end {
         RunEnd::Completed(_) => (String::new(), None),
         RunEnd::Failed(error) | RunEnd::Cancelled(error) => split_next_command(error),
@@ -153,12 +235,34 @@ fn ended(details: &RunDetails<'_>, end: &RunEnd) -> Explanation {
         RunEnd::Cancelled(_) if error == "cancelled" => format!("Cancelled at {at}."),
         RunEnd::Cancelled(_) => format!("Cancelled at {at}: {error}"),
     };
-    let evidence = details.view.state.held.values().flat_map(change::not_reverted).collect();
-    let again = again.map(|command| format!("{command}    continues with the pools that are still paused"));
-    let options = again.into_iter().chain([format!("windlass history {run:#}    shows every step")]).collect();
-    Explanation { headline, evidence, options }
+    let evidence = details
+        .view
+        .state
+        .held
+        .values()
+        .flat_map(change::not_reverted)
+        .collect();
+    let again =
+        again.map(|command| format!("{command}    continues with the pools that are still paused"));
+    let options = again
+        .into_iter()
+        .chain([format!("windlass history {run:#}    shows every step")])
+        .collect();
+    Explanation {
+        headline,
+        evidence,
+        options,
+    }
 }
 
 fn lasted(details: &RunDetails<'_>, since: Option<Timestamp>) -> String {
-    since.map(|since| format!(" since {} ({})", local_time::moment(since), rough(details.now.since(since)))).unwrap_or_default()
+    since
+        .map(|since| {
+            format!(
+                " since {} ({})",
+                local_time::moment(since),
+                rough(details.now.since(since))
+            )
+        })
+        .unwrap_or_default()
 }

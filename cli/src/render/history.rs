@@ -23,7 +23,11 @@ impl Flattener {
         object.insert("type".to_owned(), json!(name));
         self.add_activity(&record.event, &mut object);
         for (key, value) in fields {
-            let value = if key == "due_at" { readable_time(value) } else { value };
+            let value = if key == "due_at" {
+                readable_time(value)
+            } else {
+                value
+            };
             object.insert(key, value);
         }
         if matches!(record.event, Event::ActivityScheduled { .. }) {
@@ -35,8 +39,14 @@ impl Flattener {
 
     fn add_activity(&mut self, event: &Event, object: &mut Map<String, Value>) {
         let (command, ended) = match event {
-            Event::ActivityScheduled { command, activity, class, .. } => {
-                self.open.insert(command.0, (activity.clone(), class.as_str()));
+            Event::ActivityScheduled {
+                command,
+                activity,
+                class,
+                ..
+            } => {
+                self.open
+                    .insert(command.0, (activity.clone(), class.as_str()));
                 return;
             }
             Event::ActivityStarted { command, .. }
@@ -96,5 +106,7 @@ fn name_and_fields(event: &Event) -> (String, Map<String, Value>) {
 }
 
 fn readable_time(value: Value) -> Value {
-    value.as_i64().map_or(value, |micros| json!(format::rfc3339(Timestamp::from_micros(micros))))
+    value.as_i64().map_or(value, |micros| {
+        json!(format::rfc3339(Timestamp::from_micros(micros)))
+    })
 }

@@ -39,7 +39,11 @@ impl Leftover {
             prior: held.prior.to_value(),
             since: format::rfc3339(held.since),
             since_in_words: local_time::moment(held.since),
-            lines: if run.ended.is_some() { change::with_revert_command(held) } else { vec![change::describe(held)] },
+            lines: if run.ended.is_some() {
+                change::with_revert_command(held)
+            } else {
+                vec![change::describe(held)]
+            },
         };
         run.held.iter().map(of).collect()
     }
@@ -48,7 +52,10 @@ impl Leftover {
         if self.state.is_end() {
             "the run has ended, so revert these by hand:".to_owned()
         } else {
-            format!("reverted by the run before it ends, also after `windlass cancel {:#}`:", self.run)
+            format!(
+                "reverted by the run before it ends, also after `windlass cancel {:#}`:",
+                self.run
+            )
         }
     }
 }
@@ -59,14 +66,25 @@ pub(crate) fn text(leftovers: &[Leftover]) -> String {
     let mut last = None;
     for leftover in leftovers {
         if last != Some(leftover.run) {
-            let cluster = leftover.cluster.as_ref().map(|id| format!(", cluster {id}")).unwrap_or_default();
+            let cluster = leftover
+                .cluster
+                .as_ref()
+                .map(|id| format!(", cluster {id}"))
+                .unwrap_or_default();
             text.push_str(if last.is_none() { "" } else { "\n" });
-            text.line(format!("{:#}  {}, {}{cluster}", leftover.run, leftover.workflow, leftover.state));
+            text.line(format!(
+                "{:#}  {}, {}{cluster}",
+                leftover.run, leftover.workflow, leftover.state
+            ));
             text.line(format!("  {}", leftover.who_reverts()));
             last = Some(leftover.run);
         }
         for (number, line) in leftover.lines.iter().enumerate() {
-            let since = if number == 0 { format!(", since {}", leftover.since_in_words) } else { String::new() };
+            let since = if number == 0 {
+                format!(", since {}", leftover.since_in_words)
+            } else {
+                String::new()
+            };
             text.line(format!("  {line}{since}"));
         }
     }

@@ -34,7 +34,8 @@ impl ListedRun {
     }
 }
 
-/// A run in a list. Its `state` is that of its history, which does not know whether a worker drives the run.
+/// A run in a list. Its `state` is that of its history, which does not know whether a worker drives
+/// the run.
 #[derive(Serialize)]
 pub(crate) struct Item {
     #[serde(flatten)]
@@ -46,13 +47,19 @@ pub(crate) struct Item {
 impl Item {
     /// Summarizes a run, given the journal's current worker.
     pub(crate) fn of(run: &OpenRun, worker: Option<&LockOwner>) -> Self {
-        Self { row: ListedRun::of(run), interrupted: is_interrupted(run, worker) }
+        Self {
+            row: ListedRun::of(run),
+            interrupted: is_interrupted(run, worker),
+        }
     }
 }
 
 /// Describes the run's current step.
 pub(crate) fn step(run: &OpenRun) -> Option<String> {
-    if let Some(ParkReason::RetriesExhausted { summary, .. } | ParkReason::InDoubt { summary, .. }) = &run.parked {
+    if let Some(
+        ParkReason::RetriesExhausted { summary, .. } | ParkReason::InDoubt { summary, .. },
+    ) = &run.parked
+    {
         return Some(summary.clone());
     }
     // Rank gates first, then activities, then waits; the soonest wins a tie.
@@ -65,7 +72,9 @@ pub(crate) fn step(run: &OpenRun) -> Option<String> {
     run.open.values().min_by_key(rank).map(|open| match open {
         OpenCommand::Activity(activity) => activity.summary.clone(),
         OpenCommand::Timer { due_at } => format!("wait until {}", local_time::moment(*due_at)),
-        OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL => "wait for the maintenance window".to_owned(),
+        OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL => {
+            "wait for the maintenance window".to_owned()
+        }
         OpenCommand::Signal { signal } => format!("wait for signal {signal}"),
         OpenCommand::Gate { gate, .. } => format!("gate {gate}"),
     })
@@ -79,7 +88,10 @@ pub(crate) fn state(run: &OpenRun, worker: Option<&LockOwner>) -> &'static str {
         (is_interrupted(run, worker), "interrupted"),
         (run.cancelling, "cancelling"),
     ];
-    special.into_iter().find(|(applies, _)| *applies && !status.is_end()).map_or(status.as_str(), |(_, word)| word)
+    special
+        .into_iter()
+        .find(|(applies, _)| *applies && !status.is_end())
+        .map_or(status.as_str(), |(_, word)| word)
 }
 
 /// A wider step column makes lines unreadable.
@@ -88,17 +100,43 @@ const STEP_WIDTH: usize = 60;
 /// The runs as a table, newest last. Lines never exceed the terminal width.
 pub(crate) fn table(runs: &[OpenRun], worker: Option<&LockOwner>, width: Option<usize>) -> String {
     let ids: Vec<RunId> = runs.iter().map(|run| run.run).collect();
-    let zones: Vec<String> = runs.iter().map(|run| local_time::zone(run.started_at)).collect();
+    let zones: Vec<String> = runs
+        .iter()
+        .map(|run| local_time::zone(run.started_at))
+        .collect();
     // Show the zone once, unless the clocks changed in between.
-    let zone = zones.first().filter(|first| zones.iter().all(|zone| zone == *first));
+    let zone = zones
+        .first()
+        .filter(|first| zones.iter().all(|zone| zone == *first));
     let started = zone.map_or_else(|| "STARTED".to_owned(), |zone| format!("STARTED ({zone})"));
-    let header = ["RUN".to_owned(), "WORKFLOW".to_owned(), "STATE".to_owned(), started, "STEP".to_owned()];
+    let header = [
+        "RUN".to_owned(),
+        "WORKFLOW".to_owned(),
+        "STATE".to_owned(),
+        started,
+        "STEP".to_owned(),
+    ];
     let row = |(run, name): (&OpenRun, String)| {
-        let started = if zone.is_some() { local_time::minute(run.started_at) } else { local_time::moment(run.started_at) };
-        let step = step(run).map_or_else(|| "-".to_owned(), |step| format::one_line(&step, STEP_WIDTH));
-        [name, run.workflow.clone(), state(run, worker).to_owned(), started, step]
+        let started = if zone.is_some() {
+            local_time::minute(run.started_at)
+        } else {
+            local_time::moment(run.started_at)
+        };
+        let step = step(run).map_or_else(
+            || "-".to_owned(),
+            |step| format::one_line(&step, STEP_WIDTH),
+        );
+        [
+            name,
+            run.workflow.clone(),
+            state(run, worker).to_owned(),
+            started,
+            step,
+        ]
     };
-    let rows: Vec<[String; 5]> = std::iter::once(header).chain(runs.iter().zip(short_ids(&ids)).map(row)).collect();
+    let rows: Vec<[String; 5]> = std::iter::once(header)
+        .chain(runs.iter().zip(short_ids(&ids)).map(row))
+        .collect();
     columns(&rows, width)
 }
 

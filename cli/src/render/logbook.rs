@@ -7,7 +7,8 @@ use console::Style;
 use windlass_activities::condition::HELD_UP;
 use windlass_activities::update::deadline::ReadDeadlines;
 use windlass_engine::{
-    Activity as _, CommandId, Effect, Event, Json, OpenRun, OutcomeVerdict, ParkReason, PendingRevert, Record, Timestamp,
+    Activity as _, CommandId, Effect, Event, Json, OpenRun, OutcomeVerdict, ParkReason,
+    PendingRevert, Record, Timestamp,
 };
 use windlass_runner::{local_time, plan_in};
 use windlass_workflows::{Override, WINDOW_SIGNAL};
@@ -75,8 +76,13 @@ impl Logbook {
 
     /// An empty logbook in the colours of stdout.
     pub(crate) fn new(ui: &Ui) -> Self {
-        let room = ui.out_width().map_or(usize::MAX, |width| width.saturating_sub(INDENT).max(30));
-        Self { room, ..Self::with(|style| ui.on_out(style)) }
+        let room = ui
+            .out_width()
+            .map_or(usize::MAX, |width| width.saturating_sub(INDENT).max(30));
+        Self {
+            room,
+            ..Self::with(|style| ui.on_out(style))
+        }
     }
 
     fn with(on: impl Fn(Style) -> Style) -> Self {
@@ -86,7 +92,15 @@ impl Logbook {
             bad: on(Style::new().red()),
             person: on(Style::new().cyan()),
         };
-        Self { styles, room: usize::MAX, began: None, day: None, open: BTreeMap::new(), detailed: false, fresh: true }
+        Self {
+            styles,
+            room: usize::MAX,
+            began: None,
+            day: None,
+            open: BTreeMap::new(),
+            detailed: false,
+            fresh: true,
+        }
     }
 
     #[must_use]
@@ -95,9 +109,12 @@ impl Logbook {
         self
     }
 
-    /// A record's newline-terminated lines, with a date line on each new day. Empty for hidden records.
+    /// A record's newline-terminated lines, with a date line on each new day. Empty for hidden
+    /// records.
     pub(crate) fn lines(&mut self, record: &Record) -> String {
-        self.entry(record).map(|entry| self.dated(entry).to_string()).unwrap_or_default()
+        self.entry(record)
+            .map(|entry| self.dated(entry).to_string())
+            .unwrap_or_default()
     }
 
     /// Formats an entry, with the date if the day changed.
@@ -105,7 +122,10 @@ impl Logbook {
         if self.day.as_ref() == Some(&day) {
             return text;
         }
-        let heading = Printable::default().styled(&format!("── {day} ──"), &self.styles.dim).plain("\n").then(&text);
+        let heading = Printable::default()
+            .styled(&format!("── {day} ──"), &self.styles.dim)
+            .plain("\n")
+            .then(&text);
         self.day = Some(day);
         heading
     }
@@ -126,11 +146,22 @@ impl Logbook {
         let first = said.next().unwrap_or_default();
         let elapsed = format::elapsed(record.at.since(began));
         let margin = format!("{}  {elapsed:>10}", local_time::clock(record.at));
-        let mut text = Printable::default().styled(&margin, &self.styles.dim).plain("  ").styled(first, style).plain("\n");
+        let mut text = Printable::default()
+            .styled(&margin, &self.styles.dim)
+            .plain("  ")
+            .styled(first, style)
+            .plain("\n");
         for more in said {
             text = text.plain(&format!("{:INDENT$}{}\n", "", more.trim_end()));
         }
-        Some(LogEntry { day: format!("{} {}", local_time::day(record.at), local_time::zone(record.at)), text })
+        Some(LogEntry {
+            day: format!(
+                "{} {}",
+                local_time::day(record.at),
+                local_time::zone(record.at)
+            ),
+            text,
+        })
     }
 
     fn describe(&mut self, record: &Record) -> Option<(Tone, String)> {
@@ -172,104 +203,257 @@ impl Logbook {
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "`say` has sorted the events")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "`say` has sorted the events"
+    )]
     fn of_run(&mut self, event: &Event) -> (Tone, String) {
         match event {
-            Event::RunStarted { workflow, revision, build, cluster, by, input, .. } => {
-                let cluster = cluster.as_ref().map(|id| format!(" on cluster {id}")).unwrap_or_default();
+            Event::RunStarted {
+                workflow,
+                revision,
+                build,
+                cluster,
+                by,
+                input,
+                ..
+            } => {
+                let cluster = cluster
+                    .as_ref()
+                    .map(|id| format!(" on cluster {id}"))
+                    .unwrap_or_default();
                 let accepted = procedure::accepted_in(input).into_iter();
-                let accepted = accepted.map(|one| format!("\ncheck {} {one}", one.check)).collect::<Vec<_>>().concat();
+                let accepted = accepted
+                    .map(|one| format!("\ncheck {} {one}", one.check))
+                    .collect::<Vec<_>>()
+                    .concat();
                 let version = self.detail(|| format!(" (revision {revision}, windlass {build})"));
-                (Tone::Person, format!("{by} started {workflow}{cluster}{version}{accepted}"))
+                (
+                    Tone::Person,
+                    format!("{by} started {workflow}{cluster}{version}{accepted}"),
+                )
             }
-            Event::RunResumed { incarnation, build, host, pid, epoch } => {
-                let what = if std::mem::take(&mut self.fresh) { "running" } else { "resumed" };
-                let epoch = epoch.map(|epoch| format!(", lease epoch {epoch}")).unwrap_or_default();
-                let worker = self.detail(|| format!(" (worker {incarnation}, windlass {build}{epoch})"));
+            Event::RunResumed {
+                incarnation,
+                build,
+                host,
+                pid,
+                epoch,
+            } => {
+                let what = if std::mem::take(&mut self.fresh) {
+                    "running"
+                } else {
+                    "resumed"
+                };
+                let epoch = epoch
+                    .map(|epoch| format!(", lease epoch {epoch}"))
+                    .unwrap_or_default();
+                let worker =
+                    self.detail(|| format!(" (worker {incarnation}, windlass {build}{epoch})"));
                 (Tone::Dim, format!("{what} on {host}, pid {pid}{worker}"))
             }
-            Event::RunAdopted { from, host, by, reason } => {
-                (Tone::Person, format!("{by} adopted the run on {host}, from {from}{}", because(reason.as_ref())))
-            }
+            Event::RunAdopted {
+                from,
+                host,
+                by,
+                reason,
+            } => (
+                Tone::Person,
+                format!(
+                    "{by} adopted the run on {host}, from {from}{}",
+                    because(reason.as_ref())
+                ),
+            ),
             Event::RunParked { why } => (Tone::Bad, format!("parked: {}", park_reason(why))),
-            Event::RunPaused { by, reason } => (Tone::Person, format!("{by} paused the run: {reason}")),
-            Event::RunUnpaused { by, reason } => (Tone::Person, format!("{by} unpaused the run{}", because(reason.as_ref()))),
-            Event::RunUnparked { by, reason } => {
-                (Tone::Person, format!("{by} resumed the parked run{}", because(reason.as_ref())))
+            Event::RunPaused { by, reason } => {
+                (Tone::Person, format!("{by} paused the run: {reason}"))
             }
-            Event::RunCompleted { output } => (Tone::Good, format!("completed{}", because(result(output).as_ref()))),
+            Event::RunUnpaused { by, reason } => (
+                Tone::Person,
+                format!("{by} unpaused the run{}", because(reason.as_ref())),
+            ),
+            Event::RunUnparked { by, reason } => (
+                Tone::Person,
+                format!("{by} resumed the parked run{}", because(reason.as_ref())),
+            ),
+            Event::RunCompleted { output } => (
+                Tone::Good,
+                format!("completed{}", because(result(output).as_ref())),
+            ),
             Event::RunFailed { error } => (Tone::Bad, format!("failed: {error}")),
-            Event::RunCancelled { error } if error == "cancelled" => (Tone::Bad, "cancelled".to_owned()),
+            Event::RunCancelled { error } if error == "cancelled" => {
+                (Tone::Bad, "cancelled".to_owned())
+            }
             Event::RunCancelled { error } => (Tone::Bad, format!("cancelled: {error}")),
             _ => (Tone::Plain, String::new()),
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "`say` has sorted the events")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "`say` has sorted the events"
+    )]
     fn of_attempt(&mut self, record: &Record) -> Option<(Tone, String)> {
         Some(match &record.event {
-            Event::ActivityScheduled { command, activity, class, summary, approval, .. } => {
+            Event::ActivityScheduled {
+                command,
+                activity,
+                class,
+                summary,
+                approval,
+                ..
+            } => {
                 self.fresh = false;
                 let summary = self.opened(*command, summary, record.at);
                 if activity == ReadDeadlines::NAME.as_str() {
                     self.suppress(*command)?;
                 }
-                let approval = approval.as_ref().map(|gate| format!(", approved at gate {gate}")).unwrap_or_default();
-                let effect =
-                    if *class == Effect::Observe { String::new() } else { format!(" [{}{approval}]", format::effect(*class)) };
+                let approval = approval
+                    .as_ref()
+                    .map(|gate| format!(", approved at gate {gate}"))
+                    .unwrap_or_default();
+                let effect = if *class == Effect::Observe {
+                    String::new()
+                } else {
+                    format!(" [{}{approval}]", format::effect(*class))
+                };
                 (Tone::Plain, format!("started: {summary}{effect}"))
             }
-            Event::ActivityStarted { command, attempt } => {
-                (Tone::Plain, format!("attempt {attempt}: {}", self.summary(command.0)))
-            }
-            Event::ActivityCompleted { command, attempt, output, evidence } => {
+            Event::ActivityStarted { command, attempt } => (
+                Tone::Plain,
+                format!("attempt {attempt}: {}", self.summary(command.0)),
+            ),
+            Event::ActivityCompleted {
+                command,
+                attempt,
+                output,
+                evidence,
+            } => {
                 let (summary, took) = self.close_succeeded(command.0, record.at)?;
-                let attempts = if *attempt > 1 { format!(", attempt {attempt}") } else { String::new() };
-                let found = evidence.as_ref().map(|seen| format!("\nconfirmed by the cluster: {seen}")).unwrap_or_default();
-                let troubles = held_up(output).iter().flat_map(|line| ["\n", line]).collect::<String>();
-                (Tone::Good, format!("done: {summary} ({took}{attempts}){found}{troubles}"))
+                let attempts = if *attempt > 1 {
+                    format!(", attempt {attempt}")
+                } else {
+                    String::new()
+                };
+                let found = evidence
+                    .as_ref()
+                    .map(|seen| format!("\nconfirmed by the cluster: {seen}"))
+                    .unwrap_or_default();
+                let troubles = held_up(output)
+                    .iter()
+                    .flat_map(|line| ["\n", line])
+                    .collect::<String>();
+                (
+                    Tone::Good,
+                    format!("done: {summary} ({took}{attempts}){found}{troubles}"),
+                )
             }
-            Event::ActivityRetryScheduled { command, attempt, error, due_at } => {
+            Event::ActivityRetryScheduled {
+                command,
+                attempt,
+                error,
+                due_at,
+            } => {
                 let wait = format::duration(due_at.since(record.at));
                 let due = local_time::moment_near(*due_at, record.at);
                 let summary = self.summary(command.0);
-                (Tone::Bad, format!("attempt {attempt} failed: {summary}: {error}\nnext attempt at {due} (in {wait})"))
+                (
+                    Tone::Bad,
+                    format!(
+                        "attempt {attempt} failed: {summary}: {error}\nnext attempt at {due} (in \
+                         {wait})"
+                    ),
+                )
             }
-            Event::ActivityFailed { command, attempt, error } => {
+            Event::ActivityFailed {
+                command,
+                attempt,
+                error,
+            } => {
                 let (summary, took) = self.close(command.0, record.at);
-                (Tone::Bad, format!("failed permanently: {summary} ({took}, attempt {attempt}): {error}"))
+                (
+                    Tone::Bad,
+                    format!("failed permanently: {summary} ({took}, attempt {attempt}): {error}"),
+                )
             }
-            Event::ActivityInDoubt { command, attempt, reason } => {
-                (Tone::Bad, format!("outcome unknown: {}, attempt {attempt}: {reason}", self.summary(command.0)))
-            }
-            Event::ActivityProbed { command, verdict, evidence, .. } => {
+            Event::ActivityInDoubt {
+                command,
+                attempt,
+                reason,
+            } => (
+                Tone::Bad,
+                format!(
+                    "outcome unknown: {}, attempt {attempt}: {reason}",
+                    self.summary(command.0)
+                ),
+            ),
+            Event::ActivityProbed {
+                command,
+                verdict,
+                evidence,
+                ..
+            } => {
                 let verdict = match verdict {
                     OutcomeVerdict::DidNotHappen => "it did not take effect",
                     OutcomeVerdict::CannotTell => "its outcome is still unknown",
                 };
-                (Tone::Plain, format!("checked {}: {verdict} ({evidence})", self.summary(command.0)))
+                (
+                    Tone::Plain,
+                    format!(
+                        "checked {}: {verdict} ({evidence})",
+                        self.summary(command.0)
+                    ),
+                )
             }
             _ => return None,
         })
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "`say` has sorted the events")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "`say` has sorted the events"
+    )]
     fn of_override(&mut self, record: &Record) -> (Tone, String) {
         let said = match &record.event {
-            Event::RetryRequested { command, by, reason } => {
+            Event::RetryRequested {
+                command,
+                by,
+                reason,
+            } => {
                 format!("{by} retried {}: {reason}", self.summary(command.0))
             }
-            Event::StepSkipped { command, by, reason, .. } => {
+            Event::StepSkipped {
+                command,
+                by,
+                reason,
+                ..
+            } => {
                 let (summary, took) = self.close(command.0, record.at);
-                format!("{by} skipped {summary} ({took}): {reason}\nmarked as done without running it")
+                format!(
+                    "{by} skipped {summary} ({took}): {reason}\nmarked as done without running it"
+                )
             }
-            Event::StepMarkedDone { command, by, reason, evidence, .. } => {
+            Event::StepMarkedDone {
+                command,
+                by,
+                reason,
+                evidence,
+                ..
+            } => {
                 let (summary, took) = self.close(command.0, record.at);
                 format!("{by} marked {summary} as done ({took}): {reason}\nevidence: {evidence}")
             }
-            Event::TimeoutChanged { command, seconds, by, reason } => {
+            Event::TimeoutChanged {
+                command,
+                seconds,
+                by,
+                reason,
+            } => {
                 let limit = format::duration(Duration::from_secs(*seconds));
-                format!("{by} set the timeout of {} to {limit}: {reason}", self.summary(command.0))
+                format!(
+                    "{by} set the timeout of {} to {limit}: {reason}",
+                    self.summary(command.0)
+                )
             }
             Event::NoteAdded { by, text } => format!("{by} noted: {text}"),
             _ => String::new(),
@@ -277,18 +461,36 @@ impl Logbook {
         (Tone::Person, said)
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "`say` has sorted the events")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "`say` has sorted the events"
+    )]
     fn of_workflow(&mut self, record: &Record) -> Option<(Tone, String)> {
         Some(match &record.event {
-            Event::TimerStarted { command, due_at, why, .. } => {
-                let what = why.as_ref().map(|why| format!(" for {why}")).unwrap_or_default();
-                let until = format!("wait{what} until {}", local_time::moment_near(*due_at, record.at));
+            Event::TimerStarted {
+                command,
+                due_at,
+                why,
+                ..
+            } => {
+                let what = why
+                    .as_ref()
+                    .map(|why| format!(" for {why}"))
+                    .unwrap_or_default();
+                let until = format!(
+                    "wait{what} until {}",
+                    local_time::moment_near(*due_at, record.at)
+                );
                 let summary = self.opened(*command, &until, record.at);
-                // The deadline watch sleeps in the background; a gate opens when a deadline is near.
+                // The deadline watch sleeps in the background; a gate opens when a deadline is
+                // near.
                 if why.as_ref().is_some_and(|why| why.contains("deadline")) {
                     self.suppress(*command)?;
                 }
-                (Tone::Plain, format!("{summary} ({})", format::duration(due_at.since(record.at))))
+                (
+                    Tone::Plain,
+                    format!("{summary} ({})", format::duration(due_at.since(record.at))),
+                )
             }
             Event::TimerFired { command } => {
                 let (summary, took) = self.close_succeeded(command.0, record.at)?;
@@ -298,51 +500,111 @@ impl Logbook {
                 let (summary, took) = self.close_succeeded(target.0, record.at)?;
                 (Tone::Dim, format!("stopped: {summary} ({took})"))
             }
-            Event::PatchMarked { patch, .. } if self.detailed => (Tone::Dim, format!("workflow patch: {patch}")),
-            Event::ChangeHeld { key, text, prior, .. } => {
-                let held = PendingRevert { text: text.clone(), prior: prior.clone(), since: record.at };
+            Event::PatchMarked { patch, .. } if self.detailed => {
+                (Tone::Dim, format!("workflow patch: {patch}"))
+            }
+            Event::ChangeHeld {
+                key, text, prior, ..
+            } => {
+                let held = PendingRevert {
+                    text: text.clone(),
+                    prior: prior.clone(),
+                    since: record.at,
+                };
                 let key = self.detail(|| format!(" [{key}]"));
-                (Tone::Plain, format!("temporary change: {}{key}", change::describe(&held)))
+                (
+                    Tone::Plain,
+                    format!("temporary change: {}{key}", change::describe(&held)),
+                )
             }
             Event::ChangeGivenBack { key, .. } => (Tone::Good, format!("reverted: {key}")),
             _ => return None,
         })
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "`say` has sorted the events")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "`say` has sorted the events"
+    )]
     fn of_person(&mut self, record: &Record) -> (Tone, String) {
         match &record.event {
-            Event::SignalAwaited { command, signal, .. } if signal == WINDOW_SIGNAL => {
-                let summary = self.opened(*command, "waiting for the window (or `windlass resume --now`)", record.at);
+            Event::SignalAwaited {
+                command, signal, ..
+            } if signal == WINDOW_SIGNAL => {
+                let summary = self.opened(
+                    *command,
+                    "waiting for the window (or `windlass resume --now`)",
+                    record.at,
+                );
                 // The window's own timer reports the outcome.
                 let _ = self.suppress(*command);
                 (Tone::Plain, summary)
             }
-            Event::SignalAwaited { command, signal, .. } => {
-                (Tone::Plain, self.opened(*command, &format!("wait for signal {signal}"), record.at))
-            }
-            Event::SignalReceived { signal, payload, by } if signal == WINDOW_SIGNAL => {
+            Event::SignalAwaited {
+                command, signal, ..
+            } => (
+                Tone::Plain,
+                self.opened(*command, &format!("wait for signal {signal}"), record.at),
+            ),
+            Event::SignalReceived {
+                signal,
+                payload,
+                by,
+            } if signal == WINDOW_SIGNAL => {
                 let reason = payload.to::<Override>().ok().map(|word| word.reason);
-                (Tone::Person, format!("{by} started the step outside its window{}", because(reason.as_ref())))
+                (
+                    Tone::Person,
+                    format!(
+                        "{by} started the step outside its window{}",
+                        because(reason.as_ref())
+                    ),
+                )
             }
-            Event::SignalReceived { signal, payload, by } => match plan_in(&record.event) {
-                Some(plan) => {
-                    (Tone::Person, format!("{by} approved plan {}: {}", plan.digest, format::count(plan.steps.len(), "step")))
-                }
-                None => (Tone::Person, format!("{by} sent signal {signal}: {payload}")),
+            Event::SignalReceived {
+                signal,
+                payload,
+                by,
+            } => match plan_in(&record.event) {
+                Some(plan) => (
+                    Tone::Person,
+                    format!(
+                        "{by} approved plan {}: {}",
+                        plan.digest,
+                        format::count(plan.steps.len(), "step")
+                    ),
+                ),
+                None => (
+                    Tone::Person,
+                    format!("{by} sent signal {signal}: {payload}"),
+                ),
             },
             Event::GateOpened { gate, text, .. } => (Tone::Person, format!("gate {gate}: {text}")),
-            Event::GateApproved { gate, by, reason, in_advance, seen, plan } => {
+            Event::GateApproved {
+                gate,
+                by,
+                reason,
+                in_advance,
+                seen,
+                plan,
+            } => {
                 let early = if *in_advance { " in advance" } else { "" };
                 let bound = self.detail(|| bound_to(seen.as_deref(), plan.as_deref()));
-                (Tone::Person, format!("{by} approved gate {gate}{early}{bound}{}", because(reason.as_ref())))
+                (
+                    Tone::Person,
+                    format!(
+                        "{by} approved gate {gate}{early}{bound}{}",
+                        because(reason.as_ref())
+                    ),
+                )
             }
-            Event::GateRejected { gate, by, reason } => {
-                (Tone::Person, format!("{by} rejected gate {gate}{}", because(reason.as_ref())))
-            }
-            Event::CancelRequested { by, reason } => {
-                (Tone::Person, format!("{by} cancelled the run{}", because(reason.as_ref())))
-            }
+            Event::GateRejected { gate, by, reason } => (
+                Tone::Person,
+                format!("{by} rejected gate {gate}{}", because(reason.as_ref())),
+            ),
+            Event::CancelRequested { by, reason } => (
+                Tone::Person,
+                format!("{by} cancelled the run{}", because(reason.as_ref())),
+            ),
             _ => (Tone::Plain, String::new()),
         }
     }
@@ -350,7 +612,14 @@ impl Logbook {
     /// Tracks a started step, labelled from then on by number and summary.
     fn opened(&mut self, command: CommandId, summary: &str, since: Timestamp) -> String {
         let summary = format!("{command} {summary}");
-        self.open.insert(command.0, OpenLogStep { summary: summary.clone(), since, quiet: false });
+        self.open.insert(
+            command.0,
+            OpenLogStep {
+                summary: summary.clone(),
+                since,
+                quiet: false,
+            },
+        );
         summary
     }
 
@@ -367,7 +636,9 @@ impl Logbook {
     }
 
     fn summary(&self, command: u32) -> &str {
-        self.open.get(&command).map_or("(a step that has ended)", |open| &open.summary)
+        self.open
+            .get(&command)
+            .map_or("(a step that has ended)", |open| &open.summary)
     }
 
     /// As [`close`](Self::close); `None` if that is not worth a line.
@@ -380,7 +651,10 @@ impl Logbook {
     fn close(&mut self, command: u32, at: Timestamp) -> (String, String) {
         match self.open.remove(&command) {
             Some(open) => (open.summary, format::duration(at.since(open.since))),
-            None => ("(a step that has ended)".to_owned(), format::duration(std::time::Duration::ZERO)),
+            None => (
+                "(a step that has ended)".to_owned(),
+                format::duration(std::time::Duration::ZERO),
+            ),
         }
     }
 }
@@ -392,35 +666,68 @@ fn because(reason: Option<&String>) -> String {
 /// An approval's scope: ` (text 0123456789abcdef, plan …)`.
 pub(crate) fn bound_to(seen: Option<&str>, plan: Option<&str>) -> String {
     let bound = [("text", seen), ("plan", plan)];
-    let bound: Vec<String> = bound.iter().filter_map(|(what, digest)| digest.map(|digest| format!("{what} {digest}"))).collect();
-    if bound.is_empty() { String::new() } else { format!(" ({})", bound.join(", ")) }
+    let bound: Vec<String> = bound
+        .iter()
+        .filter_map(|(what, digest)| digest.map(|digest| format!("{what} {digest}")))
+        .collect();
+    if bound.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", bound.join(", "))
+    }
 }
 
 /// One line on why a run starts no new steps, if so.
 pub(crate) fn suspension_reason(run: &OpenRun) -> Option<String> {
-    let paused = run.paused.as_ref().map(|pause| format!("paused by {}: {}", pause.by, pause.reason));
-    let reasons: Vec<String> = paused.into_iter().chain(run.parked.as_ref().map(park_reason)).collect();
+    let paused = run
+        .paused
+        .as_ref()
+        .map(|pause| format!("paused by {}: {}", pause.by, pause.reason));
+    let reasons: Vec<String> = paused
+        .into_iter()
+        .chain(run.parked.as_ref().map(park_reason))
+        .collect();
     (!reasons.is_empty()).then(|| reasons.join("; "))
 }
 
 /// The causes of a wait's delay, from its evidence.
 fn held_up(output: &Json) -> Vec<String> {
-    let evidence = output.to_value()["evidence"].as_str().map(str::to_owned).unwrap_or_default();
-    evidence.lines().filter(|line| line.starts_with(HELD_UP)).map(str::to_owned).collect()
+    let evidence = output.to_value()["evidence"]
+        .as_str()
+        .map(str::to_owned)
+        .unwrap_or_default();
+    evidence
+        .lines()
+        .filter(|line| line.starts_with(HELD_UP))
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Why a run is parked, in one line.
 pub(crate) fn park_reason(why: &ParkReason) -> String {
     match why {
-        ParkReason::RetriesExhausted { summary, attempts, error, .. } => {
+        ParkReason::RetriesExhausted {
+            summary,
+            attempts,
+            error,
+            ..
+        } => {
             format!(
                 "step \"{summary}\" failed {}: {error}",
-                if *attempts == 1 { "once".to_owned() } else { format!("{attempts} times") }
+                if *attempts == 1 {
+                    "once".to_owned()
+                } else {
+                    format!("{attempts} times")
+                }
             )
         }
-        ParkReason::InDoubt { summary, evidence, .. } => {
+        ParkReason::InDoubt {
+            summary, evidence, ..
+        } => {
             format!("unknown whether this took effect: {summary} ({evidence})")
         }
-        ParkReason::Nondeterminism { message } | ParkReason::Unsupported { message } => message.clone(),
+        ParkReason::Nondeterminism { message } | ParkReason::Unsupported { message } => {
+            message.clone()
+        }
     }
 }

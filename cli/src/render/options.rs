@@ -1,4 +1,5 @@
-//! The user's options for a run: inspecting and fixing the cause, then commands. Omits anything the engine would refuse.
+//! The user's options for a run: inspecting and fixing the cause, then commands. Omits anything the
+//! engine would refuse.
 
 use windlass_engine::control::{Action, DecisionContext, Refusal, Request, decide};
 use windlass_engine::view::{StepKind, StepState, StepView};
@@ -10,7 +11,11 @@ use crate::render::wrap::wrap;
 
 /// A command and, unless obvious, its effect.
 fn option(command: &str, effect: &str) -> String {
-    if effect.is_empty() { command.to_owned() } else { format!("{command}    {effect}") }
+    if effect.is_empty() {
+        command.to_owned()
+    } else {
+        format!("{command}    {effect}")
+    }
 }
 
 /// Lays out an option. Text that does not fit next to the command goes below it.
@@ -27,9 +32,15 @@ pub(crate) fn lay_out(option: &str, width: usize) -> Vec<String> {
 
 /// Ways to inspect and fix the cause.
 fn remedies(details: &RunDetails<'_>) -> Vec<String> {
-    let Some(cause) = details.situation().cause() else { return Vec::new() };
-    let look = cause.look.map(|command| option(&command, "shows what is wrong; changes nothing"));
-    let remedy = cause.remedy.map(|remedy| format!("fix the cause: {remedy}. The run then continues by itself"));
+    let Some(cause) = details.situation().cause() else {
+        return Vec::new();
+    };
+    let look = cause
+        .look
+        .map(|command| option(&command, "shows what is wrong; changes nothing"));
+    let remedy = cause
+        .remedy
+        .map(|remedy| format!("fix the cause: {remedy}. The run then continues by itself"));
     look.into_iter().chain(remedy).collect()
 }
 
@@ -43,15 +54,29 @@ pub(crate) fn of_run(details: &RunDetails<'_>) -> Vec<String> {
         options.push(option(&command, "starts now, outside of the window"));
     }
     if state.paused.is_some() {
-        options.push(option(&format!("windlass unpause {run:#}"), "lets new steps start again"));
+        options.push(option(
+            &format!("windlass unpause {run:#}"),
+            "lets new steps start again",
+        ));
     }
     options.extend(moving(details));
-    if !matches!(state.parked, Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. })) {
-        options.extend(details.situation().steps().into_iter().flat_map(|step| of_step(details, step)));
+    if !matches!(
+        state.parked,
+        Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. })
+    ) {
+        options.extend(
+            details
+                .situation()
+                .steps()
+                .into_iter()
+                .flat_map(|step| of_step(details, step)),
+        );
     }
     if !state.cancelling {
-        options
-            .push(option(&format!("windlass cancel {run:#}"), "ends the run and reverts what it safely can; a rollout goes on"));
+        options.push(option(
+            &format!("windlass cancel {run:#}"),
+            "ends the run and reverts what it safely can; a rollout goes on",
+        ));
     }
     options
 }
@@ -65,12 +90,23 @@ fn moving(details: &RunDetails<'_>) -> Option<String> {
     }
     if details.worker.is_some() {
         let waits = details.view.state.parked.is_none();
-        return waits.then(|| option(&format!("windlass history {run:#} --follow"), "follows the run"));
+        return waits.then(|| {
+            option(
+                &format!("windlass history {run:#} --follow"),
+                "follows the run",
+            )
+        });
     }
     let effect = match &details.view.state.parked {
-        Some(ParkReason::RetriesExhausted { .. }) => "once the cause is fixed; tries this step again",
-        Some(ParkReason::InDoubt { .. }) => "checks again; continues once the cluster gives a clear answer",
-        Some(ParkReason::Nondeterminism { .. }) => "with the build that recorded the run, or a fixed one",
+        Some(ParkReason::RetriesExhausted { .. }) => {
+            "once the cause is fixed; tries this step again"
+        }
+        Some(ParkReason::InDoubt { .. }) => {
+            "checks again; continues once the cluster gives a clear answer"
+        }
+        Some(ParkReason::Nondeterminism { .. }) => {
+            "with the build that recorded the run, or a fixed one"
+        }
         Some(ParkReason::Unsupported { .. }) => "with a build that has what is missing",
         None => "continues from the exact step it reached",
     };
@@ -81,7 +117,8 @@ fn moving(details: &RunDetails<'_>) -> Option<String> {
 fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<String> {
     let run = details.view.state.run;
     let number = step.command.0;
-    let named = |verb: &str, rest: &str| format!("windlass {verb} {run:#} {number}{rest} --reason '…'");
+    let named =
+        |verb: &str, rest: &str| format!("windlass {verb} {run:#} {number}{rest} --reason '…'");
     let name = || step.command.to_string();
     let mut options = Vec::new();
     // An interrupted wait restarts with the next worker.
@@ -100,22 +137,46 @@ fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<String> {
         options.push(option(&named("retry", ""), effect));
     }
     if may_be_skipped(details, step) {
-        options.push(option(&named("skip", ""), "marks the step as done without running it; later steps rely on it"));
+        options.push(option(
+            &named("skip", ""),
+            "marks the step as done without running it; later steps rely on it",
+        ));
     }
     let attest = |output: Option<&str>| format!(" --evidence '…'{}", output.unwrap_or_default());
-    match fits(details, Action::MarkDone { step: name(), evidence: "…".to_owned(), output: None }) {
+    match fits(
+        details,
+        Action::MarkDone {
+            step: name(),
+            evidence: "…".to_owned(),
+            output: None,
+        },
+    ) {
         Ok(_) => options.push(option(
             &named("mark-done", &attest(None)),
             "marks the step as done, with your evidence on record; later steps rely on it",
         )),
         Err(Refusal::NeedsOutput { .. }) => {
             let command = named("mark-done", &attest(Some(" --result '{…}'")));
-            options.push(option(&command, "marks the step as done; later steps need its result"));
+            options.push(option(
+                &command,
+                "marks the step as done; later steps need its result",
+            ));
         }
         Err(_) => {}
     }
-    if fits(details, Action::SetTimeout { step: name(), seconds: 1 }).is_ok() {
-        options.push(option(&named("set-timeout", " 2h"), "sets the timeout of each attempt"));
+    if fits(
+        details,
+        Action::SetTimeout {
+            step: name(),
+            seconds: 1,
+        },
+    )
+    .is_ok()
+    {
+        options.push(option(
+            &named("set-timeout", " 2h"),
+            "sets the timeout of each attempt",
+        ));
     }
     options
 }
@@ -123,15 +184,35 @@ fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<String> {
 /// A timer alongside another step is its deadline: skipping it would end the wait, not the work.
 fn may_be_skipped(details: &RunDetails<'_>, step: &StepView) -> bool {
     let beside = matches!(step.kind, StepKind::Timer { .. }) && details.view.current().count() > 1;
-    !beside && fits(details, Action::Skip { step: step.command.to_string() }).is_ok()
+    !beside
+        && fits(
+            details,
+            Action::Skip {
+                step: step.command.to_string(),
+            },
+        )
+        .is_ok()
 }
 
 /// Validates the action with the engine, as the command would.
 fn fits(details: &RunDetails<'_>, what: Action) -> Result<Vec<Event>, Refusal> {
     let state = &details.view.state;
     let driven = details.worker.is_some();
-    let began = |command: CommandId| details.view.step(command).is_some_and(|step| step.state == StepState::Running);
-    let grounds = DecisionContext { registry: details.registry, under_way: &|command| driven && began(command) };
-    let request = Request { run: state.run, by: String::new(), reason: Some("…".to_owned()), what };
+    let began = |command: CommandId| {
+        details
+            .view
+            .step(command)
+            .is_some_and(|step| step.state == StepState::Running)
+    };
+    let grounds = DecisionContext {
+        registry: details.registry,
+        under_way: &|command| driven && began(command),
+    };
+    let request = Request {
+        run: state.run,
+        by: String::new(),
+        reason: Some("…".to_owned()),
+        what,
+    };
     decide(Some(state), &request, &grounds)
 }

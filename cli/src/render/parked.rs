@@ -7,7 +7,12 @@ use windlass_runner::local_time;
 pub(crate) fn explain(run: &OpenRun) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(pause) = &run.paused {
-        lines.push(format!("paused by {} at {}: {}", pause.by, local_time::moment(pause.since), pause.reason));
+        lines.push(format!(
+            "paused by {} at {}: {}",
+            pause.by,
+            local_time::moment(pause.since),
+            pause.reason
+        ));
         lines.push("No new step starts; running ones finish.".to_owned());
     }
     lines.extend(run.parked.iter().flat_map(reason));
@@ -16,13 +21,27 @@ pub(crate) fn explain(run: &OpenRun) -> Vec<String> {
 
 fn reason(why: &ParkReason) -> Vec<String> {
     match why {
-        ParkReason::RetriesExhausted { command, summary, attempts, error } => vec![
-            format!("Step {command} ({summary}) failed {}, so windlass stopped retrying.", times(*attempts)),
+        ParkReason::RetriesExhausted {
+            command,
+            summary,
+            attempts,
+            error,
+        } => vec![
+            format!(
+                "Step {command} ({summary}) failed {}, so windlass stopped retrying.",
+                times(*attempts)
+            ),
             format!("last error ({}): {}", error.code, error.message),
             "Nothing was reverted; temporary changes stay in place.".to_owned(),
         ],
-        ParkReason::InDoubt { command, summary, evidence } => vec![
-            format!("Step {command} ({summary}) was interrupted, and may or may not have taken effect."),
+        ParkReason::InDoubt {
+            command,
+            summary,
+            evidence,
+        } => vec![
+            format!(
+                "Step {command} ({summary}) was interrupted, and may or may not have taken effect."
+            ),
             format!("The cluster gives no clear answer: {evidence}"),
             "windlass does not repeat the step until that is clear.".to_owned(),
         ],
@@ -33,5 +52,9 @@ fn reason(why: &ParkReason) -> Vec<String> {
 }
 
 fn times(attempts: u32) -> String {
-    if attempts == 1 { "once".to_owned() } else { format!("{attempts} times") }
+    if attempts == 1 {
+        "once".to_owned()
+    } else {
+        format!("{attempts} times")
+    }
 }

@@ -39,8 +39,14 @@ pub(crate) struct Layout {
 
 /// The plan as shown for approval.
 pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
-    let width = layout.width.map_or(usize::MAX, |width| width.max(NARROWEST));
-    let mut text = format!("plan: {}\n{}\n\n", visible(&essentials::title(plan, outline)), essentials::summary(outline));
+    let width = layout
+        .width
+        .map_or(usize::MAX, |width| width.max(NARROWEST));
+    let mut text = format!(
+        "plan: {}\n{}\n\n",
+        visible(&essentials::title(plan, outline)),
+        essentials::summary(outline)
+    );
     draw_facts(&mut text, plan, outline, width);
     if layout.in_full {
         draw_resolved(&mut text, plan);
@@ -52,16 +58,31 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
         draw_steps(&mut text, plan, outline, layout.width);
     }
     if let Some(calendar) = &plan.calendar {
-        let begins = plan.steps.first().and_then(|step| step.expected_at).unwrap_or_default();
+        let begins = plan
+            .steps
+            .first()
+            .and_then(|step| step.expected_at)
+            .unwrap_or_default();
         text.push('\n');
         text.push_str(&calendar::text(calendar, begins, 1, &placed(plan)));
     }
     if !plan.restores.is_empty() {
         text.push_str("\ntemporary changes, reverted at the end\n");
         for change in &plan.restores {
-            text.line(format!("  {}", if layout.in_full { change } else { without_command(change) }));
+            text.line(format!(
+                "  {}",
+                if layout.in_full {
+                    change
+                } else {
+                    without_command(change)
+                }
+            ));
         }
-        if plan.restores.iter().any(|change| change.starts_with("pool ")) {
+        if plan
+            .restores
+            .iter()
+            .any(|change| change.starts_with("pool "))
+        {
             text.line("  If the run ends early, pools whose nodes would reboot stay paused.");
         }
     }
@@ -71,19 +92,34 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
     }
     if !plan.reckoned_from.is_empty() {
         text.push_str("\nestimates\n");
-        plan.reckoned_from.iter().for_each(|source| add_wrapped(&mut text, "  ", source, width));
+        plan.reckoned_from
+            .iter()
+            .for_each(|source| add_wrapped(&mut text, "  ", source, width));
     }
     let notes = plan.warnings.len() + plan.blockers.len();
     if notes > 0 {
         text.push('\n');
     }
-    // Another worker's lock comes first, since it explains most of the rest. The open run's own changes need no advice.
+    // Another worker's lock comes first, since it explains most of the rest. The open run's own
+    // changes need no advice.
     let is_lock = |warning: &&String| warning.starts_with("lock: ");
-    let is_of_run = |warning: &&String| layout.open_run.is_some_and(|run| warning.contains(&run.to_string()));
-    let (locks, others): (Vec<&String>, Vec<&String>) =
-        plan.warnings.iter().filter(|warning| !is_of_run(warning)).partition(is_lock);
+    let is_of_run = |warning: &&String| {
+        layout
+            .open_run
+            .is_some_and(|run| warning.contains(&run.to_string()))
+    };
+    let (locks, others): (Vec<&String>, Vec<&String>) = plan
+        .warnings
+        .iter()
+        .filter(|warning| !is_of_run(warning))
+        .partition(is_lock);
     for warning in locks.into_iter().chain(others) {
-        add_wrapped(&mut text, "warning: ", &local_time::local_times(warning), width);
+        add_wrapped(
+            &mut text,
+            "warning: ",
+            &local_time::local_times(warning),
+            width,
+        );
     }
     match layout.open_run {
         Some(run) if !plan.blockers.is_empty() => {
@@ -96,7 +132,14 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
             add_wrapped(&mut text, "blocks: ", &note, width);
         }
         Some(_) | None => {
-            plan.blockers.iter().for_each(|blocker| add_wrapped(&mut text, "blocks: ", &local_time::local_times(blocker), width));
+            plan.blockers.iter().for_each(|blocker| {
+                add_wrapped(
+                    &mut text,
+                    "blocks: ",
+                    &local_time::local_times(blocker),
+                    width,
+                )
+            });
         }
     }
     text
@@ -118,7 +161,10 @@ fn add_times(value: &mut Value) {
         Value::Object(fields) => {
             for name in TIMES {
                 if let Some(micros) = fields.get(name).and_then(Value::as_i64) {
-                    fields.insert(format!("{name}_utc"), format::rfc3339(Timestamp::from_micros(micros)).into());
+                    fields.insert(
+                        format!("{name}_utc"),
+                        format::rfc3339(Timestamp::from_micros(micros)).into(),
+                    );
                 }
             }
             fields.values_mut().for_each(add_times);
@@ -130,14 +176,32 @@ fn add_times(value: &mut Value) {
 
 /// The resolved facts, one label per kind.
 fn draw_facts(text: &mut String, plan: &Plan, outline: &Outline, width: usize) {
-    let canaries =
-        outline.canaries.iter().map(|canary| ("goes first", format!("{}: {}", canary.wave, sorted(&canary.nodes).join(", "))));
+    let canaries = outline.canaries.iter().map(|canary| {
+        (
+            "goes first",
+            format!("{}: {}", canary.wave, sorted(&canary.nodes).join(", ")),
+        )
+    });
     let calendar = plan.calendar.iter().flat_map(essentials::calendar);
-    let ends = outline.ends.filter(|_| plan.calendar.is_some()).map(|ends| ("ends about", local_time::moment(ends)));
+    let ends = outline
+        .ends
+        .filter(|_| plan.calendar.is_some())
+        .map(|ends| ("ends about", local_time::moment(ends)));
     let digest = ("plan digest", plan.digest.clone());
-    let facts = outline.facts.iter().cloned().chain(canaries).chain(calendar).chain(ends).chain([digest]);
+    let facts = outline
+        .facts
+        .iter()
+        .cloned()
+        .chain(canaries)
+        .chain(calendar)
+        .chain(ends)
+        .chain([digest]);
     let facts: Vec<(&str, String)> = facts.collect();
-    let label_width = facts.iter().map(|(label, _)| label.len()).max().unwrap_or(0);
+    let label_width = facts
+        .iter()
+        .map(|(label, _)| label.len())
+        .max()
+        .unwrap_or(0);
     let mut last = "";
     for (label, fact) in &facts {
         let shown = if *label == last { "" } else { label };
@@ -158,13 +222,18 @@ fn draw_resolved(text: &mut String, plan: &Plan) {
 }
 
 fn placed(plan: &Plan) -> Vec<calendar::Planned> {
-    let planned = |placed: &PlacedStep| calendar::Planned { step: placed.step.clone(), placement: placed.placement };
+    let planned = |placed: &PlacedStep| calendar::Planned {
+        step: placed.step.clone(),
+        placement: placed.placement,
+    };
     plan.placements.iter().map(planned).collect()
 }
 
 fn names(nodes: &[String]) -> String {
     match sorted(nodes).as_slice() {
-        [first, .., last] if nodes.len() > NODES_NAMED => format!("{} nodes ({first} … {last})", nodes.len()),
+        [first, .., last] if nodes.len() > NODES_NAMED => {
+            format!("{} nodes ({first} … {last})", nodes.len())
+        }
         few => few.join(", "),
     }
 }
@@ -177,7 +246,9 @@ fn sorted(nodes: &[String]) -> Vec<String> {
 
 /// One line per step that changes something, takes long or needs approval.
 fn draw_steps(text: &mut String, plan: &Plan, outline: &Outline, width: Option<usize>) {
-    let is_shown = |step: &PlannedStep| step.class != Effect::Observe || step.is_gate() || step.p50_seconds > MOMENT_SECONDS;
+    let is_shown = |step: &PlannedStep| {
+        step.class != Effect::Observe || step.is_gate() || step.p50_seconds > MOMENT_SECONDS
+    };
     let indent = if outline.parts.is_empty() { 2 } else { 4 };
     let shown: Vec<(usize, String, String)> = plan
         .steps
@@ -186,10 +257,18 @@ fn draw_steps(text: &mut String, plan: &Plan, outline: &Outline, width: Option<u
         .filter(|(_, step)| is_shown(step))
         .map(|(place, step)| (place, without_digest(&step.summary), remark(step)))
         .collect();
-    let longest = |of: fn(&(usize, String, String)) -> &str| shown.iter().map(|row| of(row).chars().count()).max().unwrap_or(0);
+    let longest = |of: fn(&(usize, String, String)) -> &str| {
+        shown
+            .iter()
+            .map(|row| of(row).chars().count())
+            .max()
+            .unwrap_or(0)
+    };
     let summaries = longest(|row| &row.1);
     let remarks = longest(|row| &row.2);
-    let room = width.map_or(usize::MAX, |width| width.max(NARROWEST) - indent - remarks - 2);
+    let room = width.map_or(usize::MAX, |width| {
+        width.max(NARROWEST) - indent - remarks - 2
+    });
     let summary_width = summaries.min(room);
     let mut parts = outline.parts.iter().peekable();
     for (place, summary, remark) in &shown {
@@ -205,7 +284,10 @@ fn draw_steps(text: &mut String, plan: &Plan, outline: &Outline, width: Option<u
     }
     let hidden = plan.steps.len() - shown.len();
     if hidden > 0 {
-        text.line(format!("  and {} in between; --requests lists every step", format::count(hidden, "short check")));
+        text.line(format!(
+            "  and {} in between; --requests lists every step",
+            format::count(hidden, "short check")
+        ));
     }
 }
 
@@ -216,13 +298,24 @@ fn remark(step: &PlannedStep) -> String {
         Effect::Irreversible | Effect::Once => Some("IRREVERSIBLE".to_owned()),
         Effect::Observe | Effect::Declare | Effect::Guarded => None,
     };
-    let time = (step.p50_seconds > MOMENT_SECONDS).then(|| format!("about {}", essentials::rounded(step.p50_seconds)));
-    [class, time].into_iter().flatten().collect::<Vec<_>>().join(", ")
+    let time = (step.p50_seconds > MOMENT_SECONDS)
+        .then(|| format!("about {}", essentials::rounded(step.p50_seconds)));
+    [class, time]
+        .into_iter()
+        .flatten()
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 fn draw_every_step(text: &mut String, plan: &Plan, requests: bool) {
     let number_width = plan.steps.len().to_string().len();
-    let summary_width = plan.steps.iter().map(|step| step.summary.chars().count()).max().unwrap_or(0).min(SUMMARY_WIDTH);
+    let summary_width = plan
+        .steps
+        .iter()
+        .map(|step| step.summary.chars().count())
+        .max()
+        .unwrap_or(0)
+        .min(SUMMARY_WIDTH);
     for (number, step) in (1..).zip(&plan.steps) {
         let class = match step.class {
             _ if step.is_gate() => "approval",
@@ -232,7 +325,10 @@ fn draw_every_step(text: &mut String, plan: &Plan, requests: bool) {
             Effect::Guarded => "conditional",
             Effect::Irreversible => "IRREVERSIBLE",
         };
-        let mut line = format!("  {number:>number_width$}  {:<summary_width$}  {class:<12}", step.summary);
+        let mut line = format!(
+            "  {number:>number_width$}  {:<summary_width$}  {class:<12}",
+            step.summary
+        );
         if step.p50_seconds > MOMENT_SECONDS {
             let [p50, p90] = [step.p50_seconds, step.p90_seconds].map(essentials::rounded);
             // Writing to a string can't fail.
@@ -247,14 +343,19 @@ fn draw_every_step(text: &mut String, plan: &Plan, requests: bool) {
 
 /// Strips the digest from `ask the cluster to update to 4.17.11 (sha256:…)`.
 fn without_digest(summary: &str) -> String {
-    let Some((before, rest)) = summary.split_once(" (sha256:") else { return summary.to_owned() };
+    let Some((before, rest)) = summary.split_once(" (sha256:") else {
+        return summary.to_owned();
+    };
     let after = rest.split_once(')').map_or("", |(_, after)| after);
     format!("{before}{after}")
 }
 
 /// Strips the manual revert command, which `windlass leftovers` shows when needed.
 fn without_command(change: &str) -> &str {
-    let ends = ["; by hand", ". To "].iter().filter_map(|mark| change.find(mark)).min();
+    let ends = ["; by hand", ". To "]
+        .iter()
+        .filter_map(|mark| change.find(mark))
+        .min();
     ends.map_or(change, |end| &change[..end])
 }
 
@@ -286,7 +387,13 @@ mod tests {
 
     use super::*;
 
-    fn step(summary: &str, class: Effect, gate: Option<&str>, minutes: u64, request: Option<&str>) -> PlannedStep {
+    fn step(
+        summary: &str,
+        class: Effect,
+        gate: Option<&str>,
+        minutes: u64,
+        request: Option<&str>,
+    ) -> PlannedStep {
         PlannedStep {
             summary: summary.to_owned(),
             class,
@@ -299,27 +406,63 @@ mod tests {
     }
 
     fn plan() -> Plan {
-        let at = |text: &str| Timestamp::from(chrono::DateTime::parse_from_rfc3339(text).expect("a time").to_utc());
-        let calendar =
-            Calendar::parse("{zone: Europe/Berlin, slots: [{days: [sat], from: '22:00', until: '06:00'}]}").expect("good");
-        let window = Window { begins: at("2026-12-05T21:00:00Z"), ends: at("2026-12-06T05:00:00.000Z") };
-        let placement =
-            windlass_activities::windows::Placement { begin_at: window.begins, window, latest_start: at("2026-12-06T03:00:00Z") };
-        let mut first =
-            step("pause pool worker", Effect::Declare, None, 0, Some("PATCH /apis/x/worker merge {\"spec\":{\"paused\":true}}"));
+        let at = |text: &str| {
+            Timestamp::from(
+                chrono::DateTime::parse_from_rfc3339(text)
+                    .expect("a time")
+                    .to_utc(),
+            )
+        };
+        let calendar = Calendar::parse(
+            "{zone: Europe/Berlin, slots: [{days: [sat], from: '22:00', until: '06:00'}]}",
+        )
+        .expect("good");
+        let window = Window {
+            begins: at("2026-12-05T21:00:00Z"),
+            ends: at("2026-12-06T05:00:00.000Z"),
+        };
+        let placement = windlass_activities::windows::Placement {
+            begin_at: window.begins,
+            window,
+            latest_start: at("2026-12-06T03:00:00Z"),
+        };
+        let mut first = step(
+            "pause pool worker",
+            Effect::Declare,
+            None,
+            0,
+            Some("PATCH /apis/x/worker merge {\"spec\":{\"paused\":true}}"),
+        );
         first.expected_at = Some(at("2026-12-01T12:00:00.000Z"));
         Plan {
             workflow: "eus-update".to_owned(),
             cluster: "3874d70b".to_owned(),
-            facts: vec!["from 4.16.21 (sha256:23)".to_owned(), "to 4.17.11 (sha256:59)".to_owned()],
+            facts: vec![
+                "from 4.16.21 (sha256:23)".to_owned(),
+                "to 4.17.11 (sha256:59)".to_owned(),
+            ],
             nodes: [
-                ("master".to_owned(), ["master-0", "master-1", "master-2"].map(str::to_owned).to_vec()),
-                ("worker".to_owned(), (0..59).map(|number| format!("worker-{number}")).collect()),
+                (
+                    "master".to_owned(),
+                    ["master-0", "master-1", "master-2"]
+                        .map(str::to_owned)
+                        .to_vec(),
+                ),
+                (
+                    "worker".to_owned(),
+                    (0..59).map(|number| format!("worker-{number}")).collect(),
+                ),
             ]
             .into(),
             steps: vec![
                 first,
-                step("wait until the control plane is at 4.17.11", Effect::Observe, None, 81, None),
+                step(
+                    "wait until the control plane is at 4.17.11",
+                    Effect::Observe,
+                    None,
+                    81,
+                    None,
+                ),
                 step(
                     "unpause pool worker: its nodes drain and reboot",
                     Effect::Irreversible,
@@ -329,7 +472,10 @@ mod tests {
                 ),
             ],
             calendar: Some(calendar),
-            placements: vec![PlacedStep { step: "unpause pool worker".to_owned(), placement }],
+            placements: vec![PlacedStep {
+                step: "unpause pool worker".to_owned(),
+                placement,
+            }],
             restores: vec!["pool worker is paused; by hand: oc patch mcp/worker …".to_owned()],
             warnings: vec!["cordons: node worker-7 is cordoned by somebody".to_owned()],
             blockers: vec!["pools: pool worker is degraded".to_owned()],
@@ -340,8 +486,17 @@ mod tests {
     }
 
     fn outline() -> Outline {
-        let at = |text: &str| Timestamp::from(chrono::DateTime::parse_from_rfc3339(text).expect("a time").to_utc());
-        let part = |title: &str, first_step| PlanSection { title: title.to_owned(), first_step };
+        let at = |text: &str| {
+            Timestamp::from(
+                chrono::DateTime::parse_from_rfc3339(text)
+                    .expect("a time")
+                    .to_utc(),
+            )
+        };
+        let part = |title: &str, first_step| PlanSection {
+            title: title.to_owned(),
+            first_step,
+        };
         Outline {
             cluster_name: Some("harbour-k8l84".to_owned()),
             from: Some("4.16.21".to_owned()),
@@ -351,14 +506,21 @@ mod tests {
             p50_seconds: 81 * 60,
             p90_seconds: 243 * 60,
             ends: Some(at("2026-12-06T00:21:00Z")),
-            canaries: vec![Canary { wave: "canary".to_owned(), nodes: vec!["worker-0".to_owned()] }],
+            canaries: vec![Canary {
+                wave: "canary".to_owned(),
+                nodes: vec!["worker-0".to_owned()],
+            }],
             ways: Vec::new(),
             facts: vec![
                 ("releases", "4.16.21, then 4.17.11".to_owned()),
                 ("pools", "master: 3 nodes, 1 at a time".to_owned()),
                 ("pools", "worker: 59 nodes, 10% at a time".to_owned()),
             ],
-            parts: vec![part("prepare", 0), part("control plane to 4.17.11", 1), part("pool worker", 2)],
+            parts: vec![
+                part("prepare", 0),
+                part("control plane to 4.17.11", 1),
+                part("pool worker", 2),
+            ],
         }
     }
 
@@ -366,9 +528,16 @@ mod tests {
     fn a_plan_shows_what_is_approved() {
         let plan = plan();
         let outline = outline();
-        let narrow = Layout { width: Some(80), ..Layout::default() };
+        let narrow = Layout {
+            width: Some(80),
+            ..Layout::default()
+        };
         insta::assert_snapshot!("plan", text(&plan, &outline, narrow));
-        let full = Layout { in_full: true, requests: true, ..Layout::default() };
+        let full = Layout {
+            in_full: true,
+            requests: true,
+            ..Layout::default()
+        };
         insta::assert_snapshot!("plan_with_requests", text(&plan, &outline, full));
     }
 
@@ -376,13 +545,29 @@ mod tests {
     #[test]
     fn every_step_has_one_line_on_a_terminal() {
         let mut plan = plan();
-        let long = "wait until every node of pool workerpool-with-a-long-name is updated and back on the cluster";
-        plan.steps.push(step(long, Effect::Observe, None, 600, None));
+        let long = "wait until every node of pool workerpool-with-a-long-name is updated and back \
+             on the cluster";
+        plan.steps
+            .push(step(long, Effect::Observe, None, 600, None));
         for width in [60, 80, 120] {
-            let text = text(&plan, &outline(), Layout { width: Some(width), ..Layout::default() });
-            let steps = text.split("\nsteps\n").nth(1).and_then(|rest| rest.split("\n\n").next()).expect("there are steps");
+            let text = text(
+                &plan,
+                &outline(),
+                Layout {
+                    width: Some(width),
+                    ..Layout::default()
+                },
+            );
+            let steps = text
+                .split("\nsteps\n")
+                .nth(1)
+                .and_then(|rest| rest.split("\n\n").next())
+                .expect("there are steps");
             assert!(steps.contains("about 10 h"), "{steps}");
-            assert!(steps.lines().all(|line| line.chars().count() <= width), "{width}: {steps}");
+            assert!(
+                steps.lines().all(|line| line.chars().count() <= width),
+                "{width}: {steps}"
+            );
         }
     }
 
@@ -390,8 +575,19 @@ mod tests {
     #[test]
     fn no_manual_fix_is_advised_for_changes_of_the_open_run() {
         let run = RunId::from_bytes([0x8a; 16]);
-        let text = text(&plan(), &outline(), Layout { open_run: Some(run), ..Layout::default() });
-        assert!(text.contains("blocks: 1 check fails while run 8a8a8a8a is open") && !text.contains("degraded"), "{text}");
+        let text = text(
+            &plan(),
+            &outline(),
+            Layout {
+                open_run: Some(run),
+                ..Layout::default()
+            },
+        );
+        assert!(
+            text.contains("blocks: 1 check fails while run 8a8a8a8a is open")
+                && !text.contains("degraded"),
+            "{text}"
+        );
     }
 
     #[test]
@@ -400,9 +596,18 @@ mod tests {
         let step = &value["steps"][0];
         assert_eq!(
             (&step["expected_at"], &step["expected_at_utc"]),
-            (&json!(1_796_126_400_000_000_i64), &json!("2026-12-01T12:00:00.000Z"))
+            (
+                &json!(1_796_126_400_000_000_i64),
+                &json!("2026-12-01T12:00:00.000Z")
+            )
         );
-        assert_eq!(value["placements"][0]["placement"]["window"]["ends_utc"], "2026-12-06T05:00:00.000Z");
-        assert_eq!((&value["outline"]["nodes_rebooted"], &value["digest"]), (&json!(62), &json!("0123456789abcdef")));
+        assert_eq!(
+            value["placements"][0]["placement"]["window"]["ends_utc"],
+            "2026-12-06T05:00:00.000Z"
+        );
+        assert_eq!(
+            (&value["outline"]["nodes_rebooted"], &value["digest"]),
+            (&json!(62), &json!("0123456789abcdef"))
+        );
     }
 }

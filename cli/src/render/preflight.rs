@@ -1,4 +1,5 @@
-//! Renders a preflight: blockers and warnings with evidence, the pass count, then predicted drain problems.
+//! Renders a preflight: blockers and warnings with evidence, the pass count, then predicted drain
+//! problems.
 
 use std::time::Duration;
 
@@ -20,12 +21,24 @@ const NARROWEST: usize = 40;
 pub(crate) fn text(report: &PreflightReport, width: Option<usize>, verbose: bool) -> String {
     let width = width.unwrap_or(WIDTH).max(NARROWEST);
     let mut text = String::new();
-    for verdict in [CheckVerdict::Block, CheckVerdict::Warn, CheckVerdict::NotChecked] {
-        for check in report.checks.iter().filter(|check| check.verdict == verdict) {
+    for verdict in [
+        CheckVerdict::Block,
+        CheckVerdict::Warn,
+        CheckVerdict::NotChecked,
+    ] {
+        for check in report
+            .checks
+            .iter()
+            .filter(|check| check.verdict == verdict)
+        {
             add_check(&mut text, check, width);
         }
     }
-    let passed: Vec<&Check> = report.checks.iter().filter(|check| check.verdict == CheckVerdict::Pass).collect();
+    let passed: Vec<&Check> = report
+        .checks
+        .iter()
+        .filter(|check| check.verdict == CheckVerdict::Pass)
+        .collect();
     if verbose {
         for check in &passed {
             add_passed(&mut text, check, width);
@@ -40,9 +53,20 @@ fn add_count(text: &mut String, passed: usize, all: usize, verbose: bool) {
     if verbose && passed > 0 {
         text.line("");
     }
-    let hint = if verbose || passed == 0 { "" } else { "; -v shows them" };
-    let of = if passed == all { String::new() } else { format!(" of {all}") };
-    text.line(format!("{passed}{of} {} passed{hint}", if all == 1 { "check" } else { "checks" }));
+    let hint = if verbose || passed == 0 {
+        ""
+    } else {
+        "; -v shows them"
+    };
+    let of = if passed == all {
+        String::new()
+    } else {
+        format!(" of {all}")
+    };
+    text.line(format!(
+        "{passed}{of} {} passed{hint}",
+        if all == 1 { "check" } else { "checks" }
+    ));
 }
 
 /// A check with its evidence and advice.
@@ -53,7 +77,13 @@ fn add_check(text: &mut String, check: &Check, width: usize) {
         CheckVerdict::Warn => "WARN",
         CheckVerdict::Block => "BLOCK",
     };
-    text.line([verdict, &check.number, &check.id].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("  "));
+    text.line(
+        [verdict, &check.number, &check.id]
+            .into_iter()
+            .filter(|part| !part.is_empty())
+            .collect::<Vec<_>>()
+            .join("  "),
+    );
     for evidence in &check.evidence {
         add_evidence(text, evidence, width);
     }
@@ -67,9 +97,18 @@ fn add_check(text: &mut String, check: &Check, width: usize) {
 
 /// A passed check, on one line if it fits.
 fn add_passed(text: &mut String, check: &Check, width: usize) {
-    let evidence = if check.evidence.is_empty() { String::new() } else { format!(" ({})", check.evidence.join("; ")) };
+    let evidence = if check.evidence.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", check.evidence.join("; "))
+    };
     let mark = format!("pass   {:<4} ", check.number);
-    text.push_str(&wrapped(&format!("{}{evidence}", check.title), 0, &mark, width));
+    text.push_str(&wrapped(
+        &format!("{}{evidence}", check.title),
+        0,
+        &mark,
+        width,
+    ));
 }
 
 /// A paragraph, and the rows of a table if some follow, which are kept as they are.
@@ -114,7 +153,10 @@ fn add_drains(text: &mut String, drains: &[PredictedDrain], width: usize) {
     if drains.is_empty() {
         return;
     }
-    let troubled: Vec<&PredictedDrain> = drains.iter().filter(|drain| !drain.blockers.is_empty()).collect();
+    let troubled: Vec<&PredictedDrain> = drains
+        .iter()
+        .filter(|drain| !drain.blockers.is_empty())
+        .collect();
     let longest = Duration::from_secs(drains.iter().map(|drain| drain.seconds).max().unwrap_or(0));
     let easy = drains.len() - troubled.len();
     text.push('\n');
@@ -126,12 +168,34 @@ fn add_drains(text: &mut String, drains: &[PredictedDrain], width: usize) {
     if troubled.is_empty() {
         return;
     }
-    let rows = || troubled.iter().flat_map(|drain| drain.blockers.iter().map(move |blocker| (drain.node.as_str(), blocker)));
-    let pod = |blocker: &windlass_activities::drain::Blocker| format!("{}/{}", blocker.namespace, blocker.pod);
-    let widest = |lengths: &mut dyn Iterator<Item = usize>, title: &str| lengths.max().unwrap_or(0).max(title.len());
+    let rows = || {
+        troubled.iter().flat_map(|drain| {
+            drain
+                .blockers
+                .iter()
+                .map(move |blocker| (drain.node.as_str(), blocker))
+        })
+    };
+    let pod = |blocker: &windlass_activities::drain::Blocker| {
+        format!("{}/{}", blocker.namespace, blocker.pod)
+    };
+    let widest = |lengths: &mut dyn Iterator<Item = usize>, title: &str| {
+        lengths.max().unwrap_or(0).max(title.len())
+    };
     let nodes = widest(&mut rows().map(|(node, _)| node.chars().count()), "NODE");
-    let pods = widest(&mut rows().map(|(_, blocker)| pod(blocker).chars().count()), "POD");
-    let budgets = widest(&mut rows().map(|(_, blocker)| blocker.budget.as_ref().map_or(0, |name| name.chars().count())), "PDB");
+    let pods = widest(
+        &mut rows().map(|(_, blocker)| pod(blocker).chars().count()),
+        "POD",
+    );
+    let budgets = widest(
+        &mut rows().map(|(_, blocker)| {
+            blocker
+                .budget
+                .as_ref()
+                .map_or(0, |name| name.chars().count())
+        }),
+        "PDB",
+    );
     let mut add = |mark: &str, node: &str, pod: &str, budget: &str, why: &str| {
         let row = format!("{mark:<1} {node:<nodes$}  {pod:<pods$}  {budget:<budgets$}  ");
         if row.chars().count() + why.chars().count() > width {
@@ -144,7 +208,13 @@ fn add_drains(text: &mut String, drains: &[PredictedDrain], width: usize) {
     add("", "NODE", "POD", "PDB", "WHY");
     for (node, blocker) in rows() {
         let mark = if blocker.for_ever { "!" } else { "" };
-        add(mark, node, &pod(blocker), blocker.budget.as_deref().unwrap_or("-"), &blocker.cause.to_string());
+        add(
+            mark,
+            node,
+            &pod(blocker),
+            blocker.budget.as_deref().unwrap_or("-"),
+            &blocker.cause.to_string(),
+        );
     }
     for drain in troubled.iter().filter(|drain| drain.more > 0) {
         text.line(format!("  {}: {} more", drain.node, drain.more));

@@ -60,14 +60,24 @@ pub(crate) struct RehearsalBaseline {
 
 impl RehearsalBaseline {
     pub(crate) fn of(sim: &Sim) -> Self {
-        Self { cluster: ClusterBaseline::of(sim), cloud: sim.openstack().map(CloudBaseline::of) }
+        Self {
+            cluster: ClusterBaseline::of(sim),
+            cloud: sim.openstack().map(CloudBaseline::of),
+        }
     }
 
     /// Unrelated cloud resources that were modified, and leftover Kuryr resources.
     fn of_cloud(&self, sim: &Sim) -> Vec<String> {
-        let (Some(cloud), Some(then)) = (sim.openstack(), &self.cloud) else { return Vec::new() };
-        let left = CloudBaseline::left_of_kuryr(cloud).into_iter().map(|object| format!("{object} is left in the cloud"));
-        describe(&then.check_others(cloud)).into_iter().chain(left).collect()
+        let (Some(cloud), Some(then)) = (sim.openstack(), &self.cloud) else {
+            return Vec::new();
+        };
+        let left = CloudBaseline::left_of_kuryr(cloud)
+            .into_iter()
+            .map(|object| format!("{object} is left in the cloud"));
+        describe(&then.check_others(cloud))
+            .into_iter()
+            .chain(left)
+            .collect()
     }
 }
 
@@ -78,14 +88,20 @@ const MOST_OF_A_KIND: usize = 10;
 fn grouped(writes: BTreeMap<String, usize>) -> BTreeMap<String, usize> {
     let mut kinds: BTreeMap<String, Vec<(String, usize)>> = BTreeMap::new();
     for (write, times) in writes {
-        kinds.entry(kind_of(&write)).or_default().push((write, times));
+        kinds
+            .entry(kind_of(&write))
+            .or_default()
+            .push((write, times));
     }
     let lines = kinds.into_iter().flat_map(|(kind, writes)| {
         if writes.len() <= MOST_OF_A_KIND {
             return writes;
         }
         let objects = format::count(writes.len(), "object");
-        vec![(format!("{kind}, {objects}"), writes.iter().map(|(_, times)| times).sum())]
+        vec![(
+            format!("{kind}, {objects}"),
+            writes.iter().map(|(_, times)| times).sum(),
+        )]
     });
     lines.collect()
 }
@@ -94,14 +110,22 @@ fn grouped(writes: BTreeMap<String, usize>) -> BTreeMap<String, usize> {
 fn kind_of(write: &str) -> String {
     let parts: Vec<&str> = write.split('/').collect();
     match parts.iter().position(|part| *part == "namespaces") {
-        Some(at) if parts.len() > at + 3 => [&parts[..at], &parts[at + 2..at + 3]].concat().join("/"),
+        Some(at) if parts.len() > at + 3 => {
+            [&parts[..at], &parts[at + 2..at + 3]].concat().join("/")
+        }
         _ => write.to_owned(),
     }
 }
 
 impl Rehearsal {
     /// Builds the report from the history and from what actually happened on the cluster.
-    pub(crate) async fn of(view: &RunView, plan: &Plan, sim: &Sim, before: &RehearsalBaseline, journal: PathBuf) -> Self {
+    pub(crate) async fn of(
+        view: &RunView,
+        plan: &Plan,
+        sim: &Sim,
+        before: &RehearsalBaseline,
+        journal: PathBuf,
+    ) -> Self {
         let baseline = &before.cluster;
         let end = view.ended_at.unwrap_or(view.state.last_at);
         let audit = sim.audit().records();
@@ -114,8 +138,16 @@ impl Rehearsal {
         let of_cloud = sim.openstack().map(OpenStack::audit).unwrap_or_default();
         let mut cloud_writes: BTreeMap<String, usize> = BTreeMap::new();
         for record in of_cloud {
-            let collection = record.path.rsplit_once('/').map_or(record.path.as_str(), |(collection, _)| collection);
-            *cloud_writes.entry(format!("{} {collection}/…: {}", record.method, record.status)).or_default() += 1;
+            let collection = record
+                .path
+                .rsplit_once('/')
+                .map_or(record.path.as_str(), |(collection, _)| collection);
+            *cloud_writes
+                .entry(format!(
+                    "{} {collection}/…: {}",
+                    record.method, record.status
+                ))
+                .or_default() += 1;
         }
         let state = view.status();
         let violations = match sim.kube_ovn() {
@@ -145,7 +177,12 @@ impl Rehearsal {
             violations,
             is_update: sim.kube_ovn().is_none() && destination(&view.state.workflow).is_none(),
             reboots_all: destination(&view.state.workflow).is_some(),
-            still_held: view.state.held.iter().map(|(key, change)| format!("{key}: {}", change.text)).collect(),
+            still_held: view
+                .state
+                .held
+                .iter()
+                .map(|(key, change)| format!("{key}: {}", change.text))
+                .collect(),
             events: view.state.next_seq - 1,
             journal,
         }
@@ -165,22 +202,47 @@ impl Rehearsal {
             time(self.simulated_seconds)
         );
         text.push_str("\nsteps\n");
-        let width = self.steps.iter().map(|step| step.summary.chars().count()).max().unwrap_or(0);
+        let width = self
+            .steps
+            .iter()
+            .map(|step| step.summary.chars().count())
+            .max()
+            .unwrap_or(0);
         // The mark and the duration take the rest.
         let width = width.min(columns.saturating_sub(18).max(20));
         for step in &self.steps {
             let mark = if step.done { "✓" } else { "✗" };
-            let attempts = if step.attempts > 1 { format!(", {} attempts", step.attempts) } else { String::new() };
-            text.line(format!("  {mark} {:<width$}  {}{attempts}", format::one_line(&step.summary, width), time(step.seconds)));
+            let attempts = if step.attempts > 1 {
+                format!(", {} attempts", step.attempts)
+            } else {
+                String::new()
+            };
+            text.line(format!(
+                "  {mark} {:<width$}  {}{attempts}",
+                format::one_line(&step.summary, width),
+                time(step.seconds)
+            ));
         }
         text.push_str(&self.planned.text(columns));
         if self.is_update || self.reboots_all {
             text.push_str("\nreboots\n");
             for (times, nodes) in self.nodes_by_reboots() {
                 let more = nodes.len().saturating_sub(NAMED);
-                let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-                let named = nodes.iter().take(NAMED).copied().collect::<Vec<_>>().join(", ");
-                text.line(format!("  {} each: {named}{more}", format::count(times, "reboot")));
+                let more = if more > 0 {
+                    format!(" and {more} more")
+                } else {
+                    String::new()
+                };
+                let named = nodes
+                    .iter()
+                    .take(NAMED)
+                    .copied()
+                    .collect::<Vec<_>>()
+                    .join(", ");
+                text.line(format!(
+                    "  {} each: {named}{more}",
+                    format::count(times, "reboot")
+                ));
             }
         }
         text.push_str("\nwrites to the cluster\n");
@@ -195,11 +257,17 @@ impl Rehearsal {
         }
         text.push('\n');
         if self.is_update {
-            text.line(format!("updates requested: {}", self.updates_asked_for.join(", then ")));
+            text.line(format!(
+                "updates requested: {}",
+                self.updates_asked_for.join(", then ")
+            ));
         }
         text.push_str(&self.verdict());
         let dir = quote(self.journal.display());
-        text.line(format!("journal: {} at {dir}", format::count(usize::try_from(self.events).unwrap_or(usize::MAX), "event")));
+        text.line(format!(
+            "journal: {} at {dir}",
+            format::count(usize::try_from(self.events).unwrap_or(usize::MAX), "event")
+        ));
         text.line(format!("  windlass --journal {dir} history"));
         text
     }
@@ -215,17 +283,26 @@ impl Rehearsal {
         if self.violations.is_empty() {
             text.push_str(match self.state {
                 RunStatus::Completed if self.reboots_all => {
-                    "Verified: network migrated, two reboots per node, old plugin removed, everything unpaused\n"
+                    "Verified: network migrated, two reboots per node, old plugin removed, \
+                     everything unpaused\n"
                 }
                 RunStatus::Completed if !self.is_update => {
-                    "Verified: both databases healthy, members match NODE_IPS, no server removed twice, every client updated\n"
+                    "Verified: both databases healthy, members match NODE_IPS, no server removed \
+                     twice, every client updated\n"
                 }
                 RunStatus::Completed => {
-                    "Verified: each update requested once, no extra reboots, no PDB violated, everything unpaused\n"
+                    "Verified: each update requested once, no extra reboots, no PDB violated, \
+                     everything unpaused\n"
                 }
-                RunStatus::Failed | RunStatus::Cancelled if self.still_held.is_empty() => "All temporary changes were reverted\n",
-                RunStatus::Failed | RunStatus::Cancelled => "All other temporary changes were reverted\n",
-                RunStatus::Running | RunStatus::Waiting | RunStatus::Parked => "Stopped before the end\n",
+                RunStatus::Failed | RunStatus::Cancelled if self.still_held.is_empty() => {
+                    "All temporary changes were reverted\n"
+                }
+                RunStatus::Failed | RunStatus::Cancelled => {
+                    "All other temporary changes were reverted\n"
+                }
+                RunStatus::Running | RunStatus::Waiting | RunStatus::Parked => {
+                    "Stopped before the end\n"
+                }
             });
         }
         text
@@ -241,14 +318,25 @@ impl Rehearsal {
 }
 
 /// The invariants that an update violated.
-fn of_update(view: &RunView, state: RunStatus, sim: &Sim, baseline: &ClusterBaseline) -> Vec<String> {
+fn of_update(
+    view: &RunView,
+    state: RunStatus,
+    sim: &Sim,
+    baseline: &ClusterBaseline,
+) -> Vec<String> {
     let through = versions_visited(view);
     let hops: Vec<&str> = through.iter().map(String::as_str).collect();
     let violations = match state {
         RunStatus::Completed => baseline.check_update(sim, &hops),
         // Pending reverts are left on purpose: applying them would reboot nodes.
-        RunStatus::Failed | RunStatus::Cancelled if view.state.held.is_empty() => baseline.check_reverted(sim),
-        RunStatus::Failed | RunStatus::Cancelled | RunStatus::Running | RunStatus::Waiting | RunStatus::Parked => Vec::new(),
+        RunStatus::Failed | RunStatus::Cancelled if view.state.held.is_empty() => {
+            baseline.check_reverted(sim)
+        }
+        RunStatus::Failed
+        | RunStatus::Cancelled
+        | RunStatus::Running
+        | RunStatus::Waiting
+        | RunStatus::Parked => Vec::new(),
     };
     describe(&violations)
 }
@@ -268,20 +356,35 @@ fn destination(workflow: &str) -> Option<CniPlugin> {
 
 /// The versions that the workflow reports passing through.
 fn versions_visited(view: &RunView) -> Vec<String> {
-    let Some(RunEnd::Completed(output)) = &view.state.ended else { return Vec::new() };
+    let Some(RunEnd::Completed(output)) = &view.state.ended else {
+        return Vec::new();
+    };
     let output = output.to_value();
-    let releases = output["through"].as_array().map(Vec::as_slice).unwrap_or_default();
-    releases.iter().filter_map(|release| release["version"].as_str().map(str::to_owned)).collect()
+    let releases = output["through"]
+        .as_array()
+        .map(Vec::as_slice)
+        .unwrap_or_default();
+    releases
+        .iter()
+        .filter_map(|release| release["version"].as_str().map(str::to_owned))
+        .collect()
 }
 
 /// A digest in full would push the times off the screen; the history has it.
 const SUMMARY_WIDTH: usize = 72;
 
 fn steps(view: &RunView) -> Vec<RehearsedStep> {
-    let acts = view.steps.iter().filter(|step| matches!(step.kind, StepKind::Activity { .. }));
+    let acts = view
+        .steps
+        .iter()
+        .filter(|step| matches!(step.kind, StepKind::Activity { .. }));
     acts.map(|step| RehearsedStep {
         summary: format::one_line(&step.summary, SUMMARY_WIDTH),
-        seconds: step.ended_at.unwrap_or(view.state.last_at).since(step.started_at).as_secs(),
+        seconds: step
+            .ended_at
+            .unwrap_or(view.state.last_at)
+            .since(step.started_at)
+            .as_secs(),
         attempts: step.attempts,
         done: step.state == StepState::Done,
     })

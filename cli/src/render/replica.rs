@@ -8,13 +8,28 @@ use crate::output::format;
 
 /// A one-line summary.
 pub(crate) fn text(status: &ReplicaStatus, now: Timestamp) -> String {
-    let ReplicaStatus { target, required, state, .. } = status;
+    let ReplicaStatus {
+        target,
+        required,
+        state,
+        ..
+    } = status;
     let required = if *required { ", required" } else { "" };
-    let error = state.error.as_ref().map(|error| format!(": {error}")).unwrap_or_default();
+    let error = state
+        .error
+        .as_ref()
+        .map(|error| format!(": {error}"))
+        .unwrap_or_default();
     let lag = match status.since {
         Some(since) => {
-            let records = format::count(usize::try_from(status.behind).unwrap_or(usize::MAX), "record");
-            format!("{records} behind for {}", format::duration(now.since(since)))
+            let records = format::count(
+                usize::try_from(status.behind).unwrap_or(usize::MAX),
+                "record",
+            );
+            format!(
+                "{records} behind for {}",
+                format::duration(now.since(since))
+            )
         }
         None => "up to date".to_owned(),
     };
@@ -22,7 +37,12 @@ pub(crate) fn text(status: &ReplicaStatus, now: Timestamp) -> String {
 }
 
 pub(crate) fn object(status: &ReplicaStatus) -> Value {
-    let ReplicaStatus { target, required, state, .. } = status;
+    let ReplicaStatus {
+        target,
+        required,
+        state,
+        ..
+    } = status;
     json!({
         "target": target,
         "required": required,

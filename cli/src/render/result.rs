@@ -4,7 +4,8 @@ use serde_json::Value;
 use windlass_cluster::shell::quote;
 use windlass_engine::{Json, OpenRun, RunEnd};
 
-/// `4.16.11 to 4.18.5`, from a report or an earlier build's output; `None` if there is nothing to show.
+/// `4.16.11 to 4.18.5`, from a report or an earlier build's output; `None` if there is nothing to
+/// show.
 pub(crate) fn result(output: &Json) -> Option<String> {
     let report = output.to_value();
     if let Value::String(text) = &report {
@@ -20,9 +21,15 @@ pub(crate) fn result(output: &Json) -> Option<String> {
 
 /// Manual follow-up tasks of a completed run, line by line.
 pub(crate) fn follow_up(run: &OpenRun) -> Vec<String> {
-    let Some(RunEnd::Completed(output)) = &run.ended else { return Vec::new() };
+    let Some(RunEnd::Completed(output)) = &run.ended else {
+        return Vec::new();
+    };
     let report = output.to_value();
-    let lines = report["follow_up"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let lines = report["follow_up"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str);
     // Names come from the cloud, and must not start a line that looks like a command.
     lines.map(|line| line.replace('\n', " ")).collect()
 }
@@ -31,13 +38,21 @@ pub(crate) fn follow_up(run: &OpenRun) -> Vec<String> {
 pub(crate) fn split_next_command(error: &str) -> (String, Option<&str>) {
     // The error may quote the cluster, so only suggest a command that shows a plan and prompts.
     let is_start = |command: &&str| match command.split(' ').collect::<Vec<_>>()[..] {
-        ["windlass", "start", "eus-update" | "cluster-update", "--to" | "--to-image", target] => quote(target) == target,
+        [
+            "windlass",
+            "start",
+            "eus-update" | "cluster-update",
+            "--to" | "--to-image",
+            target,
+        ] => quote(target) == target,
         _ => false,
     };
     let mut lines: Vec<&str> = error.lines().collect();
     let found = lines.iter().enumerate().rev().find_map(|(place, line)| {
         let (_, command) = line.strip_prefix("To continue ")?.split_once(": ")?;
-        Some(command).filter(is_start).map(|command| (place, command))
+        Some(command)
+            .filter(is_start)
+            .map(|command| (place, command))
     });
     if let Some((place, _)) = found {
         lines.remove(place);
@@ -63,23 +78,49 @@ mod tests {
 
     #[test]
     fn follow_up_command_is_split_from_the_error() {
-        assert_eq!(split_next_command("degraded\nTo continue now: windlass start eus-update --to $(id)").1, None);
-        let error = "ana rejected gate go\nTo continue with the pools that are still paused: windlass start eus-update --to 4.18";
-        assert_eq!(split_next_command(error), ("ana rejected gate go".to_owned(), Some("windlass start eus-update --to 4.18")));
-        assert_eq!(split_next_command("the graph moved"), ("the graph moved".to_owned(), None));
+        assert_eq!(
+            split_next_command("degraded\nTo continue now: windlass start eus-update --to $(id)").1,
+            None
+        );
+        let error = "ana rejected gate go\nTo continue with the pools that are still paused: \
+             windlass start eus-update --to 4.18";
+        assert_eq!(
+            split_next_command(error),
+            (
+                "ana rejected gate go".to_owned(),
+                Some("windlass start eus-update --to 4.18")
+            )
+        );
+        assert_eq!(
+            split_next_command("the graph moved"),
+            ("the graph moved".to_owned(), None)
+        );
     }
 
     #[test]
     fn a_report_reads_as_a_sentence() {
         let check = |report: Value, expect: Option<&str>| {
-            assert_eq!(result(&Json::of(&report).expect("it is JSON")).as_deref(), expect, "{report}");
+            assert_eq!(
+                result(&Json::of(&report).expect("it is JSON")).as_deref(),
+                expect,
+                "{report}"
+            );
         };
-        let release = |version: &str| json!({"version": version, "image": "quay.io/release@sha256:0123"});
+        let release =
+            |version: &str| json!({"version": version, "image": "quay.io/release@sha256:0123"});
         check(
-            json!({"from": release("4.16.11"), "through": [release("4.17.11"), release("4.18.5")], "pools": ["worker"], "evidence": []}),
+            json!({
+                "from": release("4.16.11"),
+                "through": [release("4.17.11"), release("4.18.5")],
+                "pools": ["worker"],
+                "evidence": [],
+            }),
             Some("4.16.11 to 4.18.5"),
         );
-        check(json!({"from": "OpenShiftSDN", "to": "OVNKubernetes", "evidence": []}), Some("OpenShiftSDN to OVNKubernetes"));
+        check(
+            json!({"from": "OpenShiftSDN", "to": "OVNKubernetes", "evidence": []}),
+            Some("OpenShiftSDN to OVNKubernetes"),
+        );
         check(
             json!({"from": ["10.0.0.1", "10.0.0.2"], "to": ["10.0.0.1"], "evidence": []}),
             Some("10.0.0.1, 10.0.0.2 to 10.0.0.1"),

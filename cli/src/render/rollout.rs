@@ -7,13 +7,27 @@ use crate::render::cause::rough;
 use crate::render::columns::columns;
 
 /// A title and up to `rows` nodes, problem nodes first. The rest are counted.
-pub(crate) fn table(rollout: &PoolRollout, now: Timestamp, width: Option<usize>, rows: usize) -> Vec<String> {
-    let mut lines = vec![format!("pool {}: {} of {} nodes updated", rollout.pool, rollout.updated, rollout.total)];
+pub(crate) fn table(
+    rollout: &PoolRollout,
+    now: Timestamp,
+    width: Option<usize>,
+    rows: usize,
+) -> Vec<String> {
+    let mut lines = vec![format!(
+        "pool {}: {} of {} nodes updated",
+        rollout.pool, rollout.updated, rollout.total
+    )];
     let shown = &rollout.nodes[..rollout.nodes.len().min(rows)];
     if !shown.is_empty() {
-        let message = if shown.iter().any(|node| node.trouble.is_some()) { "MESSAGE" } else { "" };
+        let message = if shown.iter().any(|node| node.trouble.is_some()) {
+            "MESSAGE"
+        } else {
+            ""
+        };
         let header = ["NODE", "PHASE", "FOR", message].map(str::to_owned);
-        let cells: Vec<[String; 4]> = std::iter::once(header).chain(shown.iter().map(|node| cells(node, now))).collect();
+        let cells: Vec<[String; 4]> = std::iter::once(header)
+            .chain(shown.iter().map(|node| cells(node, now)))
+            .collect();
         lines.extend(columns(&cells, width).lines().map(str::to_owned));
     }
     lines.extend(left_out(rollout, shown));
@@ -21,20 +35,45 @@ pub(crate) fn table(rollout: &PoolRollout, now: Timestamp, width: Option<usize>,
 }
 
 fn cells(node: &NodeRollout, now: Timestamp) -> [String; 4] {
-    let lasted = node.since.map_or_else(|| "-".to_owned(), |since| rough(now.since(since)));
-    let trouble = node.trouble.as_ref().map(|what| format!("!! {what}")).unwrap_or_default();
-    [node.name.clone(), word(node.phase).to_owned(), lasted, trouble]
+    let lasted = node
+        .since
+        .map_or_else(|| "-".to_owned(), |since| rough(now.since(since)));
+    let trouble = node
+        .trouble
+        .as_ref()
+        .map(|what| format!("!! {what}"))
+        .unwrap_or_default();
+    [
+        node.name.clone(),
+        word(node.phase).to_owned(),
+        lasted,
+        trouble,
+    ]
 }
 
 fn left_out(rollout: &PoolRollout, shown: &[NodeRollout]) -> Option<String> {
     let more = rollout.total.saturating_sub(shown.len());
     let left = |all: usize, phase: NodePhase| {
-        let count = all.saturating_sub(shown.iter().filter(|node| node.phase == phase && node.trouble.is_none()).count());
+        let count = all.saturating_sub(
+            shown
+                .iter()
+                .filter(|node| node.phase == phase && node.trouble.is_none())
+                .count(),
+        );
         (count > 0).then(|| format!("{count} {}", word(phase)))
     };
-    let parts: Vec<String> =
-        [left(rollout.waiting, NodePhase::Waiting), left(rollout.updated, NodePhase::Updated)].into_iter().flatten().collect();
-    let parts = if parts.is_empty() { String::new() } else { format!(": {}", parts.join(", ")) };
+    let parts: Vec<String> = [
+        left(rollout.waiting, NodePhase::Waiting),
+        left(rollout.updated, NodePhase::Updated),
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
+    let parts = if parts.is_empty() {
+        String::new()
+    } else {
+        format!(": {}", parts.join(", "))
+    };
     (more > 0).then(|| format!("and {more} more{parts}"))
 }
 
@@ -55,19 +94,31 @@ mod tests {
     #[test]
     fn nodes_in_trouble_come_first_and_the_rest_is_counted() {
         let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
-        let node = |name: &str, phase: NodePhase, since: Option<i64>, trouble: Option<&str>| NodeRollout {
-            name: name.to_owned(),
-            phase,
-            since: since.map(at),
-            trouble: trouble.map(str::to_owned),
-        };
+        let node =
+            |name: &str, phase: NodePhase, since: Option<i64>, trouble: Option<&str>| NodeRollout {
+                name: name.to_owned(),
+                phase,
+                since: since.map(at),
+                trouble: trouble.map(str::to_owned),
+            };
         let nodes = vec![
-            node("worker-0", NodePhase::Draining, Some(0), Some("does not drain: PDB legacy/till allows no eviction")),
+            node(
+                "worker-0",
+                NodePhase::Draining,
+                Some(0),
+                Some("does not drain: PDB legacy/till allows no eviction"),
+            ),
             node("worker-12", NodePhase::Rebooting, Some(6540), None),
             node("worker-1", NodePhase::Waiting, None, None),
             node("worker-2", NodePhase::Updated, None, None),
         ];
-        let rollout = PoolRollout { pool: "worker".to_owned(), total: 60, updated: 20, waiting: 38, nodes };
+        let rollout = PoolRollout {
+            pool: "worker".to_owned(),
+            total: 60,
+            updated: 20,
+            waiting: 38,
+            nodes,
+        };
         assert_eq!(
             table(&rollout, at(6660), Some(60), 3),
             [
@@ -82,7 +133,10 @@ mod tests {
         );
         assert_eq!(
             table(&rollout, at(6660), None, 0),
-            ["pool worker: 20 of 60 nodes updated", "and 60 more: 38 waiting, 20 updated"]
+            [
+                "pool worker: 20 of 60 nodes updated",
+                "and 60 more: 38 waiting, 20 updated"
+            ]
         );
     }
 }

@@ -28,13 +28,29 @@ impl RunSchedule {
     pub(crate) fn of(view: &RunView) -> Self {
         let input = view.state.input.to_value();
         let places = ["/terms/windows", "/windows", "/migration/windows"];
-        let calendar = places.iter().find_map(|place| serde_json::from_value(input.pointer(place)?.clone()).ok());
+        let calendar = places
+            .iter()
+            .find_map(|place| serde_json::from_value(input.pointer(place)?.clone()).ok());
         let ended = view.state.ended.is_some();
         let open = view.state.open.values();
-        let waits = open.into_iter().any(|open| matches!(open, OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL));
-        let awaited = if waits { last::<FindWindow>(view) } else { None };
-        let deadlines = if ended { None } else { last::<ReadDeadlines>(view) };
-        Self { calendar, awaited, deadlines: deadlines.map(|(_, found)| found).unwrap_or_default() }
+        let waits = open
+            .into_iter()
+            .any(|open| matches!(open, OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL));
+        let awaited = if waits {
+            last::<FindWindow>(view)
+        } else {
+            None
+        };
+        let deadlines = if ended {
+            None
+        } else {
+            last::<ReadDeadlines>(view)
+        };
+        Self {
+            calendar,
+            awaited,
+            deadlines: deadlines.map(|(_, found)| found).unwrap_or_default(),
+        }
     }
 
     /// One line on the current wait, if any.
@@ -43,33 +59,55 @@ impl RunSchedule {
         let begins = asked.calendar.local_text(found.begin_at);
         let latest = asked.calendar.local_text(found.latest_start);
         let needs = format::duration(std::time::Duration::from_secs(asked.need_seconds));
-        Some(format!("to {} ({needs} at most): continues at {begins}, latest safe start {latest}", asked.step))
+        Some(format!(
+            "to {} ({needs} at most): continues at {begins}, latest safe start {latest}",
+            asked.step
+        ))
     }
 
     fn planned(&self) -> Vec<calendar::Planned> {
-        let planned =
-            |(asked, found): &(FindWindow, Placement)| calendar::Planned { step: asked.step.clone(), placement: *found };
+        let planned = |(asked, found): &(FindWindow, Placement)| calendar::Planned {
+            step: asked.step.clone(),
+            placement: *found,
+        };
         self.awaited.iter().map(planned).collect()
     }
 
     pub(crate) fn windows(&self, now: Timestamp) -> Vec<String> {
         let mut lines: Vec<String> = self.awaited().into_iter().collect();
-        let Some(calendar) = &self.calendar else { return lines };
-        lines.extend(calendar::text(calendar, now, SHOWN, &self.planned()).lines().map(str::to_owned));
+        let Some(calendar) = &self.calendar else {
+            return lines;
+        };
+        lines.extend(
+            calendar::text(calendar, now, SHOWN, &self.planned())
+                .lines()
+                .map(str::to_owned),
+        );
         lines
     }
 
     /// The windows as JSON, with the step that waits for one.
     pub(crate) fn window_objects(&self, now: Timestamp) -> Vec<Value> {
-        let Some(calendar) = &self.calendar else { return Vec::new() };
-        let objects = calendar::value(calendar, now, SHOWN, &self.planned())["windows"].as_array().cloned();
+        let Some(calendar) = &self.calendar else {
+            return Vec::new();
+        };
+        let objects = calendar::value(calendar, now, SHOWN, &self.planned())["windows"]
+            .as_array()
+            .cloned();
         objects.unwrap_or_default()
     }
 
     /// The deadlines as text, with urgent ones marked.
     pub(crate) fn deadlines(&self, now: Timestamp, in_full: bool) -> Vec<String> {
-        if let Some(first) = self.deadlines.first().filter(|first| now < first.warn_at() && !in_full) {
-            return vec![format!("none before {}; -v lists them", local_time::moment(first.at))];
+        if let Some(first) = self
+            .deadlines
+            .first()
+            .filter(|first| now < first.warn_at() && !in_full)
+        {
+            return vec![format!(
+                "none before {}; -v lists them",
+                local_time::moment(first.at)
+            )];
         }
         let line = |deadline: &Deadline| {
             let mark = if deadline.escalate_at() <= now {
@@ -80,7 +118,11 @@ impl RunSchedule {
                 ""
             };
             let left = format::duration(deadline.at.since(now));
-            let days = if deadline.at <= now { "over".to_owned() } else { format!("in {left}") };
+            let days = if deadline.at <= now {
+                "over".to_owned()
+            } else {
+                format!("in {left}")
+            };
             format!(
                 "{mark}{} ({days}): {} ({}); {}",
                 local_time::moment(deadline.at),
@@ -89,8 +131,17 @@ impl RunSchedule {
                 deadline.consequence
             )
         };
-        let mut lines: Vec<String> = self.deadlines.iter().take(DEADLINES_SHOWN).map(line).collect();
-        if let Some(last) = self.deadlines.get(DEADLINES_SHOWN..).and_then(<[Deadline]>::last) {
+        let mut lines: Vec<String> = self
+            .deadlines
+            .iter()
+            .take(DEADLINES_SHOWN)
+            .map(line)
+            .collect();
+        if let Some(last) = self
+            .deadlines
+            .get(DEADLINES_SHOWN..)
+            .and_then(<[Deadline]>::last)
+        {
             let more = self.deadlines.len() - DEADLINES_SHOWN;
             lines.push(format!("{more} more until {}", local_time::moment(last.at)));
         }
@@ -113,12 +164,19 @@ impl RunSchedule {
 
 /// The input and output of an activity's last success.
 fn last<A: Activity>(view: &RunView) -> Option<(A, A::Output)> {
-    let done = view.steps.iter().rev().filter(|step| step.state == StepState::Done);
+    let done = view
+        .steps
+        .iter()
+        .rev()
+        .filter(|step| step.state == StepState::Done);
     let mut found = done.filter_map(|step| match &step.kind {
         StepKind::Activity { name, input, .. } if name == A::NAME.as_str() => {
             Some((input.to().ok()?, step.output.as_ref()?.to().ok()?))
         }
-        StepKind::Activity { .. } | StepKind::Timer { .. } | StepKind::Signal { .. } | StepKind::Gate { .. } => None,
+        StepKind::Activity { .. }
+        | StepKind::Timer { .. }
+        | StepKind::Signal { .. }
+        | StepKind::Gate { .. } => None,
     });
     found.next()
 }

@@ -58,16 +58,26 @@ impl RunDetails<'_> {
             None => (None, None),
         };
         let schedule = RunSchedule::of(view);
-        let held = |(key, change): (&String, &windlass_engine::PendingRevert)| json!({"key": key, "text": change.text, "prior": change.prior.to_value(), "since": format::rfc3339(change.since)});
+        let held = |(key, change): (&String, &windlass_engine::PendingRevert)| {
+            json!({
+                "key": key,
+                "text": change.text,
+                "prior": change.prior.to_value(),
+                "since": format::rfc3339(change.since),
+            })
+        };
         Object {
             row: ListedRun::of(&view.state),
             ended_at: view.ended_at.map(format::rfc3339),
             steps_done: view.steps_done(),
-            worker: self.worker.filter(|_| !view.status().is_end()).map(|owner| LockOwnerObject {
-                pid: owner.pid,
-                host: owner.host.clone(),
-                since: format::rfc3339(owner.since),
-            }),
+            worker: self
+                .worker
+                .filter(|_| !view.status().is_end())
+                .map(|owner| LockOwnerObject {
+                    pid: owner.pid,
+                    host: owner.host.clone(),
+                    since: format::rfc3339(owner.since),
+                }),
             waiting_on: view.current().map(|step| self.wait_object(step)).collect(),
             gates: view.gates.iter().map(gate_object).collect(),
             windows: schedule.window_objects(self.now),
@@ -87,7 +97,13 @@ impl RunDetails<'_> {
             StepKind::Signal { name } => ("signal", name.clone()),
             StepKind::Gate { name } => ("gate", name.clone()),
         };
-        let mut object = json!({"what": what, "name": name, "number": step.command.0, "step": step.summary, "since": format::rfc3339(step.started_at)});
+        let mut object = json!({
+            "what": what,
+            "name": name,
+            "number": step.command.0,
+            "step": step.summary,
+            "since": format::rfc3339(step.started_at),
+        });
         if let Some(progress) = self.situation().progress_of(step) {
             object["why"] = json!(progress.text);
             object["why_since"] = json!(format::rfc3339(progress.at));
@@ -111,20 +127,37 @@ impl RunDetails<'_> {
     }
 
     pub(crate) fn situation(&self) -> Situation<'_> {
-        Situation { view: self.view, progress: self.progress, planned: self.planned, now: self.now }
+        Situation {
+            view: self.view,
+            progress: self.progress,
+            planned: self.planned,
+            now: self.now,
+        }
     }
 
     /// The status as text, within the terminal width.
     pub(crate) fn text(&self, ui: &Ui) -> Printable {
         let bold = ui.on_out(Style::new().bold());
         let width = ui.out_width().unwrap_or(usize::MAX);
-        let head = self.head().lines().flat_map(|line| wrap(line, width, HEAD)).map(|line| line + "\n").collect::<String>();
+        let head = self
+            .head()
+            .lines()
+            .flat_map(|line| wrap(line, width, HEAD))
+            .map(|line| line + "\n")
+            .collect::<String>();
         let mut text = Printable::of(&head);
         let mut section = |title: &str, lines: Vec<String>| {
-            let lines: String =
-                lines.iter().flat_map(|line| wrap(&format!("  {line}"), width, 2)).map(|line| line + "\n").collect();
+            let lines: String = lines
+                .iter()
+                .flat_map(|line| wrap(&format!("  {line}"), width, 2))
+                .map(|line| line + "\n")
+                .collect();
             if !lines.is_empty() {
-                text = std::mem::take(&mut text).plain("\n").styled(title, &bold).plain("\n").plain(&lines);
+                text = std::mem::take(&mut text)
+                    .plain("\n")
+                    .styled(title, &bold)
+                    .plain("\n")
+                    .plain(&lines);
             }
         };
         section("now", self.under_way(width));
@@ -136,8 +169,17 @@ impl RunDetails<'_> {
         section("deadlines", deadlines);
         section("temporary changes (will be reverted)", self.held());
         if self.view.state.is_suspended() {
-            section(if self.view.state.parked.is_some() { "parked" } else { "paused" }, parked::explain(&self.view.state));
-            let lines = options::of_run(self).into_iter().flat_map(|line| options::lay_out(&line, width.saturating_sub(2)));
+            section(
+                if self.view.state.parked.is_some() {
+                    "parked"
+                } else {
+                    "paused"
+                },
+                parked::explain(&self.view.state),
+            );
+            let lines = options::of_run(self)
+                .into_iter()
+                .flat_map(|line| options::lay_out(&line, width.saturating_sub(2)));
             section("next", lines.collect());
         }
         text
@@ -148,18 +190,41 @@ impl RunDetails<'_> {
         let status = self.view.status();
         let mut rows = vec![
             ("run", state.run.to_string()),
-            ("workflow", format!("{} (revision {}, windlass {})", state.workflow, state.revision, self.view.build)),
-            ("cluster", state.cluster.clone().unwrap_or_else(|| "none".to_owned())),
+            (
+                "workflow",
+                format!(
+                    "{} (revision {}, windlass {})",
+                    state.workflow, state.revision, self.view.build
+                ),
+            ),
+            (
+                "cluster",
+                state.cluster.clone().unwrap_or_else(|| "none".to_owned()),
+            ),
             ("state", self.describe_state(status)),
-            ("started", format!("{} by {}", local_time::moment(state.started_at), self.view.by)),
+            (
+                "started",
+                format!(
+                    "{} by {}",
+                    local_time::moment(state.started_at),
+                    self.view.by
+                ),
+            ),
         ];
         if let Some(ended) = self.view.ended_at {
             rows.push((
                 "ended",
-                format!("{}, after {}", local_time::moment(ended), format::duration(ended.since(state.started_at))),
+                format!(
+                    "{}, after {}",
+                    local_time::moment(ended),
+                    format::duration(ended.since(state.started_at))
+                ),
             ));
         } else {
-            rows.push(("running for", format::duration(self.now.since(state.started_at))));
+            rows.push((
+                "running for",
+                format::duration(self.now.since(state.started_at)),
+            ));
             rows.push(("driven by", self.driver()));
         }
         if let Some(mirror) = self.replica {
@@ -169,16 +234,25 @@ impl RunDetails<'_> {
         let open = self.situation().steps().len();
         let time_remaining = match self.situation().time_remaining() {
             // Time without a worker does not count as delay.
-            TimeRemaining::Left(_) | TimeRemaining::Overdue(_) if self.worker.is_none() => String::new(),
+            TimeRemaining::Left(_) | TimeRemaining::Overdue(_) if self.worker.is_none() => {
+                String::new()
+            }
             TimeRemaining::Unknown => String::new(),
             TimeRemaining::Left(left) => format!("; about {} left", rough(left)),
             TimeRemaining::Overdue(late) => format!("; overdue by {}", rough(late)),
         };
-        rows.push(("steps", format!("{done} done, {open} in progress{time_remaining}")));
+        rows.push((
+            "steps",
+            format!("{done} done, {open} in progress{time_remaining}"),
+        ));
         if let Some(end) = &state.ended {
             match end {
-                RunEnd::Completed(output) => rows.extend(result(output).map(|result| ("result", result))),
-                RunEnd::Failed(error) | RunEnd::Cancelled(error) => rows.push(("error", error.clone())),
+                RunEnd::Completed(output) => {
+                    rows.extend(result(output).map(|result| ("result", result)))
+                }
+                RunEnd::Failed(error) | RunEnd::Cancelled(error) => {
+                    rows.push(("error", error.clone()))
+                }
             }
         }
         rows.extend(follow_up(state).into_iter().map(|line| ("", line)));
@@ -190,7 +264,12 @@ impl RunDetails<'_> {
     }
 
     fn describe_state(&self, status: RunStatus) -> String {
-        let paused = self.view.state.paused.as_ref().map(|pause| format!(", paused by {}: {}", pause.by, pause.reason));
+        let paused = self
+            .view
+            .state
+            .paused
+            .as_ref()
+            .map(|pause| format!(", paused by {}: {}", pause.by, pause.reason));
         let word = match status {
             RunStatus::Running if self.worker.is_none() => "interrupted",
             RunStatus::Waiting if self.view.open_gates().next().is_some() => "waiting for approval",
@@ -204,7 +283,11 @@ impl RunDetails<'_> {
         let status_text = format!("{word}{}", paused.unwrap_or_default());
         match &self.view.cancel {
             Some(cancel) if !status.is_end() => {
-                let why = cancel.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+                let why = cancel
+                    .reason
+                    .as_ref()
+                    .map(|reason| format!(": {reason}"))
+                    .unwrap_or_default();
                 format!("{status_text}, being cancelled by {}{why}", cancel.by)
             }
             Some(_) | None => status_text,
@@ -215,7 +298,10 @@ impl RunDetails<'_> {
         match self.worker {
             Some(owner) => format!("pid {} on {}", owner.pid, owner.host),
             None if self.view.state.paused.is_some() => "not running".to_owned(),
-            None => format!("not running; continue with `windlass resume {:#}`", self.view.state.run),
+            None => format!(
+                "not running; continue with `windlass resume {:#}`",
+                self.view.state.run
+            ),
         }
     }
 
@@ -223,7 +309,12 @@ impl RunDetails<'_> {
     fn under_way(&self, width: usize) -> Vec<String> {
         let situation = self.situation();
         let mut lines: Vec<String> = situation.headline().into_iter().collect();
-        lines.extend(situation.cause().and_then(|cause| cause.look).map(|look| format!("  {look}")));
+        lines.extend(
+            situation
+                .cause()
+                .and_then(|cause| cause.look)
+                .map(|look| format!("  {look}")),
+        );
         lines.extend(self.evidence(width));
         lines
     }
@@ -233,16 +324,28 @@ impl RunDetails<'_> {
         let situation = self.situation();
         let mut lines = situation.others();
         for pool in situation.rollouts() {
-            lines.extend(rollout::table(&pool, self.now, Some(width.saturating_sub(2)), usize::MAX));
+            lines.extend(rollout::table(
+                &pool,
+                self.now,
+                Some(width.saturating_sub(2)),
+                usize::MAX,
+            ));
         }
-        let steps = situation.steps().into_iter().filter(|step| !matches!(step.kind, StepKind::Gate { .. }));
+        let steps = situation
+            .steps()
+            .into_iter()
+            .filter(|step| !matches!(step.kind, StepKind::Gate { .. }));
         lines.extend(steps.flat_map(|step| self.step(step)));
         lines
     }
 
     /// Renders an open step.
     pub(crate) fn step(&self, step: &StepView) -> Vec<String> {
-        let attempt = if step.attempts > 1 { format!(", attempt {}", step.attempts) } else { String::new() };
+        let attempt = if step.attempts > 1 {
+            format!(", attempt {}", step.attempts)
+        } else {
+            String::new()
+        };
         let mut lines = vec![match &step.kind {
             StepKind::Timer { due_at } => {
                 format!(
@@ -267,7 +370,9 @@ impl RunDetails<'_> {
             StepState::RetryDue { due_at } if !self.view.state.is_suspended() => {
                 lines.push(format!("  next attempt at {}", local_time::moment(due_at)));
             }
-            StepState::InDoubt => lines.push("  interrupted: it may or may not have taken effect".to_owned()),
+            StepState::InDoubt => {
+                lines.push("  interrupted: it may or may not have taken effect".to_owned())
+            }
             StepState::RetryDue { .. }
             | StepState::Running
             | StepState::Waiting
@@ -277,7 +382,10 @@ impl RunDetails<'_> {
             | StepState::GivenUp => {}
         }
         if let Some(limit) = step.timeout {
-            lines.push(format!("  timeout of each attempt: {}", format::duration(limit)));
+            lines.push(format!(
+                "  timeout of each attempt: {}",
+                format::duration(limit)
+            ));
         }
         if let Some(error) = &step.error {
             lines.push(format!("  last error: {error}"));
@@ -291,7 +399,12 @@ impl RunDetails<'_> {
         for gate in &self.view.gates {
             match (&gate.decision, gate.opened_at) {
                 (None, Some(opened)) => {
-                    lines.push(format!("{}: open since {} ({})", gate.name, local_time::moment(opened), ago(opened, self.now)));
+                    lines.push(format!(
+                        "{}: open since {} ({})",
+                        gate.name,
+                        local_time::moment(opened),
+                        ago(opened, self.now)
+                    ));
                     lines.extend(quoted(&gate.text).iter().map(|line| format!("  {line}")));
                     lines.push(format!(
                         "  windlass approve {run:#} {} --digest {} --reason '…'",
@@ -309,9 +422,16 @@ impl RunDetails<'_> {
     fn held(&self) -> Vec<String> {
         let is_over = self.view.state.ended.is_some();
         let lines = |held: &windlass_engine::PendingRevert| {
-            let since = format!("{}, since {}", change::describe(held), local_time::moment(held.since));
+            let since = format!(
+                "{}, since {}",
+                change::describe(held),
+                local_time::moment(held.since)
+            );
             // An open run reverts it; a manual revert would interfere.
-            let way_back = change::with_revert_command(held).into_iter().skip(1).filter(move |_| is_over);
+            let way_back = change::with_revert_command(held)
+                .into_iter()
+                .skip(1)
+                .filter(move |_| is_over);
             std::iter::once(since).chain(way_back).collect::<Vec<_>>()
         };
         self.view.state.held.values().flat_map(lines).collect()
@@ -320,10 +440,23 @@ impl RunDetails<'_> {
 
 /// A gate decision, its author and its scope.
 pub(crate) fn decided(gate: &GateView, decision: &Decision) -> String {
-    let verb = if decision.approved { "approved" } else { "rejected" };
-    let why = decision.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+    let verb = if decision.approved {
+        "approved"
+    } else {
+        "rejected"
+    };
+    let why = decision
+        .reason
+        .as_ref()
+        .map(|why| format!(": {why}"))
+        .unwrap_or_default();
     let bound = logbook::bound_to(decision.seen.as_deref(), decision.plan.as_deref());
-    format!("{}: {verb} by {} at {}{bound}{why}", gate.name, decision.by, local_time::moment(decision.at))
+    format!(
+        "{}: {verb} by {} at {}{bound}{why}",
+        gate.name,
+        decision.by,
+        local_time::moment(decision.at)
+    )
 }
 
 fn gate_object(gate: &GateView) -> Value {
@@ -333,8 +466,12 @@ fn gate_object(gate: &GateView) -> Value {
         (None, Some(_)) => "open",
         (None, None) => "closed",
     };
-    let mut object =
-        json!({"gate": gate.name, "state": state, "text": gate.text, "opened_at": gate.opened_at.map(format::rfc3339)});
+    let mut object = json!({
+        "gate": gate.name,
+        "state": state,
+        "text": gate.text,
+        "opened_at": gate.opened_at.map(format::rfc3339),
+    });
     if gate.is_open() {
         object["digest"] = json!(gate.digest());
     }

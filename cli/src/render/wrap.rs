@@ -2,9 +2,13 @@
 
 use crate::output::printable::{GUTTER, visible};
 
-/// Word-wraps each line. Continuations keep its indent plus `hang` columns. Overlong words stay whole on their own line, so addresses can be copied.
+/// Word-wraps each line. Continuations keep its indent plus `hang` columns. Overlong words stay
+/// whole on their own line, so addresses can be copied.
 pub(crate) fn wrap(text: &str, width: usize, hang: usize) -> Vec<String> {
-    visible(text).lines().flat_map(|line| wrap_line(line.trim_end(), width, hang)).collect()
+    visible(text)
+        .lines()
+        .flat_map(|line| wrap_line(line.trim_end(), width, hang))
+        .collect()
 }
 
 /// Like `wrap`, but never exceeds `width`, as redrawing requires.
@@ -25,7 +29,10 @@ pub(crate) fn fit(text: &str, width: usize, hang: usize) -> Vec<String> {
         lines.push(part);
         lines
     };
-    wrap(text, width, hang).into_iter().flat_map(broken).collect()
+    wrap(text, width, hang)
+        .into_iter()
+        .flat_map(broken)
+        .collect()
 }
 
 fn wrap_line(line: &str, width: usize, hang: usize) -> Vec<String> {
@@ -34,17 +41,26 @@ fn wrap_line(line: &str, width: usize, hang: usize) -> Vec<String> {
         return vec![line.to_owned()];
     }
     let words = line.trim_start_matches(' ');
-    let words = words.strip_prefix(GUTTER).unwrap_or(words).trim_start_matches(' ');
+    let words = words
+        .strip_prefix(GUTTER)
+        .unwrap_or(words)
+        .trim_start_matches(' ');
     let margin = &line[..line.len() - words.len()];
     let mut lines = Vec::new();
     let mut current = margin.to_owned();
     for word in words.split_whitespace() {
         let is_first = current == margin;
         let gap = usize::from(!is_first);
-        if !is_first && console::measure_text_width(&current) + gap + console::measure_text_width(word) > width {
+        if !is_first
+            && console::measure_text_width(&current) + gap + console::measure_text_width(word)
+                > width
+        {
             lines.push(std::mem::replace(
                 &mut current,
-                format!("{margin}{}{word}", " ".repeat(if margin.contains(GUTTER) { 0 } else { hang })),
+                format!(
+                    "{margin}{}{word}",
+                    " ".repeat(if margin.contains(GUTTER) { 0 } else { hang })
+                ),
             ));
         } else {
             current.push_str(&" ".repeat(gap));
@@ -61,17 +77,25 @@ mod tests {
 
     #[test]
     fn lines_break_between_words() {
-        let check = |text: &str, width: usize, expect: &[&str]| assert_eq!(wrap(text, width, 2), expect);
+        let check =
+            |text: &str, width: usize, expect: &[&str]| assert_eq!(wrap(text, width, 2), expect);
         check("", 10, &[]);
         check("one two three", 20, &["one two three"]);
         check("one two three", 8, &["one two", "  three"]);
         check("  one two three", 9, &["  one two", "    three"]);
         check("one\n\ntwo", 9, &["one", "  |", "  | two"]);
-        check("read https://example.com/a-long-address first", 12, &["read", "  https://example.com/a-long-address", "  first"]);
+        check(
+            "read https://example.com/a-long-address first",
+            12,
+            &["read", "  https://example.com/a-long-address", "  first"],
+        );
     }
 
     #[test]
     fn nothing_that_is_drawn_is_wider_than_the_terminal() {
-        assert_eq!(fit("pod a-very-long-name", 10, 2), ["pod", "  a-very-l", "ong-name"]);
+        assert_eq!(
+            fit("pod a-very-long-name", 10, 2),
+            ["pod", "  a-very-l", "ong-name"]
+        );
     }
 }

@@ -2,11 +2,15 @@
 
 use crate::support::CliHarness;
 
-/// Catches: "n not tonight" ends the maintenance permanently, and "later" leaves the user waiting for another prompt.
+/// Catches: "n not tonight" ends the maintenance permanently, and "later" leaves the user waiting
+/// for another prompt.
 #[test]
 fn rejecting_a_gate_warns_and_needs_confirmation() {
     let cli = CliHarness::new();
-    let output = cli.on_terminal(&["rehearse", "eus-update", "--ask"], "perhaps\nn not tonight\nl\n");
+    let output = cli.on_terminal(
+        &["rehearse", "eus-update", "--ask"],
+        "perhaps\nn not tonight\nl\n",
+    );
     let order = [
         "Approve? [y]es, [n]o (ends the run), [l]ater (exit; resume asks again)",
         "please answer y, n or l",
@@ -15,7 +19,10 @@ fn rejecting_a_gate_warns_and_needs_confirmation() {
     ];
     let mut rest = output.out.as_str();
     for part in order {
-        rest = rest.split_once(part).unwrap_or_else(|| panic!("no {part:?} in:\n{}", output.out)).1;
+        rest = rest
+            .split_once(part)
+            .unwrap_or_else(|| panic!("no {part:?} in:\n{}", output.out))
+            .1;
     }
     assert_eq!(output.code, 3, "{}", output.out);
     let list = cli.windlass(&["list"]).out;

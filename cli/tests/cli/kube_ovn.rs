@@ -11,18 +11,29 @@ use crate::support::CliHarness;
 /// Catches: hazards are not passed to the cluster shape.
 #[test]
 fn hazards_of_ovn_central_stop_a_rehearsal() {
-    for (hazard, output) in
-        [("F50", "kube-ovn#6363"), ("F51", "no route to host"), ("F52", "plan again"), ("F57", "172.18.255.250")]
-    {
+    for (hazard, output) in [
+        ("F50", "kube-ovn#6363"),
+        ("F51", "no route to host"),
+        ("F52", "plan again"),
+        ("F57", "172.18.255.250"),
+    ] {
         let cli = CliHarness::new();
         let rehearsed = cli.windlass(&["rehearse", "ovn-central-replace", "--faults", hazard]);
         assert_eq!(rehearsed.code, 1, "{hazard}: {}", rehearsed.transcript());
-        assert!(rehearsed.transcript().contains(output), "{hazard}: {}", rehearsed.transcript());
+        assert!(
+            rehearsed.transcript().contains(output),
+            "{hazard}: {}",
+            rehearsed.transcript()
+        );
     }
     let cli = CliHarness::new();
     let rehearsed = cli.windlass(&["rehearse", "ovn-central-replace", "--faults", "F59"]);
     assert_eq!(rehearsed.code, 2, "{}", rehearsed.transcript());
-    assert!(rehearsed.err.contains("which restarts it"), "{}", rehearsed.err);
+    assert!(
+        rehearsed.err.contains("which restarts it"),
+        "{}",
+        rehearsed.err
+    );
 }
 
 #[test]
@@ -32,9 +43,17 @@ fn kube_ovn_option_takes_an_optional_version() {
     assert_eq!(output.code, 2, "{}", output.transcript());
     assert!(output.err.contains("put --kube-ovn last"), "{}", output.err);
     let output = cli.windlass(&["rehearse", "ovn-central-replace", "--kube-ovn=v1.15.10"]);
-    assert!(output.code == 1 && output.err.contains("1.15.10"), "{}", output.transcript());
+    assert!(
+        output.code == 1 && output.err.contains("1.15.10"),
+        "{}",
+        output.transcript()
+    );
     let output = cli.windlass(&["sim", "--dir", "served", "--raft", "real"]);
-    assert!(output.code == 2 && output.err.contains("--kube-ovn"), "{}", output.transcript());
+    assert!(
+        output.code == 2 && output.err.contains("--kube-ovn"),
+        "{}",
+        output.transcript()
+    );
 }
 
 /// A simulated cluster as a process of its own, which ends with the test.
@@ -61,13 +80,39 @@ fn a_cluster_on_real_rafts_is_served_and_planned_on() {
     }
     let cli = CliHarness::new();
     let dir = cli.path("served");
-    let mut serve = cli.command(&["sim", "--nodes", "3+1", "--raft", "real", "--speed", "20", "--kube-ovn"]);
-    let mut served =
-        Served(serve.arg("--dir").arg(&dir).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts"));
+    let mut serve = cli.command(&[
+        "sim",
+        "--nodes",
+        "3+1",
+        "--raft",
+        "real",
+        "--speed",
+        "20",
+        "--kube-ovn",
+    ]);
+    let mut served = Served(
+        serve
+            .arg("--dir")
+            .arg(&dir)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .expect("it starts"),
+    );
     let mut kubeconfig = String::new();
-    BufReader::new(served.0.stdout.take().expect("a pipe")).read_line(&mut kubeconfig).expect("it says where its kubeconfig is");
-    let plan =
-        ["--kubeconfig", kubeconfig.trim(), "plan", "ovn-central-replace", "--node", "control-plane-2", "--with", "worker-0"];
+    BufReader::new(served.0.stdout.take().expect("a pipe"))
+        .read_line(&mut kubeconfig)
+        .expect("it says where its kubeconfig is");
+    let plan = [
+        "--kubeconfig",
+        kubeconfig.trim(),
+        "plan",
+        "ovn-central-replace",
+        "--node",
+        "control-plane-2",
+        "--with",
+        "worker-0",
+    ];
     let started = Instant::now();
     let planned = loop {
         let planned = cli.windlass(&plan);
@@ -77,5 +122,9 @@ fn a_cluster_on_real_rafts_is_served_and_planned_on() {
         assert!(started.elapsed() < WHOLE_WITHIN, "{}", planned.transcript());
         std::thread::sleep(Duration::from_millis(200));
     };
-    assert!(planned.out.contains("remove 127."), "real servers have addresses of loopback: {}", planned.transcript());
+    assert!(
+        planned.out.contains("remove 127."),
+        "real servers have addresses of loopback: {}",
+        planned.transcript()
+    );
 }

@@ -1,4 +1,5 @@
-//! A journal that a newer windlass wrote is refused by every command, and not one byte in its folder changes.
+//! A journal that a newer windlass wrote is refused by every command, and not one byte in its
+//! folder changes.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +9,10 @@ const SEGMENT_HEADER_BYTES: usize = 76;
 const RECORD_HEADER_BYTES: usize = 96;
 
 fn le(bytes: &[u8]) -> usize {
-    bytes.iter().rev().fold(0, |value, byte| value << 8 | usize::from(*byte))
+    bytes
+        .iter()
+        .rev()
+        .fold(0, |value, byte| value << 8 | usize::from(*byte))
 }
 
 fn put(bytes: &mut [u8], value: u32) {
@@ -55,7 +59,10 @@ fn newer_codec(segment: &mut [u8]) {
 fn newer_event(segment: &mut [u8]) {
     let record = last_record(segment);
     let name = b"ActivityScheduled";
-    let at = record.windows(name.len()).position(|window| window == name).expect("run 7 waits for an activity");
+    let at = record
+        .windows(name.len())
+        .position(|window| window == name)
+        .expect("run 7 waits for an activity");
     record[at..at + name.len()].copy_from_slice(b"ActivityRehearsed");
     seal(record);
 }
@@ -65,7 +72,10 @@ fn state_of(dir: &Path) -> Vec<(PathBuf, Vec<u8>, std::time::SystemTime)> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(dir).expect("it can be listed") {
         let path = entry.expect("it can be listed").path();
-        let changed = path.metadata().and_then(|meta| meta.modified()).expect("it is there");
+        let changed = path
+            .metadata()
+            .and_then(|meta| meta.modified())
+            .expect("it is there");
         if path.is_dir() {
             found.extend(state_of(&path));
             found.push((path, Vec::new(), changed));
@@ -92,7 +102,10 @@ fn arguments(command: &str) -> (Vec<String>, bool) {
         "mark-done" => (&[&run, "1", "--evidence", "seen", "--reason", "why"], true),
         "set-timeout" => (&[&run, "1", "1h", "--reason", "why"], true),
         "start" => (&["eus-update", "--to", "4.18", "--yes"], true),
-        "plan" => (&["eus-update", "--to", "4.18", "--out", "/nowhere/plan.json"], true),
+        "plan" => (
+            &["eus-update", "--to", "4.18", "--out", "/nowhere/plan.json"],
+            true,
+        ),
         "rehearse" => (&["eus-update"], true),
         "rbac" => (&["eus-update"], false),
         "completion" => (&["bash"], false),
@@ -106,16 +119,25 @@ fn arguments(command: &str) -> (Vec<String>, bool) {
 /// The commands as the help lists them, so that none is forgotten.
 fn commands(cli: &CliHarness) -> Vec<String> {
     let help = cli.windlass(&["--help"]).out;
-    let list = help.lines().skip_while(|line| !line.starts_with("Usage:")).skip(1).take_while(|line| *line != "Global options:");
+    let list = help
+        .lines()
+        .skip_while(|line| !line.starts_with("Usage:"))
+        .skip(1)
+        .take_while(|line| *line != "Global options:");
     list.filter(|line| line.starts_with("  ") && !line.starts_with("   "))
         .filter_map(|line| line.split_whitespace().next().map(str::to_owned))
         .collect()
 }
 
-/// Catches: no format check before locking (the lock, start counter and store are written); a record with another codec is truncated as a torn write.
+/// Catches: no format check before locking (the lock, start counter and store are written); a
+/// record with another codec is truncated as a torn write.
 #[test]
 fn no_command_touches_the_journal_of_a_newer_windlass() {
-    let newer: [(&str, Change); 3] = [("format 2", newer_format), ("codec 2", newer_codec), ("an unknown event", newer_event)];
+    let newer: [(&str, Change); 3] = [
+        ("format 2", newer_format),
+        ("codec 2", newer_codec),
+        ("an unknown event", newer_event),
+    ];
     for (what, make) in newer {
         let cli = CliHarness::new();
         crafted(&cli.journal());
@@ -130,14 +152,28 @@ fn no_command_touches_the_journal_of_a_newer_windlass() {
         assert!(commands.len() > 20, "{commands:?}");
         for command in commands {
             let (words, reads) = arguments(&command);
-            let words: Vec<&str> = std::iter::once(command.as_str()).chain(words.iter().map(String::as_str)).collect();
+            let words: Vec<&str> = std::iter::once(command.as_str())
+                .chain(words.iter().map(String::as_str))
+                .collect();
             let output = cli.windlass(&words);
-            assert!(state_of(&cli.journal()) == before, "{what}: {words:?} changed the journal: {}", output.transcript());
+            assert!(
+                state_of(&cli.journal()) == before,
+                "{what}: {words:?} changed the journal: {}",
+                output.transcript()
+            );
             // Runs before the first unknown record can be shown.
-            if reads && !(output.code == 0 && matches!(command.as_str(), "status" | "history" | "explain" | "export")) {
+            if reads
+                && !(output.code == 0
+                    && matches!(
+                        command.as_str(),
+                        "status" | "history" | "explain" | "export"
+                    ))
+            {
                 assert_eq!(output.code, 6, "{what}: {words:?}: {}", output.transcript());
                 assert!(
-                    output.err.contains("next: use the windlass that wrote this journal"),
+                    output
+                        .err
+                        .contains("next: use the windlass that wrote this journal"),
                     "{what}: {words:?}: {}",
                     output.err
                 );

@@ -20,17 +20,36 @@ fn interactive_rehearsal_stops_at_its_gates() {
     let cli = CliHarness::new();
     let reported = cli.windlass(&["rehearse", "eus-update", "--ask"]);
     assert_eq!(reported.code, 3, "{}", reported.transcript());
-    assert!(reported.err.contains("next: windlass approve"), "{}", reported.err);
+    assert!(
+        reported.err.contains("next: windlass approve"),
+        "{}",
+        reported.err
+    );
 }
 
 #[test]
 fn rehearsal_json_is_one_object() {
     let cli = CliHarness::new();
-    let reported =
-        cli.windlass(&["rehearse", "eus-update", "--nodes", "3+2", "--pools", "worker=2", "-o", "json", "--seed", "7"]);
-    let report: serde_json::Value = serde_json::from_str(&reported.out).expect("stdout is one JSON value");
+    let reported = cli.windlass(&[
+        "rehearse",
+        "eus-update",
+        "--nodes",
+        "3+2",
+        "--pools",
+        "worker=2",
+        "-o",
+        "json",
+        "--seed",
+        "7",
+    ]);
+    let report: serde_json::Value =
+        serde_json::from_str(&reported.out).expect("stdout is one JSON value");
     assert_eq!(
-        (reported.code, report["state"].as_str(), report["violations"].as_array().map(Vec::len)),
+        (
+            reported.code,
+            report["state"].as_str(),
+            report["violations"].as_array().map(Vec::len)
+        ),
         (0, Some("completed"), Some(0))
     );
     assert_eq!(report["reboots"]["worker-0"], 1);
@@ -40,9 +59,17 @@ fn rehearsal_json_is_one_object() {
 fn invariants_hold_under_many_faults() {
     let cli = CliHarness::new();
     let reported = cli.windlass(&["rehearse", "eus-update", "--faults", "harsh", "-o", "json"]);
-    let report: serde_json::Value = serde_json::from_str(&reported.out).expect("stdout is one JSON value");
-    assert_eq!((reported.code, report["state"].as_str()), (0, Some("completed")), "{}", reported.transcript());
-    let retried = report["steps"].as_array().is_some_and(|steps| steps.iter().any(|step| step["attempts"].as_u64() > Some(1)));
+    let report: serde_json::Value =
+        serde_json::from_str(&reported.out).expect("stdout is one JSON value");
+    assert_eq!(
+        (reported.code, report["state"].as_str()),
+        (0, Some("completed")),
+        "{}",
+        reported.transcript()
+    );
+    let retried = report["steps"]
+        .as_array()
+        .is_some_and(|steps| steps.iter().any(|step| step["attempts"].as_u64() > Some(1)));
     assert!(retried, "a harsh rehearsal must meet trouble: {report}");
 }
 
@@ -52,22 +79,50 @@ fn blocking_check_is_accepted_by_name_with_a_reason() {
     let faults = cli.path("signer.yaml");
     std::fs::write(&faults, "world: [{kind: signer-ends, days: 20}]\n").expect("it can be written");
     let faults = faults.display().to_string();
-    let rehearse = |more: &[&str]| cli.windlass(&[&["rehearse", "eus-update", "--faults", &faults], more].concat());
+    let rehearse = |more: &[&str]| {
+        cli.windlass(&[&["rehearse", "eus-update", "--faults", &faults], more].concat())
+    };
     let refused = |more: &[&str], code: i32, expect: &str| {
         let reported = rehearse(more);
         assert_eq!(reported.code, code, "{}", reported.transcript());
         assert!(reported.err.contains(expect), "{}", reported.err);
     };
-    refused(&[], 1, "certificates: signer kube-apiserver-to-kubelet-signer expires in");
-    refused(&["--accept-check", "certificats", "--reason", "x"], 2, "there is no check certificats; did you mean certificates?");
-    refused(&["--accept-check", "etcd", "--reason", "x"], 2, "the check etcd can't be accepted");
-    refused(&["--accept-check", "P13"], 2, "signer.yaml --accept-check P13");
-    refused(&["--accept-check", "P13"], 2, "--reason 'why it is safe here'");
-    let reported = rehearse(&["--accept-check", "P13", "--reason", "it is renewed tomorrow"]);
+    refused(
+        &[],
+        1,
+        "certificates: signer kube-apiserver-to-kubelet-signer expires in",
+    );
+    refused(
+        &["--accept-check", "certificats", "--reason", "x"],
+        2,
+        "there is no check certificats; did you mean certificates?",
+    );
+    refused(
+        &["--accept-check", "etcd", "--reason", "x"],
+        2,
+        "the check etcd can't be accepted",
+    );
+    refused(
+        &["--accept-check", "P13"],
+        2,
+        "signer.yaml --accept-check P13",
+    );
+    refused(
+        &["--accept-check", "P13"],
+        2,
+        "--reason 'why it is safe here'",
+    );
+    let reported = rehearse(&[
+        "--accept-check",
+        "P13",
+        "--reason",
+        "it is renewed tomorrow",
+    ]);
     assert_eq!(reported.code, 0, "{}", reported.transcript());
     let history = cli.windlass(&["history"]);
     assert!(
-        history.out.contains("check certificates accepted by ") && history.out.contains("(it is renewed tomorrow)"),
+        history.out.contains("check certificates accepted by ")
+            && history.out.contains("(it is renewed tomorrow)"),
         "{}",
         history.out
     );
@@ -77,12 +132,26 @@ fn blocking_check_is_accepted_by_name_with_a_reason() {
 #[test]
 fn nodes_and_pools_that_contradict_each_other_are_refused() {
     let cli = CliHarness::new();
-    let reported = cli.windlass(&["rehearse", "eus-update", "--nodes", "3+6", "--pools", "worker=10"]);
+    let reported = cli.windlass(&[
+        "rehearse",
+        "eus-update",
+        "--nodes",
+        "3+6",
+        "--pools",
+        "worker=10",
+    ]);
     assert_eq!(reported.code, 2, "{}", reported.transcript());
-    assert!(reported.err.contains("--nodes 3+6 and --pools worker=10 contradict each other"), "{}", reported.err);
+    assert!(
+        reported
+            .err
+            .contains("--nodes 3+6 and --pools worker=10 contradict each other"),
+        "{}",
+        reported.err
+    );
 }
 
-/// Catches: rehearsal time is quadratic in nodes. Four times the workers may take seven times as long, not sixteen.
+/// Catches: rehearsal time is quadratic in nodes. Four times the workers may take seven times as
+/// long, not sixteen.
 #[test]
 fn rehearsal_time_is_subquadratic_in_nodes() {
     let seconds = |workers: usize| -> f64 {
@@ -95,21 +164,39 @@ fn rehearsal_time_is_subquadratic_in_nodes() {
             .args(["-c", "TIMEFORMAT=%U; time \"$@\" >&2 2>/dev/null", "time"])
             .arg(rehearsal.get_program())
             .args(rehearsal.get_args());
-        shell.env_clear().envs(rehearsal.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        shell.env_clear().envs(
+            rehearsal
+                .get_envs()
+                .filter_map(|(name, value)| Some((name, value?))),
+        );
         let output = shell.output().expect("bash runs");
         let text = String::from_utf8_lossy(&output.stderr).into_owned();
-        text.lines().last().and_then(|line| line.trim().parse().ok()).unwrap_or_else(|| panic!("no time in {text}"))
+        text.lines()
+            .last()
+            .and_then(|line| line.trim().parse().ok())
+            .unwrap_or_else(|| panic!("no time in {text}"))
     };
     let few = seconds(30);
     let many = seconds(120);
-    assert!(many < 7.0 * few, "30 workers took {few} s, 120 took {many} s");
+    assert!(
+        many < 7.0 * few,
+        "30 workers took {few} s, 120 took {many} s"
+    );
 }
 
 #[test]
 fn migrations_are_rehearsed_live_and_back() {
-    for line in ["sdn-to-ovn --live", "ovn-to-sdn --live", "ovn-to-sdn --mtu 1300 --vxlan-port 4790 --reboot-interval 3m"] {
+    for line in [
+        "sdn-to-ovn --live",
+        "ovn-to-sdn --live",
+        "ovn-to-sdn --mtu 1300 --vxlan-port 4790 --reboot-interval 3m",
+    ] {
         let args: Vec<&str> = ["rehearse"].into_iter().chain(line.split(' ')).collect();
         let reported = CliHarness::new().windlass(&args);
-        assert!(reported.code == 0 && reported.out.contains("Verified: network migrated"), "{line}: {}", reported.transcript());
+        assert!(
+            reported.code == 0 && reported.out.contains("Verified: network migrated"),
+            "{line}: {}",
+            reported.transcript()
+        );
     }
 }

@@ -18,10 +18,16 @@ impl Served {
         let dir = cli.path("sim");
         let name = dir.display().to_string();
         let mut command = cli.command(&[&["sim", "--dir", &name, "--speed", "100"], args].concat());
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("the binary runs");
+        let mut child = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .expect("the binary runs");
         let mut line = String::new();
         let out = child.stdout.take().expect("stdout is piped");
-        BufReader::new(out).read_line(&mut line).expect("the kubeconfig's path is printed");
+        BufReader::new(out)
+            .read_line(&mut line)
+            .expect("the kubeconfig's path is printed");
         assert_eq!(line.trim(), dir.join("kubeconfig").display().to_string());
         // Its operators take a simulated minute for their first status.
         std::thread::sleep(Duration::from_millis(600));
@@ -50,7 +56,11 @@ fn assert_refused(cli: &CliHarness, sim: &Served, args: &[&str], code: i32) -> S
     let output = cli.windlass(&[&["--kubeconfig", &sim.kubeconfig()], args].concat());
     let error: Vec<&str> = output.err.lines().rev().take(2).collect();
     assert_eq!(output.code, code, "{args:?}: {}", output.transcript());
-    assert!(error[0].starts_with("next: ") && error[1].starts_with("error: "), "{args:?}: {}", output.err);
+    assert!(
+        error[0].starts_with("next: ") && error[1].starts_with("error: "),
+        "{args:?}: {}",
+        output.err
+    );
     assert_eq!(sim.writes(), 0, "{args:?} must change nothing");
     format!("{}\n{}\n", error[1], error[0])
 }
@@ -63,8 +73,32 @@ fn unavailable_targets_are_refused() {
         assert_refused(&cli, &sim, &["start", "eus-update"], 2),
         assert_refused(&cli, &sim, &["start", "eus-update", "--to", "4.17"], 2),
         assert_refused(&cli, &sim, &["start", "eus-update", "--to", "4.22"], 2),
-        assert_refused(&cli, &sim, &["start", "eus-update", "--to", "4.18", "--channel", "nightly-4.18"], 2),
-        assert_refused(&cli, &sim, &["start", "eus-update", "--to", "4.18", "--approve", "no-such-gate"], 2),
+        assert_refused(
+            &cli,
+            &sim,
+            &[
+                "start",
+                "eus-update",
+                "--to",
+                "4.18",
+                "--channel",
+                "nightly-4.18",
+            ],
+            2,
+        ),
+        assert_refused(
+            &cli,
+            &sim,
+            &[
+                "start",
+                "eus-update",
+                "--to",
+                "4.18",
+                "--approve",
+                "no-such-gate",
+            ],
+            2,
+        ),
     ];
     insta::assert_snapshot!("refused", text.concat());
     assert!(!cli.journal().exists(), "no run may be created");
@@ -74,7 +108,8 @@ fn unavailable_targets_are_refused() {
 fn a_paused_pool_stops_a_start() {
     let cli = CliHarness::new();
     let faults = cli.path("paused.yaml");
-    std::fs::write(&faults, "world: [{kind: pool-paused, pool: worker}]\n").expect("it can be written");
+    std::fs::write(&faults, "world: [{kind: pool-paused, pool: worker}]\n")
+        .expect("it can be written");
     let sim = Served::start(&cli, &["--faults", &faults.display().to_string()]);
     let text = blocked(&cli, &sim, &["start", "eus-update", "--to", "4.18"]);
     assert!(text.contains("worker") && text.contains("paused"), "{text}");
@@ -83,9 +118,17 @@ fn a_paused_pool_stops_a_start() {
 /// Asserts that a cluster check stops the command. Blockers appear once, above the error.
 fn blocked(cli: &CliHarness, sim: &Served, args: &[&str]) -> String {
     let error = assert_refused(cli, sim, args, 1);
-    assert!(error.contains("can't start on this cluster: 1 blocker, printed above"), "{error}");
-    let output = cli.windlass(&[&["--kubeconfig", &sim.kubeconfig()], args].concat()).transcript();
-    let blocks: Vec<&str> = output.lines().filter(|line| line.starts_with("blocks: ")).collect();
+    assert!(
+        error.contains("can't start on this cluster: 1 blocker, printed above"),
+        "{error}"
+    );
+    let output = cli
+        .windlass(&[&["--kubeconfig", &sim.kubeconfig()], args].concat())
+        .transcript();
+    let blocks: Vec<&str> = output
+        .lines()
+        .filter(|line| line.starts_with("blocks: "))
+        .collect();
     assert_eq!(blocks.len(), 1, "{output}");
     blocks[0].to_owned()
 }
@@ -99,27 +142,49 @@ fn plan_lists_blockers_once() {
     assert!(text.starts_with("blocks: budgets: "), "{text}");
 }
 
-/// Catches: the wrong update service is queried; an invalid address is only detected after the start.
+/// Catches: the wrong update service is queried; an invalid address is only detected after the
+/// start.
 #[test]
 fn plan_queries_the_given_update_service() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &[]);
-    let plan = |url: &str| assert_refused(&cli, &sim, &["plan", "eus-update", "--to", "4.18", "--upstream", url], 2);
+    let plan = |url: &str| {
+        assert_refused(
+            &cli,
+            &sim,
+            &["plan", "eus-update", "--to", "4.18", "--upstream", url],
+            2,
+        )
+    };
     let text = plan("foo");
-    assert!(text.contains("is not the address of an update service") && text.contains("--upstream https://"), "{text}");
+    assert!(
+        text.contains("is not the address of an update service")
+            && text.contains("--upstream https://"),
+        "{text}"
+    );
     let service = std::net::TcpListener::bind("127.0.0.1:0").expect("there is a free port");
     let address = service.local_addr().expect("it has one");
     let asked = std::thread::spawn(move || {
         let (mut stream, _) = service.accept().expect("it is asked");
         let mut request = String::new();
-        BufReader::new(&stream).read_line(&mut request).expect("it is text");
-        stream.write_all(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n").expect("it is read");
+        BufReader::new(&stream)
+            .read_line(&mut request)
+            .expect("it is text");
+        stream
+            .write_all(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+            .expect("it is read");
         request
     });
     let text = plan(&format!("http://{address}/graph"));
-    assert!(text.contains(&format!("next: check --upstream http://{address}/graph")), "{text}");
+    assert!(
+        text.contains(&format!("next: check --upstream http://{address}/graph")),
+        "{text}"
+    );
     let request = asked.join().expect("it was asked");
-    assert!(request.starts_with("GET /graph?") && request.contains("channel=eus-4.18"), "{request}");
+    assert!(
+        request.starts_with("GET /graph?") && request.contains("channel=eus-4.18"),
+        "{request}"
+    );
 }
 
 #[test]
@@ -127,17 +192,53 @@ fn preflight_is_read_only_and_lists_passed_checks_on_request() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &[]);
     let kubeconfig = sim.kubeconfig();
-    let look =
-        |args: &[&str]| cli.windlass(&[&["--kubeconfig", &kubeconfig, "preflight", "eus-update", "--to", "4.18"], args].concat());
+    let look = |args: &[&str]| {
+        cli.windlass(
+            &[
+                &[
+                    "--kubeconfig",
+                    &kubeconfig,
+                    "preflight",
+                    "eus-update",
+                    "--to",
+                    "4.18",
+                ],
+                args,
+            ]
+            .concat(),
+        )
+    };
     let output = look(&[]);
-    assert_eq!((output.code, output.err.as_str()), (0, ""), "{}", output.transcript());
+    assert_eq!(
+        (output.code, output.err.as_str()),
+        (0, ""),
+        "{}",
+        output.transcript()
+    );
     insta::assert_snapshot!("preflight", output.out);
-    let steady = |line: &str| if line.ends_with(" s apart)") { "pass   P03 SKEW\n".to_owned() } else { format!("{line}\n") };
-    insta::assert_snapshot!("preflight_verbose", look(&["-v"]).out.lines().map(steady).collect::<String>());
-    let report: serde_json::Value = serde_json::from_str(&look(&["-o", "json"]).out).expect("stdout is one JSON value");
-    let numbers: Vec<&str> =
-        report["checks"].as_array().into_iter().flatten().filter_map(|check| check["number"].as_str()).collect();
-    assert!(numbers.is_sorted() && numbers.first() == Some(&"P01") && numbers.last() == Some(&"P33"), "{numbers:?}");
+    let steady = |line: &str| {
+        if line.ends_with(" s apart)") {
+            "pass   P03 SKEW\n".to_owned()
+        } else {
+            format!("{line}\n")
+        }
+    };
+    insta::assert_snapshot!(
+        "preflight_verbose",
+        look(&["-v"]).out.lines().map(steady).collect::<String>()
+    );
+    let report: serde_json::Value =
+        serde_json::from_str(&look(&["-o", "json"]).out).expect("stdout is one JSON value");
+    let numbers: Vec<&str> = report["checks"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|check| check["number"].as_str())
+        .collect();
+    assert!(
+        numbers.is_sorted() && numbers.first() == Some(&"P01") && numbers.last() == Some(&"P33"),
+        "{numbers:?}"
+    );
     assert_eq!(report["drains"].as_array().map(Vec::len), Some(9));
     assert_eq!(sim.writes(), 0);
 }
@@ -146,12 +247,32 @@ fn preflight_is_read_only_and_lists_passed_checks_on_request() {
 fn a_preflight_that_blocks_names_the_checks() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &["--faults", "F2"]);
-    let output = cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "preflight", "eus-update", "--to", "4.18"]);
+    let output = cli.windlass(&[
+        "--kubeconfig",
+        &sim.kubeconfig(),
+        "preflight",
+        "eus-update",
+        "--to",
+        "4.18",
+    ]);
     assert_eq!(output.code, 1, "{}", output.transcript());
-    assert!(output.err.contains("error: 1 check failed: budgets"), "{}", output.err);
-    assert!(output.out.starts_with("BLOCK  P09  budgets\n"), "what blocks comes first: {}", output.out);
+    assert!(
+        output.err.contains("error: 1 check failed: budgets"),
+        "{}",
+        output.err
+    );
+    assert!(
+        output.out.starts_with("BLOCK  P09  budgets\n"),
+        "what blocks comes first: {}",
+        output.out
+    );
     let drains = output.out.split("drains: ").nth(1).unwrap_or_default();
-    assert!(drains.contains("! ") && drains.contains("is covered by several PDBs: every eviction fails"), "{}", output.out);
+    assert!(
+        drains.contains("! ")
+            && drains.contains("is covered by several PDBs: every eviction fails"),
+        "{}",
+        output.out
+    );
     assert_eq!(sim.writes(), 0);
 }
 
@@ -159,8 +280,14 @@ fn a_preflight_that_blocks_names_the_checks() {
 fn invalid_windows_and_waves_are_refused() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &[]);
-    let start =
-        |args: &[&str], code| assert_refused(&cli, &sim, &[&["start", "eus-update", "--to", "4.18"], args].concat(), code);
+    let start = |args: &[&str], code| {
+        assert_refused(
+            &cli,
+            &sim,
+            &[&["start", "eus-update", "--to", "4.18"], args].concat(),
+            code,
+        )
+    };
     let night = "Sat 22:00-06:00 Europe/Berlin";
     let text = [
         start(&["--window", "Sat 22:00-06:00 Europe/Berln"], 2),
@@ -169,15 +296,29 @@ fn invalid_windows_and_waves_are_refused() {
         start(&["--canary", "canary=0%"], 2),
     ];
     insta::assert_snapshot!("terms_refused", text.concat());
-    let too_long = blocked(&cli, &sim, &["start", "eus-update", "--to", "4.18", "--window", night]);
+    let too_long = blocked(
+        &cli,
+        &sim,
+        &["start", "eus-update", "--to", "4.18", "--window", night],
+    );
     assert!(
-        too_long.contains("takes up to 14 h 47 min, but the longest window is 9 h") && too_long.contains("--expect-hop"),
+        too_long.contains("takes up to 14 h 47 min, but the longest window is 9 h")
+            && too_long.contains("--expect-hop"),
         "{too_long}"
     );
-    let over = start(&["--window", "2020-01-04 22:00..2020-01-05 06:00 Europe/Berlin"], 2);
+    let over = start(
+        &[
+            "--window",
+            "2020-01-04 22:00..2020-01-05 06:00 Europe/Berlin",
+        ],
+        2,
+    );
     assert!(over.contains("all windows are in the past"), "{over}");
     let crowded = start(&["--canary", "canary=100%,second=10%"], 2);
-    assert!(crowded.contains("canary") || crowded.contains("wave"), "{crowded}");
+    assert!(
+        crowded.contains("canary") || crowded.contains("wave"),
+        "{crowded}"
+    );
     assert!(!cli.journal().join("log").exists(), "no run may be created");
 }
 
@@ -188,28 +329,65 @@ fn a_plan_file_is_carried_out_only_as_it_was_signed() {
     let kubeconfig = sim.kubeconfig();
     let file = |name: &str| cli.path(name).display().to_string();
     let plan = |name: &str, valid: &str| {
-        let words = ["--kubeconfig", &kubeconfig, "plan", "eus-update", "--to", "4.18", "--valid", valid, "--out", &file(name)];
+        let words = [
+            "--kubeconfig",
+            &kubeconfig,
+            "plan",
+            "eus-update",
+            "--to",
+            "4.18",
+            "--valid",
+            valid,
+            "--out",
+            &file(name),
+        ];
         let output = cli.windlass(&words);
         assert_eq!(output.code, 0, "{}", output.transcript());
-        output.out.split("plan digest ").nth(1).and_then(|rest| rest.split_whitespace().next()).unwrap_or_default().to_owned()
+        output
+            .out
+            .split("plan digest ")
+            .nth(1)
+            .and_then(|rest| rest.split_whitespace().next())
+            .unwrap_or_default()
+            .to_owned()
     };
     let digest = plan("good.json", "7d");
     plan("old.json", "1s");
     let good = std::fs::read_to_string(cli.path("good.json")).expect("the plan is there");
     let changed = good.replace("pause pool worker", "pause pool master");
     let mut unsigned: serde_json::Value = serde_json::from_str(&good).expect("a plan is JSON");
-    unsigned.as_object_mut().expect("an object").remove("signature");
-    for (name, text) in [("changed.json", changed), ("unsigned.json", unsigned.to_string()), ("odd.json", "{}".to_owned())] {
+    unsigned
+        .as_object_mut()
+        .expect("an object")
+        .remove("signature");
+    for (name, text) in [
+        ("changed.json", changed),
+        ("unsigned.json", unsigned.to_string()),
+        ("odd.json", "{}".to_owned()),
+    ] {
         std::fs::write(cli.path(name), text).expect("it can be written");
     }
-    let start =
-        |name: &str, args: &[&str]| assert_refused(&cli, &sim, &[&["start", "--yes", "--plan", &file(name)], args].concat(), 2);
-    let check = |output: &str, expect: &str| assert!(output.contains(expect), "{expect:?} in {output}");
+    let start = |name: &str, args: &[&str]| {
+        assert_refused(
+            &cli,
+            &sim,
+            &[&["start", "--yes", "--plan", &file(name)], args].concat(),
+            2,
+        )
+    };
+    let check =
+        |output: &str, expect: &str| assert!(output.contains(expect), "{expect:?} in {output}");
     check(&start("old.json", &[]), "expired at");
-    check(&start("changed.json", &[]), "was changed after it was signed");
+    check(
+        &start("changed.json", &[]),
+        "was changed after it was signed",
+    );
     check(&start("unsigned.json", &[]), "is not signed");
     check(&start("odd.json", &[]), "is not a plan");
-    check(&start("good.json", &["--digest", "0123456789abcdef"]), &format!("the plan for this cluster is now {digest}"));
+    check(
+        &start("good.json", &["--digest", "0123456789abcdef"]),
+        &format!("the plan for this cluster is now {digest}"),
+    );
     std::fs::remove_file(cli.journal().join("signing.key")).expect("the key is beside the journal");
     let stranger = start("good.json", &[]);
     check(&stranger, "with a key that you do not trust yet");
@@ -226,8 +404,20 @@ fn a_plan_file_is_carried_out_only_as_it_was_signed() {
 fn without_a_terminal_a_start_needs_consent() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &[]);
-    let output = cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "start", "eus-update", "--to", "4.18"]);
-    assert_eq!((output.code, sim.writes()), (3, 0), "{}", output.transcript());
+    let output = cli.windlass(&[
+        "--kubeconfig",
+        &sim.kubeconfig(),
+        "start",
+        "eus-update",
+        "--to",
+        "4.18",
+    ]);
+    assert_eq!(
+        (output.code, sim.writes()),
+        (3, 0),
+        "{}",
+        output.transcript()
+    );
     for part in ["pause pool worker", "nothing was changed", "--digest "] {
         assert!(output.err.contains(part), "{part}: {}", output.err);
     }
@@ -236,14 +426,25 @@ fn without_a_terminal_a_start_needs_consent() {
 
 #[test]
 fn migration_plan_compares_both_methods_and_recommends_one() {
-    for (version, expect) in
-        [("4.16.21", "live, which the vendor prefers: add --live"), ("4.14.30", "offline, because live is blocked")]
-    {
+    for (version, expect) in [
+        ("4.16.21", "live, which the vendor prefers: add --live"),
+        ("4.14.30", "offline, because live is blocked"),
+    ] {
         let cli = CliHarness::new();
         let sim = Served::start(&cli, &["--network", "OpenShiftSDN", "--version", version]);
         let output = cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "plan", "sdn-to-ovn"]);
-        for part in [expect, "min (this plan)", "no outage", "advises against automating", "gate etcd-backup"] {
-            assert!(output.code == 0 && output.out.contains(part), "{part}: {}", output.transcript());
+        for part in [
+            expect,
+            "min (this plan)",
+            "no outage",
+            "advises against automating",
+            "gate etcd-backup",
+        ] {
+            assert!(
+                output.code == 0 && output.out.contains(part),
+                "{part}: {}",
+                output.transcript()
+            );
         }
     }
 }
@@ -254,17 +455,53 @@ fn drift_since_planning_needs_a_new_approval() {
     let sim = Served::start(&cli, &[]);
     let kubeconfig = sim.kubeconfig();
     let path = cli.path("plan.json").display().to_string();
-    let output = cli.windlass(&["--kubeconfig", &kubeconfig, "plan", "eus-update", "--to", "4.18", "--out", &path]);
+    let output = cli.windlass(&[
+        "--kubeconfig",
+        &kubeconfig,
+        "plan",
+        "eus-update",
+        "--to",
+        "4.18",
+        "--out",
+        &path,
+    ]);
     assert_eq!(output.code, 0, "{}", output.transcript());
     drop(sim);
     // The same cluster with one more node.
     let sim = Served::start(&cli, &["--pools", "worker=5,infra=2"]);
-    let output = cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "start", "--yes", "--plan", &path]);
+    let output = cli.windlass(&[
+        "--kubeconfig",
+        &sim.kubeconfig(),
+        "start",
+        "--yes",
+        "--plan",
+        &path,
+    ]);
     assert_eq!(output.code, 3, "{}", output.transcript());
-    let drift: Vec<&str> = output.err.lines().filter(|line| line.starts_with("  - ") || line.starts_with("  + ")).collect();
-    assert!(drift.iter().any(|line| line.contains("+ node worker-4 of pool worker")), "{drift:?}");
-    assert!(drift.iter().any(|line| line.starts_with("  - pool worker: 4 nodes")), "{drift:?}");
-    assert!(output.err.contains("next: approve the new plan with --digest "), "{}", output.err);
+    let drift: Vec<&str> = output
+        .err
+        .lines()
+        .filter(|line| line.starts_with("  - ") || line.starts_with("  + "))
+        .collect();
+    assert!(
+        drift
+            .iter()
+            .any(|line| line.contains("+ node worker-4 of pool worker")),
+        "{drift:?}"
+    );
+    assert!(
+        drift
+            .iter()
+            .any(|line| line.starts_with("  - pool worker: 4 nodes")),
+        "{drift:?}"
+    );
+    assert!(
+        output
+            .err
+            .contains("next: approve the new plan with --digest "),
+        "{}",
+        output.err
+    );
     assert_eq!(sim.writes(), 0);
 }
 
@@ -277,7 +514,10 @@ fn a_run_of_another_cluster_is_left_alone() {
     drop(journal);
     let bound = "3874d70b-7f5e-406b-8935-511eb534ed92";
     let text = assert_refused(&cli, &sim, &["resume", &id(1).to_string()], 2);
-    assert!(text.contains(bound) && text.matches('-').count() >= 8, "both ids must be named: {text}");
+    assert!(
+        text.contains(bound) && text.matches('-').count() >= 8,
+        "both ids must be named: {text}"
+    );
     assert_refused(&cli, &sim, &["resume"], 2);
 }
 
@@ -291,21 +531,37 @@ impl Running {
     fn start(cli: &CliHarness, name: &str, args: &[&str]) -> Self {
         let words = cli.path(name);
         let file = std::fs::File::create(&words).expect("it can be made");
-        let child = cli.command(args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(file).spawn();
-        Self { child: child.expect("the binary runs"), words }
+        let child = cli
+            .command(args)
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(file)
+            .spawn();
+        Self {
+            child: child.expect("the binary runs"),
+            words,
+        }
     }
 
     /// Returns its exit code and output.
     fn wait(mut self) -> (Option<i32>, String) {
         let status = self.child.wait().expect("it ends");
-        (status.code(), std::fs::read_to_string(&self.words).unwrap_or_default())
+        (
+            status.code(),
+            std::fs::read_to_string(&self.words).unwrap_or_default(),
+        )
     }
 
     /// Signals it to stop, as a shutdown would.
     fn terminate(self) -> (Option<i32>, String) {
         let pid = self.child.id().to_string();
-        let sent = std::process::Command::new("sh").args(["-c", &format!("kill -TERM {pid}")]).status();
-        assert!(sent.is_ok_and(|status| status.success()), "the signal is sent");
+        let sent = std::process::Command::new("sh")
+            .args(["-c", &format!("kill -TERM {pid}")])
+            .status();
+        assert!(
+            sent.is_ok_and(|status| status.success()),
+            "the signal is sent"
+        );
         self.wait()
     }
 }
@@ -313,8 +569,11 @@ impl Running {
 /// Polls the list until it has `count` runs, all driven by a worker.
 fn has_runs(cli: &CliHarness, count: usize) -> bool {
     for _ in 0..100 {
-        let list: serde_json::Value = serde_json::from_str(&cli.windlass(&["list", "-o", "json"]).out).unwrap_or_default();
-        if list.as_array().map(Vec::len) == Some(count) && !cli.windlass(&["list"]).out.contains("interrupted") {
+        let list: serde_json::Value =
+            serde_json::from_str(&cli.windlass(&["list", "-o", "json"]).out).unwrap_or_default();
+        if list.as_array().map(Vec::len) == Some(count)
+            && !cli.windlass(&["list"]).out.contains("interrupted")
+        {
             return true;
         }
         std::thread::sleep(Duration::from_millis(100));
@@ -328,14 +587,21 @@ fn one_worker_drives_a_journal_and_a_signal_leaves_its_run_resumable() {
     let sim = Served::start(&cli, &["--seed", "1"]);
     let kubeconfig = sim.kubeconfig();
     let first = Running::start(&cli, "first", &["rehearse", "eus-update", "--speed", "20"]);
-    assert!(has_runs(&cli, 1), "{}", cli.windlass(&["list"]).transcript());
+    assert!(
+        has_runs(&cli, 1),
+        "{}",
+        cli.windlass(&["list"]).transcript()
+    );
     let owner = format!("pid {}", first.child.id());
     let resume = cli.windlass(&["--kubeconfig", &kubeconfig, "resume"]);
     assert_eq!(resume.code, 5, "{}", resume.transcript());
     assert!(resume.err.contains(&owner), "{}", resume.err);
     let (code, output) = first.terminate();
     let last = output.lines().last().unwrap_or_default();
-    assert!(code == Some(3) && last.starts_with("next: windlass resume "), "{code:?}: {output}");
+    assert!(
+        code == Some(3) && last.starts_with("next: windlass resume "),
+        "{code:?}: {output}"
+    );
     assert!(cli.windlass(&["list"]).out.contains("interrupted"));
     assert_eq!(cli.windlass(&["verify"]).code, 0);
 }
@@ -347,36 +613,91 @@ fn an_open_run_comes_before_every_check() {
     let sim = Served::start(&cli, &[]);
     let kubeconfig = sim.kubeconfig();
     let update = |command: &str, more: &[&str]| {
-        cli.windlass(&[&["--kubeconfig", &kubeconfig, command, "eus-update", "--to", "4.18"], more].concat())
+        cli.windlass(
+            &[
+                &[
+                    "--kubeconfig",
+                    &kubeconfig,
+                    command,
+                    "eus-update",
+                    "--to",
+                    "4.18",
+                ],
+                more,
+            ]
+            .concat(),
+        )
     };
-    let start = ["--kubeconfig", &kubeconfig, "start", "eus-update", "--to", "4.18", "--yes"];
+    let start = [
+        "--kubeconfig",
+        &kubeconfig,
+        "start",
+        "eus-update",
+        "--to",
+        "4.18",
+        "--yes",
+    ];
     let first = Running::start(&cli, "first", &start);
-    let is_paused =
-        || std::fs::read_to_string(sim.dir.join("audit.jsonl")).is_ok_and(|writes| writes.contains("machineconfigpools/worker"));
+    let is_paused = || {
+        std::fs::read_to_string(sim.dir.join("audit.jsonl"))
+            .is_ok_and(|writes| writes.contains("machineconfigpools/worker"))
+    };
     let paused = (0..300).any(|_| {
         std::thread::sleep(Duration::from_millis(100));
         is_paused()
     });
     assert!(paused, "{:?}", first.wait());
-    let runs: serde_json::Value = serde_json::from_str(&cli.windlass(&["list", "-o", "json"]).out).expect("it is JSON");
-    let id = runs[0]["run"].as_str().expect("there is a run").replace('-', "")[24..].to_owned();
+    let runs: serde_json::Value =
+        serde_json::from_str(&cli.windlass(&["list", "-o", "json"]).out).expect("it is JSON");
+    let id = runs[0]["run"]
+        .as_str()
+        .expect("there is a run")
+        .replace('-', "")[24..]
+        .to_owned();
     let last = |text: &str| text.lines().last().unwrap_or_default().to_owned();
 
     let output = update("start", &[]);
-    assert_eq!((output.code, last(&output.err)), (5, format!("next: windlass status {id} --watch")), "{}", output.transcript());
-    assert!(output.err.contains(&format!("run {id} (eus-update to 4.18) is running on this cluster: pid {}", first.child.id())));
+    assert_eq!(
+        (output.code, last(&output.err)),
+        (5, format!("next: windlass status {id} --watch")),
+        "{}",
+        output.transcript()
+    );
+    assert!(output.err.contains(&format!(
+        "run {id} (eus-update to 4.18) is running on this cluster: pid {}",
+        first.child.id()
+    )));
     first.terminate();
     let output = update("start", &["--yes"]);
-    assert_eq!((output.code, last(&output.err)), (3, format!("next: windlass resume {id}")), "{}", output.transcript());
-    assert!(output.err.starts_with(&format!("error: run {id} (eus-update to 4.18) is open on this cluster")), "{}", output.err);
+    assert_eq!(
+        (output.code, last(&output.err)),
+        (3, format!("next: windlass resume {id}")),
+        "{}",
+        output.transcript()
+    );
+    assert!(
+        output.err.starts_with(&format!(
+            "error: run {id} (eus-update to 4.18) is open on this cluster"
+        )),
+        "{}",
+        output.err
+    );
     for command in ["plan", "preflight"] {
         let output = update(command, &[]);
         assert!(
-            output.err.starts_with(&format!("run {id} (eus-update to 4.18) is open on this cluster")),
+            output.err.starts_with(&format!(
+                "run {id} (eus-update to 4.18) is open on this cluster"
+            )),
             "{}",
             output.transcript()
         );
-        assert!(output.err.contains(&format!("next: windlass resume {id}\n")), "{}", output.err);
+        assert!(
+            output
+                .err
+                .contains(&format!("next: windlass resume {id}\n")),
+            "{}",
+            output.err
+        );
         assert!(
             !output.transcript().contains("unpause them"),
             "{command} must not undo what the run did: {}",
@@ -385,7 +706,14 @@ fn an_open_run_comes_before_every_check() {
     }
     drop(sim);
     let output = update("plan", &[]);
-    assert!(output.code == 1 && output.err.contains(&format!("to continue it: windlass resume {id}")), "{}", output.transcript());
+    assert!(
+        output.code == 1
+            && output
+                .err
+                .contains(&format!("to continue it: windlass resume {id}")),
+        "{}",
+        output.transcript()
+    );
 }
 
 #[test]
@@ -393,18 +721,29 @@ fn a_frozen_cluster_has_the_objects_of_its_file_alone() {
     let cli = CliHarness::new();
     let file = cli.path("cluster.yaml");
     let name = file.display().to_string();
-    let objects = "apiVersion: v1\nkind: Node\nmetadata: {name: worker-0}\n---\napiVersion: config.openshift.io/v1\nkind: ClusterVersion\n\
-                   metadata: {name: version}\nspec: {clusterID: 3ba11aa4-3a62-47d1-9158-ec54d4c49e1d}\nstatus: {desired: {version: 4.18.3}}\n";
+    let objects = "apiVersion: v1\nkind: Node\nmetadata: {name: worker-0}\n---\napiVersion: \
+         config.openshift.io/v1\nkind: ClusterVersion\nmetadata: {name: version}\nspec: \
+         {clusterID: 3ba11aa4-3a62-47d1-9158-ec54d4c49e1d}\nstatus: {desired: {version: \
+         4.18.3}}\n";
     std::fs::write(&file, objects).expect("it can be written");
     let sim = Served::start(&cli, &["--frozen", "--from", &name]);
     let output = cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "snapshot"]);
-    assert!(output.err.contains("it has no MachineConfigPool master"), "{}", output.transcript());
+    assert!(
+        output.err.contains("it has no MachineConfigPool master"),
+        "{}",
+        output.transcript()
+    );
 
-    std::fs::write(&file, "apiVersion: v1\nkind: List\nitems:\n- kind: Node\n").expect("it can be written");
+    std::fs::write(&file, "apiVersion: v1\nkind: List\nitems:\n- kind: Node\n")
+        .expect("it can be written");
     let dir = cli.path("refused").display().to_string();
     let refused = |args: &[&str]| {
         let output = cli.windlass(&[&["sim", "--dir", &dir, "--frozen"], args].concat());
-        assert!(output.code == 2 && output.err.contains("\nnext: "), "{}", output.transcript());
+        assert!(
+            output.code == 2 && output.err.contains("\nnext: "),
+            "{}",
+            output.transcript()
+        );
         assert!(!cli.path("refused").exists(), "nothing may be served");
         output.err
     };
@@ -420,7 +759,10 @@ fn a_second_simulated_cluster_leaves_the_kubeconfig_of_the_first_alone() {
     let sim = Served::start(&cli, &[]);
     let before = std::fs::read(sim.kubeconfig()).unwrap();
     let text = assert_refused(&cli, &sim, &["sim", "--dir", sim.dir.to_str().unwrap()], 5);
-    assert!(text.contains("another simulated cluster is running"), "{text}");
+    assert!(
+        text.contains("another simulated cluster is running"),
+        "{text}"
+    );
     assert_eq!(std::fs::read(sim.kubeconfig()).unwrap(), before);
 }
 
@@ -428,10 +770,20 @@ fn a_second_simulated_cluster_leaves_the_kubeconfig_of_the_first_alone() {
 fn a_plan_names_the_canary_and_has_classes_on_request() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &[]);
-    let output =
-        cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "plan", "-v", "eus-update", "--to", "4.18", "--canary", "25%"]);
+    let output = cli.windlass(&[
+        "--kubeconfig",
+        &sim.kubeconfig(),
+        "plan",
+        "-v",
+        "eus-update",
+        "--to",
+        "4.18",
+        "--canary",
+        "25%",
+    ]);
     assert!(
-        output.out.contains("goes first    canary: worker-0") && output.out.contains("at most once"),
+        output.out.contains("goes first    canary: worker-0")
+            && output.out.contains("at most once"),
         "{}",
         output.transcript()
     );
@@ -444,8 +796,15 @@ fn a_run_is_interrupted_while_the_worker_drives_another() {
     append(&mut journal, id(1), 1, vec![(-400 * 86_400, started())]);
     drop(journal);
     let other = Running::start(&cli, "other", &["rehearse", "eus-update", "--speed", "20"]);
-    let listed = (0..2000).map(|_| cli.windlass(&["list"])).find(|output| output.err.contains("worker: pid"));
+    let listed = (0..2000)
+        .map(|_| cli.windlass(&["list"]))
+        .find(|output| output.err.contains("worker: pid"));
     other.terminate();
     let listed = listed.expect("the worker answers").out;
-    assert!(listed.lines().any(|line| line.starts_with("11111111") && line.contains("interrupted")), "{listed}");
+    assert!(
+        listed
+            .lines()
+            .any(|line| line.starts_with("11111111") && line.contains("interrupted")),
+        "{listed}"
+    );
 }

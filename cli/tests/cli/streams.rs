@@ -6,7 +6,9 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use windlass_engine::journal::{DiskJournal, Journal, JournalOptions};
-use windlass_engine::{Clock, CommandId, Effect, Event, Json, NewEvent, RunId, SystemClock, Timestamp};
+use windlass_engine::{
+    Clock, CommandId, Effect, Event, Json, NewEvent, RunId, SystemClock, Timestamp,
+};
 
 /// Allowance for noise. Buffering the whole history would take about 30 MiB.
 const SLACK_KIB: u64 = 4 << 10;
@@ -25,8 +27,18 @@ fn journal_of(dir: &Path, steps: u32) {
     };
     let events = std::iter::once(started).chain((0..steps).flat_map(step));
     let at = Timestamp::from_micros(1_700_000_000_000_000);
-    let events: Vec<NewEvent> = (1..).zip(events).map(|(seq, event)| NewEvent { run, seq, at, event }).collect();
-    events.chunks(4_096).for_each(|commit| journal.append(commit).unwrap());
+    let events: Vec<NewEvent> = (1..)
+        .zip(events)
+        .map(|(seq, event)| NewEvent {
+            run,
+            seq,
+            at,
+            event,
+        })
+        .collect();
+    events
+        .chunks(4_096)
+        .for_each(|commit| journal.append(commit).unwrap());
     // The store is not needed, so don't wait for it.
     std::mem::forget(journal);
 }
@@ -43,7 +55,15 @@ fn step(number: u32) -> [Event; 2] {
         site: "workflows/src/eus_update.rs:1".to_owned(),
         approval: None,
     };
-    [scheduled, Event::ActivityCompleted { command, attempt: 1, output: Json::null(), evidence: None }]
+    [
+        scheduled,
+        Event::ActivityCompleted {
+            command,
+            attempt: 1,
+            output: Json::null(),
+            evidence: None,
+        },
+    ]
 }
 
 /// Peak memory of `history` near its end, and how much it printed.
@@ -60,7 +80,10 @@ fn history_of(dir: &Path, steps: u32) -> (u64, usize) {
     let most = steps as usize * 2 - 700;
     let read = lines.by_ref().take(most).map(Result::unwrap).count();
     let status = std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap();
-    let peak = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
+    let peak = status
+        .lines()
+        .find(|line| line.starts_with("VmHWM:"))
+        .unwrap();
     let peak = peak.split_whitespace().nth(1).unwrap().parse().unwrap();
     let rest = lines.map(Result::unwrap).count();
     assert!(child.wait().unwrap().success());
@@ -78,5 +101,8 @@ fn a_long_history_takes_no_more_memory_than_a_short_one() {
         assert_eq!(lines, steps as usize * 2 + 1);
         peak
     });
-    assert!(long < short + SLACK_KIB, "{short} KiB for 2001 events, {long} KiB for 100001");
+    assert!(
+        long < short + SLACK_KIB,
+        "{short} KiB for 2001 events, {long} KiB for 100001"
+    );
 }

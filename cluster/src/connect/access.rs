@@ -1,4 +1,5 @@
-//! Builds a client from a kubeconfig. The kube crate's config is fully resolved, so it reads and runs nothing itself.
+//! Builds a client from a kubeconfig. The kube crate's config is fully resolved, so it reads and
+//! runs nothing itself.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -19,7 +20,9 @@ use tower::BoxError;
 
 use crate::connect::error::{ConnectError, LoginError, root_cause};
 use crate::connect::http_client::{self, ServerRoute};
-use crate::connect::kubeconfig::{ClusterEntry, ProviderEntry, ResolvedContext, UserEntry, content};
+use crate::connect::kubeconfig::{
+    ClusterEntry, ProviderEntry, ResolvedContext, UserEntry, content,
+};
 use crate::connect::login::TokenSource;
 use crate::connect::plugin::Interactivity;
 
@@ -42,7 +45,11 @@ pub(super) struct ApiAccess {
 impl ApiAccess {
     /// Reads the files that the kubeconfig references.
     pub(super) fn to(target: ResolvedContext) -> Result<Self, ConnectError> {
-        let ResolvedContext { cluster, user, namespace } = target;
+        let ResolvedContext {
+            cluster,
+            user,
+            namespace,
+        } = target;
         let server = address(cluster.server.as_deref())?;
         let mut config = Config::new(server.clone());
         // Retries must be journaled; kube's own would repeat writes fifteen times.
@@ -59,9 +66,17 @@ impl ApiAccess {
             impersonate_user_extra: user.impersonate_extra.clone(),
             ..AuthInfo::default()
         };
-        let proxy = proxy(&server, cluster.proxy_url.as_deref(), |name| std::env::var(name).ok())?;
+        let proxy = proxy(&server, cluster.proxy_url.as_deref(), |name| {
+            std::env::var(name).ok()
+        })?;
         let (proxy, route) = proxy.unzip();
-        let mut access = Self { config, proxy, route, identity: None, login: TokenSource::Tokenless };
+        let mut access = Self {
+            config,
+            proxy,
+            route,
+            identity: None,
+            login: TokenSource::Tokenless,
+        };
         // Like kubectl, never send credentials unencrypted.
         if server.scheme_str() == Some("https") {
             access.log_in(&cluster, user)?;
@@ -70,9 +85,16 @@ impl ApiAccess {
     }
 
     fn log_in(&mut self, cluster: &ClusterEntry, user: UserEntry) -> Result<(), ConnectError> {
-        let certificate =
-            content("client-certificate", user.client_certificate_data.as_deref(), user.client_certificate.as_deref())?;
-        let key = content("client-key", user.client_key_data.as_deref(), user.client_key.as_deref())?;
+        let certificate = content(
+            "client-certificate",
+            user.client_certificate_data.as_deref(),
+            user.client_certificate.as_deref(),
+        )?;
+        let key = content(
+            "client-key",
+            user.client_key_data.as_deref(),
+            user.client_key.as_deref(),
+        )?;
         if let (Some(certificate), Some(key)) = (certificate, key) {
             self.identity = Some(key_pair(&certificate, &key)?);
         }
@@ -83,10 +105,16 @@ impl ApiAccess {
         Ok(())
     }
 
-    /// Whether authentication depends on pods. The API server validates `oc login` tokens through `openshift-oauth-apiserver`, but certificates and service account tokens by itself.
+    /// Whether authentication depends on pods. The API server validates `oc login` tokens through
+    /// `openshift-oauth-apiserver`, but certificates and service account tokens by itself.
     pub(super) async fn needs_pods(&self) -> bool {
         let is_oauth = |token: SecretString| token.expose_secret().starts_with(OAUTH_TOKEN);
-        self.identity.is_none() && self.login.token().await.is_ok_and(|token| token.is_some_and(is_oauth))
+        self.identity.is_none()
+            && self
+                .login
+                .token()
+                .await
+                .is_ok_and(|token| token.is_some_and(is_oauth))
     }
 
     pub(super) fn verifies_server(&self) -> bool {
@@ -94,54 +122,94 @@ impl ApiAccess {
     }
 
     pub(super) fn server(&self) -> String {
-        self.config.cluster_url.to_string().trim_end_matches('/').to_owned()
+        self.config
+            .cluster_url
+            .to_string()
+            .trim_end_matches('/')
+            .to_owned()
     }
 
     /// Builds an authenticated client. A login plugin runs immediately, so it can prompt the user.
     pub(super) async fn client(self, attendance: Interactivity) -> Result<Client, ConnectError> {
-        let Self { config, route: proxy, mut identity, login, .. } = self;
+        let Self {
+            config,
+            route: proxy,
+            mut identity,
+            login,
+            ..
+        } = self;
         if let TokenSource::Plugin(plugin) = &login {
-            let credentials = plugin.begin(attendance).await.map_err(|error| ConnectError::NoCredentials(error.into()))?;
+            let credentials = plugin
+                .begin(attendance)
+                .await
+                .map_err(|error| ConnectError::NoCredentials(error.into()))?;
             if let Some((certificate, key)) = &credentials.certificate {
-                identity = Some(key_pair(certificate.as_bytes(), key.expose_secret().as_bytes())?);
+                identity = Some(key_pair(
+                    certificate.as_bytes(),
+                    key.expose_secret().as_bytes(),
+                )?);
             }
         }
         let namespace = config.default_namespace.clone();
         // An auth-provider's command runs inside, and blocks.
-        let built = tokio::task::spawn_blocking(move || http_client::client(&config, ServerRoute { proxy, identity })).await;
-        let client = built.map_err(BoxError::from).flatten().map_err(|error| match LoginError::behind(&*error) {
-            Some(login) => ConnectError::NoCredentials(login),
-            None => unusable(root_cause(&*error)),
+        let built = tokio::task::spawn_blocking(move || {
+            http_client::client(&config, ServerRoute { proxy, identity })
+        })
+        .await;
+        let client = built.map_err(BoxError::from).flatten().map_err(|error| {
+            match LoginError::behind(&*error) {
+                Some(login) => ConnectError::NoCredentials(login),
+                None => unusable(root_cause(&*error)),
+            }
         })?;
         let login = Arc::new(login);
-        let service = tower::service_fn(move |request: Request<Body>| authorized(client.clone(), login.clone(), request));
+        let service = tower::service_fn(move |request: Request<Body>| {
+            authorized(client.clone(), login.clone(), request)
+        });
         Ok(Client::new(service, namespace))
     }
 }
 
-async fn authorized(client: Client, login: Arc<TokenSource>, mut request: Request<Body>) -> Result<Response<Body>, BoxError> {
+async fn authorized(
+    client: Client,
+    login: Arc<TokenSource>,
+    mut request: Request<Body>,
+) -> Result<Response<Body>, BoxError> {
     tracing::debug!(method = %request.method(), uri = %request.uri(), "requesting");
     if let Some(token) = login.token().await? {
         let mut value = HeaderValue::try_from(format!("Bearer {}", token.expose_secret()))?;
         value.set_sensitive(true);
         request.headers_mut().insert(header::AUTHORIZATION, value);
     }
-    client.send(request).await.map_err(|error| match LoginError::behind(&error) {
-        // Errors get logged downstream, so one that quotes a program's output must stop here.
-        Some(login) => login.into(),
-        None => error.into(),
-    })
+    client
+        .send(request)
+        .await
+        .map_err(|error| match LoginError::behind(&error) {
+            // Errors get logged downstream, so one that quotes a program's output must stop here.
+            Some(login) => login.into(),
+            None => error.into(),
+        })
 }
 
 fn unusable(cause: impl Into<String>) -> ConnectError {
-    ConnectError::BadKubeconfig { cause: cause.into() }
+    ConnectError::BadKubeconfig {
+        cause: cause.into(),
+    }
 }
 
 /// As in kubectl, an address without a scheme means plain HTTP.
 fn address(server: Option<&str>) -> Result<Uri, ConnectError> {
     let server = server.ok_or_else(|| unusable("its cluster has no server"))?;
-    let whole = if server.contains("://") { server.to_owned() } else { format!("http://{server}") };
-    whole.parse().map_err(|error| unusable(format!("its server {server:?} is not a valid address: {error}")))
+    let whole = if server.contains("://") {
+        server.to_owned()
+    } else {
+        format!("http://{server}")
+    };
+    whole.parse().map_err(|error| {
+        unusable(format!(
+            "its server {server:?} is not a valid address: {error}"
+        ))
+    })
 }
 
 /// The cluster's proxy, or else the environment's, which Go skips for local addresses.
@@ -150,42 +218,77 @@ pub(super) fn proxy(
     own: Option<&str>,
     environment: impl Fn(&str) -> Option<String>,
 ) -> Result<Option<(Uri, Intercept)>, ConnectError> {
-    let set = |spellings: [&str; 2]| spellings.into_iter().find_map(|name| environment(name).filter(|value| !value.is_empty()));
+    let set = |spellings: [&str; 2]| {
+        spellings
+            .into_iter()
+            .find_map(|name| environment(name).filter(|value| !value.is_empty()))
+    };
     let (proxy, exempt) = match own {
         Some(own) => (own.to_owned(), String::new()),
         None if is_here(server) => return Ok(None),
         None => {
             let is_secure = server.scheme_str() == Some("https");
-            let proxy = if is_secure { set(["HTTPS_PROXY", "https_proxy"]) } else { set(["HTTP_PROXY", "http_proxy"]) };
+            let proxy = if is_secure {
+                set(["HTTPS_PROXY", "https_proxy"])
+            } else {
+                set(["HTTP_PROXY", "http_proxy"])
+            };
             let Some(proxy) = proxy else { return Ok(None) };
             (proxy, set(["NO_PROXY", "no_proxy"]).unwrap_or_default())
         }
     };
-    let whole = if proxy.contains("://") { proxy } else { format!("http://{proxy}") };
+    let whole = if proxy.contains("://") {
+        proxy
+    } else {
+        format!("http://{proxy}")
+    };
     // Do not quote it: it may contain a password.
-    let uri = whole.parse().map_err(|_| unusable("the proxy (from proxy-url or the environment) is not a valid address"))?;
-    match Matcher::builder().all(&whole).no(&exempt).build().intercept(server) {
+    let uri = whole.parse().map_err(|_| {
+        unusable("the proxy (from proxy-url or the environment) is not a valid address")
+    })?;
+    match Matcher::builder()
+        .all(&whole)
+        .no(&exempt)
+        .build()
+        .intercept(server)
+    {
         Some(way) => Ok(Some((uri, way))),
-        None if exempt.is_empty() => {
-            Err(unusable("the proxy (from proxy-url or the environment) is neither an HTTP nor a SOCKS proxy"))
-        }
+        None if exempt.is_empty() => Err(unusable(
+            "the proxy (from proxy-url or the environment) is neither an HTTP nor a SOCKS proxy",
+        )),
         None => Ok(None),
     }
 }
 
 fn is_here(server: &Uri) -> bool {
     let host = server.host().unwrap_or_default().trim_matches(['[', ']']);
-    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+    host == "localhost"
+        || host
+            .parse()
+            .is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
-/// The trusted CAs, defaulting to the system's. An unreadable certificate is skipped if others remain.
+/// The trusted CAs, defaulting to the system's. An unreadable certificate is skipped if others
+/// remain.
 fn authorities(cluster: &ClusterEntry) -> Result<Option<Vec<Vec<u8>>>, ConnectError> {
     let field = "certificate-authority";
-    let text = content(field, cluster.certificate_authority_data.as_deref(), cluster.certificate_authority.as_deref())?;
+    let text = content(
+        field,
+        cluster.certificate_authority_data.as_deref(),
+        cluster.certificate_authority.as_deref(),
+    )?;
     let Some(text) = text else { return Ok(None) };
-    let readable = |certificate: &CertificateDer| RootCertStore::empty().add(certificate.clone()).is_ok();
-    let found: Vec<Vec<u8>> = certificates(&text).filter(|one| readable(one)).map(|one| one.to_vec()).collect();
-    if found.is_empty() { Err(unusable(format!("there is no certificate in its {field}"))) } else { Ok(Some(found)) }
+    let readable =
+        |certificate: &CertificateDer| RootCertStore::empty().add(certificate.clone()).is_ok();
+    let found: Vec<Vec<u8>> = certificates(&text)
+        .filter(|one| readable(one))
+        .map(|one| one.to_vec())
+        .collect();
+    if found.is_empty() {
+        Err(unusable(format!("there is no certificate in its {field}")))
+    } else {
+        Ok(Some(found))
+    }
 }
 
 fn certificates(text: &[u8]) -> impl Iterator<Item = CertificateDer<'static>> {
@@ -195,14 +298,30 @@ fn certificates(text: &[u8]) -> impl Iterator<Item = CertificateDer<'static>> {
 fn key_pair(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, ConnectError> {
     let chain: Vec<CertificateDer<'static>> = certificates(certificate).collect();
     if chain.is_empty() {
-        return Err(unusable("there is no certificate in its client-certificate"));
+        return Err(unusable(
+            "there is no certificate in its client-certificate",
+        ));
     }
-    let key = PrivateKeyDer::from_pem_slice(key).map_err(|_| unusable("there is no private key in its client-key"))?;
+    let key = PrivateKeyDer::from_pem_slice(key)
+        .map_err(|_| unusable("there is no private key in its client-key"))?;
     let pair = CertifiedKey::from_der(chain, key, &ring::default_provider());
-    pair.map_err(|error| unusable(format!("its client-certificate and client-key can't be used: {error}")))
+    pair.map_err(|error| {
+        unusable(format!(
+            "its client-certificate and client-key can't be used: {error}"
+        ))
+    })
 }
 
 fn provider(entry: ProviderEntry) -> AuthProviderConfig {
-    let config = entry.config.into_iter().flatten().filter_map(|(key, value)| Some((key, value?))).collect();
-    AuthProviderConfig { name: entry.name.unwrap_or_default(), config, ..AuthProviderConfig::default() }
+    let config = entry
+        .config
+        .into_iter()
+        .flatten()
+        .filter_map(|(key, value)| Some((key, value?)))
+        .collect();
+    AuthProviderConfig {
+        name: entry.name.unwrap_or_default(),
+        config,
+        ..AuthProviderConfig::default()
+    }
 }

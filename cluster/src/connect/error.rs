@@ -31,7 +31,10 @@ pub enum ConnectError {
         /// Available contexts.
         there: Vec<String>,
     },
-    #[error("the API server {server} cannot be reached: {cause}; check the address, the network and the proxy, then retry")]
+    #[error(
+        "the API server {server} cannot be reached: {cause}; check the address, the network and \
+         the proxy, then retry"
+    )]
     Unreachable { server: String, cause: String },
     /// The server is starting, or its etcd has no quorum.
     #[error("the API server {server} is not ready: {cause}; wait a minute, then retry")]
@@ -49,10 +52,16 @@ pub enum ConnectError {
     #[error("permission missing at {server}: {permission}; ask for it, then retry")]
     Forbidden { server: String, permission: String },
     /// The server has neither a ClusterVersion nor a `kube-system` namespace.
-    #[error("{server} has no cluster id: its namespace kube-system is missing; choose another context with --context")]
+    #[error(
+        "{server} has no cluster id: its namespace kube-system is missing; choose another context \
+         with --context"
+    )]
     Nameless { server: String },
     /// The server has no ClusterVersion.
-    #[error("{server} is not an OpenShift cluster: it has no ClusterVersion; choose another context with --context")]
+    #[error(
+        "{server} is not an OpenShift cluster: it has no ClusterVersion; choose another context \
+         with --context"
+    )]
     NotOpenShift { server: String },
     /// The run belongs to another cluster.
     #[error(
@@ -79,22 +88,36 @@ impl ConnectError {
     pub(crate) fn from_call(error: CallError, server: &str) -> Self {
         let server = server.to_owned();
         if error.is_forbidden() {
-            return Self::Forbidden { server, permission: error.call.permission() };
+            return Self::Forbidden {
+                server,
+                permission: error.call.permission(),
+            };
         }
         if error.is_unauthorized() {
             return Self::LoginEnded { server };
         }
         match error.failure {
-            CallFailure::NotSent(cause) if cause.contains("certificate") => Self::Tls { server, cause },
-            CallFailure::NotSent(cause) | CallFailure::Lost(cause) => Self::Unreachable { server, cause },
-            CallFailure::TimedOut(limit) => {
-                Self::Unreachable { server, cause: format!("no answer within {} s", limit.as_secs()) }
+            CallFailure::NotSent(cause) if cause.contains("certificate") => {
+                Self::Tls { server, cause }
             }
-            CallFailure::Answered { status, .. } if status.code >= 500 => Self::NotReady { server, cause: status.message },
+            CallFailure::NotSent(cause) | CallFailure::Lost(cause) => {
+                Self::Unreachable { server, cause }
+            }
+            CallFailure::TimedOut(limit) => Self::Unreachable {
+                server,
+                cause: format!("no answer within {} s", limit.as_secs()),
+            },
+            CallFailure::Answered { status, .. } if status.code >= 500 => Self::NotReady {
+                server,
+                cause: status.message,
+            },
             CallFailure::Answered { .. }
             | CallFailure::NoCredentials(_)
             | CallFailure::Fenced(_)
-            | CallFailure::Unreadable(_) => Self::Server { server, cause: error.to_string() },
+            | CallFailure::Unreadable(_) => Self::Server {
+                server,
+                cause: error.to_string(),
+            },
         }
     }
 }
@@ -141,9 +164,10 @@ impl LoginError {
 fn provider_fault(error: &AuthError) -> String {
     match error {
         AuthError::AuthExecRun { out, .. } => format!("its command ended with {}", out.status),
-        AuthError::AuthExecParse(_) | AuthError::ParseTokenKey(_) | AuthError::AuthExec(_) | AuthError::AuthExecSerialize(_) => {
-            "its command's output can't be used".to_owned()
-        }
+        AuthError::AuthExecParse(_)
+        | AuthError::ParseTokenKey(_)
+        | AuthError::AuthExec(_)
+        | AuthError::AuthExecSerialize(_) => "its command's output can't be used".to_owned(),
         AuthError::InvalidBasicAuth(_)
         | AuthError::InvalidBearerToken(_)
         | AuthError::UnrefreshableTokenResponse
@@ -158,7 +182,8 @@ fn provider_fault(error: &AuthError) -> String {
     }
 }
 
-/// Why a plugin returned no credentials. Never includes its input or stdout. Its last message is included only at command startup, where errors are not recorded.
+/// Why a plugin returned no credentials. Never includes its input or stdout. Its last message is
+/// included only at command startup, where errors are not recorded.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PluginError {
     #[error("the login plugin {program} is not installed")]
@@ -182,26 +207,38 @@ pub enum PluginError {
     TimedOut { program: String },
     /// The program succeeded but returned no usable credentials.
     #[error("the login plugin {program} gave no usable credentials: {fault}")]
-    Unusable { program: String, fault: &'static str },
+    Unusable {
+        program: String,
+        fault: &'static str,
+    },
 }
 
 impl PluginError {
     pub(crate) fn advice(&self) -> String {
         match self {
-            Self::Missing { hint: Some(hint), .. } => hint.clone(),
-            Self::Missing { hint: None, .. } => "install it, or choose another context with --context".to_owned(),
-            Self::Failed { message: Some(_), .. } => "do what it says, then retry".to_owned(),
-            Self::NotStarted { .. } | Self::Failed { message: None, .. } | Self::TimedOut { .. } | Self::Unusable { .. } => {
-                "run it by hand to see why, then retry".to_owned()
+            Self::Missing {
+                hint: Some(hint), ..
+            } => hint.clone(),
+            Self::Missing { hint: None, .. } => {
+                "install it, or choose another context with --context".to_owned()
             }
+            Self::Failed {
+                message: Some(_), ..
+            } => "do what it says, then retry".to_owned(),
+            Self::NotStarted { .. }
+            | Self::Failed { message: None, .. }
+            | Self::TimedOut { .. }
+            | Self::Unusable { .. } => "run it by hand to see why, then retry".to_owned(),
         }
     }
 }
 
-/// Timeout for an unattended plugin: it is either refreshing a token or waiting for input that will never come.
+/// Timeout for an unattended plugin: it is either refreshing a token or waiting for input that will
+/// never come.
 pub(super) const UNATTENDED_LIMIT: Duration = Duration::from_secs(60);
 
-/// Distinguishes a failed connect from a broken connection; only the former is certain to have had no effect.
+/// Distinguishes a failed connect from a broken connection; only the former is certain to have had
+/// no effect.
 pub(crate) fn sending_failed(error: &kube::Error) -> CallFailure {
     if let Some(login) = LoginError::behind(error) {
         return CallFailure::NoCredentials(login.to_string());
@@ -211,7 +248,9 @@ pub(crate) fn sending_failed(error: &kube::Error) -> CallFailure {
         let refused = error
             .downcast_ref::<hyper_util::client::legacy::Error>()
             .is_some_and(hyper_util::client::legacy::Error::is_connect)
-            || error.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused);
+            || error
+                .downcast_ref::<std::io::Error>()
+                .is_some_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused);
         if refused {
             return CallFailure::NotSent(root_cause(error));
         }
@@ -231,5 +270,8 @@ pub fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     }
     let text = cause.to_string();
     // rustls appends a documentation URL to one of its messages.
-    text.split(": https://docs.rs/").next().unwrap_or_default().to_owned()
+    text.split(": https://docs.rs/")
+        .next()
+        .unwrap_or_default()
+        .to_owned()
 }

@@ -43,15 +43,30 @@ pub(super) fn client(config: &Config, route: ServerRoute) -> Result<Client, BoxE
     http.enforce_http(false);
     http.set_nodelay(true);
     http.set_keepalive(Some(KEEPALIVE));
-    let Some(proxy) = proxy else { return over(http, tls, config) };
+    let Some(proxy) = proxy else {
+        return over(http, tls, config);
+    };
     let uri = proxy.uri().clone();
     match uri.scheme_str().unwrap_or_default() {
         "http" => over(tunnel(&proxy, http), tls, config),
-        "https" => over(tunnel(&proxy, HttpsConnector::from((http, tls.clone()))), tls, config),
+        "https" => over(
+            tunnel(&proxy, HttpsConnector::from((http, tls.clone()))),
+            tls,
+            config,
+        ),
         "socks5" | "socks5h" => {
             let socks = SocksV5::new(uri, http);
-            let login = proxy.raw_auth().map(|(user, password)| (user.to_owned(), password.to_owned()));
-            over(login.map_or_else(|| socks.clone(), |(user, password)| socks.clone().with_auth(user, password)), tls, config)
+            let login = proxy
+                .raw_auth()
+                .map(|(user, password)| (user.to_owned(), password.to_owned()));
+            over(
+                login.map_or_else(
+                    || socks.clone(),
+                    |(user, password)| socks.clone().with_auth(user, password),
+                ),
+                tls,
+                config,
+            )
         }
         other => Err(format!("{other} proxies are not supported").into()),
     }
@@ -72,13 +87,18 @@ where
     C::Future: Send + 'static,
     C::Error: Into<BoxError>,
 {
-    let mut https = HttpsConnectorBuilder::new().with_tls_config(Arc::unwrap_or_clone(tls)).https_or_http();
+    let mut https = HttpsConnectorBuilder::new()
+        .with_tls_config(Arc::unwrap_or_clone(tls))
+        .https_or_http();
     if let Some(name) = &config.tls_server_name {
-        https = https.with_server_name_resolver(FixedServerNameResolver::new(ServerName::try_from(name.clone())?));
+        https = https.with_server_name_resolver(FixedServerNameResolver::new(
+            ServerName::try_from(name.clone())?,
+        ));
     }
     let mut connector = TimeoutConnector::new(https.enable_http1().wrap_connector(connector));
     connector.set_connect_timeout(Some(CONNECT_LIMIT));
-    let http: legacy::Client<_, Body> = legacy::Client::builder(TokioExecutor::new()).build(connector);
+    let http: legacy::Client<_, Body> =
+        legacy::Client::builder(TokioExecutor::new()).build(connector);
     let service = ServiceBuilder::new()
         .layer(config.base_uri_layer())
         .option_layer(config.auth_layer()?)
@@ -90,7 +110,8 @@ where
 fn tls(config: &Config, identity: Option<CertifiedKey>) -> Result<Arc<ClientConfig>, BoxError> {
     let mut tls = config.rustls_client_config()?;
     if let (Some(roots), false) = (&config.root_cert, config.accept_invalid_certs) {
-        tls.dangerous().set_certificate_verifier(Arc::new(CertificateVerifier::new(roots)?));
+        tls.dangerous()
+            .set_certificate_verifier(Arc::new(CertificateVerifier::new(roots)?));
     }
     if let Some(identity) = identity {
         tls.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(identity));
@@ -98,7 +119,8 @@ fn tls(config: &Config, identity: Option<CertifiedKey>) -> Result<Arc<ClientConf
     Ok(Arc::new(tls))
 }
 
-/// Trusts certificates signed by the configured CAs and, like Go, a configured certificate itself, whatever its purpose.
+/// Trusts certificates signed by the configured CAs and, like Go, a configured certificate itself,
+/// whatever its purpose.
 #[derive(Debug)]
 pub(super) struct CertificateVerifier {
     named: Vec<CertificateDer<'static>>,
@@ -107,10 +129,14 @@ pub(super) struct CertificateVerifier {
 
 impl CertificateVerifier {
     pub(super) fn new(roots: &[Vec<u8>]) -> Result<Self, BoxError> {
-        let named: Vec<CertificateDer<'static>> = roots.iter().cloned().map(CertificateDer::from).collect();
+        let named: Vec<CertificateDer<'static>> =
+            roots.iter().cloned().map(CertificateDer::from).collect();
         let mut store = RootCertStore::empty();
         store.add_parsable_certificates(named.iter().cloned());
-        Ok(Self { named, signed: WebPkiServerVerifier::builder(Arc::new(store)).build()? })
+        Ok(Self {
+            named,
+            signed: WebPkiServerVerifier::builder(Arc::new(store)).build()?,
+        })
     }
 }
 
@@ -123,11 +149,17 @@ impl ServerCertVerifier for CertificateVerifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        match self.signed.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
+        match self.signed.verify_server_cert(
+            end_entity,
+            intermediates,
+            server_name,
+            ocsp_response,
+            now,
+        ) {
             // Validity dates are checked before either error is returned.
-            Err(Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::Other(_)))
-                if self.named.contains(end_entity) =>
-            {
+            Err(Error::InvalidCertificate(
+                CertificateError::UnknownIssuer | CertificateError::Other(_),
+            )) if self.named.contains(end_entity) => {
                 verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
                 Ok(ServerCertVerified::assertion())
             }
@@ -141,7 +173,8 @@ impl ServerCertVerifier for CertificateVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signed.verify_tls12_signature(message, certificate, signature)
+        self.signed
+            .verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -150,7 +183,8 @@ impl ServerCertVerifier for CertificateVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signed.verify_tls13_signature(message, certificate, signature)
+        self.signed
+            .verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

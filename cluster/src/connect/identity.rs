@@ -11,7 +11,8 @@ use crate::transport::{ApiTransport, get_unfenced};
 use crate::views::{ClusterVersion, Namespace, View as _};
 
 pub(crate) struct ClusterIdentity {
-    /// The OpenShift cluster ID, or else the UID of `kube-system`, which lives as long as the cluster.
+    /// The OpenShift cluster ID, or else the UID of `kube-system`, which lives as long as the
+    /// cluster.
     pub(crate) id: ClusterId,
     pub(crate) is_openshift: bool,
 }
@@ -21,16 +22,27 @@ pub(crate) async fn identify(
     transport: &ApiTransport,
     candidate: Option<kube::Client>,
 ) -> Result<Option<ClusterIdentity>, CallError> {
-    let version = get_unfenced::<ClusterVersion>(transport, candidate.clone(), None, "version").await?;
+    let version =
+        get_unfenced::<ClusterVersion>(transport, candidate.clone(), None, "version").await?;
     let is_openshift = version.is_some();
-    if let Some(id) = version.map(|version| version.spec.cluster_id).filter(|id| !id.is_empty()) {
-        return Ok(Some(ClusterIdentity { id: ClusterId::new(id), is_openshift }));
+    if let Some(id) = version
+        .map(|version| version.spec.cluster_id)
+        .filter(|id| !id.is_empty())
+    {
+        return Ok(Some(ClusterIdentity {
+            id: ClusterId::new(id),
+            is_openshift,
+        }));
     }
     let namespace = get_unfenced::<Namespace>(transport, candidate, None, "kube-system").await?;
-    Ok(namespace.map(|namespace| ClusterIdentity { id: ClusterId::new(namespace.uid_text()), is_openshift }))
+    Ok(namespace.map(|namespace| ClusterIdentity {
+        id: ClusterId::new(namespace.uid_text()),
+        is_openshift,
+    }))
 }
 
-/// Reloads the kubeconfig after the login expires. Installs the new client only if *the same cluster* accepts it: the context may now point elsewhere.
+/// Reloads the kubeconfig after the login expires. Installs the new client only if *the same
+/// cluster* accepts it: the context may now point elsewhere.
 pub(crate) async fn renew(transport: &ApiTransport, id: &ClusterId) {
     let candidate = match &transport.kubeconfig {
         None => None,
@@ -45,8 +57,13 @@ pub(crate) async fn renew(transport: &ApiTransport, id: &ClusterId) {
             transport.replace_client(candidate);
         }
         Ok(found) => {
-            let found = found.map_or_else(|| "a cluster without an id".to_owned(), |found| format!("cluster {}", found.id));
-            transport.note_renewal(format!("the kubeconfig now leads to {found}, this run belongs to cluster {id}"));
+            let found = found.map_or_else(
+                || "a cluster without an id".to_owned(),
+                |found| format!("cluster {}", found.id),
+            );
+            transport.note_renewal(format!(
+                "the kubeconfig now leads to {found}, this run belongs to cluster {id}"
+            ));
         }
         // Still expired, or unreachable: the caller retries.
         Err(_) => {}

@@ -1,6 +1,7 @@
 //! Reads kubeconfigs as kubectl does: file lookup, merging and empty fields.
 //!
-//! The kube crate rejects much that kubectl accepts, so it gets the parsed result instead of the files.
+//! The kube crate rejects much that kubectl accepts, so it gets the parsed result instead of the
+//! files.
 
 use std::collections::HashMap;
 use std::io::ErrorKind;
@@ -30,7 +31,8 @@ struct KubeconfigEntry<T> {
     value: T,
 }
 
-/// A resolved context. Strings are non-empty; paths are absolute or relative to the working directory.
+/// A resolved context. Strings are non-empty; paths are absolute or relative to the working
+/// directory.
 #[derive(Default)]
 pub(super) struct ResolvedContext {
     pub(super) cluster: ClusterEntry,
@@ -148,13 +150,19 @@ impl Kubeconfig {
         let listed = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty());
         let paths = match (&connection.kubeconfig, listed) {
             (Some(path), _) => vec![path.clone()],
-            (None, Some(list)) => std::env::split_paths(&list).filter(|path| !path.as_os_str().is_empty()).collect(),
-            (None, None) => std::env::home_dir().map(|home| home.join(".kube/config")).into_iter().collect(),
+            (None, Some(list)) => std::env::split_paths(&list)
+                .filter(|path| !path.as_os_str().is_empty())
+                .collect(),
+            (None, None) => std::env::home_dir()
+                .map(|home| home.join(".kube/config"))
+                .into_iter()
+                .collect(),
         };
         Self::merged(&paths)
     }
 
-    /// Merges files; the first to define a name or the current context wins. Missing files are skipped unless all are missing.
+    /// Merges files; the first to define a name or the current context wins. Missing files are
+    /// skipped unless all are missing.
     pub(super) fn merged(paths: &[PathBuf]) -> Result<Self, ConnectError> {
         let mut whole = Self::default();
         let mut missing = None;
@@ -168,11 +176,19 @@ impl Kubeconfig {
                 Err(error) if error.kind() == ErrorKind::NotFound => {
                     missing.get_or_insert((path, error));
                 }
-                Err(error) => return Err(ConnectError::NoKubeconfig { path: path.clone(), cause: error.to_string() }),
+                Err(error) => {
+                    return Err(ConnectError::NoKubeconfig {
+                        path: path.clone(),
+                        cause: error.to_string(),
+                    });
+                }
             }
         }
         match missing {
-            Some((path, error)) if !found => Err(ConnectError::NoKubeconfig { path: path.clone(), cause: error.to_string() }),
+            Some((path, error)) if !found => Err(ConnectError::NoKubeconfig {
+                path: path.clone(),
+                cause: error.to_string(),
+            }),
             Some(_) | None => Ok(whole),
         }
     }
@@ -180,38 +196,77 @@ impl Kubeconfig {
     fn add(&mut self, path: &Path, bytes: &[u8]) -> Result<(), ConnectError> {
         let fault = |cause: &str| {
             // Parser errors span several lines and quote the input.
-            let cause = cause.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
-            ConnectError::BadKubeconfig { cause: format!("{}: {cause}", path.display()) }
+            let cause = cause
+                .lines()
+                .map(str::trim)
+                .find(|line| !line.is_empty())
+                .unwrap_or_default();
+            ConnectError::BadKubeconfig {
+                cause: format!("{}: {cause}", path.display()),
+            }
         };
         let text = decode(bytes).map_err(|error| fault(&error.to_string()))?;
-        let options = serde_saphyr::options! { duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins };
-        let documents = serde_saphyr::from_multiple_with_options::<Option<KubeconfigFile>>(&text, options);
+        let options =
+            serde_saphyr::options! { duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins };
+        let documents =
+            serde_saphyr::from_multiple_with_options::<Option<KubeconfigFile>>(&text, options);
         let folder = path.parent().unwrap_or(Path::new("")).to_owned();
-        for file in documents.map_err(|error| fault(&error.to_string()))?.into_iter().flatten() {
-            let clusters = file.clusters.into_iter().flatten().map(|entry| (entry.name, entry.cluster));
+        for file in documents
+            .map_err(|error| fault(&error.to_string()))?
+            .into_iter()
+            .flatten()
+        {
+            let clusters = file
+                .clusters
+                .into_iter()
+                .flatten()
+                .map(|entry| (entry.name, entry.cluster));
             append(&mut self.clusters, &folder, clusters);
-            let users = file.users.into_iter().flatten().map(|entry| (entry.name, entry.user));
+            let users = file
+                .users
+                .into_iter()
+                .flatten()
+                .map(|entry| (entry.name, entry.user));
             append(&mut self.users, &folder, users);
-            let contexts = file.contexts.into_iter().flatten().map(|entry| (entry.name, entry.context));
+            let contexts = file
+                .contexts
+                .into_iter()
+                .flatten()
+                .map(|entry| (entry.name, entry.context));
             append(&mut self.contexts, &folder, contexts);
-            self.current_context = self.current_context.take().or(present(file.current_context));
+            self.current_context = self
+                .current_context
+                .take()
+                .or(present(file.current_context));
         }
         Ok(())
     }
 
     pub(super) fn context_names(&self) -> Vec<String> {
-        self.contexts.iter().map(|context| context.name.clone()).collect()
+        self.contexts
+            .iter()
+            .map(|context| context.name.clone())
+            .collect()
     }
 
     /// Resolves the named context, or the current one.
     pub(super) fn target(&self, context: Option<&str>) -> Result<ResolvedContext, ConnectError> {
         let there = || self.context_names();
-        let named = context.filter(|name| !name.is_empty()).or(self.current_context.as_deref());
+        let named = context
+            .filter(|name| !name.is_empty())
+            .or(self.current_context.as_deref());
         let name = named.ok_or_else(|| ConnectError::NoContext { there: there() })?;
         let Some(context) = self.contexts.iter().find(|context| context.name == name) else {
-            return Err(ConnectError::UnknownContext { name: name.to_owned(), there: there() });
+            return Err(ConnectError::UnknownContext {
+                name: name.to_owned(),
+                there: there(),
+            });
         };
-        let ContextEntry { cluster, user, namespace } = context.value.clone();
+        let ContextEntry {
+            cluster,
+            user,
+            namespace,
+        } = context.value.clone();
         let wanted = cluster.unwrap_or_default();
         let Some(cluster) = self.clusters.iter().find(|cluster| cluster.name == wanted) else {
             return Err(ConnectError::BadKubeconfig {
@@ -219,9 +274,18 @@ impl Kubeconfig {
             });
         };
         // A missing user means anonymous: `kubectl proxy` needs no login.
-        let user = self.users.iter().find(|entry| Some(&entry.name) == user.as_ref());
-        let user = user.map(|user| user.value.clone().in_folder(&user.folder)).unwrap_or_default();
-        Ok(ResolvedContext { cluster: cluster.value.clone().in_folder(&cluster.folder), user, namespace: present(namespace) })
+        let user = self
+            .users
+            .iter()
+            .find(|entry| Some(&entry.name) == user.as_ref());
+        let user = user
+            .map(|user| user.value.clone().in_folder(&user.folder))
+            .unwrap_or_default();
+        Ok(ResolvedContext {
+            cluster: cluster.value.clone().in_folder(&cluster.folder),
+            user,
+            namespace: present(namespace),
+        })
     }
 }
 
@@ -233,7 +297,11 @@ fn append<T: Default>(
     for (name, value) in entries {
         let name = name.unwrap_or_default();
         if to.iter().all(|entry| entry.name != name) {
-            to.push(KubeconfigEntry { name, folder: folder.to_owned(), value: value.unwrap_or_default() });
+            to.push(KubeconfigEntry {
+                name,
+                folder: folder.to_owned(),
+                value: value.unwrap_or_default(),
+            });
         }
     }
 }
@@ -262,21 +330,45 @@ impl ClusterEntry {
 
     /// The cluster info passed to login plugins that request it.
     pub(super) fn for_plugins(&self) -> Result<Value, ConnectError> {
-        let authority =
-            content("certificate-authority", self.certificate_authority_data.as_deref(), self.certificate_authority.as_deref())?;
+        let authority = content(
+            "certificate-authority",
+            self.certificate_authority_data.as_deref(),
+            self.certificate_authority.as_deref(),
+        )?;
         let told = [
             ("server", self.server.clone().map(Value::from)),
-            ("tls-server-name", self.tls_server_name.clone().map(Value::from)),
-            ("insecure-skip-tls-verify", self.insecure_skip_tls_verify.map(Value::from)),
-            ("certificate-authority-data", authority.map(|text| BASE64.encode(text).into())),
+            (
+                "tls-server-name",
+                self.tls_server_name.clone().map(Value::from),
+            ),
+            (
+                "insecure-skip-tls-verify",
+                self.insecure_skip_tls_verify.map(Value::from),
+            ),
+            (
+                "certificate-authority-data",
+                authority.map(|text| BASE64.encode(text).into()),
+            ),
             ("proxy-url", self.proxy_url.clone().map(Value::from)),
-            ("config", self.extension("client.authentication.k8s.io/exec").cloned()),
+            (
+                "config",
+                self.extension("client.authentication.k8s.io/exec").cloned(),
+            ),
         ];
-        Ok(told.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect::<serde_json::Map<_, _>>().into())
+        Ok(told
+            .into_iter()
+            .filter_map(|(name, value)| Some((name.to_owned(), value?)))
+            .collect::<serde_json::Map<_, _>>()
+            .into())
     }
 
     pub(super) fn extension(&self, name: &str) -> Option<&Value> {
-        self.extensions.iter().flatten().find(|extension| extension.name.as_deref() == Some(name))?.extension.as_ref()
+        self.extensions
+            .iter()
+            .flatten()
+            .find(|extension| extension.name.as_deref() == Some(name))?
+            .extension
+            .as_ref()
     }
 }
 
@@ -311,14 +403,23 @@ impl ExecEntry {
 }
 
 /// Reads inline data, or else the file. Go's decoder ignores line breaks.
-pub(super) fn content(field: &str, data: Option<&str>, file: Option<&str>) -> Result<Option<Vec<u8>>, ConnectError> {
+pub(super) fn content(
+    field: &str,
+    data: Option<&str>,
+    file: Option<&str>,
+) -> Result<Option<Vec<u8>>, ConnectError> {
     let fault = |cause: String| ConnectError::BadKubeconfig { cause };
     if let Some(data) = data {
         let dense: String = data.split_whitespace().collect();
-        return BASE64.decode(dense).map(Some).map_err(|error| fault(format!("{field}-data is not valid base64: {error}")));
+        return BASE64
+            .decode(dense)
+            .map(Some)
+            .map_err(|error| fault(format!("{field}-data is not valid base64: {error}")));
     }
     let Some(file) = file else { return Ok(None) };
-    std::fs::read(file).map(Some).map_err(|error| fault(format!("{field} {file} can't be read: {error}")))
+    std::fs::read(file)
+        .map(Some)
+        .map_err(|error| fault(format!("{field} {file} can't be read: {error}")))
 }
 
 /// Selects a kubeconfig and context, as kubectl does.

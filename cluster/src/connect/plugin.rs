@@ -1,6 +1,7 @@
 //! Login plugins: programs that a kubeconfig names to get credentials (`exec`).
 //!
-//! They are run here and not by the kube crate, whose errors repeat a plugin's environment, arguments and output: passwords and tokens.
+//! They are run here and not by the kube crate, whose errors repeat a plugin's environment,
+//! arguments and output: passwords and tokens.
 
 use std::io::{ErrorKind, IsTerminal as _, Write as _};
 use std::path::Path;
@@ -66,23 +67,34 @@ static KNOWN: Mutex<Vec<Arc<Plugin>>> = Mutex::new(Vec::new());
 
 impl Plugin {
     /// The plugin that a kubeconfig names.
-    pub(super) fn named(exec: &ExecEntry, cluster: &ClusterEntry) -> Result<Arc<Self>, ConnectError> {
+    pub(super) fn named(
+        exec: &ExecEntry,
+        cluster: &ClusterEntry,
+    ) -> Result<Arc<Self>, ConnectError> {
         let settings = PluginSettings::of(exec, cluster)?;
         let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(plugin) = known.iter().find(|plugin| plugin.settings == settings) {
             return Ok(plugin.clone());
         }
-        let plugin = Arc::new(Self { settings, last: tokio::sync::Mutex::new(None) });
+        let plugin = Arc::new(Self {
+            settings,
+            last: tokio::sync::Mutex::new(None),
+        });
         known.push(plugin.clone());
         Ok(plugin)
     }
 
     /// Credentials that have not expired; runs the plugin if there are none.
-    pub(crate) async fn credentials(&self, attendance: Interactivity) -> Result<Arc<PluginCredentials>, PluginError> {
+    pub(crate) async fn credentials(
+        &self,
+        attendance: Interactivity,
+    ) -> Result<Arc<PluginCredentials>, PluginError> {
         // Hold the lock while the plugin runs, so the user is prompted once.
         let mut last = self.last.lock().await;
         if let Some(credentials) = &*last
-            && credentials.expires.is_none_or(|at| SystemClock.now().plus(LEEWAY) < at)
+            && credentials
+                .expires
+                .is_none_or(|at| SystemClock.now().plus(LEEWAY) < at)
         {
             return Ok(credentials.clone());
         }
@@ -91,8 +103,12 @@ impl Plugin {
         Ok(credentials)
     }
 
-    /// Credentials for a new client. Mid-run, a new client means the server rejected the previous credentials.
-    pub(super) async fn begin(&self, attendance: Interactivity) -> Result<Arc<PluginCredentials>, PluginError> {
+    /// Credentials for a new client. Mid-run, a new client means the server rejected the previous
+    /// credentials.
+    pub(super) async fn begin(
+        &self,
+        attendance: Interactivity,
+    ) -> Result<Arc<PluginCredentials>, PluginError> {
         if attendance == Interactivity::Unattended {
             *self.last.lock().await = None;
         }
@@ -102,19 +118,33 @@ impl Plugin {
 
 impl PluginSettings {
     fn of(exec: &ExecEntry, cluster: &ClusterEntry) -> Result<Self, ConnectError> {
-        let variables =
-            exec.env.iter().flatten().map(|one| (one.name.clone().unwrap_or_default(), one.value.clone().unwrap_or_default()));
+        let variables = exec.env.iter().flatten().map(|one| {
+            (
+                one.name.clone().unwrap_or_default(),
+                one.value.clone().unwrap_or_default(),
+            )
+        });
         let Some(program) = exec.command.clone() else {
-            return Err(ConnectError::BadKubeconfig { cause: "its user's exec section has no command".to_owned() });
+            return Err(ConnectError::BadKubeconfig {
+                cause: "its user's exec section has no command".to_owned(),
+            });
         };
         Ok(Self {
             program,
             arguments: exec.args.clone().unwrap_or_default(),
             environment: variables.filter(|(name, _)| !name.is_empty()).collect(),
             api_version: exec.api_version.clone().unwrap_or_default(),
-            cluster: if exec.provide_cluster_info == Some(true) { Some(cluster.for_plugins()?) } else { None },
+            cluster: if exec.provide_cluster_info == Some(true) {
+                Some(cluster.for_plugins()?)
+            } else {
+                None
+            },
             takes_input: exec.interactive_mode.as_deref() != Some("Never"),
-            hint: exec.install_hint.as_deref().map(one_line).filter(|hint| !hint.is_empty()),
+            hint: exec
+                .install_hint
+                .as_deref()
+                .map(one_line)
+                .filter(|hint| !hint.is_empty()),
         })
     }
 
@@ -123,9 +153,17 @@ impl PluginSettings {
         let attended = attendance == Interactivity::Attended;
         let interactive = attended && self.takes_input && std::io::stdin().is_terminal();
         let mut command = Command::new(&self.program);
-        command.args(&self.arguments).envs(self.environment.iter().cloned()).env("KUBERNETES_EXEC_INFO", self.info(interactive));
-        command.stdin(if interactive { Stdio::inherit() } else { Stdio::null() });
-        // Device codes and sign-in URLs appear here while the plugin waits. An interactive plugin gets the terminal directly.
+        command
+            .args(&self.arguments)
+            .envs(self.environment.iter().cloned())
+            .env("KUBERNETES_EXEC_INFO", self.info(interactive));
+        command.stdin(if interactive {
+            Stdio::inherit()
+        } else {
+            Stdio::null()
+        });
+        // Device codes and sign-in URLs appear here while the plugin waits. An interactive plugin
+        // gets the terminal directly.
         command.stderr(match (interactive, attended) {
             (true, _) => Stdio::inherit(),
             (false, true) => Stdio::piped(),
@@ -135,31 +173,59 @@ impl PluginSettings {
         let mut started = command.spawn().map_err(|error| {
             // A missing interpreter also yields `NotFound`.
             if error.kind() == ErrorKind::NotFound && !Path::new(&self.program).exists() {
-                return PluginError::Missing { program: program(), hint: self.hint.clone() };
+                return PluginError::Missing {
+                    program: program(),
+                    hint: self.hint.clone(),
+                };
             }
-            PluginError::NotStarted { program: program(), cause: error.kind() }
+            PluginError::NotStarted {
+                program: program(),
+                cause: error.kind(),
+            }
         })?;
-        let messages = started.stderr.take().map(|stderr| tokio::spawn(relay(stderr)));
+        let messages = started
+            .stderr
+            .take()
+            .map(|stderr| tokio::spawn(relay(stderr)));
         let ended = started.wait_with_output();
         let ended = if attended {
             ended.await
         } else {
-            tokio::time::timeout(UNATTENDED_LIMIT, ended).await.map_err(|_| PluginError::TimedOut { program: program() })?
+            tokio::time::timeout(UNATTENDED_LIMIT, ended)
+                .await
+                .map_err(|_| PluginError::TimedOut { program: program() })?
         };
-        let output = ended.map_err(|error| PluginError::NotStarted { program: program(), cause: error.kind() })?;
+        let output = ended.map_err(|error| PluginError::NotStarted {
+            program: program(),
+            cause: error.kind(),
+        })?;
         let last = match messages {
             // A background child may keep stderr open.
-            Some(messages) => tokio::time::timeout(LAST_MESSAGE, messages).await.ok().and_then(Result::ok).flatten(),
+            Some(messages) => tokio::time::timeout(LAST_MESSAGE, messages)
+                .await
+                .ok()
+                .and_then(Result::ok)
+                .flatten(),
             None => None,
         };
         if !output.status.success() {
-            let message = last.as_deref().map(one_line).filter(|message| !message.is_empty());
-            return Err(PluginError::Failed { program: program(), status: output.status, message });
+            let message = last
+                .as_deref()
+                .map(one_line)
+                .filter(|message| !message.is_empty());
+            return Err(PluginError::Failed {
+                program: program(),
+                status: output.status,
+                message,
+            });
         }
         if let Some(line) = &last {
             show(line);
         }
-        credentials(&output).map_err(|fault| PluginError::Unusable { program: program(), fault })
+        credentials(&output).map_err(|fault| PluginError::Unusable {
+            program: program(),
+            fault,
+        })
     }
 
     /// The call info passed to a plugin.
@@ -172,7 +238,8 @@ impl PluginSettings {
     }
 }
 
-/// Streams a plugin's stderr. Each line is held back briefly, because an error would repeat the last one.
+/// Streams a plugin's stderr. Each line is held back briefly, because an error would repeat the
+/// last one.
 async fn relay(stderr: ChildStderr) -> Option<String> {
     let mut lines = BufReader::new(stderr).split(b'\n');
     let mut last: Option<String> = None;
@@ -194,10 +261,19 @@ fn show(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
-/// Hints have several lines, and may hold control characters. A semicolon would end the error before the advice.
+/// Hints have several lines, and may hold control characters. A semicolon would end the error
+/// before the advice.
 fn one_line(text: &str) -> String {
-    let words = text.split(|letter: char| letter.is_whitespace() || letter.is_control()).filter(|word| !word.is_empty());
-    words.collect::<Vec<_>>().join(" ").replace("; ", ", ").chars().take(LONGEST_HINT).collect()
+    let words = text
+        .split(|letter: char| letter.is_whitespace() || letter.is_control())
+        .filter(|word| !word.is_empty());
+    words
+        .collect::<Vec<_>>()
+        .join(" ")
+        .replace("; ", ", ")
+        .chars()
+        .take(LONGEST_HINT)
+        .collect()
 }
 
 #[derive(Deserialize)]
@@ -216,18 +292,23 @@ struct ExecCredentialStatus {
 
 /// Parses a plugin's JSON or YAML output. Parser errors quote it, so they are dropped.
 fn credentials(output: &Output) -> Result<PluginCredentials, &'static str> {
-    let answer: ExecCredential = serde_saphyr::from_slice(&output.stdout).map_err(|_| "its output is not an ExecCredential")?;
+    let answer: ExecCredential = serde_saphyr::from_slice(&output.stdout)
+        .map_err(|_| "its output is not an ExecCredential")?;
     let status = answer.status.ok_or("its output has no status")?;
     let expires = match status.expiration_timestamp {
         Some(text) => {
-            let at = chrono::DateTime::parse_from_rfc3339(&text).map_err(|_| "the expirationTimestamp is not a valid time")?;
+            let at = chrono::DateTime::parse_from_rfc3339(&text)
+                .map_err(|_| "the expirationTimestamp is not a valid time")?;
             Some(Timestamp::from(at.to_utc()))
         }
         None => None,
     };
     let present = |text: Option<String>| text.filter(|text| !text.is_empty());
     let token = present(status.token).map(SecretString::from);
-    let certificate = match (present(status.client_certificate_data), present(status.client_key_data)) {
+    let certificate = match (
+        present(status.client_certificate_data),
+        present(status.client_key_data),
+    ) {
         (Some(certificate), Some(key)) => Some((certificate, SecretString::from(key))),
         (None, None) => None,
         (Some(_), None) | (None, Some(_)) => return Err("a certificate or its key is missing"),
@@ -235,5 +316,9 @@ fn credentials(output: &Output) -> Result<PluginCredentials, &'static str> {
     if token.is_none() && certificate.is_none() {
         return Err("there is neither a token nor a certificate");
     }
-    Ok(PluginCredentials { token, certificate, expires })
+    Ok(PluginCredentials {
+        token,
+        certificate,
+        expires,
+    })
 }

@@ -1,6 +1,8 @@
 //! Distinguishes a missing permission from an API server that has just started.
 //!
-//! For a few seconds, until its roles are loaded, it returns 403 to all but `system:masters`. An update restarts each server several times, and a load balancer that only checks connections does not hide this.
+//! For a few seconds, until its roles are loaded, it returns 403 to all but `system:masters`. An
+//! update restarts each server several times, and a load balancer that only checks connections does
+//! not hide this.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
@@ -27,7 +29,8 @@ const READY_LIMIT: Duration = Duration::from_secs(5);
 const STARTING: &str = "Starting";
 
 /// The message for a transient 403.
-pub(crate) const NOT_READY: &str = "the API server has just started and has not loaded its RBAC roles yet";
+pub(crate) const NOT_READY: &str =
+    "the API server has just started and has not loaded its RBAC roles yet";
 
 /// History used to classify 403 responses.
 #[derive(Default)]
@@ -68,20 +71,30 @@ impl Refusals {
         let had_it = known.granted.contains(&permission);
         let first = *known.refused.entry(permission).or_insert(now);
         let since = known.away.map_or(first, |away| away.max(first));
-        let was_away = known.away.is_some_and(|away| now.since(away) < SETTLES_WITHIN);
+        let was_away = known
+            .away
+            .is_some_and(|away| now.since(away) < SETTLES_WITHIN);
         now.since(since) >= SETTLES_WITHIN || !(was_away || had_it || !ready)
     }
 }
 
 /// Roles can name objects, so access to one implies nothing about another.
 fn key(call: &ApiCall) -> String {
-    format!("{} {}", call.permission(), call.name.as_deref().unwrap_or_default())
+    format!(
+        "{} {}",
+        call.permission(),
+        call.name.as_deref().unwrap_or_default()
+    )
 }
 
 /// The usual response of an unready server: the request was not processed.
 pub(crate) fn not_ready() -> CallFailure {
-    let status = Status::failure(NOT_READY, STARTING).with_code(StatusCode::SERVICE_UNAVAILABLE.as_u16());
-    CallFailure::Answered { status: status.boxed(), retry_after: Some(RETRY_AFTER) }
+    let status =
+        Status::failure(NOT_READY, STARTING).with_code(StatusCode::SERVICE_UNAVAILABLE.as_u16());
+    CallFailure::Answered {
+        status: status.boxed(),
+        retry_after: Some(RETRY_AFTER),
+    }
 }
 
 /// Whether a failure represents a transient 403.
@@ -91,9 +104,13 @@ pub(crate) fn is_transient_refusal(failure: &CallFailure) -> bool {
 
 /// Queries the server's readiness. A server without the endpoint counts as ready.
 pub(crate) async fn is_ready(client: &Client) -> bool {
-    let Ok(request) = Request::get("/readyz").body(Body::empty()) else { return true };
+    let Ok(request) = Request::get("/readyz").body(Body::empty()) else {
+        return true;
+    };
     match tokio::time::timeout(READY_LIMIT, client.send(request)).await {
-        Ok(Ok(answer)) => answer.status() != StatusCode::FORBIDDEN && !answer.status().is_server_error(),
+        Ok(Ok(answer)) => {
+            answer.status() != StatusCode::FORBIDDEN && !answer.status().is_server_error()
+        }
         Ok(Err(_)) | Err(_) => false,
     }
 }
@@ -105,18 +122,43 @@ mod tests {
     /// upstream: api-server-starting-403
     #[test]
     fn forbidden_is_final_unless_the_server_may_have_just_started() {
-        let call = |verb| ApiCall { verb, group: String::new(), resource: "nodes".to_owned(), namespace: None, name: None };
+        let call = |verb| ApiCall {
+            verb,
+            group: String::new(),
+            resource: "nodes".to_owned(),
+            namespace: None,
+            name: None,
+        };
         let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
         let refusals = Refusals::default();
-        assert!(refusals.is_final(&call("list"), true, at(0)), "a server that is ready knows its roles");
-        assert!(!refusals.is_final(&call("get"), false, at(0)) && !refusals.is_final(&call("get"), false, at(59)));
-        assert!(refusals.is_final(&call("get"), false, at(60)), "no server takes that long");
+        assert!(
+            refusals.is_final(&call("list"), true, at(0)),
+            "a server that is ready knows its roles"
+        );
+        assert!(
+            !refusals.is_final(&call("get"), false, at(0))
+                && !refusals.is_final(&call("get"), false, at(59))
+        );
+        assert!(
+            refusals.is_final(&call("get"), false, at(60)),
+            "no server takes that long"
+        );
 
         refusals.note_granted(&call("get"));
-        assert!(!refusals.is_final(&call("get"), true, at(100)), "another server behind the same address may be ready");
-        assert!(!refusals.is_final(&call("get"), true, at(130)) && refusals.is_final(&call("get"), true, at(170)), "taken away");
+        assert!(
+            !refusals.is_final(&call("get"), true, at(100)),
+            "another server behind the same address may be ready"
+        );
+        assert!(
+            !refusals.is_final(&call("get"), true, at(130))
+                && refusals.is_final(&call("get"), true, at(170)),
+            "taken away"
+        );
 
         refusals.note_away(at(1000));
-        assert!(!refusals.is_final(&call("list"), true, at(1059)) && refusals.is_final(&call("list"), true, at(1060)));
+        assert!(
+            !refusals.is_final(&call("list"), true, at(1059))
+                && refusals.is_final(&call("list"), true, at(1060))
+        );
     }
 }

@@ -27,13 +27,22 @@ const MAX_LOGINS: usize = 8;
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Never prompt, and detect dead hosts.
-const OPTIONS: [&str; 8] =
-    ["-o", "BatchMode=yes", "-o", "ConnectTimeout=10", "-o", "ServerAliveInterval=5", "-o", "ServerAliveCountMax=3"];
+const OPTIONS: [&str; 8] = [
+    "-o",
+    "BatchMode=yes",
+    "-o",
+    "ConnectTimeout=10",
+    "-o",
+    "ServerAliveInterval=5",
+    "-o",
+    "ServerAliveCountMax=3",
+];
 
 /// Disables agent, X11 and port forwarding, regardless of the user's config.
 const NO_FORWARDING: [&str; 4] = ["-a", "-x", "-o", "ClearAllForwardings=yes"];
 
-/// Known `ssh` connection errors. No other output is quoted, because a `ProxyCommand` writes there too.
+/// Known `ssh` connection errors. No other output is quoted, because a `ProxyCommand` writes there
+/// too.
 const CAUSES: [&str; 11] = [
     "Permission denied",
     "Host key verification failed",
@@ -56,7 +65,10 @@ pub(super) struct DirectHosts {
 
 impl DirectHosts {
     pub(super) fn new(ssh: Option<PathBuf>) -> Self {
-        Self { ssh, logins: Semaphore::new(MAX_LOGINS) }
+        Self {
+            ssh,
+            logins: Semaphore::new(MAX_LOGINS),
+        }
     }
 
     fn program(&self) -> Option<PathBuf> {
@@ -69,9 +81,15 @@ impl HostTransport for DirectHosts {
         self.program().is_some()
     }
 
-    fn run<'a>(&'a self, _: &'a ApiTransport, command: SshCommand<'a>) -> BoxFuture<'a, Result<CommandOutput, CallFailure>> {
+    fn run<'a>(
+        &'a self,
+        _: &'a ApiTransport,
+        command: SshCommand<'a>,
+    ) -> BoxFuture<'a, Result<CommandOutput, CallFailure>> {
         Box::pin(async move {
-            let program = self.program().ok_or_else(|| CallFailure::NotSent(SSH_MISSING.to_owned()))?;
+            let program = self
+                .program()
+                .ok_or_else(|| CallFailure::NotSent(SSH_MISSING.to_owned()))?;
             // The semaphore is never closed.
             let _permit = self.logins.acquire().await;
             let ended = output(&program, &command.arguments(), LIMIT).await?;
@@ -79,12 +97,24 @@ impl HostTransport for DirectHosts {
                 return Ok(ended);
             }
             let printed = ended.describe();
-            let cause = CAUSES.into_iter().find(|cause| printed.contains(cause)).unwrap_or("ssh failed (exit status: 255)");
-            Ok(CommandOutput { stdout: Vec::new(), stderr: cause.into(), code: SSH_FAILED })
+            let cause = CAUSES
+                .into_iter()
+                .find(|cause| printed.contains(cause))
+                .unwrap_or("ssh failed (exit status: 255)");
+            Ok(CommandOutput {
+                stdout: Vec::new(),
+                stderr: cause.into(),
+                code: SSH_FAILED,
+            })
         })
     }
 
-    fn port_is_open<'a>(&self, _: Option<&'a ApiTransport>, address: SocketAddr, limit: Duration) -> BoxFuture<'a, Option<bool>> {
+    fn port_is_open<'a>(
+        &self,
+        _: Option<&'a ApiTransport>,
+        address: SocketAddr,
+        limit: Duration,
+    ) -> BoxFuture<'a, Option<bool>> {
         Box::pin(async move {
             let connection = tokio::time::timeout(limit, TcpStream::connect(address)).await;
             Some(matches!(connection, Ok(Ok(_))))
@@ -96,9 +126,20 @@ impl SshCommand<'_> {
     pub(crate) fn arguments(&self) -> Vec<String> {
         let address = self.address.to_string();
         // The commands need root, and `sudo` must not prompt.
-        let sudo: &[&str] = if self.user == "root" { &[] } else { &["sudo", "-n", "--"] };
-        let remote: Vec<String> = sudo.iter().chain(self.words).map(|word| quoted(word)).collect();
-        let own = OPTIONS.into_iter().chain(NO_FORWARDING).chain(["-l", self.user, "--", &address]);
+        let sudo: &[&str] = if self.user == "root" {
+            &[]
+        } else {
+            &["sudo", "-n", "--"]
+        };
+        let remote: Vec<String> = sudo
+            .iter()
+            .chain(self.words)
+            .map(|word| quoted(word))
+            .collect();
+        let own = OPTIONS
+            .into_iter()
+            .chain(NO_FORWARDING)
+            .chain(["-l", self.user, "--", &address]);
         own.map(str::to_owned).chain([remote.join(" ")]).collect()
     }
 }
@@ -117,12 +158,16 @@ impl HttpTransport for DirectHttp {
         Box::pin(async move {
             // Reading the certificates blocks.
             let built = tokio::task::spawn_blocking(move || Client::try_from(config)).await;
-            built.map_err(|error| error.to_string())?.map_err(|error| root_cause(&error))
+            built
+                .map_err(|error| error.to_string())?
+                .map_err(|error| root_cause(&error))
         })
     }
 
     fn is_api_server(&self, api: &ApiTransport, url: &Uri) -> bool {
-        api.address.parse::<Uri>().is_ok_and(|server| server.authority() == url.authority())
+        api.address
+            .parse::<Uri>()
+            .is_ok_and(|server| server.authority() == url.authority())
     }
 
     fn check_encrypted(&self, allowed: &PlainHttp, url: &str) -> Result<(), String> {
@@ -131,7 +176,9 @@ impl HttpTransport for DirectHttp {
 
     fn check_ca_file(&self, path: &str) -> Result<(), String> {
         match std::fs::metadata(path).map(|file| file.len()) {
-            Err(error) => Err(format!("the certificates file {path} cannot be read: {error}")),
+            Err(error) => Err(format!(
+                "the certificates file {path} cannot be read: {error}"
+            )),
             Ok(0) => Err(format!("the certificates file {path} is empty")),
             Ok(_) => Ok(()),
         }

@@ -1,6 +1,7 @@
 //! The transport for everything that is not the API server: hosts, the cloud, other HTTP servers.
 //!
-//! It is chosen once, when a cluster is connected. No other code asks whether a cluster is simulated.
+//! It is chosen once, when a cluster is connected. No other code asks whether a cluster is
+//! simulated.
 
 mod direct;
 mod simulated;
@@ -42,27 +43,38 @@ impl ExternalTransport {
         Self::with_hosts(DirectHosts::new(Some(program)))
     }
 
-    /// Lets the simulator's API server answer for the hosts, whose addresses may belong to real machines.
+    /// Lets the simulator's API server answer for the hosts, whose addresses may belong to real
+    /// machines.
     pub fn simulated_hosts() -> Self {
         Self::with_hosts(SimulatedHosts)
     }
 
-    /// Whether a port accepts a connection; `None` if the hosts are only reachable through the API server.
+    /// Whether a port accepts a connection; `None` if the hosts are only reachable through the API
+    /// server.
     pub async fn port_is_open(&self, address: IpAddr, port: u16, limit: Duration) -> Option<bool> {
-        self.hosts.port_is_open(None, (address, port).into(), limit).await
+        self.hosts
+            .port_is_open(None, (address, port).into(), limit)
+            .await
     }
 
     /// Sends every HTTP request to `client`, whatever its address.
     pub(crate) fn serving_http_from(self, client: Client) -> Self {
-        Self { http: Arc::new(InMemoryHttp(client)), ..self }
+        Self {
+            http: Arc::new(InMemoryHttp(client)),
+            ..self
+        }
     }
 
     fn with_hosts(hosts: impl HostTransport + 'static) -> Self {
-        Self { hosts: Arc::new(hosts), http: Arc::new(DirectHttp) }
+        Self {
+            hosts: Arc::new(hosts),
+            http: Arc::new(DirectHttp),
+        }
     }
 }
 
-pub(crate) const SSH_MISSING: &str = "ssh is not on the PATH; install it, or plan again with another way to the hosts";
+pub(crate) const SSH_MISSING: &str =
+    "ssh is not on the PATH; install it, or plan again with another way to the hosts";
 
 /// The exit code of `ssh` when it cannot connect or log in.
 pub(crate) const SSH_FAILED: i32 = 255;
@@ -79,7 +91,11 @@ pub(crate) struct SshCommand<'a> {
 pub(crate) trait HostTransport: Send + Sync {
     fn has_ssh(&self) -> bool;
 
-    fn run<'a>(&'a self, api: &'a ApiTransport, command: SshCommand<'a>) -> BoxFuture<'a, Result<CommandOutput, CallFailure>>;
+    fn run<'a>(
+        &'a self,
+        api: &'a ApiTransport,
+        command: SshCommand<'a>,
+    ) -> BoxFuture<'a, Result<CommandOutput, CallFailure>>;
 
     fn port_is_open<'a>(
         &self,

@@ -33,20 +33,38 @@ impl HostTransport for SimulatedHosts {
         true
     }
 
-    fn run<'a>(&'a self, api: &'a ApiTransport, command: SshCommand<'a>) -> BoxFuture<'a, Result<CommandOutput, CallFailure>> {
+    fn run<'a>(
+        &'a self,
+        api: &'a ApiTransport,
+        command: SshCommand<'a>,
+    ) -> BoxFuture<'a, Result<CommandOutput, CallFailure>> {
         let request = Request::post(format!("{HOSTS_PATH}/{}/commands", command.address))
             .header(header::CONTENT_TYPE, "application/json")
             .body(json!({ "words": command.words }).to_string().into());
         Box::pin(async move {
             let body = send(api, "create", command.address, request).await?;
-            let SimulatedOutput { stdout, stderr, code } =
-                serde_json::from_slice(&body).map_err(|error| CallFailure::Unreadable(error.to_string()))?;
-            Ok(CommandOutput { stdout: stdout.into_bytes(), stderr: stderr.into_bytes(), code })
+            let SimulatedOutput {
+                stdout,
+                stderr,
+                code,
+            } = serde_json::from_slice(&body)
+                .map_err(|error| CallFailure::Unreadable(error.to_string()))?;
+            Ok(CommandOutput {
+                stdout: stdout.into_bytes(),
+                stderr: stderr.into_bytes(),
+                code,
+            })
         })
     }
 
-    fn port_is_open<'a>(&self, api: Option<&'a ApiTransport>, address: SocketAddr, _: Duration) -> BoxFuture<'a, Option<bool>> {
-        let request = Request::get(format!("{HOSTS_PATH}/{}/{}", address.ip(), address.port())).body(Vec::new());
+    fn port_is_open<'a>(
+        &self,
+        api: Option<&'a ApiTransport>,
+        address: SocketAddr,
+        _: Duration,
+    ) -> BoxFuture<'a, Option<bool>> {
+        let request = Request::get(format!("{HOSTS_PATH}/{}/{}", address.ip(), address.port()))
+            .body(Vec::new());
         Box::pin(async move { Some(send(api?, "get", address.ip(), request).await.is_ok()) })
     }
 }
@@ -58,9 +76,16 @@ async fn send(
     request: http::Result<Request<Vec<u8>>>,
 ) -> Result<Vec<u8>, CallFailure> {
     let request = request.map_err(|error| CallFailure::NotSent(error.to_string()))?;
-    let call =
-        ApiCall { verb, group: String::new(), resource: "hosts".to_owned(), namespace: None, name: Some(address.to_string()) };
-    api.exchange_unfenced(None, call, request).await.map_err(|error| error.failure)
+    let call = ApiCall {
+        verb,
+        group: String::new(),
+        resource: "hosts".to_owned(),
+        namespace: None,
+        name: Some(address.to_string()),
+    };
+    api.exchange_unfenced(None, call, request)
+        .await
+        .map_err(|error| error.failure)
 }
 
 /// One in-process service answers for every address. The user's credentials are never read.

@@ -20,12 +20,23 @@ pub struct Ssh<'a> {
 
 impl<'a> Ssh<'a> {
     /// Does not connect yet. Rejects a user name that `ssh` would parse as an option or host.
-    pub fn new(cluster: &'a Cluster, address: IpAddr, user: &'a str) -> Result<Self, ActivityError> {
+    pub fn new(
+        cluster: &'a Cluster,
+        address: IpAddr,
+        user: &'a str,
+    ) -> Result<Self, ActivityError> {
         let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
         if user.is_empty() || user.starts_with('-') || !user.chars().all(plain) {
-            return Err(ActivityError::permanent("bad-user", format!("{user:?} is not a valid user name; plan again")));
+            return Err(ActivityError::permanent(
+                "bad-user",
+                format!("{user:?} is not a valid user name; plan again"),
+            ));
         }
-        Ok(Self { cluster, address, user })
+        Ok(Self {
+            cluster,
+            address,
+            user,
+        })
     }
 
     /// The `ssh` destination: USER@ADDRESS.
@@ -34,7 +45,11 @@ impl<'a> Ssh<'a> {
     }
 
     /// Runs a fenced command as root, without a local shell.
-    pub async fn command(&self, words: &[&str], effect: CommandEffect) -> Result<CommandOutput, ActivityError> {
+    pub async fn command(
+        &self,
+        words: &[&str],
+        effect: CommandEffect,
+    ) -> Result<CommandOutput, ActivityError> {
         if !self.cluster.external.hosts.has_ssh() {
             return Err(ActivityError::permanent("no-ssh", SSH_MISSING));
         }
@@ -44,16 +59,30 @@ impl<'a> Ssh<'a> {
         };
         let resource = "ssh".to_owned();
         let name = Some(self.place());
-        let call = ApiCall { verb, group: String::new(), resource, namespace: None, name };
+        let call = ApiCall {
+            verb,
+            group: String::new(),
+            resource,
+            namespace: None,
+            name,
+        };
         let operation = async {
             let ended = self.run_unfenced(words).await?;
             if ended.code != SSH_FAILED {
                 return Ok(ended);
             }
             let said = ended.describe();
-            Err(CallFailure::Lost(format!("{}; `ssh {}` must log in without a prompt", tail(&said), self.place())))
+            Err(CallFailure::Lost(format!(
+                "{}; `ssh {}` must log in without a prompt",
+                tail(&said),
+                self.place()
+            )))
         };
-        Ok(self.cluster.fenced(call, Some(words), operation).boxed().await?)
+        Ok(self
+            .cluster
+            .fenced(call, Some(words), operation)
+            .boxed()
+            .await?)
     }
 
     /// Reads a file as root. A failed login is not an error: it shows in the exit code.
@@ -62,8 +91,16 @@ impl<'a> Ssh<'a> {
     }
 
     async fn run_unfenced(&self, words: &[&str]) -> Result<CommandOutput, CallFailure> {
-        let command = SshCommand { address: self.address, user: self.user, words };
-        self.cluster.external.hosts.run(&self.cluster.transport, command).await
+        let command = SshCommand {
+            address: self.address,
+            user: self.user,
+            words,
+        };
+        self.cluster
+            .external
+            .hosts
+            .run(&self.cluster.transport, command)
+            .await
     }
 }
 

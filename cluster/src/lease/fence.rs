@@ -28,7 +28,13 @@ pub(crate) struct Fence {
 
 impl Fence {
     pub(crate) fn new(cluster: ClusterId, holder: String, epoch: u64) -> Arc<Self> {
-        Arc::new(Self { cluster, holder, epoch, lost: watch::Sender::new(None), unsettled: Mutex::new(None) })
+        Arc::new(Self {
+            cluster,
+            holder,
+            epoch,
+            lost: watch::Sender::new(None),
+            unsettled: Mutex::new(None),
+        })
     }
 
     pub(super) fn epoch(&self) -> u64 {
@@ -44,12 +50,18 @@ impl Fence {
         if let Some(lost) = &*self.lost.borrow() {
             return Err(lost.clone());
         }
-        let ours = current.is_some_and(|current| current.holder == self.holder && current.epoch == self.epoch);
+        let ours = current
+            .is_some_and(|current| current.holder == self.holder && current.epoch == self.epoch);
         if ours {
             return Ok(());
         }
-        let to = current.filter(|current| !current.holder.is_empty()).map(|current| current.owner.describe(now));
-        let lost = Lost { cluster: self.cluster.clone(), to };
+        let to = current
+            .filter(|current| !current.holder.is_empty())
+            .map(|current| current.owner.describe(now));
+        let lost = Lost {
+            cluster: self.cluster.clone(),
+            to,
+        };
         self.lost.send_replace(Some(lost.clone()));
         Err(lost)
     }
@@ -62,7 +74,10 @@ impl Fence {
         time: &ServerTime,
         read_lease: impl Fn() -> F,
     ) -> Result<WritePermit, CallError> {
-        let refused = |failure| CallError { call: call.clone().into(), failure };
+        let refused = |failure| CallError {
+            call: call.clone().into(),
+            failure,
+        };
         for _ in 0..MAX_POLLS {
             // Start timing before the read, whose result reflects some later instant.
             let began = DualInstant::of(clock);
@@ -72,22 +87,30 @@ impl Fence {
                 Err(error) if error.is_unauthorized() => return Err(error),
                 Err(error) => {
                     return Err(refused(CallFailure::NotSent(format!(
-                        "can't tell whether this worker still holds the cluster's \
-                                                                 lease: {error}"
+                        "can't tell whether this worker still holds the cluster's lease: {error}"
                     ))));
                 }
             };
-            self.check(current.as_ref(), time.at(clock.now())).map_err(|lost| refused(CallFailure::Fenced(lost.to_string())))?;
+            self.check(current.as_ref(), time.at(clock.now()))
+                .map_err(|lost| refused(CallFailure::Fenced(lost.to_string())))?;
             if began.is_recent(clock) {
-                return Ok(WritePermit { fence: self.clone(), settled: false });
+                return Ok(WritePermit {
+                    fence: self.clone(),
+                    settled: false,
+                });
             }
         }
-        Err(refused(CallFailure::NotSent("each check of the lease took too long to be reliable".to_owned())))
+        Err(refused(CallFailure::NotSent(
+            "each check of the lease took too long to be reliable".to_owned(),
+        )))
     }
 
     /// Whether one of our writes may still take effect.
     pub(super) fn is_unsettled(&self) -> bool {
-        let left = *self.unsettled.lock().unwrap_or_else(PoisonError::into_inner);
+        let left = *self
+            .unsettled
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         left.is_some_and(|left| left.elapsed() < SETTLES_WITHIN)
     }
 }
@@ -101,14 +124,21 @@ pub(crate) struct WritePermit {
 impl WritePermit {
     /// Records the call's outcome.
     pub(crate) fn end<T>(mut self, outcome: &Result<T, CallFailure>) {
-        self.settled = !matches!(outcome, Err(CallFailure::Lost(_) | CallFailure::TimedOut(_)));
+        self.settled = !matches!(
+            outcome,
+            Err(CallFailure::Lost(_) | CallFailure::TimedOut(_))
+        );
     }
 }
 
 impl Drop for WritePermit {
     fn drop(&mut self) {
         if !self.settled {
-            *self.fence.unsettled.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+            *self
+                .fence
+                .unsettled
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
         }
     }
 }
@@ -122,14 +152,24 @@ struct DualInstant {
 
 impl DualInstant {
     fn of(clock: &dyn Clock) -> Self {
-        Self { wall: clock.now(), monotonic: Instant::now() }
+        Self {
+            wall: clock.now(),
+            monotonic: Instant::now(),
+        }
     }
 
-    /// Checks both clocks: only the wall clock shows a suspend, and only the monotonic one survives a clock reset.
+    /// Checks both clocks: only the wall clock shows a suspend, and only the monotonic one survives
+    /// a clock reset.
     fn is_recent(&self, clock: &dyn Clock) -> bool {
         let limit = LEAVES_WITHIN.as_secs_f64();
-        let wall = clock.now().as_micros().saturating_sub(self.wall.as_micros());
-        #[expect(clippy::cast_precision_loss, reason = "seconds are counted here, not microseconds")]
+        let wall = clock
+            .now()
+            .as_micros()
+            .saturating_sub(self.wall.as_micros());
+        #[expect(
+            clippy::cast_precision_loss,
+            reason = "seconds are counted here, not microseconds"
+        )]
         let wall = wall as f64 / 1e6 / clock.speed();
         let monotonic = self.monotonic.elapsed().as_secs_f64();
         monotonic <= limit && (wall - monotonic).abs() <= limit

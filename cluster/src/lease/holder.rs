@@ -23,9 +23,12 @@ pub struct Claim {
 }
 
 impl Holder {
-    /// Whether `identity` is another start of this journal at the same path. The journal lock proves it has exited.
+    /// Whether `identity` is another start of this journal at the same path. The journal lock
+    /// proves it has exited.
     pub(super) fn succeeds(&self, identity: &str) -> bool {
-        let Some((rest, _)) = identity.rsplit_once('/') else { return false };
+        let Some((rest, _)) = identity.rsplit_once('/') else {
+            return false;
+        };
         rest.rsplit_once('/') == Some((&self.home, &self.journal))
     }
 }
@@ -42,7 +45,11 @@ mod tests {
 
     #[test]
     fn only_the_same_journal_at_the_same_place_succeeds_a_holder() {
-        let us = Holder { home: "laptop-1.3f2a".to_owned(), journal: "0198-a".to_owned(), start: "s2".to_owned() };
+        let us = Holder {
+            home: "laptop-1.3f2a".to_owned(),
+            journal: "0198-a".to_owned(),
+            start: "s2".to_owned(),
+        };
         for (identity, expect) in [
             ("laptop-1.3f2a/0198-a/s1", true),
             ("laptop-1.3f2a/0198-a/s2", true),

@@ -31,7 +31,8 @@ pub struct LeaseGuard {
 pub enum ReleaseOutcome {
     /// The lease is free.
     Released,
-    /// Left to expire, because one of our writes may still take effect. Only our journal may reacquire it immediately.
+    /// Left to expire, because one of our writes may still take effect. Only our journal may
+    /// reacquire it immediately.
     LeftToExpire,
     /// It was not ours any more.
     Lost(Lost),
@@ -39,9 +40,20 @@ pub enum ReleaseOutcome {
 
 impl LeaseGuard {
     /// Starts renewing a newly acquired lease.
-    pub(super) fn new(cluster: &Arc<Cluster>, fence: Arc<Fence>, journal: String, current: LeaseRecord) -> Self {
+    pub(super) fn new(
+        cluster: &Arc<Cluster>,
+        fence: Arc<Fence>,
+        journal: String,
+        current: LeaseRecord,
+    ) -> Self {
         let keeper = tokio::spawn(keep(cluster.clone(), fence.clone())).abort_handle();
-        Self { cluster: cluster.clone(), fence, keeper, journal, adopted: current.adopted }
+        Self {
+            cluster: cluster.clone(),
+            fence,
+            keeper,
+            journal,
+            adopted: current.adopted,
+        }
     }
 
     /// The acquisition count. Writes from older epochs are rejected.
@@ -49,19 +61,31 @@ impl LeaseGuard {
         self.fence.epoch()
     }
 
-    /// The other journal that adopted a run, if any. The run continues there regardless of the lease holder.
+    /// The other journal that adopted a run, if any. The run continues there regardless of the
+    /// lease holder.
     pub fn adopted_elsewhere(&self, run: RunId) -> Option<&Adopter> {
-        self.adopted.get(&run).filter(|adopter| adopter.journal != self.journal)
+        self.adopted
+            .get(&run)
+            .filter(|adopter| adopter.journal != self.journal)
     }
 
-    /// The journal that adopted a run before ours. Its later events are in its own replica, if it has one.
+    /// The journal that adopted a run before ours. Its later events are in its own replica, if it
+    /// has one.
     pub fn adopted_after(&self, run: RunId) -> Option<&str> {
-        self.adopted.get(&run).filter(|adopter| adopter.journal == self.journal)?.after.as_deref()
+        self.adopted
+            .get(&run)
+            .filter(|adopter| adopter.journal == self.journal)?
+            .after
+            .as_deref()
     }
 
     /// All runs adopted by other journals.
     pub fn elsewhere(&self) -> BTreeSet<RunId> {
-        self.adopted.keys().copied().filter(|run| self.adopted_elsewhere(*run).is_some()).collect()
+        self.adopted
+            .keys()
+            .copied()
+            .filter(|run| self.adopted_elsewhere(*run).is_some())
+            .collect()
     }
 
     /// Signals loss of the lease. Renewals detect it too, so an idle worker is notified.
@@ -76,7 +100,13 @@ impl LeaseGuard {
             return Ok(ReleaseOutcome::LeftToExpire);
         }
         for _ in 0..MAX_TRIES {
-            match write(&self.cluster, &self.fence, record::released(self.cluster.time())).await {
+            match write(
+                &self.cluster,
+                &self.fence,
+                record::released(self.cluster.time()),
+            )
+            .await
+            {
                 Ok(()) => return Ok(ReleaseOutcome::Released),
                 Err(LeaseWriteError::Lost(lost)) => return Ok(ReleaseOutcome::Lost(lost)),
                 // Raced with the last renewal.
@@ -94,7 +124,8 @@ impl Drop for LeaseGuard {
     }
 }
 
-/// Renews the lease until it is lost. Failures are retried: no other worker can acquire it while the API is down.
+/// Renews the lease until it is lost. Failures are retried: no other worker can acquire it while
+/// the API is down.
 async fn keep(cluster: Arc<Cluster>, fence: Arc<Fence>) {
     let mut pause = RENEW_EVERY;
     loop {
@@ -127,7 +158,9 @@ impl From<CallError> for LeaseWriteError {
 /// Updates the lease if it is ours and unchanged since the read.
 async fn write(cluster: &Cluster, fence: &Fence, parts: Value) -> Result<(), LeaseWriteError> {
     let current = super::take::read(cluster).await?;
-    fence.check(current.as_ref(), cluster.time()).map_err(LeaseWriteError::Lost)?;
+    fence
+        .check(current.as_ref(), cluster.time())
+        .map_err(LeaseWriteError::Lost)?;
     super::take::swap(cluster, current.as_ref(), parts).await?;
     Ok(())
 }

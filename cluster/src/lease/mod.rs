@@ -1,6 +1,10 @@
-//! Exclusive access to a cluster: a worker acquires one Lease before driving anything, and keeps renewing it.
+//! Exclusive access to a cluster: a worker acquires one Lease before driving anything, and keeps
+//! renewing it.
 //!
-//! The lease alone is not enough: a suspended laptop does not know it has expired. So each write checks the lease first (`fence`), and a takeover waits until the previous holder's writes can no longer be in flight ([`take`]). No decision compares two clocks: liveness is determined by watching renewals for a full term on the local clock.
+//! The lease alone is not enough: a suspended laptop does not know it has expired. So each write
+//! checks the lease first (`fence`), and a takeover waits until the previous holder's writes can no
+//! longer be in flight ([`take`]). No decision compares two clocks: liveness is determined by
+//! watching renewals for a full term on the local clock.
 
 mod decide;
 pub(crate) mod fence;
@@ -32,5 +36,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A write must be sent this soon after the lease check, or the check is repeated.
 const LEAVES_WITHIN: Duration = Duration::from_secs(5);
-/// How long after its lease check a write may take effect: sending, connecting, and the server's own one-minute timeout. This covers the call's timeout.
+/// How long after its lease check a write may take effect: sending, connecting, and the server's
+/// own one-minute timeout. This covers the call's timeout.
 const SETTLES_WITHIN: Duration = Duration::from_secs(90);

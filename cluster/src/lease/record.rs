@@ -21,7 +21,8 @@ const RUN: &str = "windlass.dev/run-";
 /// Precedes the previous adopter in an adoption mark.
 const AFTER: &str = " after ";
 
-/// Maximum adoptions remembered, oldest runs dropped first; a journal is unlikely to return after that many. A mark takes about 190 bytes, and annotations are limited to 256 KiB.
+/// Maximum adoptions remembered, oldest runs dropped first; a journal is unlikely to return after
+/// that many. A mark takes about 190 bytes, and annotations are limited to 256 KiB.
 const MAX_MARKS: usize = 500;
 
 /// The lease as it was read.
@@ -76,7 +77,11 @@ impl fmt::Display for Lost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.to {
             Some(owner) => write!(f, "cluster {} is now driven by {owner}", self.cluster),
-            None => write!(f, "the lease of cluster {} was released or deleted by someone else", self.cluster),
+            None => write!(
+                f,
+                "the lease of cluster {} was released or deleted by someone else",
+                self.cluster
+            ),
         }
     }
 }
@@ -85,20 +90,31 @@ impl LeaseRecord {
     pub fn of(lease: &Lease) -> Self {
         let spec = &lease.spec;
         let owner = LeaseOwner {
-            who: lease.annotation(WHO).unwrap_or(&spec.holder_identity).to_owned(),
+            who: lease
+                .annotation(WHO)
+                .unwrap_or(&spec.holder_identity)
+                .to_owned(),
             pid: lease.annotation(PID).and_then(|pid| pid.parse().ok()),
             since: spec.acquire_time.map(Timestamp::from),
             renewed: spec.renew_time.map(Timestamp::from),
             reason: lease.annotation(REASON).map(str::to_owned),
         };
-        let term = u64::try_from(spec.lease_duration_seconds).ok().filter(|seconds| *seconds > 0);
+        let term = u64::try_from(spec.lease_duration_seconds)
+            .ok()
+            .filter(|seconds| *seconds > 0);
         Self {
             version: lease.meta_version().to_owned(),
             holder: spec.holder_identity.clone(),
             epoch: u64::try_from(spec.lease_transitions).unwrap_or(0),
             term: term.map_or(TERM, Duration::from_secs).min(LONGEST_TERM),
             owner,
-            adopted: lease.metadata.annotations.iter().flatten().filter_map(|(key, value)| mark(key, value)).collect(),
+            adopted: lease
+                .metadata
+                .annotations
+                .iter()
+                .flatten()
+                .filter_map(|(key, value)| mark(key, value))
+                .collect(),
         }
     }
 }
@@ -117,27 +133,59 @@ impl LeaseRecord {
 fn mark(key: &str, value: &str) -> Option<(RunId, Adopter)> {
     let run = key.strip_prefix(RUN)?.parse().ok()?;
     let (journal, rest) = value.split_once(' ').unwrap_or((value, ""));
-    let (who, after) = rest.rsplit_once(AFTER).map_or((rest, None), |(who, after)| (who, Some(after.to_owned())));
-    Some((run, Adopter { journal: journal.to_owned(), who: who.to_owned(), after }))
+    let (who, after) = rest
+        .rsplit_once(AFTER)
+        .map_or((rest, None), |(who, after)| (who, Some(after.to_owned())));
+    Some((
+        run,
+        Adopter {
+            journal: journal.to_owned(),
+            who: who.to_owned(),
+            after,
+        },
+    ))
 }
 
 /// The mark for a run we adopt. Repeating an interrupted adoption preserves the previous adopter.
 fn marked(claim: &Claim, before: Option<&Adopter>) -> String {
     let Holder { journal, .. } = &claim.holder;
-    let after = before.and_then(|before| if before.journal == *journal { before.after.as_ref() } else { Some(&before.journal) });
-    let after = after.map(|after| format!("{AFTER}{after}")).unwrap_or_default();
+    let after = before.and_then(|before| {
+        if before.journal == *journal {
+            before.after.as_ref()
+        } else {
+            Some(&before.journal)
+        }
+    });
+    let after = after
+        .map(|after| format!("{AFTER}{after}"))
+        .unwrap_or_default();
     format!("{journal} {}{after}", claim.who)
 }
 
 impl LeaseOwner {
-    /// `ana@laptop-1 (windlass pid 4242, since 2026-03-02 06:00Z, renewed 4 s ago)`. `now` is cluster time.
+    /// `ana@laptop-1 (windlass pid 4242, since 2026-03-02 06:00Z, renewed 4 s ago)`. `now` is
+    /// cluster time.
     pub fn describe(&self, now: Timestamp) -> String {
         let pid = self.pid.map(|pid| format!("windlass pid {pid}"));
-        let since = self.since.map(|since| format!("since {}", since.to_datetime().format("%Y-%m-%d %H:%MZ")));
-        let renewed = self.renewed.map(|renewed| format!("renewed {} ago", rounded(now.since(renewed))));
-        let reason = self.reason.as_ref().map(|reason| format!("taken over: {reason}"));
-        let parts: Vec<String> = [pid, since, renewed, reason].into_iter().flatten().collect();
-        if parts.is_empty() { self.who.clone() } else { format!("{} ({})", self.who, parts.join(", ")) }
+        let since = self
+            .since
+            .map(|since| format!("since {}", since.to_datetime().format("%Y-%m-%d %H:%MZ")));
+        let renewed = self
+            .renewed
+            .map(|renewed| format!("renewed {} ago", rounded(now.since(renewed))));
+        let reason = self
+            .reason
+            .as_ref()
+            .map(|reason| format!("taken over: {reason}"));
+        let parts: Vec<String> = [pid, since, renewed, reason]
+            .into_iter()
+            .flatten()
+            .collect();
+        if parts.is_empty() {
+            self.who.clone()
+        } else {
+            format!("{} ({})", self.who, parts.join(", "))
+        }
     }
 }
 
@@ -163,26 +211,49 @@ pub(super) fn taken(
     write(WHO, json!(claim.who));
     write(PID, json!(claim.pid.to_string()));
     write(REASON, reason.map_or(Value::Null, |reason| json!(reason)));
-    for run in before.into_iter().flat_map(|before| outdated(before, adopting)) {
+    for run in before
+        .into_iter()
+        .flat_map(|before| outdated(before, adopting))
+    {
         write(&format!("{RUN}{run}"), Value::Null);
     }
     for run in adopting {
-        write(&format!("{RUN}{run}"), json!(marked(claim, before.and_then(|before| before.adopted.get(run)))));
+        write(
+            &format!("{RUN}{run}"),
+            json!(marked(
+                claim,
+                before.and_then(|before| before.adopted.get(run))
+            )),
+        );
     }
     if before.is_none() {
         // A new object has nothing to remove.
         annotations.retain(|_, value| !value.is_null());
     }
     let spec = json!({
-        "holderIdentity": claim.holder.to_string(), "leaseTransitions": epoch, "leaseDurationSeconds": TERM.as_secs(),
-        "acquireTime": micro_time(now), "renewTime": micro_time(now),
+        "holderIdentity": claim.holder.to_string(),
+        "leaseTransitions": epoch,
+        "leaseDurationSeconds": TERM.as_secs(),
+        "acquireTime": micro_time(now),
+        "renewTime": micro_time(now),
     });
-    (epoch, json!({"metadata": {"annotations": annotations}, "spec": spec}))
+    (
+        epoch,
+        json!({"metadata": {"annotations": annotations}, "spec": spec}),
+    )
 }
 
 /// The oldest marks over the limit. Run IDs sort by creation time.
-fn outdated<'a>(before: &'a LeaseRecord, adopting: &'a [RunId]) -> impl Iterator<Item = RunId> + 'a {
-    let kept: Vec<RunId> = before.adopted.keys().copied().filter(|run| !adopting.contains(run)).collect();
+fn outdated<'a>(
+    before: &'a LeaseRecord,
+    adopting: &'a [RunId],
+) -> impl Iterator<Item = RunId> + 'a {
+    let kept: Vec<RunId> = before
+        .adopted
+        .keys()
+        .copied()
+        .filter(|run| !adopting.contains(run))
+        .collect();
     let beyond = (kept.len() + adopting.len()).saturating_sub(MAX_MARKS);
     kept.into_iter().take(beyond)
 }
@@ -228,8 +299,16 @@ mod tests {
     }
 
     fn claim() -> Claim {
-        let holder = Holder { home: "laptop-1.3f2a".to_owned(), journal: "0198-a".to_owned(), start: "s1".to_owned() };
-        Claim { holder, who: "ana@laptop-1".to_owned(), pid: 4242 }
+        let holder = Holder {
+            home: "laptop-1.3f2a".to_owned(),
+            journal: "0198-a".to_owned(),
+            start: "s1".to_owned(),
+        };
+        Claim {
+            holder,
+            who: "ana@laptop-1".to_owned(),
+            pid: 4242,
+        }
     }
 
     fn read(parts: &Value) -> LeaseRecord {
@@ -240,18 +319,42 @@ mod tests {
     fn lease_record_round_trips() {
         let at = Timestamp::from_micros(1_772_431_200_000_007);
         let (epoch, parts) = taken(&claim(), None, None, &[run(7)], at);
-        assert_eq!((epoch, &parts["spec"]["renewTime"]), (1, &json!("2026-03-02T06:00:00.000007Z")));
+        assert_eq!(
+            (epoch, &parts["spec"]["renewTime"]),
+            (1, &json!("2026-03-02T06:00:00.000007Z"))
+        );
         let current = read(&created(parts));
         assert_eq!(current.holder, claim().holder.to_string());
         assert_eq!((current.epoch, current.term), (1, TERM));
-        let ana = Adopter { journal: "0198-a".to_owned(), who: "ana@laptop-1".to_owned(), after: None };
+        let ana = Adopter {
+            journal: "0198-a".to_owned(),
+            who: "ana@laptop-1".to_owned(),
+            after: None,
+        };
         assert_eq!(current.adopted[&run(7)], ana);
         let now = at.plus(Duration::from_secs(4));
-        assert_eq!(current.owner.describe(now), "ana@laptop-1 (windlass pid 4242, since 2026-03-02 06:00Z, renewed 4 s ago)");
+        assert_eq!(
+            current.owner.describe(now),
+            "ana@laptop-1 (windlass pid 4242, since 2026-03-02 06:00Z, renewed 4 s ago)"
+        );
         // A clock ahead of the cluster's does not yield a negative age.
-        assert!(current.owner.describe(Timestamp::from_micros(0)).contains("renewed 0 s ago"));
+        assert!(
+            current
+                .owner
+                .describe(Timestamp::from_micros(0))
+                .contains("renewed 0 s ago")
+        );
         let (epoch, over) = taken(&claim(), Some(&current), Some("laptop lost"), &[], at);
-        assert_eq!((epoch, read(&over).owner.describe(now).contains("taken over: laptop lost")), (2, true));
+        assert_eq!(
+            (
+                epoch,
+                read(&over)
+                    .owner
+                    .describe(now)
+                    .contains("taken over: laptop lost")
+            ),
+            (2, true)
+        );
     }
 
     /// Catches: a second adoption overwrites our own mark.
@@ -259,25 +362,54 @@ mod tests {
     fn mark_records_the_previous_adopter() {
         let claim = |journal: &str| {
             let claim = claim();
-            Claim { holder: Holder { journal: journal.to_owned(), ..claim.holder }, ..claim }
+            Claim {
+                holder: Holder {
+                    journal: journal.to_owned(),
+                    ..claim.holder
+                },
+                ..claim
+            }
         };
         let mut current = None;
-        for (journal, expect) in
-            [("a", None), ("a", None), ("b", Some("a")), ("b", Some("a")), ("c", Some("b")), ("b", Some("c"))]
-        {
-            let (_, parts) = taken(&claim(journal), current.as_ref(), Some("lost"), &[run(7)], Timestamp::default());
+        for (journal, expect) in [
+            ("a", None),
+            ("a", None),
+            ("b", Some("a")),
+            ("b", Some("a")),
+            ("c", Some("b")),
+            ("b", Some("c")),
+        ] {
+            let (_, parts) = taken(
+                &claim(journal),
+                current.as_ref(),
+                Some("lost"),
+                &[run(7)],
+                Timestamp::default(),
+            );
             let now = read(&created(parts));
             let mark = &now.adopted[&run(7)];
-            assert_eq!((mark.journal.as_str(), mark.who.as_str(), mark.after.as_deref()), (journal, "ana@laptop-1", expect));
+            assert_eq!(
+                (
+                    mark.journal.as_str(),
+                    mark.who.as_str(),
+                    mark.after.as_deref()
+                ),
+                (journal, "ana@laptop-1", expect)
+            );
             current = Some(now);
         }
     }
 
     #[test]
     fn parses_an_externally_created_lease() {
-        let current = read(&json!({"metadata": {"annotations": {"windlass.dev/run-x": "1", "a": "b"}}, "spec": {
-            "holderIdentity": "somebody", "leaseTransitions": -3, "leaseDurationSeconds": null}}));
-        assert_eq!((current.epoch, current.term, current.adopted.len()), (0, TERM, 0));
+        let current = read(
+            &json!({"metadata": {"annotations": {"windlass.dev/run-x": "1", "a": "b"}}, "spec": {
+            "holderIdentity": "somebody", "leaseTransitions": -3, "leaseDurationSeconds": null}}),
+        );
+        assert_eq!(
+            (current.epoch, current.term, current.adopted.len()),
+            (0, TERM, 0)
+        );
         assert_eq!(current.owner.describe(Timestamp::default()), "somebody");
     }
 
@@ -286,10 +418,19 @@ mod tests {
         let all: Vec<RunId> = (0..MAX_MARKS).map(run).collect();
         let (_, parts) = taken(&claim(), None, None, &all, Timestamp::default());
         let full = read(&created(parts));
-        let (_, next) = taken(&claim(), Some(&full), None, &[run(9), run(1_000)], Timestamp::default());
+        let (_, next) = taken(
+            &claim(),
+            Some(&full),
+            None,
+            &[run(9), run(1_000)],
+            Timestamp::default(),
+        );
         let annotations = next["metadata"]["annotations"].as_object().unwrap();
-        let gone: Vec<&String> =
-            annotations.iter().filter(|(key, value)| value.is_null() && *key != REASON).map(|(key, _)| key).collect();
+        let gone: Vec<&String> = annotations
+            .iter()
+            .filter(|(key, value)| value.is_null() && *key != REASON)
+            .map(|(key, _)| key)
+            .collect();
         assert_eq!(gone, [&format!("{RUN}{}", run(0))]);
     }
 }

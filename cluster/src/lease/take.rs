@@ -11,7 +11,10 @@ use windlass_engine::{ActivityError, RunId};
 use super::decide::{HolderWatch, LeaseDecision};
 use super::fence::Fence;
 use super::record::{self, LeaseRecord, Lost};
-use super::{Claim, Holder, LEAVES_WITHIN, LeaseGuard, NAME, NAMESPACE, POLL_INTERVAL, RENEW_EVERY, SETTLES_WITHIN};
+use super::{
+    Claim, Holder, LEAVES_WITHIN, LeaseGuard, NAME, NAMESPACE, POLL_INTERVAL, RENEW_EVERY,
+    SETTLES_WITHIN,
+};
 use crate::api::Patch;
 use crate::client::Cluster;
 use crate::error::{ApiCall, CallError, classify};
@@ -65,8 +68,13 @@ pub enum LeaseError {
 /// A callback for progress messages while waiting.
 pub type OnProgress<'a> = &'a (dyn Fn(&str) + Send + Sync);
 
-/// Watches for one renewal period to see whether another worker drives the cluster. Read-only. `us` is `None` until our journal has an ID.
-pub async fn check_available(cluster: &Cluster, us: Option<&Holder>, on_progress: OnProgress<'_>) -> Result<(), LeaseError> {
+/// Watches for one renewal period to see whether another worker drives the cluster. Read-only. `us`
+/// is `None` until our journal has an ID.
+pub async fn check_available(
+    cluster: &Cluster,
+    us: Option<&Holder>,
+    on_progress: OnProgress<'_>,
+) -> Result<(), LeaseError> {
     let mut taker = Acquirer::new(cluster, us, on_progress);
     match tokio::time::timeout(cluster.scaled(RENEW_EVERY + POLL_INTERVAL), taker.find()).await {
         Ok(found) => found.map(drop),
@@ -79,13 +87,20 @@ pub async fn check_available(cluster: &Cluster, us: Option<&Holder>, on_progress
 ///
 /// # Errors
 /// If the lease cannot be read.
-pub async fn adopted_by_others(cluster: &Cluster, us: &Holder) -> Result<BTreeSet<RunId>, CallError> {
+pub async fn adopted_by_others(
+    cluster: &Cluster,
+    us: &Holder,
+) -> Result<BTreeSet<RunId>, CallError> {
     let current = read(cluster).await?;
     let adopted = current.into_iter().flat_map(|current| current.adopted);
-    Ok(adopted.filter(|(_, adopter)| adopter.journal != us.journal).map(|(run, _)| run).collect())
+    Ok(adopted
+        .filter(|(_, adopter)| adopter.journal != us.journal)
+        .map(|(run, _)| run)
+        .collect())
 }
 
-/// Acquires the lease and marks adopted runs in one write. Returns once no other holder's write can take effect. From then on, every write on this connection checks the lease first.
+/// Acquires the lease and marks adopted runs in one write. Returns once no other holder's write can
+/// take effect. From then on, every write on this connection checks the lease first.
 pub async fn take(
     cluster: &Arc<Cluster>,
     claim: &Claim,
@@ -98,8 +113,12 @@ pub async fn take(
         AcquireMode::IfFree => (None, false),
         AcquireMode::TakeOver { reason, force } => (Some(reason.as_str()), *force),
     };
-    let mut taker = Acquirer { force, ..Acquirer::new(cluster, Some(&claim.holder), on_progress) };
-    // The holder whose writes may be in flight. Kept because after a lost response, the next read shows us as holder.
+    let mut taker = Acquirer {
+        force,
+        ..Acquirer::new(cluster, Some(&claim.holder), on_progress)
+    };
+    // The holder whose writes may be in flight. Kept because after a lost response, the next read
+    // shows us as holder.
     let mut other = None;
     let mut races = 0;
     loop {
@@ -107,7 +126,13 @@ pub async fn take(
         if found.from_other {
             other.clone_from(&found.current);
         }
-        let (epoch, parts) = record::taken(claim, found.current.as_ref(), reason, adopting, cluster.time());
+        let (epoch, parts) = record::taken(
+            claim,
+            found.current.as_ref(),
+            reason,
+            adopting,
+            cluster.time(),
+        );
         match swap(cluster, found.current.as_ref(), parts).await {
             Ok(current) => {
                 let fence = Fence::new(cluster.id().clone(), claim.holder.to_string(), epoch);
@@ -123,7 +148,12 @@ pub async fn take(
                 }
                 return Ok(held);
             }
-            Err(error) if races == MAX_RACES => return Err(LeaseError::Call { cluster: cluster.id().to_string(), error }),
+            Err(error) if races == MAX_RACES => {
+                return Err(LeaseError::Call {
+                    cluster: cluster.id().to_string(),
+                    error,
+                });
+            }
             Err(error) => taker.on_error(error).await?,
         }
         races += 1;
@@ -161,7 +191,15 @@ struct AvailableLease {
 
 impl<'a> Acquirer<'a> {
     fn new(cluster: &'a Cluster, us: Option<&'a Holder>, on_progress: OnProgress<'a>) -> Self {
-        Self { cluster, us, force: false, on_progress, watch: HolderWatch::default(), failures: 0, has_reported: false }
+        Self {
+            cluster,
+            us,
+            force: false,
+            on_progress,
+            watch: HolderWatch::default(),
+            failures: 0,
+            has_reported: false,
+        }
     }
 
     /// Polls the lease until it can be acquired.
@@ -170,9 +208,21 @@ impl<'a> Acquirer<'a> {
             match read(self.cluster).await {
                 Ok(current) => {
                     self.failures = 0;
-                    let term = current.as_ref().map_or(Duration::ZERO, |current| self.cluster.scaled(current.term));
-                    match self.watch.judge(current.as_ref(), self.us, self.force, (Instant::now(), term)) {
-                        LeaseDecision::Take { from_other } => return Ok(AvailableLease { current, from_other }),
+                    let term = current
+                        .as_ref()
+                        .map_or(Duration::ZERO, |current| self.cluster.scaled(current.term));
+                    match self.watch.judge(
+                        current.as_ref(),
+                        self.us,
+                        self.force,
+                        (Instant::now(), term),
+                    ) {
+                        LeaseDecision::Take { from_other } => {
+                            return Ok(AvailableLease {
+                                current,
+                                from_other,
+                            });
+                        }
                         LeaseDecision::Refuse => return Err(self.driven(current.as_ref())),
                         LeaseDecision::Watch => self.report_progress(current.as_ref()),
                     }
@@ -188,11 +238,16 @@ impl<'a> Acquirer<'a> {
         self.watch.interrupted();
         self.failures += 1;
         if error.is_forbidden() {
-            return Err(LeaseError::Forbidden { permission: error.call.permission() });
+            return Err(LeaseError::Forbidden {
+                permission: error.call.permission(),
+            });
         }
         let lasts = classify(&error).kind == windlass_engine::FailureKind::Permanent;
         if lasts || self.failures > MAX_FAILURES {
-            return Err(LeaseError::Call { cluster: self.cluster.id().to_string(), error });
+            return Err(LeaseError::Call {
+                cluster: self.cluster.id().to_string(),
+                error,
+            });
         }
         if !error.is_precondition() {
             tokio::time::sleep(self.cluster.scaled(POLL_INTERVAL)).await;
@@ -201,18 +256,25 @@ impl<'a> Acquirer<'a> {
     }
 
     fn driven(&self, current: Option<&LeaseRecord>) -> LeaseError {
-        let owner = current.map(|current| current.owner.describe(self.cluster.time())).unwrap_or_default();
-        LeaseError::Driven { cluster: self.cluster.id().to_string(), owner }
+        let owner = current
+            .map(|current| current.owner.describe(self.cluster.time()))
+            .unwrap_or_default();
+        LeaseError::Driven {
+            cluster: self.cluster.id().to_string(),
+            owner,
+        }
     }
 
     fn report_progress(&mut self, current: Option<&LeaseRecord>) {
-        let Some(current) = current.filter(|_| !self.has_reported) else { return };
+        let Some(current) = current.filter(|_| !self.has_reported) else {
+            return;
+        };
         self.has_reported = true;
         let owner = current.owner.describe(self.cluster.time());
         let term = current.term.as_secs();
         (self.on_progress)(&format!(
-            "the cluster's lease is held by {owner}; watching for up to {term} s whether that worker is still \
-                              alive"
+            "the cluster's lease is held by {owner}; watching for up to {term} s whether that \
+             worker is still alive"
         ));
     }
 }
@@ -224,10 +286,18 @@ pub(super) async fn read(cluster: &Cluster) -> Result<Option<LeaseRecord>, CallE
 }
 
 /// Writes the lease if it is unchanged. Bypasses the fence, which itself depends on the lease.
-pub(super) async fn swap(cluster: &Cluster, before: Option<&LeaseRecord>, parts: Value) -> Result<LeaseRecord, CallError> {
-    let Some(before) = before else { return establish(cluster, &record::created(parts)).await };
+pub(super) async fn swap(
+    cluster: &Cluster,
+    before: Option<&LeaseRecord>,
+    parts: Value,
+) -> Result<LeaseRecord, CallError> {
+    let Some(before) = before else {
+        return establish(cluster, &record::created(parts)).await;
+    };
     let patch = Patch::Merge(record::guarded(parts, &before.version));
-    let lease: Lease = cluster.patch_unfenced(Some(NAMESPACE), NAME, &patch).await?;
+    let lease: Lease = cluster
+        .patch_unfenced(Some(NAMESPACE), NAME, &patch)
+        .await?;
     Ok(LeaseRecord::of(&lease))
 }
 
@@ -244,7 +314,8 @@ async fn establish(cluster: &Cluster, lease: &Value) -> Result<LeaseRecord, Call
 }
 
 async fn make_namespace(cluster: &Cluster) -> Result<(), CallError> {
-    let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
+    let namespace =
+        json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
     match cluster.create_unfenced::<Namespace>(None, &namespace).await {
         // Created concurrently.
         Err(error) if error.is_precondition() => Ok(()),
@@ -254,7 +325,8 @@ async fn make_namespace(cluster: &Cluster) -> Result<(), CallError> {
 
 const _: () = assert!(LEAVES_WITHIN.as_secs() + CALL_LIMIT.as_secs() < SETTLES_WITHIN.as_secs());
 
-/// Maximum speedup of lease timings on a simulated cluster with a fast clock; its calls take milliseconds.
+/// Maximum speedup of lease timings on a simulated cluster with a fast clock; its calls take
+/// milliseconds.
 const FASTEST: f64 = 30.0;
 
 impl Cluster {
@@ -263,7 +335,8 @@ impl Cluster {
         time.div_f64(self.transport.clock.speed().clamp(1.0, FASTEST))
     }
 
-    /// Sets our identity before a lease is acquired, so our journal's old lease is not seen as foreign.
+    /// Sets our identity before a lease is acquired, so our journal's old lease is not seen as
+    /// foreign.
     pub fn introduce(&self, holder: Holder) {
         // Any earlier value came from this same process.
         self.transport.us.get_or_init(|| holder);
@@ -276,7 +349,13 @@ impl Cluster {
 
     /// Checks the lease before changing a cluster resource outside the Kubernetes API.
     pub async fn check_lease(&self, tool: &str) -> Result<(), ActivityError> {
-        let call = ApiCall { verb: "run", group: String::new(), resource: tool.to_owned(), namespace: None, name: None };
+        let call = ApiCall {
+            verb: "run",
+            group: String::new(),
+            resource: tool.to_owned(),
+            namespace: None,
+            name: None,
+        };
         let client = self.transport.client().borrow().clone();
         if let Some(passage) = self.transport.admit(&client, &call).await? {
             passage.end(&Ok(()));

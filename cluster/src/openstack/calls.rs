@@ -32,7 +32,10 @@ pub(crate) struct Clouds {
 
 impl Clouds {
     pub(crate) fn new(given: Option<CloudAccess>) -> Self {
-        Self { given, open: Mutex::default() }
+        Self {
+            given,
+            open: Mutex::default(),
+        }
     }
 }
 
@@ -56,7 +59,10 @@ impl Cluster {
     pub async fn cloud(&self, name: &str) -> Result<Cloud<'_>, ActivityError> {
         let mut open = self.clouds.open.lock().await;
         if let Some(account) = open.get(name) {
-            return Ok(Cloud { cluster: self, account: account.clone() });
+            return Ok(Cloud {
+                cluster: self,
+                account: account.clone(),
+            });
         }
         let http = self.external.http.clone();
         let access = match &self.clouds.given {
@@ -65,10 +71,20 @@ impl Cluster {
         };
         let plain_http = self.plain_http().clone();
         let refused = |why| ActivityError::permanent("plain-http", format!("cloud {name}: {why}"));
-        http.check_encrypted(&plain_http, &access.auth_url).map_err(refused)?;
-        let account = Arc::new(CloudAccount { access, plain_http, http, session: Mutex::default(), clients: Mutex::default() });
+        http.check_encrypted(&plain_http, &access.auth_url)
+            .map_err(refused)?;
+        let account = Arc::new(CloudAccount {
+            access,
+            plain_http,
+            http,
+            session: Mutex::default(),
+            clients: Mutex::default(),
+        });
         open.insert(name.to_owned(), account.clone());
-        Ok(Cloud { cluster: self, account })
+        Ok(Cloud {
+            cluster: self,
+            account,
+        })
     }
 }
 
@@ -88,8 +104,20 @@ impl Cloud<'_> {
     pub async fn list<R: Resource>(&self, query: &[(&str, &str)]) -> Result<Vec<R>, ActivityError> {
         let mut objects: Vec<R> = Vec::new();
         loop {
-            let path = format!("{}?{}", R::LIST, page_query(query, objects.last().map(R::id)));
-            let mut body = self.call(call_on::<R>("list", None), Method::GET, R::SERVICE, &path, None).await?;
+            let path = format!(
+                "{}?{}",
+                R::LIST,
+                page_query(query, objects.last().map(R::id))
+            );
+            let mut body = self
+                .call(
+                    call_on::<R>("list", None),
+                    Method::GET,
+                    R::SERVICE,
+                    &path,
+                    None,
+                )
+                .await?;
             let page: Vec<R> = read(body[R::MANY].take())?;
             let is_last = page.is_empty() || !has_next(&body, R::MANY);
             objects.extend(page);
@@ -102,7 +130,16 @@ impl Cloud<'_> {
     /// Requests deletion; returns whether the object existed.
     pub async fn delete<R: Resource>(&self, id: &str, query: &str) -> Result<bool, CloudError> {
         let path = format!("{}/{}{query}", R::PATH, checked::<R>(id)?);
-        match self.call(call_on::<R>("delete", Some(id)), Method::DELETE, R::SERVICE, &path, None).await {
+        match self
+            .call(
+                call_on::<R>("delete", Some(id)),
+                Method::DELETE,
+                R::SERVICE,
+                &path,
+                None,
+            )
+            .await
+        {
             Ok(_) => Ok(true),
             Err(error) if error.is_not_found() => Ok(false),
             Err(error) => Err(CloudError::of(error)),
@@ -110,15 +147,37 @@ impl Cloud<'_> {
     }
 
     /// Invokes a named action on an object: `remove_router_interface`.
-    pub async fn change<R: Resource>(&self, method: Method, id: &str, change: &str, body: &Value) -> Result<Value, CloudError> {
+    pub async fn change<R: Resource>(
+        &self,
+        method: Method,
+        id: &str,
+        change: &str,
+        body: &Value,
+    ) -> Result<Value, CloudError> {
         let path = format!("{}/{}/{change}", R::PATH, checked::<R>(id)?);
-        self.call(call_on::<R>("update", Some(id)), method, R::SERVICE, &path, Some(body)).await.map_err(CloudError::of)
+        self.call(
+            call_on::<R>("update", Some(id)),
+            method,
+            R::SERVICE,
+            &path,
+            Some(body),
+        )
+        .await
+        .map_err(CloudError::of)
     }
 
     /// Reads a subresource: `os-instance-actions`.
     pub async fn look<R: Resource>(&self, id: &str, below: &str) -> Result<Value, ActivityError> {
         let path = format!("{}/{}/{below}", R::PATH, checked::<R>(id)?);
-        Ok(self.call(call_on::<R>("get", Some(id)), Method::GET, R::SERVICE, &path, None).await?)
+        Ok(self
+            .call(
+                call_on::<R>("get", Some(id)),
+                Method::GET,
+                R::SERVICE,
+                &path,
+                None,
+            )
+            .await?)
     }
 
     fn call<'a>(
@@ -129,7 +188,12 @@ impl Cloud<'_> {
         path: &'a str,
         body: Option<&'a Value>,
     ) -> BoxFuture<'a, Result<Value, CallError>> {
-        let operation = async move { self.account.answer(method, service, path, body).await?.json() };
+        let operation = async move {
+            self.account
+                .answer(method, service, path, body)
+                .await?
+                .json()
+        };
         Box::pin(self.cluster.fenced(call, None, operation))
     }
 }
@@ -145,7 +209,9 @@ pub enum CloudError {
 impl CloudError {
     fn of(error: CallError) -> Self {
         let conflict = match &error.failure {
-            CallFailure::Answered { status, .. } if status.code == 409 => Some(status.message.clone()),
+            CallFailure::Answered { status, .. } if status.code == 409 => {
+                Some(status.message.clone())
+            }
             CallFailure::Answered { .. }
             | CallFailure::NotSent(_)
             | CallFailure::Lost(_)
@@ -174,7 +240,8 @@ impl From<CloudError> for ActivityError {
 }
 
 impl CloudAccount {
-    /// Sends one request. With an expired token it has no effect, and is retried once with a new one.
+    /// Sends one request. With an expired token it has no effect, and is retried once with a new
+    /// one.
     async fn answer(
         &self,
         method: Method,
@@ -186,13 +253,21 @@ impl CloudAccount {
         loop {
             let session = self.session(is_second).await?;
             let (server, base) = session.place(service, &self.access)?;
-            let mut request = Request::builder().method(method.clone()).uri(format!("{base}/{path}"));
-            request = request.header(TOKEN, session.token.clone()).header(header::ACCEPT, "application/json");
+            let mut request = Request::builder()
+                .method(method.clone())
+                .uri(format!("{base}/{path}"));
+            request = request
+                .header(TOKEN, session.token.clone())
+                .header(header::ACCEPT, "application/json");
             if body.is_some() {
                 request = request.header(header::CONTENT_TYPE, "application/json");
             }
-            let text = body.map(|body| body.to_string().into_bytes()).unwrap_or_default();
-            let request = request.body(text).map_err(|error| CallFailure::NotSent(error.to_string()))?;
+            let text = body
+                .map(|body| body.to_string().into_bytes())
+                .unwrap_or_default();
+            let request = request
+                .body(text)
+                .map_err(|error| CallFailure::NotSent(error.to_string()))?;
             let answer = wire::send(self.client(server).await?, request).await?;
             if answer.status == StatusCode::UNAUTHORIZED && !is_second {
                 is_second = true;
@@ -208,7 +283,9 @@ impl CloudAccount {
             Some(session) if !renew => Ok(session.clone()),
             Some(_) | None => {
                 let (server, request) = login::request(&self.access)?;
-                let answer = wire::send(self.client(&server).await?, request).await.map_err(not_sent)?;
+                let answer = wire::send(self.client(&server).await?, request)
+                    .await
+                    .map_err(not_sent)?;
                 let new = login::session(&self.access, &answer).map_err(not_sent)?;
                 *session = Some(new.clone());
                 Ok(new)
@@ -218,7 +295,9 @@ impl CloudAccount {
 
     async fn client(&self, server: &str) -> Result<kube::Client, CallFailure> {
         // The catalogue may name unencrypted services behind an encrypted login.
-        self.http.check_encrypted(&self.plain_http, server).map_err(CallFailure::NotSent)?;
+        self.http
+            .check_encrypted(&self.plain_http, server)
+            .map_err(CallFailure::NotSent)?;
         let mut clients = self.clients.lock().await;
         if let Some(client) = clients.get(server) {
             return Ok(client.clone());
@@ -234,36 +313,61 @@ impl CloudAccount {
 fn not_sent(failure: CallFailure) -> CallFailure {
     match failure {
         CallFailure::NoCredentials(_) | CallFailure::NotSent(_) => failure,
-        CallFailure::Answered { status, .. } => {
-            CallFailure::NotSent(format!("the login failed with {}: {}", status.code, status.message))
-        }
+        CallFailure::Answered { status, .. } => CallFailure::NotSent(format!(
+            "the login failed with {}: {}",
+            status.code, status.message
+        )),
         CallFailure::Lost(why) | CallFailure::Unreadable(why) | CallFailure::Fenced(why) => {
             CallFailure::NotSent(format!("the login: {why}"))
         }
-        CallFailure::TimedOut(limit) => CallFailure::NotSent(format!("the login: no answer within {} s", limit.as_secs())),
+        CallFailure::TimedOut(limit) => {
+            CallFailure::NotSent(format!("the login: no answer within {} s", limit.as_secs()))
+        }
     }
 }
 
 /// Validates an ID for use in a path. An empty one would address the whole collection.
 fn checked<R: Resource>(id: &str) -> Result<&str, ActivityError> {
-    let is_id = !id.is_empty() && id.len() <= 64 && id.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-    let bad = || ActivityError::permanent("no-id", format!("{id:?} is not a valid ID for {}; nothing was requested", R::PATH));
+    let is_id = !id.is_empty()
+        && id.len() <= 64
+        && id.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
+    let bad = || {
+        ActivityError::permanent(
+            "no-id",
+            format!(
+                "{id:?} is not a valid ID for {}; nothing was requested",
+                R::PATH
+            ),
+        )
+    };
     if is_id { Ok(id) } else { Err(bad()) }
 }
 
 fn call_on<R: Resource>(verb: &'static str, id: Option<&str>) -> ApiCall {
     let resource = R::PATH.rsplit('/').next().unwrap_or(R::PATH).to_owned();
-    ApiCall { verb, group: "openstack".to_owned(), resource, namespace: None, name: id.map(str::to_owned) }
+    ApiCall {
+        verb,
+        group: "openstack".to_owned(),
+        resource,
+        namespace: None,
+        name: id.map(str::to_owned),
+    }
 }
 
 fn read<T: serde::de::DeserializeOwned>(value: Value) -> Result<T, ActivityError> {
-    serde_json::from_value(value)
-        .map_err(|error| ActivityError::permanent("unreadable", format!("unexpected answer from the cloud: {error}")))
+    serde_json::from_value(value).map_err(|error| {
+        ActivityError::permanent(
+            "unreadable",
+            format!("unexpected answer from the cloud: {error}"),
+        )
+    })
 }
 
 fn page_query(query: &[(&str, &str)], marker: Option<&str>) -> String {
     let mut pairs = form_urlencoded::Serializer::new(String::new());
-    pairs.extend_pairs(query).append_pair("limit", &PAGE.to_string());
+    pairs
+        .extend_pairs(query)
+        .append_pair("limit", &PAGE.to_string());
     if let Some(marker) = marker {
         pairs.append_pair("marker", marker);
     }
@@ -271,5 +375,9 @@ fn page_query(query: &[(&str, &str)], marker: Option<&str>) -> String {
 }
 
 fn has_next(body: &Value, many: &str) -> bool {
-    body[format!("{many}_links")].as_array().into_iter().flatten().any(|link| link["rel"] == "next")
+    body[format!("{many}_links")]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .any(|link| link["rel"] == "next")
 }

@@ -1,6 +1,9 @@
-//! An in-cluster journal replica, stored as Secrets in the windlass namespace. Users allowed to continue a maintenance can read it; ordinary cluster readers cannot.
+//! An in-cluster journal replica, stored as Secrets in the windlass namespace. Users allowed to
+//! continue a maintenance can read it; ordinary cluster readers cannot.
 //!
-//! An index Secret lists each run's chunk count and the ended runs. The others hold the chunks of events. A chunk counts once the index lists it, and a full chunk is never rewritten. Every write is fenced and conditional on the resource version.
+//! An index Secret lists each run's chunk count and the ended runs. The others hold the chunks of
+//! events. A chunk counts once the index lists it, and a full chunk is never rewritten. Every write
+//! is fenced and conditional on the resource version.
 
 mod read;
 mod secret;
@@ -24,7 +27,8 @@ fn describe(error: &CallError) -> ReplicaError {
     if error.is_forbidden() {
         let permission = error.call.permission();
         return ReplicaError::trouble(format!(
-            "permission missing: {permission}; `windlass rbac WORKFLOW --mirror cluster` prints the roles that this login needs"
+            "permission missing: {permission}; `windlass rbac WORKFLOW --mirror cluster` prints \
+             the roles that this login needs"
         ));
     }
     match &error.failure {

@@ -56,7 +56,12 @@ pub(super) struct ReplicaDescriptor {
 
 impl Default for ReplicaDescriptor {
     fn default() -> Self {
-        Self { format: FORMAT, required: false, chunks: BTreeMap::new(), let_go: BTreeSet::new() }
+        Self {
+            format: FORMAT,
+            required: false,
+            chunks: BTreeMap::new(),
+            let_go: BTreeSet::new(),
+        }
     }
 }
 
@@ -87,18 +92,31 @@ impl SecretLocation {
         let name = secret.name();
         let uid = secret.uid_text();
         let version = secret.meta_version();
-        Self { name: name.to_owned(), uid: uid.to_owned(), version: version.to_owned() }
+        Self {
+            name: name.to_owned(),
+            uid: uid.to_owned(),
+            version: version.to_owned(),
+        }
     }
 }
 
 /// The label selector for one replica or all.
 pub(super) fn labels(journal: Option<&str>) -> String {
-    journal.map_or_else(|| format!("{MANAGED_BY}={TOOL},{JOURNAL}"), |id| format!("{MANAGED_BY}={TOOL},{JOURNAL}={id}"))
+    journal.map_or_else(
+        || format!("{MANAGED_BY}={TOOL},{JOURNAL}"),
+        |id| format!("{MANAGED_BY}={TOOL},{JOURNAL}={id}"),
+    )
 }
 
 /// The journal whose records a Secret holds.
 pub(super) fn journal_of(secret: &ReplicaSecret) -> &str {
-    secret.metadata.labels.as_ref().and_then(|labels| labels.get(JOURNAL)).map(String::as_str).unwrap_or_default()
+    secret
+        .metadata
+        .labels
+        .as_ref()
+        .and_then(|labels| labels.get(JOURNAL))
+        .map(String::as_str)
+        .unwrap_or_default()
 }
 
 /// The name of a replica's index Secret.
@@ -107,12 +125,20 @@ pub(super) fn about_name(journal: &str) -> String {
 }
 
 pub(super) fn chunk_name(journal: &str, run: RunId, number: u32) -> String {
-    format!("windlass-{}-{}-{number}", short(journal), short(&run.to_string()))
+    format!(
+        "windlass-{}-{}-{number}",
+        short(journal),
+        short(&run.to_string())
+    )
 }
 
 /// The tail of an ID. The head is a timestamp, which several may share.
 fn short(id: &str) -> String {
-    let plain: Vec<char> = id.chars().filter(char::is_ascii_alphanumeric).map(|c| c.to_ascii_lowercase()).collect();
+    let plain: Vec<char> = id
+        .chars()
+        .filter(char::is_ascii_alphanumeric)
+        .map(|c| c.to_ascii_lowercase())
+        .collect();
     plain[plain.len().saturating_sub(12)..].iter().collect()
 }
 
@@ -127,7 +153,10 @@ impl Content for Chunk {
         let annotations = json!({
             RUN: self.run, CHUNK: self.number.to_string(), DIGEST: hex(&self.digest()),
         });
-        Ok(json!({"metadata": {"annotations": annotations}, "data": {KEY: STANDARD.encode(&self.text)}}))
+        Ok(json!({
+            "metadata": {"annotations": annotations},
+            "data": {KEY: STANDARD.encode(&self.text)},
+        }))
     }
 
     fn name(&self, journal: &str) -> String {
@@ -139,7 +168,10 @@ impl Content for ReplicaDescriptor {
     fn parts(&self, journal: &str) -> Result<Value, ReplicaError> {
         let text = serde_json::to_vec(self).map_err(ReplicaError::trouble)?;
         let digest = about_digest(journal, &text);
-        Ok(json!({"metadata": {"annotations": {DIGEST: digest}}, "data": {ABOUT_KEY: STANDARD.encode(&text)}}))
+        Ok(json!({
+            "metadata": {"annotations": {DIGEST: digest}},
+            "data": {ABOUT_KEY: STANDARD.encode(&text)},
+        }))
     }
 
     fn name(&self, journal: &str) -> String {
@@ -159,7 +191,11 @@ pub(super) fn created(journal: &str, content: &impl Content) -> Result<Value, Re
 }
 
 /// A patch that fails on concurrent modification.
-pub(super) fn changed(journal: &str, content: &impl Content, place: &SecretLocation) -> Result<Value, ReplicaError> {
+pub(super) fn changed(
+    journal: &str,
+    content: &impl Content,
+    place: &SecretLocation,
+) -> Result<Value, ReplicaError> {
     let mut parts = content.parts(journal)?;
     parts["metadata"]["resourceVersion"] = json!(place.version);
     Ok(parts)
@@ -179,11 +215,20 @@ impl ReplicaSecrets {
     /// Classifies a journal's Secrets, and reports missing or modified ones.
     pub(super) fn of(journal: &str, secrets: &[ReplicaSecret]) -> Result<Self, ReplicaError> {
         let name = about_name(journal);
-        let mut by_name: BTreeMap<&str, &ReplicaSecret> = secrets.iter().map(|secret| (secret.name(), secret)).collect();
+        let mut by_name: BTreeMap<&str, &ReplicaSecret> = secrets
+            .iter()
+            .map(|secret| (secret.name(), secret))
+            .collect();
         let Some(secret) = by_name.remove(name.as_str()) else {
             return match by_name.keys().next() {
-                None => Ok(Self { about: None, runs: BTreeMap::new(), leftovers: Vec::new() }),
-                Some(other) => Err(ReplicaError::refused(format!("secret {name} is missing, though {other} is there"))),
+                None => Ok(Self {
+                    about: None,
+                    runs: BTreeMap::new(),
+                    leftovers: Vec::new(),
+                }),
+                Some(other) => Err(ReplicaError::refused(format!(
+                    "secret {name} is missing, though {other} is there"
+                ))),
             };
         };
         let about = about(journal, secret)?;
@@ -195,16 +240,32 @@ impl ReplicaSecrets {
                 let Some(secret) = by_name.remove(name.as_str()) else {
                     return Err(ReplicaError::refused(format!("secret {name} is missing")));
                 };
-                let before = chunks.last().map_or(ChunkDigest::default(), |last| last.what.digest());
+                let before = chunks
+                    .last()
+                    .map_or(ChunkDigest::default(), |last| last.what.digest());
                 let chunk = chunk(secret, *run, number, before)?;
-                chunks.push(StoredInSecret { what: chunk, place: SecretLocation::of(secret) });
+                chunks.push(StoredInSecret {
+                    what: chunk,
+                    place: SecretLocation::of(secret),
+                });
             }
             runs.insert(*run, chunks);
         }
         // Any other Secret with the journal's label belongs to a user.
         let ours = format!("{name}-");
-        let leftovers = by_name.into_values().filter(|secret| secret.name().starts_with(&ours)).map(SecretLocation::of).collect();
-        Ok(Self { about: Some(StoredInSecret { what: about, place: SecretLocation::of(secret) }), runs, leftovers })
+        let leftovers = by_name
+            .into_values()
+            .filter(|secret| secret.name().starts_with(&ours))
+            .map(SecretLocation::of)
+            .collect();
+        Ok(Self {
+            about: Some(StoredInSecret {
+                what: about,
+                place: SecretLocation::of(secret),
+            }),
+            runs,
+            leftovers,
+        })
     }
 
     /// The events of all retained runs, ordered within each run.
@@ -212,9 +273,14 @@ impl ReplicaSecrets {
         let mut records = Vec::new();
         for (run, chunks) in &self.runs {
             let chunks: Vec<Chunk> = chunks.iter().map(|kept| kept.what.clone()).collect();
-            records.extend(events(*run, &chunks).map_err(|ChunkError { number, detail }| {
-                ReplicaError::refused(format!("secret {} can't be used: {detail}", chunk_name(journal, *run, number)))
-            })?);
+            records.extend(
+                events(*run, &chunks).map_err(|ChunkError { number, detail }| {
+                    ReplicaError::refused(format!(
+                        "secret {} can't be used: {detail}",
+                        chunk_name(journal, *run, number)
+                    ))
+                })?,
+            );
         }
         Ok(records)
     }
@@ -226,19 +292,34 @@ fn about(journal: &str, secret: &ReplicaSecret) -> Result<ReplicaDescriptor, Rep
     if secret.annotation(DIGEST) != Some(about_digest(journal, &text).as_str()) {
         return Err(bad(EDITED));
     }
-    let format = serde_json::from_slice::<Value>(&text).ok().and_then(|about| about["format"].as_u64());
+    let format = serde_json::from_slice::<Value>(&text)
+        .ok()
+        .and_then(|about| about["format"].as_u64());
     if format.is_some_and(|format| format > u64::from(FORMAT)) {
         return Err(bad("was written by a newer windlass"));
     }
     serde_json::from_slice(&text).map_err(|error| bad(&format!("can't be parsed: {error}")))
 }
 
-fn chunk(secret: &ReplicaSecret, run: RunId, number: u32, before: ChunkDigest) -> Result<Chunk, ReplicaError> {
-    let chunk = Chunk { run, number, before, text: decoded(secret, KEY)? };
+fn chunk(
+    secret: &ReplicaSecret,
+    run: RunId,
+    number: u32,
+    before: ChunkDigest,
+) -> Result<Chunk, ReplicaError> {
+    let chunk = Chunk {
+        run,
+        number,
+        before,
+        text: decoded(secret, KEY)?,
+    };
     if secret.annotation(DIGEST) == Some(hex(&chunk.digest()).as_str()) {
         return Ok(chunk);
     }
-    Err(ReplicaError::refused(format!("secret {} {EDITED}", secret.name())))
+    Err(ReplicaError::refused(format!(
+        "secret {} {EDITED}",
+        secret.name()
+    )))
 }
 
 /// The message for a digest mismatch.
@@ -246,9 +327,15 @@ const EDITED: &str = "was edited or moved";
 
 fn decoded(secret: &ReplicaSecret, key: &str) -> Result<Vec<u8>, ReplicaError> {
     let text = secret.data.get(key).map(String::as_str).unwrap_or_default();
-    STANDARD.decode(text).map_err(|_| ReplicaError::refused(format!("secret {} {EDITED}", secret.name())))
+    STANDARD
+        .decode(text)
+        .map_err(|_| ReplicaError::refused(format!("secret {} {EDITED}", secret.name())))
 }
 
 fn about_digest(journal: &str, text: &[u8]) -> String {
-    hex(blake3::Hasher::new().update(journal.as_bytes()).update(text).finalize().as_bytes())
+    hex(blake3::Hasher::new()
+        .update(journal.as_bytes())
+        .update(text)
+        .finalize()
+        .as_bytes())
 }

@@ -12,7 +12,8 @@ use windlass_engine::{Record, RunId};
 
 use super::read::secrets;
 use super::secret::{
-    Content, ReplicaDescriptor, ReplicaSecret, ReplicaSecrets, SecretLocation, StoredInSecret, changed, created,
+    Content, ReplicaDescriptor, ReplicaSecret, ReplicaSecrets, SecretLocation, StoredInSecret,
+    changed, created,
 };
 use super::{CHUNK_BYTES, MOST_CHUNKS, describe};
 use crate::api::Patch;
@@ -47,39 +48,77 @@ struct CachedSecrets {
 impl ClusterReplica {
     /// The cluster's lease must be held before any write.
     pub fn new(cluster: &Arc<Cluster>, journal: &str) -> Self {
-        Self { cluster: cluster.clone(), journal: journal.to_owned(), required: false, written: None, open: None }
+        Self {
+            cluster: cluster.clone(),
+            journal: journal.to_owned(),
+            required: false,
+            written: None,
+            open: None,
+        }
     }
 
     async fn read(&mut self, required: bool) -> Result<ReplicaContents, ReplicaError> {
-        let found = ReplicaSecrets::of(&self.journal, &secrets(&self.cluster, Some(&self.journal)).await?)?;
+        let found = ReplicaSecrets::of(
+            &self.journal,
+            &secrets(&self.cluster, Some(&self.journal)).await?,
+        )?;
         let mut held = ReplicaContents::default();
         for record in found.records(&self.journal)? {
             held.absorb(&record).map_err(ReplicaError::refused)?;
         }
         let about = match found.about {
             Some(StoredInSecret { what, place }) if what.required && !required => {
-                self.write(ReplicaDescriptor { required, ..what }, &place).await?
+                self.write(ReplicaDescriptor { required, ..what }, &place)
+                    .await?
             }
             Some(about) => about,
             None => self.create(ReplicaDescriptor::default()).await?,
         };
         held.let_go.clone_from(&about.what.let_go);
-        let places = |chunks: &Vec<StoredInSecret<Chunk>>| chunks.iter().map(|chunk| chunk.place.clone()).collect();
-        let places = found.runs.iter().map(|(run, chunks)| (*run, places(chunks))).collect();
-        let last = found.runs.into_iter().filter_map(|(run, mut chunks)| chunks.pop().map(|last| (run, last))).collect();
-        self.open = Some(CachedSecrets { about, last, places, leftovers: found.leftovers });
+        let places = |chunks: &Vec<StoredInSecret<Chunk>>| {
+            chunks.iter().map(|chunk| chunk.place.clone()).collect()
+        };
+        let places = found
+            .runs
+            .iter()
+            .map(|(run, chunks)| (*run, places(chunks)))
+            .collect();
+        let last = found
+            .runs
+            .into_iter()
+            .filter_map(|(run, mut chunks)| chunks.pop().map(|last| (run, last)))
+            .collect();
+        self.open = Some(CachedSecrets {
+            about,
+            last,
+            places,
+            leftovers: found.leftovers,
+        });
         Ok(held)
     }
 
-    async fn store(&self, open: &mut CachedSecrets, records: Vec<Record>) -> Result<(), ReplicaError> {
+    async fn store(
+        &self,
+        open: &mut CachedSecrets,
+        records: Vec<Record>,
+    ) -> Result<(), ReplicaError> {
         self.clear(open).await?;
         let mut by_run: BTreeMap<RunId, Vec<Record>> = BTreeMap::new();
-        for record in records.into_iter().filter(|record| !open.about.what.let_go.contains(&record.run)) {
+        for record in records
+            .into_iter()
+            .filter(|record| !open.about.what.let_go.contains(&record.run))
+        {
             by_run.entry(record.run).or_default().push(record);
         }
         // Ended runs are only recorded as ended, so their last events need not be written.
-        let has_ended = |(_, records): &(&RunId, &Vec<Record>)| records.iter().any(|record| record.event.ends_run());
-        let ended: BTreeSet<RunId> = by_run.iter().filter(has_ended).map(|(run, _)| *run).collect();
+        let has_ended = |(_, records): &(&RunId, &Vec<Record>)| {
+            records.iter().any(|record| record.event.ends_run())
+        };
+        let ended: BTreeSet<RunId> = by_run
+            .iter()
+            .filter(has_ended)
+            .map(|(run, _)| *run)
+            .collect();
         by_run.retain(|run, _| !ended.contains(run));
         let mut about = without(&open.about.what, &ended);
         for (run, records) in by_run {
@@ -96,7 +135,12 @@ impl ClusterReplica {
         run: RunId,
         records: &[Record],
     ) -> Result<(), ReplicaError> {
-        let growth = grow(run, open.last.get(&run).map(|last| &last.what), records, CHUNK_BYTES)?;
+        let growth = grow(
+            run,
+            open.last.get(&run).map(|last| &last.what),
+            records,
+            CHUNK_BYTES,
+        )?;
         let count = u32::try_from(growth.new.len()).unwrap_or(u32::MAX);
         if about.total().saturating_add(count) > MOST_CHUNKS {
             return Err(ReplicaError::trouble(format!(
@@ -118,22 +162,36 @@ impl ClusterReplica {
     }
 
     /// Updates the index and removes obsolete chunks.
-    async fn publish(&self, open: &mut CachedSecrets, about: ReplicaDescriptor) -> Result<(), ReplicaError> {
+    async fn publish(
+        &self,
+        open: &mut CachedSecrets,
+        about: ReplicaDescriptor,
+    ) -> Result<(), ReplicaError> {
         if about == open.about.what {
             return Ok(());
         }
         open.about = self.write(about, &open.about.place).await?;
-        let gone: Vec<RunId> = open.places.keys().copied().filter(|run| !open.about.what.chunks.contains_key(run)).collect();
+        let gone: Vec<RunId> = open
+            .places
+            .keys()
+            .copied()
+            .filter(|run| !open.about.what.chunks.contains_key(run))
+            .collect();
         for run in gone {
             open.last.remove(&run);
-            open.leftovers.extend(open.places.remove(&run).into_iter().flatten());
+            open.leftovers
+                .extend(open.places.remove(&run).into_iter().flatten());
         }
         self.clear(open).await
     }
 
     async fn clear(&self, open: &mut CachedSecrets) -> Result<(), ReplicaError> {
         while let Some(place) = open.leftovers.last() {
-            match self.cluster.delete::<ReplicaSecret>(Some(NAMESPACE), &place.name, &place.uid).await {
+            match self
+                .cluster
+                .delete::<ReplicaSecret>(Some(NAMESPACE), &place.name, &place.uid)
+                .await
+            {
                 Err(error) if !error.is_not_found() => return Err(describe(&error)),
                 Ok(()) | Err(_) => drop(open.leftovers.pop()),
             }
@@ -141,15 +199,27 @@ impl ClusterReplica {
         Ok(())
     }
 
-    async fn write<T: Content>(&self, what: T, place: &SecretLocation) -> Result<StoredInSecret<T>, ReplicaError> {
+    async fn write<T: Content>(
+        &self,
+        what: T,
+        place: &SecretLocation,
+    ) -> Result<StoredInSecret<T>, ReplicaError> {
         let patch = Patch::Merge(changed(&self.journal, &what, place)?);
-        let secret = self.cluster.patch::<ReplicaSecret>(Some(NAMESPACE), &place.name, &patch).await;
+        let secret = self
+            .cluster
+            .patch::<ReplicaSecret>(Some(NAMESPACE), &place.name, &patch)
+            .await;
         kept(what, secret)
     }
 
     async fn create<T: Content>(&self, what: T) -> Result<StoredInSecret<T>, ReplicaError> {
         let object = created(&self.journal, &what)?;
-        kept(what, self.cluster.create::<ReplicaSecret>(Some(NAMESPACE), &object).await)
+        kept(
+            what,
+            self.cluster
+                .create::<ReplicaSecret>(Some(NAMESPACE), &object)
+                .await,
+        )
     }
 
     /// Batches records, unless the worker waits for them.
@@ -171,7 +241,10 @@ impl ReplicaTarget for ClusterReplica {
         self.read(required).boxed()
     }
 
-    fn release_ended(&mut self, ended: BTreeSet<RunId>) -> BoxFuture<'_, Result<BTreeSet<RunId>, ReplicaError>> {
+    fn release_ended(
+        &mut self,
+        ended: BTreeSet<RunId>,
+    ) -> BoxFuture<'_, Result<BTreeSet<RunId>, ReplicaError>> {
         let open = self.open.take();
         async move {
             let mut open = open.ok_or_else(closed)?;
@@ -187,7 +260,10 @@ impl ReplicaTarget for ClusterReplica {
         let open = self.open.take();
         async move {
             let mut open = open.ok_or_else(closed)?;
-            let about = ReplicaDescriptor { required: true, ..open.about.what.clone() };
+            let about = ReplicaDescriptor {
+                required: true,
+                ..open.about.what.clone()
+            };
             self.publish(&mut open, about).await?;
             self.open = Some(open);
             Ok(())
@@ -213,9 +289,15 @@ fn closed() -> ReplicaError {
     ReplicaError::trouble("it is not open")
 }
 
-fn kept<T>(what: T, secret: Result<ReplicaSecret, CallError>) -> Result<StoredInSecret<T>, ReplicaError> {
+fn kept<T>(
+    what: T,
+    secret: Result<ReplicaSecret, CallError>,
+) -> Result<StoredInSecret<T>, ReplicaError> {
     let secret = secret.map_err(|error| describe(&error))?;
-    Ok(StoredInSecret { what, place: SecretLocation::of(&secret) })
+    Ok(StoredInSecret {
+        what,
+        place: SecretLocation::of(&secret),
+    })
 }
 
 /// The index without the ended runs.

@@ -1,4 +1,5 @@
-//! A few objects behind a `kube::Client`, in memory, with faults on demand: enough to test single activities.
+//! A few objects behind a `kube::Client`, in memory, with faults on demand: enough to test single
+//! activities.
 
 #![allow(clippy::unwrap_used, reason = "test support")]
 
@@ -66,10 +67,22 @@ impl FakeApiServer {
     pub fn healthy() -> Self {
         let server = Self::default();
         let cluster = healthy();
-        cluster.versions.values().for_each(|object| server.put(&**object));
-        cluster.operators.values().for_each(|object| server.put(&**object));
-        cluster.pools.values().for_each(|object| server.put(&**object));
-        cluster.nodes.values().for_each(|object| server.put(&**object));
+        cluster
+            .versions
+            .values()
+            .for_each(|object| server.put(&**object));
+        cluster
+            .operators
+            .values()
+            .for_each(|object| server.put(&**object));
+        cluster
+            .pools
+            .values()
+            .for_each(|object| server.put(&**object));
+        cluster
+            .nodes
+            .values()
+            .for_each(|object| server.put(&**object));
         server
     }
 
@@ -81,7 +94,8 @@ impl FakeApiServer {
     pub fn put<K: View + serde::Serialize>(&self, object: &K) {
         let namespace = object.meta().namespace.clone();
         let path = K::url_path(&(), namespace.as_deref());
-        self.state().store(&path, object.name(), serde_json::to_value(object).unwrap());
+        self.state()
+            .store(&path, object.name(), serde_json::to_value(object).unwrap());
     }
 
     /// Changes an object in place.
@@ -133,7 +147,10 @@ impl FakeApiServer {
 
     /// Every request that changed something.
     pub fn writes(&self) -> Vec<String> {
-        self.requests().into_iter().filter(|request| !request.starts_with("GET")).collect()
+        self.requests()
+            .into_iter()
+            .filter(|request| !request.starts_with("GET"))
+            .collect()
     }
 
     pub fn client(&self) -> Client {
@@ -153,34 +170,49 @@ impl FakeApiServer {
 
     /// Like [`FakeApiServer::cluster`], with `program` in place of `ssh`.
     pub async fn cluster_by_ssh(&self, program: PathBuf) -> Arc<Cluster> {
-        self.cluster_with(ExternalTransport::with_ssh(program)).await
+        self.cluster_with(ExternalTransport::with_ssh(program))
+            .await
     }
 
     /// As [`FakeApiServer::cluster`], with these hosts.
     pub async fn cluster_with(&self, external: ExternalTransport) -> Arc<Cluster> {
-        let settings = Settings { external, ..Settings::simulated(clock()) };
+        let settings = Settings {
+            external,
+            ..Settings::simulated(clock())
+        };
         Arc::new(Cluster::from_client(self.client(), settings).await.unwrap())
     }
 
-    async fn answer(&self, request: Request<Body>) -> Result<Response<ResponseBody>, std::io::Error> {
+    async fn answer(
+        &self,
+        request: Request<Body>,
+    ) -> Result<Response<ResponseBody>, std::io::Error> {
         let (parts, body) = request.into_parts();
         let body = body.collect().await.unwrap().to_bytes();
         let fault = self.fault(&parts.method);
         match fault {
             Some(Fault::Silence) => futures::future::pending().await,
-            Some(Fault::ResetBefore) => return Err(std::io::Error::other("connection reset by peer")),
+            Some(Fault::ResetBefore) => {
+                return Err(std::io::Error::other("connection reset by peer"));
+            }
             Some(Fault::Code(code)) => return Ok(failure(code, "as told", None)),
             Some(Fault::Busy(seconds)) => return Ok(failure(503, "busy", Some(seconds))),
             Some(Fault::ResetAfter) | None => {}
         }
         let answer = self.state().serve(&parts, &body);
-        if fault == Some(Fault::ResetAfter) { Err(std::io::Error::other("connection reset by peer")) } else { Ok(answer) }
+        if fault == Some(Fault::ResetAfter) {
+            Err(std::io::Error::other("connection reset by peer"))
+        } else {
+            Ok(answer)
+        }
     }
 
     fn fault(&self, method: &Method) -> Option<Fault> {
         let mut state = self.state();
         let next = state.faults.iter().position(|(on, _)| on == method);
-        next.and_then(|index| state.faults.remove(index)).map(|(_, fault)| fault).or(state.standing)
+        next.and_then(|index| state.faults.remove(index))
+            .map(|(_, fault)| fault)
+            .or(state.standing)
     }
 }
 
@@ -188,10 +220,16 @@ impl State {
     fn store(&mut self, path: &str, name: &str, mut object: Value) {
         self.revision += 1;
         object["metadata"]["resourceVersion"] = json!(self.revision.to_string());
-        let known = self.objects.entry(path.to_owned()).or_default().insert(name.to_owned(), object.clone());
+        let known = self
+            .objects
+            .entry(path.to_owned())
+            .or_default()
+            .insert(name.to_owned(), object.clone());
         let kind = if known.is_some() { "MODIFIED" } else { "ADDED" };
         let line = format!("{}\n", json!({"type": kind, "object": object}));
-        self.watchers.retain(|(watched, to)| watched != path || to.unbounded_send(Bytes::from(line.clone())).is_ok());
+        self.watchers.retain(|(watched, to)| {
+            watched != path || to.unbounded_send(Bytes::from(line.clone())).is_ok()
+        });
     }
 
     fn serve(&mut self, parts: &http::request::Parts, body: &[u8]) -> Response<ResponseBody> {
@@ -210,12 +248,24 @@ impl State {
         match parts.method {
             Method::PATCH => {
                 let (collection, name) = named();
-                let content_type = parts.headers.get("content-type").and_then(|value| value.to_str().ok());
-                self.patch(&collection, &name, content_type.unwrap(), &serde_json::from_slice(body).unwrap())
+                let content_type = parts
+                    .headers
+                    .get("content-type")
+                    .and_then(|value| value.to_str().ok());
+                self.patch(
+                    &collection,
+                    &name,
+                    content_type.unwrap(),
+                    &serde_json::from_slice(body).unwrap(),
+                )
             }
             // Every permission is granted, though no rule lists it.
-            Method::POST if path.ends_with("/selfsubjectrulesreviews") => success(&json!({"status": {"resourceRules": []}})),
-            Method::POST if path.ends_with("/selfsubjectaccessreviews") => success(&json!({"status": {"allowed": true}})),
+            Method::POST if path.ends_with("/selfsubjectrulesreviews") => {
+                success(&json!({"status": {"resourceRules": []}}))
+            }
+            Method::POST if path.ends_with("/selfsubjectaccessreviews") => {
+                success(&json!({"status": {"allowed": true}}))
+            }
             Method::DELETE => {
                 let (collection, name) = named();
                 self.delete(&collection, &name, &serde_json::from_slice(body).unwrap())
@@ -226,9 +276,15 @@ impl State {
                 self.store(&path, &name, object.clone());
                 success(&object)
             }
-            _ if self.objects.contains_key(&path) && query.contains_key("watch") => self.watch(&path),
+            _ if self.objects.contains_key(&path) && query.contains_key("watch") => {
+                self.watch(&path)
+            }
             _ if self.objects.contains_key(&path) => self.list(&path, &query),
-            _ => match self.objects.get(collection).and_then(|objects| objects.get(name)) {
+            _ => match self
+                .objects
+                .get(collection)
+                .and_then(|objects| objects.get(name))
+            {
                 Some(object) => success(object),
                 None => failure(404, "not found", None),
             },
@@ -236,12 +292,25 @@ impl State {
     }
 
     fn list(&self, path: &str, query: &BTreeMap<String, String>) -> Response<ResponseBody> {
-        let begin: usize = query.get("continue").map_or(0, |token| token.parse().unwrap());
+        let begin: usize = query
+            .get("continue")
+            .map_or(0, |token| token.parse().unwrap());
         let all: Vec<&Value> = self.objects[path].values().collect();
-        let end = self.page.map_or(all.len(), |page| (begin + page).min(all.len()));
-        let token = if end < all.len() { end.to_string() } else { String::new() };
+        let end = self
+            .page
+            .map_or(all.len(), |page| (begin + page).min(all.len()));
+        let token = if end < all.len() {
+            end.to_string()
+        } else {
+            String::new()
+        };
         let metadata = json!({"resourceVersion": self.revision.to_string(), "continue": token});
-        success(&json!({"kind": "List", "apiVersion": "v1", "metadata": metadata, "items": &all[begin..end]}))
+        success(&json!({
+            "kind": "List",
+            "apiVersion": "v1",
+            "metadata": metadata,
+            "items": &all[begin..end],
+        }))
     }
 
     fn watch(&mut self, path: &str) -> Response<ResponseBody> {
@@ -252,7 +321,11 @@ impl State {
     }
 
     fn delete(&mut self, collection: &str, name: &str, options: &Value) -> Response<ResponseBody> {
-        let Some(object) = self.objects.get_mut(collection).and_then(|objects| objects.remove(name)) else {
+        let Some(object) = self
+            .objects
+            .get_mut(collection)
+            .and_then(|objects| objects.remove(name))
+        else {
             return failure(404, "not found", None);
         };
         if object["metadata"]["uid"] == options["preconditions"]["uid"] {
@@ -262,8 +335,19 @@ impl State {
         failure(409, "the UID in the precondition does not match", None)
     }
 
-    fn patch(&mut self, collection: &str, name: &str, content_type: &str, patch: &Value) -> Response<ResponseBody> {
-        let Some(before) = self.objects.get(collection).and_then(|objects| objects.get(name)).cloned() else {
+    fn patch(
+        &mut self,
+        collection: &str,
+        name: &str,
+        content_type: &str,
+        patch: &Value,
+    ) -> Response<ResponseBody> {
+        let Some(before) = self
+            .objects
+            .get(collection)
+            .and_then(|objects| objects.get(name))
+            .cloned()
+        else {
             return failure(404, "not found", None);
         };
         let mut after = before.clone();
@@ -293,8 +377,14 @@ fn success(object: &Value) -> Response<ResponseBody> {
 }
 
 fn failure(code: u16, message: &str, retry_after: Option<u32>) -> Response<ResponseBody> {
-    let status =
-        json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "message": message, "reason": "Test", "code": code});
+    let status = json!({
+        "kind": "Status",
+        "apiVersion": "v1",
+        "status": "Failure",
+        "message": message,
+        "reason": "Test",
+        "code": code,
+    });
     let mut response = Response::new(Full::new(Bytes::from(status.to_string())).boxed_unsync());
     *response.status_mut() = http::StatusCode::from_u16(code).unwrap();
     if let Some(seconds) = retry_after {
@@ -320,8 +410,20 @@ pub fn attempt(cluster: &Arc<Cluster>) -> (ActivityContext<Cluster>, ProgressLog
             said.push(text);
         }
     };
-    let attempt = Attempt { run: run(), command: CommandId(0), number: 1 };
-    (ActivityContext::new(cluster.clone(), attempt, cluster.transport.clock.clone(), Arc::new(note)), said)
+    let attempt = Attempt {
+        run: run(),
+        command: CommandId(0),
+        number: 1,
+    };
+    (
+        ActivityContext::new(
+            cluster.clone(),
+            attempt,
+            cluster.transport.clock.clone(),
+            Arc::new(note),
+        ),
+        said,
+    )
 }
 
 pub fn run() -> RunId {
@@ -333,11 +435,15 @@ pub const OPERATORS: &str = "/apis/config.openshift.io/v1/clusteroperators";
 pub const POOLS: &str = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools";
 pub const NODES: &str = "/api/v1/nodes";
 
-/// Puts a script on its own PATH. A separate process writes it: a child forked concurrently by another test would inherit the write handle, and a file open for writing cannot be executed.
+/// Puts a script on its own PATH. A separate process writes it: a child forked concurrently by
+/// another test would inherit the write handle, and a file open for writing cannot be executed.
 pub fn script(folder: &Path, name: &str, body: &str) -> PathBuf {
     let file = folder.join(name);
     let written = std::process::Command::new("sh")
-        .args(["-c", "printf '#!/bin/sh\\n%s\\n' \"$1\" > \"$0\" && chmod 700 \"$0\""])
+        .args([
+            "-c",
+            "printf '#!/bin/sh\\n%s\\n' \"$1\" > \"$0\" && chmod 700 \"$0\"",
+        ])
         .arg(&file)
         .arg(body)
         .status();

@@ -13,7 +13,14 @@ pub struct Budget {
     #[serde(deserialize_with = "super::nullable")]
     pub status: BudgetStatus,
 }
-view!(Budget, Namespaced, "policy", "v1", "PodDisruptionBudget", "poddisruptionbudgets");
+view!(
+    Budget,
+    Namespaced,
+    "policy",
+    "v1",
+    "PodDisruptionBudget",
+    "poddisruptionbudgets"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -34,17 +41,26 @@ pub struct BudgetStatus {
     pub expected_pods: i32,
     pub observed_generation: i64,
     /// `DisruptionAllowed`.
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub conditions: Vec<Condition>,
 }
 
 impl Budget {
-    /// Why the disruption controller cannot compute allowed disruptions. None are allowed until the PDB is fixed.
+    /// Why the disruption controller cannot compute allowed disruptions. None are allowed until the
+    /// PDB is fixed.
     pub fn sync_failure(&self) -> Option<&str> {
-        self.status.conditions.iter().find(|condition| condition.reason == "SyncFailed").map(Condition::explanation)
+        self.status
+            .conditions
+            .iter()
+            .find(|condition| condition.reason == "SyncFailed")
+            .map(Condition::explanation)
     }
 
-    /// Whether it never allows an eviction: by its numbers, despite all pods being healthy, or because its pods cannot be counted.
+    /// Whether it never allows an eviction: by its numbers, despite all pods being healthy, or
+    /// because its pods cannot be counted.
     pub fn blocks_indefinitely(&self) -> bool {
         let status = &self.status;
         self.leaves_none()
@@ -79,6 +95,9 @@ impl Budget {
 
     /// Whether it covers a pod with these labels.
     pub fn covers(&self, labels: Option<&std::collections::BTreeMap<String, String>>) -> bool {
-        self.spec.selector.as_ref().is_some_and(|selector| selector.selects(labels))
+        self.spec
+            .selector
+            .as_ref()
+            .is_some_and(|selector| selector.selects(labels))
     }
 }

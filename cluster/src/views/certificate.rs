@@ -23,7 +23,11 @@ impl TlsSecret {
     }
 
     fn date(&self, key: &str) -> Option<DateTime<Utc>> {
-        Some(DateTime::parse_from_rfc3339(self.annotation(key)?).ok()?.to_utc())
+        Some(
+            DateTime::parse_from_rfc3339(self.annotation(key)?)
+                .ok()?
+                .to_utc(),
+        )
     }
 }
 
@@ -35,7 +39,14 @@ pub struct SigningRequest {
     #[serde(deserialize_with = "super::nullable")]
     pub status: SigningRequestStatus,
 }
-view!(SigningRequest, Cluster, "certificates.k8s.io", "v1", "CertificateSigningRequest", "certificatesigningrequests");
+view!(
+    SigningRequest,
+    Cluster,
+    "certificates.k8s.io",
+    "v1",
+    "CertificateSigningRequest",
+    "certificatesigningrequests"
+);
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -13,7 +13,14 @@ pub struct ClusterVersion {
     #[serde(deserialize_with = "super::nullable")]
     pub status: ClusterVersionStatus,
 }
-view!(ClusterVersion, Cluster, "config.openshift.io", "v1", "ClusterVersion", "clusterversions");
+view!(
+    ClusterVersion,
+    Cluster,
+    "config.openshift.io",
+    "v1",
+    "ClusterVersion",
+    "clusterversions"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -29,7 +36,10 @@ pub struct ClusterVersionSpec {
     /// The last requested update; it remains after completion.
     pub desired_update: Option<DesiredUpdate>,
     /// Per-object overrides of the operator's management.
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub overrides: Vec<ComponentOverride>,
 }
 
@@ -58,7 +68,11 @@ pub struct DesiredUpdate {
     /// Skips the checks of the release's signature and of Upgradeable.
     pub force: bool,
     /// Risks that an administrator accepted for this and later updates.
-    #[serde(rename = "acceptRisks", deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        rename = "acceptRisks",
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub accept_risks: Vec<AcceptedRisk>,
 }
 
@@ -151,21 +165,33 @@ pub struct ConditionalRisk {
     pub message: String,
     #[serde(deserialize_with = "super::nullable")]
     pub url: String,
-    /// Applies: whether this risk affects the cluster. Older clusters only evaluate an update's risks together.
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
+    /// Applies: whether this risk affects the cluster. Older clusters only evaluate an update's
+    /// risks together.
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub conditions: Vec<Condition>,
 }
 
 impl ConditionalUpdate {
     /// Whether the cluster recommends the update, all its risks considered.
     pub fn recommended(&self) -> Status {
-        let said = self.conditions.iter().find(|condition| condition.kind == "Recommended");
+        let said = self
+            .conditions
+            .iter()
+            .find(|condition| condition.kind == "Recommended");
         said.map(|condition| condition.status).unwrap_or_default()
     }
 
     /// Whether the cluster recommends the update in spite of one of its risks.
     pub fn recommended_despite(&self, risk: &ConditionalRisk) -> Status {
-        match risk.conditions.iter().find(|condition| condition.kind == "Applies").map(|condition| condition.status) {
+        match risk
+            .conditions
+            .iter()
+            .find(|condition| condition.kind == "Applies")
+            .map(|condition| condition.status)
+        {
             Some(Status::True) => Status::False,
             Some(Status::False) => Status::True,
             Some(Status::Unknown) => Status::Unknown,
@@ -195,7 +221,10 @@ impl ClusterVersion {
 
     /// The last fully applied release.
     pub fn completed(&self) -> Option<&HistoryEntry> {
-        self.status.history.iter().find(|entry| entry.state == HistoryState::Completed)
+        self.status
+            .history
+            .iter()
+            .find(|entry| entry.state == HistoryState::Completed)
     }
 
     /// Whether the updates on offer were retrieved, though there may be none.
@@ -206,7 +235,11 @@ impl ClusterVersion {
     /// The updates without known risks.
     pub fn plain_updates(&self) -> impl Iterator<Item = &PublishedRelease> {
         let conditional = &self.status.conditional_updates;
-        let plain = |release: &&PublishedRelease| conditional.iter().all(|update| update.release.image != release.image);
+        let plain = |release: &&PublishedRelease| {
+            conditional
+                .iter()
+                .all(|update| update.release.image != release.image)
+        };
         self.status.available_updates.iter().flatten().filter(plain)
     }
 
@@ -217,8 +250,13 @@ impl ClusterVersion {
 
     /// The same, and the updates whose risks are all accepted by name.
     pub fn acceptable(&self, accepted: &[String]) -> impl Iterator<Item = &PublishedRelease> {
-        let conditional = self.status.conditional_updates.iter().filter(|update| update.is_acceptable(accepted));
-        self.plain_updates().chain(conditional.map(|update| &update.release))
+        let conditional = self
+            .status
+            .conditional_updates
+            .iter()
+            .filter(|update| update.is_acceptable(accepted));
+        self.plain_updates()
+            .chain(conditional.map(|update| &update.release))
     }
 
     fn generation_or_zero(&self) -> i64 {

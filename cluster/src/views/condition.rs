@@ -38,7 +38,10 @@ impl Condition {
 
     /// The message, the reason if there is no message, `no reason given` if there is neither.
     pub fn explanation(&self) -> &str {
-        [self.message.as_str(), self.reason.as_str()].into_iter().find(|text| !text.is_empty()).unwrap_or("no reason given")
+        [self.message.as_str(), self.reason.as_str()]
+            .into_iter()
+            .find(|text| !text.is_empty())
+            .unwrap_or("no reason given")
     }
 }
 
@@ -48,17 +51,22 @@ pub trait Conditions {
     fn conditions(&self) -> &[Condition];
 
     fn condition(&self, kind: &str) -> Option<&Condition> {
-        self.conditions().iter().find(|condition| condition.kind == kind)
+        self.conditions()
+            .iter()
+            .find(|condition| condition.kind == kind)
     }
 
     /// The named condition's status; unknown if absent.
     fn says(&self, kind: &str) -> Status {
-        self.condition(kind).map(|condition| condition.status).unwrap_or_default()
+        self.condition(kind)
+            .map(|condition| condition.status)
+            .unwrap_or_default()
     }
 
     /// The named condition, if it is true.
     fn holds(&self, kind: &str) -> Option<&Condition> {
-        self.condition(kind).filter(|condition| condition.status == Status::True)
+        self.condition(kind)
+            .filter(|condition| condition.status == Status::True)
     }
 }
 

@@ -13,7 +13,14 @@ pub struct CloudCredential {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: CloudCredentialSpec,
 }
-view!(CloudCredential, Cluster, "operator.openshift.io", "v1", "CloudCredential", "cloudcredentials");
+view!(
+    CloudCredential,
+    Cluster,
+    "operator.openshift.io",
+    "v1",
+    "CloudCredential",
+    "cloudcredentials"
+);
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -31,7 +38,14 @@ pub struct CredentialsRequest {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: CredentialsRequestSpec,
 }
-view!(CredentialsRequest, Namespaced, "cloudcredential.openshift.io", "v1", "CredentialsRequest", "credentialsrequests");
+view!(
+    CredentialsRequest,
+    Namespaced,
+    "cloudcredential.openshift.io",
+    "v1",
+    "CredentialsRequest",
+    "credentialsrequests"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -61,9 +75,16 @@ impl std::fmt::Display for SecretRef {
 impl CredentialsRequest {
     /// Whether the request is for a platform: the cluster holds those of all clouds.
     pub fn is_for(&self, platform: &str) -> bool {
-        let kind = self.spec.provider_spec["kind"].as_str().unwrap_or_default().to_lowercase();
+        let kind = self.spec.provider_spec["kind"]
+            .as_str()
+            .unwrap_or_default()
+            .to_lowercase();
         // The only kind not named after its platform.
-        let cloud = if platform == "PowerVS" { "ibmcloudpowervs".to_owned() } else { platform.to_lowercase() };
+        let cloud = if platform == "PowerVS" {
+            "ibmcloudpowervs".to_owned()
+        } else {
+            platform.to_lowercase()
+        };
         kind.strip_suffix("providerspec") == Some(cloud.as_str())
     }
 }
@@ -76,7 +97,14 @@ pub struct Infrastructure {
     #[serde(deserialize_with = "super::nullable")]
     pub status: InfrastructureStatus,
 }
-view!(Infrastructure, Cluster, "config.openshift.io", "v1", "Infrastructure", "infrastructures");
+view!(
+    Infrastructure,
+    Cluster,
+    "config.openshift.io",
+    "v1",
+    "Infrastructure",
+    "infrastructures"
+);
 
 impl Infrastructure {
     pub fn platform(&self) -> Option<&str> {
@@ -90,10 +118,16 @@ pub struct InfrastructureStatus {
     #[serde(deserialize_with = "super::nullable")]
     pub platform_status: PlatformStatus,
     /// `HighlyAvailable`, `SingleReplica`, `External`.
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "String::is_empty")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "String::is_empty"
+    )]
     pub control_plane_topology: String,
     /// The prefix of the cluster's cloud resources: `ocp-7xk2p`.
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "String::is_empty")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "String::is_empty"
+    )]
     pub infrastructure_name: String,
 }
 
@@ -113,7 +147,14 @@ pub struct Authentication {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: AuthenticationSpec,
 }
-view!(Authentication, Cluster, "config.openshift.io", "v1", "Authentication", "authentications");
+view!(
+    Authentication,
+    Cluster,
+    "config.openshift.io",
+    "v1",
+    "Authentication",
+    "authentications"
+);
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -133,8 +174,10 @@ mod tests {
     #[test]
     fn a_request_is_for_the_platform_that_its_kind_names() {
         let check = |kind: &str, platform: &str, expect: bool| {
-            let request: CredentialsRequest =
-                serde_json::from_value(json!({"metadata": {}, "spec": {"providerSpec": {"kind": kind}}})).unwrap();
+            let request: CredentialsRequest = serde_json::from_value(
+                json!({"metadata": {}, "spec": {"providerSpec": {"kind": kind}}}),
+            )
+            .unwrap();
             assert_eq!(request.is_for(platform), expect, "{kind} for {platform}");
         };
         check("IBMCloudPowerVSProviderSpec", "PowerVS", true);

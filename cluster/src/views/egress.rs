@@ -14,7 +14,14 @@ pub struct NetNamespace {
     #[serde(rename = "egressIPs", deserialize_with = "super::nullable")]
     pub egress_ips: Vec<String>,
 }
-view!(NetNamespace, Cluster, "network.openshift.io", "v1", "NetNamespace", "netnamespaces");
+view!(
+    NetNamespace,
+    Cluster,
+    "network.openshift.io",
+    "v1",
+    "NetNamespace",
+    "netnamespaces"
+);
 
 /// OpenShift SDN's record for the node of the same name.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -28,7 +35,14 @@ pub struct HostSubnet {
     #[serde(rename = "egressCIDRs", deserialize_with = "super::nullable")]
     pub egress_cidrs: Vec<String>,
 }
-view!(HostSubnet, Cluster, "network.openshift.io", "v1", "HostSubnet", "hostsubnets");
+view!(
+    HostSubnet,
+    Cluster,
+    "network.openshift.io",
+    "v1",
+    "HostSubnet",
+    "hostsubnets"
+);
 
 /// An egress firewall of OpenShift SDN.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -38,7 +52,14 @@ pub struct EgressNetworkPolicy {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: EgressRules,
 }
-view!(EgressNetworkPolicy, Namespaced, "network.openshift.io", "v1", "EgressNetworkPolicy", "egressnetworkpolicies");
+view!(
+    EgressNetworkPolicy,
+    Namespaced,
+    "network.openshift.io",
+    "v1",
+    "EgressNetworkPolicy",
+    "egressnetworkpolicies"
+);
 
 /// An egress firewall of OVN-Kubernetes, always named `default`.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -48,7 +69,14 @@ pub struct EgressFirewall {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: EgressRules,
 }
-view!(EgressFirewall, Namespaced, "k8s.ovn.org", "v1", "EgressFirewall", "egressfirewalls");
+view!(
+    EgressFirewall,
+    Namespaced,
+    "k8s.ovn.org",
+    "v1",
+    "EgressFirewall",
+    "egressfirewalls"
+);
 
 /// Egress firewall rules; the first match wins.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -103,7 +131,14 @@ pub struct EgressIp {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: EgressIpSpec,
 }
-view!(EgressIp, Cluster, "k8s.ovn.org", "v1", "EgressIP", "egressips");
+view!(
+    EgressIp,
+    Cluster,
+    "k8s.ovn.org",
+    "v1",
+    "EgressIP",
+    "egressips"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -32,7 +32,14 @@ pub struct KuryrNetwork {
     #[serde(deserialize_with = "super::nullable")]
     pub status: KuryrNetworkStatus,
 }
-view!(KuryrNetwork, Namespaced, "openstack.org", "v1", "KuryrNetwork", "kuryrnetworks");
+view!(
+    KuryrNetwork,
+    Namespaced,
+    "openstack.org",
+    "v1",
+    "KuryrNetwork",
+    "kuryrnetworks"
+);
 
 /// The ids of a namespace's network.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -54,7 +61,14 @@ pub struct KuryrLoadBalancer {
     #[serde(deserialize_with = "super::nullable")]
     pub status: KuryrLoadBalancerStatus,
 }
-view!(KuryrLoadBalancer, Namespaced, "openstack.org", "v1", "KuryrLoadBalancer", "kuryrloadbalancers");
+view!(
+    KuryrLoadBalancer,
+    Namespaced,
+    "openstack.org",
+    "v1",
+    "KuryrLoadBalancer",
+    "kuryrloadbalancers"
+);
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -90,7 +104,14 @@ pub struct KuryrNetworkPolicy {
     #[serde(deserialize_with = "super::nullable")]
     pub status: KuryrNetworkPolicyStatus,
 }
-view!(KuryrNetworkPolicy, Namespaced, "openstack.org", "v1", "KuryrNetworkPolicy", "kuryrnetworkpolicies");
+view!(
+    KuryrNetworkPolicy,
+    Namespaced,
+    "openstack.org",
+    "v1",
+    "KuryrNetworkPolicy",
+    "kuryrnetworkpolicies"
+);
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -10,7 +10,14 @@ use super::{Condition, ObjectReference, view};
 pub struct InstalledOperator {
     pub metadata: ObjectMeta,
 }
-view!(InstalledOperator, Namespaced, "operators.coreos.com", "v1alpha1", "ClusterServiceVersion", "clusterserviceversions");
+view!(
+    InstalledOperator,
+    Namespaced,
+    "operators.coreos.com",
+    "v1alpha1",
+    "ClusterServiceVersion",
+    "clusterserviceversions"
+);
 
 /// A storage cluster.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -20,7 +27,14 @@ pub struct CephCluster {
     #[serde(deserialize_with = "super::nullable")]
     pub status: CephClusterStatus,
 }
-view!(CephCluster, Namespaced, "ceph.rook.io", "v1", "CephCluster", "cephclusters");
+view!(
+    CephCluster,
+    Namespaced,
+    "ceph.rook.io",
+    "v1",
+    "CephCluster",
+    "cephclusters"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -45,7 +59,14 @@ pub struct BareMetalHost {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: BareMetalHostSpec,
 }
-view!(BareMetalHost, Namespaced, "metal3.io", "v1alpha1", "BareMetalHost", "baremetalhosts");
+view!(
+    BareMetalHost,
+    Namespaced,
+    "metal3.io",
+    "v1alpha1",
+    "BareMetalHost",
+    "baremetalhosts"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -73,7 +94,14 @@ pub struct NodeHealthCheck {
     #[serde(deserialize_with = "super::nullable")]
     pub status: NodeHealthCheckStatus,
 }
-view!(NodeHealthCheck, Cluster, "remediation.medik8s.io", "v1alpha1", "NodeHealthCheck", "nodehealthchecks");
+view!(
+    NodeHealthCheck,
+    Cluster,
+    "remediation.medik8s.io",
+    "v1alpha1",
+    "NodeHealthCheck",
+    "nodehealthchecks"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -98,7 +126,14 @@ pub struct EtcdOperator {
     #[serde(deserialize_with = "super::nullable")]
     pub status: EtcdOperatorStatus,
 }
-view!(EtcdOperator, Cluster, "operator.openshift.io", "v1", "Etcd", "etcds");
+view!(
+    EtcdOperator,
+    Cluster,
+    "operator.openshift.io",
+    "v1",
+    "Etcd",
+    "etcds"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -115,7 +150,14 @@ pub struct Lease {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: LeaseSpec,
 }
-view!(Lease, Namespaced, "coordination.k8s.io", "v1", "Lease", "leases");
+view!(
+    Lease,
+    Namespaced,
+    "coordination.k8s.io",
+    "v1",
+    "Lease",
+    "leases"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -136,4 +178,11 @@ pub struct LeaseSpec {
 pub struct RenderedConfig {
     pub metadata: ObjectMeta,
 }
-view!(RenderedConfig, Cluster, "machineconfiguration.openshift.io", "v1", "MachineConfig", "machineconfigs");
+view!(
+    RenderedConfig,
+    Cluster,
+    "machineconfiguration.openshift.io",
+    "v1",
+    "MachineConfig",
+    "machineconfigs"
+);

@@ -12,7 +12,14 @@ pub struct Machine {
     #[serde(deserialize_with = "super::nullable")]
     pub status: MachineStatus,
 }
-view!(Machine, Namespaced, "machine.openshift.io", "v1beta1", "Machine", "machines");
+view!(
+    Machine,
+    Namespaced,
+    "machine.openshift.io",
+    "v1beta1",
+    "Machine",
+    "machines"
+);
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -36,7 +43,14 @@ pub struct MachineHealthCheck {
     pub metadata: ObjectMeta,
     pub spec: MachineHealthCheckSpec,
 }
-view!(MachineHealthCheck, Namespaced, "machine.openshift.io", "v1beta1", "MachineHealthCheck", "machinehealthchecks");
+view!(
+    MachineHealthCheck,
+    Namespaced,
+    "machine.openshift.io",
+    "v1beta1",
+    "MachineHealthCheck",
+    "machinehealthchecks"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -10,7 +10,14 @@ pub struct DigestMirrorSet {
     pub metadata: ObjectMeta,
     pub spec: DigestMirrorSpec,
 }
-view!(DigestMirrorSet, Cluster, "config.openshift.io", "v1", "ImageDigestMirrorSet", "imagedigestmirrorsets");
+view!(
+    DigestMirrorSet,
+    Cluster,
+    "config.openshift.io",
+    "v1",
+    "ImageDigestMirrorSet",
+    "imagedigestmirrorsets"
+);
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -65,7 +72,10 @@ impl DigestMirrorSet {
 impl ContentSourcePolicy {
     /// Each source with its mirrors.
     pub fn mirrors(&self) -> impl Iterator<Item = (&str, &[String])> {
-        self.spec.repository_digest_mirrors.iter().map(MirrorRule::pair)
+        self.spec
+            .repository_digest_mirrors
+            .iter()
+            .map(MirrorRule::pair)
     }
 }
 

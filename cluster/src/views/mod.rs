@@ -34,64 +34,86 @@ mod workload;
 pub use budget::{Budget, BudgetSpec, BudgetStatus};
 pub use certificate::{SigningRequest, SigningRequestStatus, TlsSecret};
 pub use cluster_version::{
-    AcceptedRisk, Channels, ClusterVersion, ClusterVersionSpec, ClusterVersionStatus, ComponentOverride, ConditionalRisk,
-    ConditionalUpdate, DesiredUpdate, HistoryEntry, HistoryState, PublishedRelease,
+    AcceptedRisk, Channels, ClusterVersion, ClusterVersionSpec, ClusterVersionStatus,
+    ComponentOverride, ConditionalRisk, ConditionalUpdate, DesiredUpdate, HistoryEntry,
+    HistoryState, PublishedRelease,
 };
 pub use condition::{Condition, Conditions, Status};
 pub use config_map::{ConfigMap, Namespace, NamespaceStatus};
 pub use credentials::{
-    Authentication, AuthenticationSpec, CloudCredential, CloudCredentialSpec, CredentialsRequest, CredentialsRequestSpec,
-    Infrastructure, InfrastructureStatus, PlatformStatus, SecretRef,
+    Authentication, AuthenticationSpec, CloudCredential, CloudCredentialSpec, CredentialsRequest,
+    CredentialsRequestSpec, Infrastructure, InfrastructureStatus, PlatformStatus, SecretRef,
 };
 pub use egress::{
-    EgressFirewall, EgressIp, EgressIpSpec, EgressNetworkPolicy, EgressPeer, EgressPort, EgressRule, EgressRules, HostSubnet,
-    NetNamespace,
+    EgressFirewall, EgressIp, EgressIpSpec, EgressNetworkPolicy, EgressPeer, EgressPort,
+    EgressRule, EgressRules, HostSubnet, NetNamespace,
 };
 pub use kuryr::{
-    CloudId, KuryrLoadBalancer, KuryrLoadBalancerStatus, KuryrNetwork, KuryrNetworkPolicy, KuryrNetworkPolicyStatus,
-    KuryrNetworkStatus, KuryrPort, KuryrPublicIp, NetworkPolicy,
+    CloudId, KuryrLoadBalancer, KuryrLoadBalancerStatus, KuryrNetwork, KuryrNetworkPolicy,
+    KuryrNetworkPolicyStatus, KuryrNetworkStatus, KuryrPort, KuryrPublicIp, NetworkPolicy,
 };
 pub use layered::{
-    BareMetalHost, BareMetalHostSpec, CephCluster, CephClusterStatus, CephHealth, EtcdOperator, EtcdOperatorStatus,
-    InstalledOperator, Lease, LeaseSpec, ManagementController, NodeHealthCheck, NodeHealthCheckSpec, NodeHealthCheckStatus,
-    RenderedConfig,
+    BareMetalHost, BareMetalHostSpec, CephCluster, CephClusterStatus, CephHealth, EtcdOperator,
+    EtcdOperatorStatus, InstalledOperator, Lease, LeaseSpec, ManagementController, NodeHealthCheck,
+    NodeHealthCheckSpec, NodeHealthCheckStatus, RenderedConfig,
 };
 pub use machine::{Machine, MachineHealthCheck, MachineHealthCheckSpec, MachineStatus, NodeRef};
-pub use mirror::{ContentSourcePolicy, ContentSourceSpec, DigestMirrorSet, DigestMirrorSpec, MirrorRule};
+pub use mirror::{
+    ContentSourcePolicy, ContentSourceSpec, DigestMirrorSet, DigestMirrorSpec, MirrorRule,
+};
 pub use mounts::{DeploymentMounts, PodMounts};
 pub use network::{
-    ClusterNetwork, ClusterNetworkSpec, ClusterNetworkState, DefaultNetwork, DesiredState, GatewayConfig, GatewaySubnet,
-    HostAddress, HostAddresses, HostInterface, HostNetwork, HostRoute, HostRoutes, Ignition, MachineConfig, MachineConfigSpec,
-    Migration, MigrationFeatures, NetworkOperator, NetworkOperatorSpec, NodeNetworkPolicy, NodeNetworkPolicySpec,
-    NodeNetworkState, NodeNetworkStatus, OvnConfig, OvnSubnets, PodRange, SdnConfig, Systemd, Unit,
+    ClusterNetwork, ClusterNetworkSpec, ClusterNetworkState, DefaultNetwork, DesiredState,
+    GatewayConfig, GatewaySubnet, HostAddress, HostAddresses, HostInterface, HostNetwork,
+    HostRoute, HostRoutes, Ignition, MachineConfig, MachineConfigSpec, Migration,
+    MigrationFeatures, NetworkOperator, NetworkOperatorSpec, NodeNetworkPolicy,
+    NodeNetworkPolicySpec, NodeNetworkState, NodeNetworkStatus, OvnConfig, OvnSubnets, PodRange,
+    SdnConfig, Systemd, Unit,
 };
 pub use node::{Node, NodeAddress, NodeInfo, NodeSpec, NodeStatus, Taint};
 pub use operator::{ClusterOperator, ClusterOperatorStatus, OperandVersion};
 pub use os_config::{MachineOsConfig, MachineOsConfigSpec, MachineOsConfigStatus, ObjectName};
-pub use pod::{ContainerState, ContainerStatus, EndedContainer, Pod, PodSpec, PodStatus, WaitingContainer};
-pub use pool::{CertificateExpiry, ConfigurationName, ConfigurationSource, MachineConfigPool, PoolSpec, PoolStatus};
+pub use pod::{
+    ContainerState, ContainerStatus, EndedContainer, Pod, PodSpec, PodStatus, WaitingContainer,
+};
+pub use pool::{
+    CertificateExpiry, ConfigurationName, ConfigurationSource, MachineConfigPool, PoolSpec,
+    PoolStatus,
+};
 pub use proxy::{Proxy, ProxyStatus};
 pub use raw::{RawClusterNetwork, RawNetworkOperator, RawNodeNetworkPolicy};
-pub use request_count::{ApiRequestCount, ApiRequestCountStatus, HourlyRequests, NodeRequests, UserRequests};
+pub use request_count::{
+    ApiRequestCount, ApiRequestCountStatus, HourlyRequests, NodeRequests, UserRequests,
+};
 pub use resource::{ApiResource, ListPage};
 pub use scheduling::{
-    Affinity, ClaimReference, Container, EnvironmentVariable, NodeAffinity, NodeSelector, NodeSelectorTerm, Quantity, Resources,
-    Toleration, Volume,
+    Affinity, ClaimReference, Container, EnvironmentVariable, NodeAffinity, NodeSelector,
+    NodeSelectorTerm, Quantity, Resources, Toleration, Volume,
 };
 pub use selector::{LabelSelector, Requirement};
-pub use storage::{LocalDisk, ObjectReference, PersistentVolume, PersistentVolumeSpec, VolumeNodeAffinity};
-pub use virtual_machine::{VirtualMachineInstance, VirtualMachineInstanceSpec, VirtualMachineInstanceStatus};
+pub use storage::{
+    LocalDisk, ObjectReference, PersistentVolume, PersistentVolumeSpec, VolumeNodeAffinity,
+};
+pub use virtual_machine::{
+    VirtualMachineInstance, VirtualMachineInstanceSpec, VirtualMachineInstanceStatus,
+};
 pub use webhook::{MutatingWebhooks, ValidatingWebhooks, Webhook, WebhookClient, WebhookRule};
 pub use workload::{
-    DaemonSet, DaemonSetSpec, DaemonSetStatus, Deployment, DeploymentSpec, DeploymentStatus, PodTemplate, ReplicaSpec, Service,
-    ServiceSpec, StatefulSet, UpdateStrategy,
+    DaemonSet, DaemonSetSpec, DaemonSetStatus, Deployment, DeploymentSpec, DeploymentStatus,
+    PodTemplate, ReplicaSpec, Service, ServiceSpec, StatefulSet, UpdateStrategy,
 };
 
 use serde::{Deserialize, Deserializer};
 
 /// A kind that the procedures read: its kube resource type and metadata.
 pub trait View:
-    kube::Resource<DynamicType = ()> + serde::de::DeserializeOwned + Clone + std::fmt::Debug + Send + Sync + 'static
+    kube::Resource<DynamicType = ()>
+    + serde::de::DeserializeOwned
+    + Clone
+    + std::fmt::Debug
+    + Send
+    + Sync
+    + 'static
 {
     const RESOURCE: ApiResource<'static>;
 
@@ -112,7 +134,11 @@ pub trait View:
     }
 
     fn annotation(&self, key: &str) -> Option<&str> {
-        self.meta().annotations.as_ref()?.get(key).map(String::as_str)
+        self.meta()
+            .annotations
+            .as_ref()?
+            .get(key)
+            .map(String::as_str)
     }
 
     fn label(&self, key: &str) -> Option<&str> {
@@ -121,7 +147,10 @@ pub trait View:
 
     /// Whether the object carries a label, whatever its value.
     fn has_label(&self, key: &str) -> bool {
-        self.meta().labels.as_ref().is_some_and(|labels| labels.contains_key(key))
+        self.meta()
+            .labels
+            .as_ref()
+            .is_some_and(|labels| labels.contains_key(key))
     }
 
     /// The object's uid; empty if the server sent none.
@@ -167,14 +196,20 @@ macro_rules! view {
                 &self.metadata
             }
 
-            fn meta_mut(&mut self) -> &mut k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta {
+            fn meta_mut(
+                &mut self,
+            ) -> &mut k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta {
                 &mut self.metadata
             }
         }
 
         impl crate::views::View for $view {
             const RESOURCE: crate::views::ApiResource<'static> = crate::views::ApiResource {
-                api_version: if $group.is_empty() { $version } else { concat!($group, "/", $version) },
+                api_version: if $group.is_empty() {
+                    $version
+                } else {
+                    concat!($group, "/", $version)
+                },
                 plural: $plural,
             };
 
@@ -192,16 +227,22 @@ pub(crate) use view;
 
 /// Readable scope names for `view!`.
 pub(crate) mod scope {
-    pub(crate) use kube::core::{ClusterResourceScope as Cluster, NamespaceResourceScope as Namespaced};
+    pub(crate) use kube::core::{
+        ClusterResourceScope as Cluster, NamespaceResourceScope as Namespaced,
+    };
 }
 
 /// Converts a metadata timestamp.
-pub fn timestamp(at: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Time) -> windlass_engine::Timestamp {
+pub fn timestamp(
+    at: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Time,
+) -> windlass_engine::Timestamp {
     windlass_engine::Timestamp::from_micros(at.0.as_microsecond())
 }
 
 /// Reads `null` as the default: several of these APIs send it for an empty list.
-pub fn nullable<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(deserializer: D) -> Result<T, D::Error> {
+pub fn nullable<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
     Option::<T>::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 

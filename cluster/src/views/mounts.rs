@@ -12,7 +12,14 @@ pub struct DeploymentMounts {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: DeploymentMountsSpec,
 }
-view!(DeploymentMounts, Namespaced, "apps", "v1", "Deployment", "deployments");
+view!(
+    DeploymentMounts,
+    Namespaced,
+    "apps",
+    "v1",
+    "Deployment",
+    "deployments"
+);
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

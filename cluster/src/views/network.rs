@@ -13,7 +13,14 @@ pub struct ClusterNetwork {
     #[serde(deserialize_with = "super::nullable")]
     pub status: ClusterNetworkState,
 }
-view!(ClusterNetwork, Cluster, "config.openshift.io", "v1", "Network", "networks");
+view!(
+    ClusterNetwork,
+    Cluster,
+    "config.openshift.io",
+    "v1",
+    "Network",
+    "networks"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -42,7 +49,8 @@ pub struct PodRange {
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterNetworkState {
-    /// `OVNKubernetes`, `OpenShiftSDN`, `Kuryr`: set when the operator applied it, before any node runs it.
+    /// `OVNKubernetes`, `OpenShiftSDN`, `Kuryr`: set when the operator applied it, before any node
+    /// runs it.
     #[serde(deserialize_with = "super::nullable")]
     pub network_type: String,
     /// The pod MTU.
@@ -93,7 +101,14 @@ pub struct NetworkOperator {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: NetworkOperatorSpec,
 }
-view!(NetworkOperator, Cluster, "operator.openshift.io", "v1", "Network", "networks");
+view!(
+    NetworkOperator,
+    Cluster,
+    "operator.openshift.io",
+    "v1",
+    "Network",
+    "networks"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -117,7 +132,10 @@ pub struct DefaultNetwork {
     /// Kuryr's settings, unparsed.
     #[serde(rename = "kuryrConfig", skip_serializing_if = "Option::is_none")]
     pub kuryr: Option<serde_json::Value>,
-    #[serde(rename = "ovnKubernetesConfig", skip_serializing_if = "Option::is_none")]
+    #[serde(
+        rename = "ovnKubernetesConfig",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub ovn: Option<OvnConfig>,
 }
 
@@ -169,7 +187,9 @@ pub struct OvnConfig {
 impl OvnConfig {
     /// Whether traffic between pods is encrypted.
     pub fn encrypts(&self) -> bool {
-        self.ipsec_config.as_ref().is_some_and(|ipsec| matches!(ipsec["mode"].as_str(), None | Some("" | "Full")))
+        self.ipsec_config
+            .as_ref()
+            .is_some_and(|ipsec| matches!(ipsec["mode"].as_str(), None | Some("" | "Full")))
     }
 }
 
@@ -220,7 +240,14 @@ pub struct MachineConfig {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: MachineConfigSpec,
 }
-view!(MachineConfig, Cluster, "machineconfiguration.openshift.io", "v1", "MachineConfig", "machineconfigs");
+view!(
+    MachineConfig,
+    Cluster,
+    "machineconfiguration.openshift.io",
+    "v1",
+    "MachineConfig",
+    "machineconfigs"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -259,7 +286,14 @@ pub struct NodeNetworkPolicy {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: NodeNetworkPolicySpec,
 }
-view!(NodeNetworkPolicy, Cluster, "nmstate.io", "v1", "NodeNetworkConfigurationPolicy", "nodenetworkconfigurationpolicies");
+view!(
+    NodeNetworkPolicy,
+    Cluster,
+    "nmstate.io",
+    "v1",
+    "NodeNetworkConfigurationPolicy",
+    "nodenetworkconfigurationpolicies"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -299,8 +333,11 @@ pub struct HostInterface {
 }
 
 /// A policy may have a template (`{{ capture… }}`) in place of the addresses.
-fn unless_template<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<HostAddresses, D::Error> {
-    serde_json::Value::deserialize(deserializer).map(|value| serde_json::from_value(value).unwrap_or_default())
+fn unless_template<'de, D: serde::Deserializer<'de>>(
+    deserializer: D,
+) -> Result<HostAddresses, D::Error> {
+    serde_json::Value::deserialize(deserializer)
+        .map(|value| serde_json::from_value(value).unwrap_or_default())
 }
 
 impl HostInterface {
@@ -308,7 +345,9 @@ impl HostInterface {
     pub fn below(&self) -> impl Iterator<Item = &str> {
         let bonded = self.link_aggregation.port.iter().map(String::as_str);
         let bridged = self.bridge.port.iter().map(|port| port.name.as_str());
-        bonded.chain(bridged).chain(Some(self.vlan.base_iface.as_str()).filter(|base| !base.is_empty()))
+        bonded
+            .chain(bridged)
+            .chain(Some(self.vlan.base_iface.as_str()).filter(|base| !base.is_empty()))
     }
 }
 
@@ -368,7 +407,14 @@ pub struct NodeNetworkState {
     #[serde(deserialize_with = "super::nullable")]
     pub status: NodeNetworkStatus,
 }
-view!(NodeNetworkState, Cluster, "nmstate.io", "v1beta1", "NodeNetworkState", "nodenetworkstates");
+view!(
+    NodeNetworkState,
+    Cluster,
+    "nmstate.io",
+    "v1beta1",
+    "NodeNetworkState",
+    "nodenetworkstates"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

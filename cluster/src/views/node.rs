@@ -33,7 +33,11 @@ pub struct NodeSpec {
     #[serde(deserialize_with = "super::nullable")]
     pub taints: Vec<Taint>,
     /// For example `openstack:///ID`.
-    #[serde(rename = "providerID", deserialize_with = "super::nullable", skip_serializing_if = "String::is_empty")]
+    #[serde(
+        rename = "providerID",
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "String::is_empty"
+    )]
     pub provider_id: String,
 }
 
@@ -41,7 +45,10 @@ pub struct NodeSpec {
 #[serde(rename_all = "camelCase", default)]
 pub struct Taint {
     pub key: String,
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "String::is_empty")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "String::is_empty"
+    )]
     pub value: String,
     /// `NoSchedule`, `NoExecute`.
     pub effect: String,
@@ -55,11 +62,17 @@ pub struct NodeStatus {
     /// Ready, MemoryPressure, DiskPressure, PIDPressure.
     #[serde(deserialize_with = "super::nullable")]
     pub conditions: Vec<Condition>,
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub addresses: Vec<NodeAddress>,
     pub node_info: NodeInfo,
     /// By resource: `cpu`, `memory`, `pods`, `ephemeral-storage`.
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "BTreeMap::is_empty"
+    )]
     pub allocatable: BTreeMap<String, Quantity>,
 }
 
@@ -88,34 +101,47 @@ pub struct NodeInfo {
 const MCO: &str = "machineconfiguration.openshift.io/";
 
 impl Node {
-    /// Caches whether the node is idle, so a wait need not inspect every node when one changes. The object must not be modified afterwards.
+    /// Caches whether the node is idle, so a wait need not inspect every node when one changes. The
+    /// object must not be modified afterwards.
     pub fn settle(&mut self) {
         self.at_rest = None;
-        let ready = self.says("Ready") == Status::True && self.metadata.deletion_timestamp.is_none();
-        let free = !self.spec.unschedulable && !self.has_pending_drain_request() && !self.is_windows();
+        let ready =
+            self.says("Ready") == Status::True && self.metadata.deletion_timestamp.is_none();
+        let free =
+            !self.spec.unschedulable && !self.has_pending_drain_request() && !self.is_windows();
         let config = self.desired_config();
         let done = self.config_state() == "Done" && self.current_config() == config;
         self.at_rest = (ready && free && done).then(|| config.to_owned());
     }
 
-    /// Whether the node is known to be ready, schedulable and on its desired config. If false, it needs inspecting.
+    /// Whether the node is known to be ready, schedulable and on its desired config. If false, it
+    /// needs inspecting.
     pub fn is_at_rest(&self) -> bool {
         self.at_rest.is_some()
     }
 
     /// The rendered configuration that the node has.
     pub fn current_config(&self) -> &str {
-        self.at_rest.as_deref().unwrap_or_else(|| self.mco("currentConfig"))
+        self.at_rest
+            .as_deref()
+            .unwrap_or_else(|| self.mco("currentConfig"))
     }
 
     /// The rendered config that the node should have.
     pub fn desired_config(&self) -> &str {
-        self.at_rest.as_deref().unwrap_or_else(|| self.mco("desiredConfig"))
+        self.at_rest
+            .as_deref()
+            .unwrap_or_else(|| self.mco("desiredConfig"))
     }
 
-    /// Its OpenStack server, from `openstack:///ID` or, with several regions, `openstack://REGION/ID`.
+    /// Its OpenStack server, from `openstack:///ID` or, with several regions,
+    /// `openstack://REGION/ID`.
     pub fn server(&self) -> Option<ServerId> {
-        let (_, id) = self.spec.provider_id.strip_prefix("openstack://")?.split_once('/')?;
+        let (_, id) = self
+            .spec
+            .provider_id
+            .strip_prefix("openstack://")?
+            .split_once('/')?;
         (!id.is_empty()).then(|| ServerId::new(id))
     }
 
@@ -155,29 +181,46 @@ impl Node {
 
     /// When the node was cordoned, if the taint records it.
     pub fn cordoned_at(&self) -> Option<Timestamp> {
-        let taint = self.spec.taints.iter().find(|taint| taint.key == "node.kubernetes.io/unschedulable")?;
+        let taint = self
+            .spec
+            .taints
+            .iter()
+            .find(|taint| taint.key == "node.kubernetes.io/unschedulable")?;
         taint.time_added.map(Timestamp::from)
     }
 
     pub fn is_control_plane(&self) -> bool {
-        self.has_label("node-role.kubernetes.io/master") || self.has_label("node-role.kubernetes.io/control-plane")
+        self.has_label("node-role.kubernetes.io/master")
+            || self.has_label("node-role.kubernetes.io/control-plane")
     }
 
     /// Whether it runs Windows: then it is in no pool, and no machine-config daemon runs on it.
     pub fn is_windows(&self) -> bool {
         let labels = self.metadata.labels.as_ref();
-        labels.and_then(|labels| labels.get("kubernetes.io/os")).is_some_and(|system| system == "windows")
+        labels
+            .and_then(|labels| labels.get("kubernetes.io/os"))
+            .is_some_and(|system| system == "windows")
     }
 
     /// Its internal IPs in the kubelet's order, skipping invalid ones.
     pub fn internal_addresses(&self) -> impl Iterator<Item = IpAddr> {
-        let internal = self.status.addresses.iter().filter(|address| address.kind == "InternalIP");
+        let internal = self
+            .status
+            .addresses
+            .iter()
+            .filter(|address| address.kind == "InternalIP");
         internal.filter_map(|address| address.address.parse().ok())
     }
 
     /// The kubelet's minor version: 29 of `v1.29.6+aba1e8d`.
     pub fn kubelet_minor(&self) -> Option<u64> {
-        self.status.node_info.kubelet_version.split('.').nth(1)?.parse().ok()
+        self.status
+            .node_info
+            .kubelet_version
+            .split('.')
+            .nth(1)?
+            .parse()
+            .ok()
     }
 
     fn mco(&self, key: &str) -> &str {

@@ -11,7 +11,14 @@ pub struct ClusterOperator {
     #[serde(deserialize_with = "super::nullable")]
     pub status: ClusterOperatorStatus,
 }
-view!(ClusterOperator, Cluster, "config.openshift.io", "v1", "ClusterOperator", "clusteroperators");
+view!(
+    ClusterOperator,
+    Cluster,
+    "config.openshift.io",
+    "v1",
+    "ClusterOperator",
+    "clusteroperators"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -33,13 +40,22 @@ pub struct OperandVersion {
 }
 
 impl ClusterOperator {
-    /// Whether the cluster-version operator manages it: other products bring ClusterOperators with versions of their own.
+    /// Whether the cluster-version operator manages it: other products bring ClusterOperators with
+    /// versions of their own.
     pub fn is_of_release(&self) -> bool {
-        self.metadata.owner_references.iter().flatten().any(|owner| owner.kind == "ClusterVersion")
+        self.metadata
+            .owner_references
+            .iter()
+            .flatten()
+            .any(|owner| owner.kind == "ClusterVersion")
     }
 
     /// The version that the operator has fully rolled out.
     pub fn rolled_out(&self) -> Option<&str> {
-        self.status.versions.iter().find(|operand| operand.name == "operator").map(|operand| operand.version.as_str())
+        self.status
+            .versions
+            .iter()
+            .find(|operand| operand.name == "operator")
+            .map(|operand| operand.version.as_str())
     }
 }

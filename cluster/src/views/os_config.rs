@@ -13,7 +13,14 @@ pub struct MachineOsConfig {
     #[serde(deserialize_with = "super::nullable")]
     pub status: MachineOsConfigStatus,
 }
-view!(MachineOsConfig, Cluster, "machineconfiguration.openshift.io", "v1", "MachineOSConfig", "machineosconfigs");
+view!(
+    MachineOsConfig,
+    Cluster,
+    "machineconfiguration.openshift.io",
+    "v1",
+    "MachineOSConfig",
+    "machineosconfigs"
+);
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -51,7 +58,11 @@ impl MachineOsConfig {
     /// Whether another image is being built, or is about to be.
     pub fn is_building(&self) -> bool {
         let built = self.status.build.as_ref().map(|build| build.name.as_str());
-        let another = self.annotation(CURRENT_BUILD).is_some_and(|newest| built.is_some_and(|built| built != newest));
-        another || self.status.observed_generation < self.generation() || self.status.current_image_pull_spec.is_empty()
+        let another = self
+            .annotation(CURRENT_BUILD)
+            .is_some_and(|newest| built.is_some_and(|built| built != newest));
+        another
+            || self.status.observed_generation < self.generation()
+            || self.status.current_image_pull_spec.is_empty()
     }
 }

@@ -3,7 +3,9 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 
-use super::{Affinity, Condition, Container, Quantity, Status, Toleration, View as _, Volume, view};
+use super::{
+    Affinity, Condition, Container, Quantity, Status, Toleration, View as _, Volume, view,
+};
 
 /// A pod: where it runs and who owns it.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -21,18 +23,36 @@ view!(Pod, Namespaced, "", "v1", "Pod", "pods");
 #[serde(rename_all = "camelCase", default)]
 pub struct PodSpec {
     pub node_name: Option<String>,
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "std::ops::Not::not")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
     pub host_network: bool,
     /// Labels that its node must have.
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "BTreeMap::is_empty"
+    )]
     pub node_selector: BTreeMap<String, String>,
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "is_default")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "is_default"
+    )]
     pub affinity: Affinity,
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub tolerations: Vec<Toleration>,
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub containers: Vec<Container>,
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub volumes: Vec<Volume>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub termination_grace_period_seconds: Option<u64>,
@@ -53,12 +73,19 @@ pub struct PodStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// Ready, PodScheduled.
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub conditions: Vec<Condition>,
     /// The address of its node.
     #[serde(rename = "hostIP", skip_serializing_if = "Option::is_none")]
     pub host_ip: Option<String>,
-    #[serde(rename = "containerStatuses", deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        rename = "containerStatuses",
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub containers: Vec<ContainerStatus>,
 }
 
@@ -110,21 +137,35 @@ pub struct EndedContainer {
 impl Pod {
     /// Whether a controller would recreate it.
     pub fn has_controller(&self) -> bool {
-        self.metadata.owner_references.as_deref().unwrap_or_default().iter().any(|owner| owner.controller != Some(false))
+        self.metadata
+            .owner_references
+            .as_deref()
+            .unwrap_or_default()
+            .iter()
+            .any(|owner| owner.controller != Some(false))
     }
 
     /// Whether it has an owner of that kind.
     pub fn is_owned_by(&self, kind: &str) -> bool {
-        self.metadata.owner_references.as_deref().unwrap_or_default().iter().any(|owner| owner.kind == kind)
+        self.metadata
+            .owner_references
+            .as_deref()
+            .unwrap_or_default()
+            .iter()
+            .any(|owner| owner.kind == kind)
     }
 
     pub fn is_ready(&self) -> bool {
-        self.status.conditions.iter().any(|condition| condition.kind == "Ready" && condition.status == Status::True)
+        self.status
+            .conditions
+            .iter()
+            .any(|condition| condition.kind == "Ready" && condition.status == Status::True)
     }
 
     /// Whether it is running and not terminating.
     pub fn runs(&self) -> bool {
-        self.status.phase.as_deref() == Some("Running") && self.metadata.deletion_timestamp.is_none()
+        self.status.phase.as_deref() == Some("Running")
+            && self.metadata.deletion_timestamp.is_none()
     }
 
     /// Whether it has terminated and holds no node resources.
@@ -134,14 +175,22 @@ impl Pod {
 
     /// Its total requests for a resource, in thousandths. Unparsable values count as zero.
     pub fn requests(&self, resource: &str) -> i128 {
-        let asked = self.spec.containers.iter().filter_map(|container| container.resources.requests.get(resource));
+        let asked = self
+            .spec
+            .containers
+            .iter()
+            .filter_map(|container| container.resources.requests.get(resource));
         asked.filter_map(Quantity::milli).sum()
     }
 
     /// Whether a drain has to evict it: not finished, not a static pod, not a daemon set's.
     pub fn must_be_evicted(&self) -> bool {
         let fixed = self.annotation("kubernetes.io/config.mirror").is_some();
-        let owners = self.metadata.owner_references.as_deref().unwrap_or_default();
+        let owners = self
+            .metadata
+            .owner_references
+            .as_deref()
+            .unwrap_or_default();
         !self.has_ended() && !fixed && !owners.iter().any(|owner| owner.kind == "DaemonSet")
     }
 }

@@ -15,7 +15,14 @@ pub struct MachineConfigPool {
     #[serde(deserialize_with = "super::nullable")]
     pub status: PoolStatus,
 }
-view!(MachineConfigPool, Cluster, "machineconfiguration.openshift.io", "v1", "MachineConfigPool", "machineconfigpools");
+view!(
+    MachineConfigPool,
+    Cluster,
+    "machineconfiguration.openshift.io",
+    "v1",
+    "MachineConfigPool",
+    "machineconfigpools"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -40,7 +47,10 @@ pub struct ConfigurationName {
     #[serde(deserialize_with = "super::nullable")]
     pub name: String,
     /// The machine configs it was rendered from.
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub source: Vec<ConfigurationSource>,
 }
 
@@ -86,7 +96,8 @@ pub struct CertificateExpiry {
     pub expiry: Option<DateTime<Utc>>,
 }
 
-/// Marks a pool whose nodes are updated with the control plane: `master`, `arbiter`, and any that an administrator marks.
+/// Marks a pool whose nodes are updated with the control plane: `master`, `arbiter`, and any that
+/// an administrator marks.
 const REQUIRED: &str = "operator.machineconfiguration.openshift.io/required-for-upgrade";
 
 impl MachineConfigPool {
@@ -97,19 +108,35 @@ impl MachineConfigPool {
 
     /// The field manager that paused the pool and its last write time, if recorded.
     pub fn paused_by(&self) -> Option<(&str, Timestamp)> {
-        let entries = self.metadata.managed_fields.iter().flatten().filter(|_| self.spec.paused);
+        let entries = self
+            .metadata
+            .managed_fields
+            .iter()
+            .flatten()
+            .filter(|_| self.spec.paused);
         let owners = entries.filter(|entry| {
             let fields = entry.fields_v1.as_ref();
             fields.is_some_and(|fields| fields.0.pointer("/f:spec/f:paused").is_some())
         });
-        let dated = owners.filter_map(|entry| Some((entry.manager.as_deref()?, super::timestamp(entry.time.as_ref()?))));
+        let dated = owners.filter_map(|entry| {
+            Some((
+                entry.manager.as_deref()?,
+                super::timestamp(entry.time.as_ref()?),
+            ))
+        });
         dated.max_by_key(|(_, at)| *at)
     }
 
-    /// Whether the pool's selector picks a node. An empty selector picks none, and no pool has Windows nodes.
+    /// Whether the pool's selector picks a node. An empty selector picks none, and no pool has
+    /// Windows nodes.
     pub fn selects(&self, node: &Node) -> bool {
-        let selector = self.spec.node_selector.as_ref().filter(|selector| !selector.is_empty());
-        !node.is_windows() && selector.is_some_and(|selector| selector.selects(node.metadata.labels.as_ref()))
+        let selector = self
+            .spec
+            .node_selector
+            .as_ref()
+            .filter(|selector| !selector.is_empty());
+        !node.is_windows()
+            && selector.is_some_and(|selector| selector.selects(node.metadata.labels.as_ref()))
     }
 
     /// Whether the status reflects the current spec.
@@ -123,7 +150,9 @@ impl MachineConfigPool {
             None => 1,
             Some(IntOrString::Int(count)) => usize::try_from(*count).unwrap_or(1),
             Some(IntOrString::String(text)) => match text.strip_suffix('%') {
-                Some(share) => share.parse::<usize>().map_or(1, |share| nodes * share / 100),
+                Some(share) => share
+                    .parse::<usize>()
+                    .map_or(1, |share| nodes * share / 100),
                 None => text.parse().unwrap_or(1),
             },
         };

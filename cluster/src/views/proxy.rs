@@ -11,7 +11,14 @@ pub struct Proxy {
     #[serde(deserialize_with = "super::nullable")]
     pub status: ProxyStatus,
 }
-view!(Proxy, Cluster, "config.openshift.io", "v1", "Proxy", "proxies");
+view!(
+    Proxy,
+    Cluster,
+    "config.openshift.io",
+    "v1",
+    "Proxy",
+    "proxies"
+);
 
 /// The proxies in use; fields are empty if unset.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

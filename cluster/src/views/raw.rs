@@ -19,9 +19,24 @@ macro_rules! raw_view {
     };
 }
 
-raw_view!(RawClusterNetwork, "config.openshift.io", "Network", "networks");
-raw_view!(RawNetworkOperator, "operator.openshift.io", "Network", "networks");
-raw_view!(RawNodeNetworkPolicy, "nmstate.io", "NodeNetworkConfigurationPolicy", "nodenetworkconfigurationpolicies");
+raw_view!(
+    RawClusterNetwork,
+    "config.openshift.io",
+    "Network",
+    "networks"
+);
+raw_view!(
+    RawNetworkOperator,
+    "operator.openshift.io",
+    "Network",
+    "networks"
+);
+raw_view!(
+    RawNodeNetworkPolicy,
+    "nmstate.io",
+    "NodeNetworkConfigurationPolicy",
+    "nodenetworkconfigurationpolicies"
+);
 
 impl RawNetworkOperator {
     pub fn spec(&self) -> &Value {
@@ -37,7 +52,11 @@ impl RawNodeNetworkPolicy {
         object.insert("apiVersion".to_owned(), json!("nmstate.io/v1"));
         object.insert("kind".to_owned(), json!("NodeNetworkConfigurationPolicy"));
         let metadata = &self.metadata;
-        let kept = json!({"name": metadata.name, "labels": metadata.labels, "annotations": metadata.annotations});
+        let kept = json!({
+            "name": metadata.name,
+            "labels": metadata.labels,
+            "annotations": metadata.annotations,
+        });
         object.insert("metadata".to_owned(), kept);
         Value::Object(object)
     }

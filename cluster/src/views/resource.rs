@@ -16,15 +16,30 @@ pub struct ApiResource<'a> {
 impl ApiResource<'_> {
     /// The URL path of the collection.
     pub fn path(&self, namespace: Option<&str>) -> String {
-        let root = if self.api_version.contains('/') { "apis" } else { "api" };
+        let root = if self.api_version.contains('/') {
+            "apis"
+        } else {
+            "api"
+        };
         match namespace {
-            Some(namespace) => format!("/{root}/{}/namespaces/{namespace}/{}", self.api_version, self.plural),
+            Some(namespace) => format!(
+                "/{root}/{}/namespaces/{namespace}/{}",
+                self.api_version, self.plural
+            ),
             None => format!("/{root}/{}/{}", self.api_version, self.plural),
         }
     }
 
-    pub(crate) fn call(&self, verb: &'static str, namespace: Option<&str>, name: Option<&str>) -> ApiCall {
-        let group = self.api_version.split_once('/').map_or("", |(group, _)| group);
+    pub(crate) fn call(
+        &self,
+        verb: &'static str,
+        namespace: Option<&str>,
+        name: Option<&str>,
+    ) -> ApiCall {
+        let group = self
+            .api_version
+            .split_once('/')
+            .map_or("", |(group, _)| group);
         ApiCall {
             verb,
             group: group.to_owned(),

@@ -17,7 +17,10 @@ pub struct Affinity {
 #[serde(rename_all = "camelCase", default)]
 pub struct NodeAffinity {
     /// Hard requirements only; preferences are not modeled.
-    #[serde(rename = "requiredDuringSchedulingIgnoredDuringExecution", deserialize_with = "super::nullable")]
+    #[serde(
+        rename = "requiredDuringSchedulingIgnoredDuringExecution",
+        deserialize_with = "super::nullable"
+    )]
     pub required: NodeSelector,
 }
 
@@ -55,8 +58,14 @@ impl NodeSelectorTerm {
         let name = name.to_owned();
         let some = !self.match_expressions.is_empty() || !self.match_fields.is_empty();
         let value_of = |key: &str| labels.and_then(|labels| labels.get(key));
-        some && self.match_expressions.iter().all(|on| on.allows(value_of(&on.key)))
-            && self.match_fields.iter().all(|on| on.key == "metadata.name" && on.allows(Some(&name)))
+        some && self
+            .match_expressions
+            .iter()
+            .all(|on| on.allows(value_of(&on.key)))
+            && self
+                .match_fields
+                .iter()
+                .all(|on| on.key == "metadata.name" && on.allows(Some(&name)))
     }
 }
 
@@ -80,8 +89,13 @@ pub struct Toleration {
 impl Toleration {
     /// Whether it tolerates a taint.
     pub fn bears(&self, taint: &super::Taint) -> bool {
-        let key = if self.key.is_empty() { self.operator == "Exists" } else { self.key == taint.key };
-        key && (self.effect.is_empty() || self.effect == taint.effect) && (self.operator == "Exists" || self.value == taint.value)
+        let key = if self.key.is_empty() {
+            self.operator == "Exists"
+        } else {
+            self.key == taint.key
+        };
+        key && (self.effect.is_empty() || self.effect == taint.effect)
+            && (self.operator == "Exists" || self.value == taint.value)
     }
 }
 
@@ -91,9 +105,15 @@ impl Toleration {
 pub struct Container {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "String::is_empty")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "String::is_empty"
+    )]
     pub image: String,
-    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        deserialize_with = "super::nullable",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub env: Vec<EnvironmentVariable>,
     #[serde(deserialize_with = "super::nullable")]
     pub resources: Resources,
@@ -102,7 +122,12 @@ pub struct Container {
 impl Container {
     /// An environment variable's literal value; the last definition wins.
     pub fn variable(&self, name: &str) -> Option<&str> {
-        self.env.iter().rev().find(|variable| variable.name == name)?.value.as_deref()
+        self.env
+            .iter()
+            .rev()
+            .find(|variable| variable.name == name)?
+            .value
+            .as_deref()
     }
 }
 
@@ -132,11 +157,21 @@ impl Quantity {
     /// In thousandths; `None` if invalid.
     pub fn milli(&self) -> Option<i128> {
         let text = self.0.trim();
-        let end = text.find(|c: char| !c.is_ascii_digit() && !matches!(c, '.' | '+' | '-')).unwrap_or(text.len());
+        let end = text
+            .find(|c: char| !c.is_ascii_digit() && !matches!(c, '.' | '+' | '-'))
+            .unwrap_or(text.len());
         let (number, suffix) = text.split_at(end);
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        let digits: String = fraction.chars().chain("000000000".chars()).take(9).collect();
-        let whole: i128 = if whole.is_empty() { 0 } else { whole.parse().ok()? };
+        let digits: String = fraction
+            .chars()
+            .chain("000000000".chars())
+            .take(9)
+            .collect();
+        let whole: i128 = if whole.is_empty() {
+            0
+        } else {
+            whole.parse().ok()?
+        };
         let nanos = whole.checked_mul(NANO)?.checked_add(digits.parse().ok()?)?;
         Some(match suffix {
             "n" => nanos / NANO / 1_000_000,
@@ -190,7 +225,9 @@ mod tests {
 
     #[test]
     fn quantities_are_read_as_kubernetes_writes_them() {
-        let check = |text: &str, expect: Option<i128>| assert_eq!(Quantity(text.to_owned()).milli(), expect, "{text}");
+        let check = |text: &str, expect: Option<i128>| {
+            assert_eq!(Quantity(text.to_owned()).milli(), expect, "{text}")
+        };
         check("500m", Some(500));
         check("4", Some(4000));
         check("1.5", Some(1500));
@@ -207,14 +244,25 @@ mod tests {
 
     #[test]
     fn toleration_matches_by_key_value_and_effect() {
-        let taint = Taint { key: "gpu".to_owned(), value: "a".to_owned(), effect: "NoSchedule".to_owned(), time_added: None };
+        let taint = Taint {
+            key: "gpu".to_owned(),
+            value: "a".to_owned(),
+            effect: "NoSchedule".to_owned(),
+            time_added: None,
+        };
         let check = |toleration: serde_json::Value, expect: bool| {
             let read: Toleration = serde_json::from_value(toleration.clone()).unwrap();
             assert_eq!(read.bears(&taint), expect, "{toleration}");
         };
         check(json!({"operator": "Exists"}), true);
-        check(json!({"key": "gpu", "operator": "Exists", "effect": "NoSchedule"}), true);
-        check(json!({"key": "gpu", "operator": "Exists", "effect": "NoExecute"}), false);
+        check(
+            json!({"key": "gpu", "operator": "Exists", "effect": "NoSchedule"}),
+            true,
+        );
+        check(
+            json!({"key": "gpu", "operator": "Exists", "effect": "NoExecute"}),
+            false,
+        );
         check(json!({"key": "gpu", "value": "a"}), true);
         check(json!({"key": "gpu", "value": "b"}), false);
         check(json!({"key": "cpu", "operator": "Exists"}), false);
@@ -224,12 +272,25 @@ mod tests {
     #[test]
     fn node_is_selected_by_any_fully_matching_term() {
         let check = |terms: serde_json::Value, expect: bool| {
-            let selector: NodeSelector = serde_json::from_value(json!({"nodeSelectorTerms": terms})).unwrap();
+            let selector: NodeSelector =
+                serde_json::from_value(json!({"nodeSelectorTerms": terms})).unwrap();
             let labels = BTreeMap::from([("zone".to_owned(), "a".to_owned())]);
-            assert_eq!(selector.selects("worker-0", Some(&labels)), expect, "{terms}");
+            assert_eq!(
+                selector.selects("worker-0", Some(&labels)),
+                expect,
+                "{terms}"
+            );
         };
-        let zone = |values: &[&str]| json!({"matchExpressions": [{"key": "zone", "operator": "In", "values": values}]});
-        let named = |name: &str| json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": [name]}]});
+        let zone = |values: &[&str]| {
+            json!({
+                "matchExpressions": [{"key": "zone", "operator": "In", "values": values}],
+            })
+        };
+        let named = |name: &str| {
+            json!({
+                "matchFields": [{"key": "metadata.name", "operator": "In", "values": [name]}],
+            })
+        };
         check(json!([]), true);
         check(json!([{}]), false);
         check(json!([zone(&["a", "b"])]), true);

@@ -9,7 +9,10 @@ fn check<K: View + serde::Serialize>(yaml: &str, modelled: &[&str]) -> K {
     let back = serde_json::to_value(&view).unwrap();
     for pointer in modelled {
         assert_eq!(back.pointer(pointer), source.pointer(pointer), "{pointer}");
-        assert!(source.pointer(pointer).is_some(), "{pointer} is not in the fixture");
+        assert!(
+            source.pointer(pointer).is_some(),
+            "{pointer} is not in the fixture"
+        );
     }
     view
 }
@@ -59,8 +62,17 @@ status:
     );
     assert_eq!(version.status.available_updates, None);
     assert!(version.is_observed());
-    assert_eq!(version.completed().map(|entry| entry.version.as_str()), Some("4.16.0"));
-    assert_eq!(version.recommended().map(|release| release.version.as_str()).collect::<Vec<_>>(), ["4.17.9"]);
+    assert_eq!(
+        version.completed().map(|entry| entry.version.as_str()),
+        Some("4.16.0")
+    );
+    assert_eq!(
+        version
+            .recommended()
+            .map(|release| release.version.as_str())
+            .collect::<Vec<_>>(),
+        ["4.17.9"]
+    );
     assert_eq!(version.says("Upgradeable"), Status::Unknown);
 }
 
@@ -121,7 +133,11 @@ status:
     );
     assert!(node.is_draining() && !node.is_control_plane());
     assert_eq!(
-        (node.current_config(), node.desired_config(), node.config_state()),
+        (
+            node.current_config(),
+            node.desired_config(),
+            node.config_state()
+        ),
         ("rendered-worker-r0", "rendered-worker-r1", "Working")
     );
     assert_eq!(node.kubelet_minor(), Some(29));
@@ -132,8 +148,15 @@ status:
 #[test]
 fn a_node_on_openstack_names_its_server() {
     let check = |provider: &str, expect: Option<&str>| {
-        let node: Node = check(&format!("spec: {{providerID: '{provider}'}}"), &["/spec/providerID"]);
-        assert_eq!(node.server().map(|id| id.to_string()).as_deref(), expect, "{provider}");
+        let node: Node = check(
+            &format!("spec: {{providerID: '{provider}'}}"),
+            &["/spec/providerID"],
+        );
+        assert_eq!(
+            node.server().map(|id| id.to_string()).as_deref(),
+            expect,
+            "{provider}"
+        );
     };
     check("openstack:///8ad2d8a6", Some("8ad2d8a6"));
     check("openstack://west/8ad2d8a6", Some("8ad2d8a6"));
@@ -146,12 +169,18 @@ fn null_and_absent_fields_read_as_empty() {
     let check = |object: Value| drop(serde_json::from_value::<ClusterOperator>(object).unwrap());
     check(json!({"metadata": {"name": "dns"}}));
     check(json!({"metadata": {"name": "dns"}, "spec": {}, "status": null}));
-    check(json!({"metadata": {"name": "dns"}, "status": {"conditions": null, "versions": null, "extension": null}}));
-    let odd: Condition = serde_json::from_value(json!({"type": "A", "status": "Perhaps", "reason": null})).unwrap();
+    check(json!({
+        "metadata": {"name": "dns"},
+        "status": {"conditions": null, "versions": null, "extension": null},
+    }));
+    let odd: Condition =
+        serde_json::from_value(json!({"type": "A", "status": "Perhaps", "reason": null})).unwrap();
     assert_eq!(odd.status, Status::Unknown);
-    let version: ClusterVersion = serde_json::from_value(
-        json!({"metadata": {}, "spec": {"clusterID": ""}, "status": {"desired": {"channels": null}, "history": null}}),
-    )
+    let version: ClusterVersion = serde_json::from_value(json!({
+        "metadata": {},
+        "spec": {"clusterID": ""},
+        "status": {"desired": {"channels": null}, "history": null},
+    }))
     .unwrap();
     assert!(version.status.history.is_empty());
 }
@@ -163,7 +192,11 @@ fn labels_are_selected_as_the_server_does() {
         let selector: LabelSelector = serde_json::from_value(selector).unwrap();
         assert_eq!(selector.selects(Some(&labels)), expect);
     };
-    let expression = |operator: &str, key: &str, values: &[&str]| json!({"matchExpressions": [{"key": key, "operator": operator, "values": values}]});
+    let expression = |operator: &str, key: &str, values: &[&str]| {
+        json!({
+            "matchExpressions": [{"key": key, "operator": operator, "values": values}],
+        })
+    };
     check(json!({}), true);
     check(json!({"matchLabels": {"role": "infra"}}), true);
     check(json!({"matchLabels": {"role": "worker"}}), false);
@@ -197,8 +230,14 @@ status: {observedGeneration: 4, replicas: 3, updatedReplicas: 2, readyReplicas: 
         &["/spec/replicas", "/spec/selector/matchLabels", "/spec/template/spec/nodeSelector", "/status/updatedReplicas"],
     );
     let container = &deployment.spec.template.spec.containers[0];
-    assert_eq!(container.variable("NODE_IPS"), Some("172.18.0.3,172.18.0.4"));
-    assert_eq!((container.variable("POD_IP"), container.variable("HOME")), (None, None));
+    assert_eq!(
+        container.variable("NODE_IPS"),
+        Some("172.18.0.3,172.18.0.4")
+    );
+    assert_eq!(
+        (container.variable("POD_IP"), container.variable("HOME")),
+        (None, None)
+    );
     let set: DaemonSet = check(
         "
 metadata: {name: ovs-ovn, namespace: kube-system}
@@ -208,11 +247,22 @@ status: {observedGeneration: 1, desiredNumberScheduled: 3, updatedNumberSchedule
         &["/spec/updateStrategy", "/spec/template/spec/containers/0/env", "/status"],
     );
     assert_eq!(set.spec.update_strategy.kind, "OnDelete");
-    let addresses =
-        "[{type: Hostname, address: node-a}, {type: InternalIP, address: 172.18.0.3}, {type: InternalIP, address: 'fd00::3'}]";
-    let node: Node = check(&format!("status: {{addresses: {addresses}}}"), &["/status/addresses"]);
-    assert_eq!(node.internal_addresses().map(|address| address.to_string()).collect::<Vec<_>>(), ["172.18.0.3", "fd00::3"]);
-    let pod: Pod = check("status: {phase: Running, hostIP: 172.18.0.3}", &["/status/hostIP"]);
+    let addresses = "[{type: Hostname, address: node-a}, {type: InternalIP, address: 172.18.0.3}, \
+         {type: InternalIP, address: 'fd00::3'}]";
+    let node: Node = check(
+        &format!("status: {{addresses: {addresses}}}"),
+        &["/status/addresses"],
+    );
+    assert_eq!(
+        node.internal_addresses()
+            .map(|address| address.to_string())
+            .collect::<Vec<_>>(),
+        ["172.18.0.3", "fd00::3"]
+    );
+    let pod: Pod = check(
+        "status: {phase: Running, hostIP: 172.18.0.3}",
+        &["/status/hostIP"],
+    );
     assert!(pod.runs());
     let deleted: Pod = check(
         "{metadata: {deletionTimestamp: '2026-02-07T16:31:03Z'}, status: {phase: Running}}",
@@ -231,6 +281,12 @@ status:
         &["/status/containerStatuses/0"],
     );
     let status = &crashing.status.containers[0];
-    assert_eq!(status.state.waiting.as_ref().unwrap().reason, "CrashLoopBackOff");
-    assert_eq!(status.last_state.terminated.as_ref().unwrap().message, "no such address");
+    assert_eq!(
+        status.state.waiting.as_ref().unwrap().reason,
+        "CrashLoopBackOff"
+    );
+    assert_eq!(
+        status.last_state.terminated.as_ref().unwrap().message,
+        "no such address"
+    );
 }

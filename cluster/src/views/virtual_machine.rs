@@ -13,7 +13,14 @@ pub struct VirtualMachineInstance {
     #[serde(deserialize_with = "super::nullable")]
     pub status: VirtualMachineInstanceStatus,
 }
-view!(VirtualMachineInstance, Namespaced, "kubevirt.io", "v1", "VirtualMachineInstance", "virtualmachineinstances");
+view!(
+    VirtualMachineInstance,
+    Namespaced,
+    "kubevirt.io",
+    "v1",
+    "VirtualMachineInstance",
+    "virtualmachineinstances"
+);
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -36,7 +43,10 @@ pub struct VirtualMachineInstanceStatus {
 impl VirtualMachineInstance {
     /// The condition reporting that it cannot be migrated, if any.
     pub fn immovable(&self) -> Option<&Condition> {
-        self.status.conditions.iter().find(|one| one.kind == "LiveMigratable" && one.status == Status::False)
+        self.status
+            .conditions
+            .iter()
+            .find(|one| one.kind == "LiveMigratable" && one.status == Status::False)
     }
 
     /// Whether it blocks a drain: it must migrate but cannot.

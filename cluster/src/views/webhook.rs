@@ -78,8 +78,14 @@ impl Webhook {
     /// Whether it intercepts requests needed to drain a node or bring it back.
     pub fn guards_drains(&self) -> bool {
         let needed = |resource: &String| {
-            matches!(resource.as_str(), "*" | "*/*" | "pods" | "pods/*" | "pods/eviction" | "nodes" | "nodes/status")
+            matches!(
+                resource.as_str(),
+                "*" | "*/*" | "pods" | "pods/*" | "pods/eviction" | "nodes" | "nodes/status"
+            )
         };
-        self.rules.iter().flat_map(|rule| &rule.resources).any(needed)
+        self.rules
+            .iter()
+            .flat_map(|rule| &rule.resources)
+            .any(needed)
     }
 }

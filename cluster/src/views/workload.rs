@@ -14,7 +14,14 @@ pub struct Deployment {
     #[serde(deserialize_with = "super::nullable")]
     pub status: DeploymentStatus,
 }
-view!(Deployment, Namespaced, "apps", "v1", "Deployment", "deployments");
+view!(
+    Deployment,
+    Namespaced,
+    "apps",
+    "v1",
+    "Deployment",
+    "deployments"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -49,7 +56,14 @@ pub struct DaemonSet {
     #[serde(deserialize_with = "super::nullable")]
     pub status: DaemonSetStatus,
 }
-view!(DaemonSet, Namespaced, "apps", "v1", "DaemonSet", "daemonsets");
+view!(
+    DaemonSet,
+    Namespaced,
+    "apps",
+    "v1",
+    "DaemonSet",
+    "daemonsets"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -98,7 +112,14 @@ pub struct StatefulSet {
     #[serde(deserialize_with = "super::nullable")]
     pub spec: ReplicaSpec,
 }
-view!(StatefulSet, Namespaced, "apps", "v1", "StatefulSet", "statefulsets");
+view!(
+    StatefulSet,
+    Namespaced,
+    "apps",
+    "v1",
+    "StatefulSet",
+    "statefulsets"
+);
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -22,7 +22,8 @@ pub(super) const UNLINKED_FORMAT: u32 = 1;
 /// The journal format of all exported events.
 pub(super) const EVENTS_IN: JournalFormat = JournalFormat(1);
 
-// Events are exported verbatim. A second journal format needs a new export format that tags each event, and `loses` must then compare the upgraded text.
+// Events are exported verbatim. A second journal format needs a new export format that tags each
+// event, and `loses` must then compare the upgraded text.
 const _: () = assert!(EVENTS_IN.0 == JournalFormat::CURRENT.0);
 
 /// Upper bound for an event, redacted or not, and its surrounding fields.
@@ -148,7 +149,9 @@ impl Serialize for Digest {
 impl<'de> Deserialize<'de> for Digest {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        blake3::Hash::from_hex(text).map(|hash| Self(*hash.as_bytes())).map_err(D::Error::custom)
+        blake3::Hash::from_hex(text)
+            .map(|hash| Self(*hash.as_bytes()))
+            .map_err(D::Error::custom)
     }
 }
 
@@ -186,7 +189,9 @@ pub(super) fn put_signature(line: &mut Vec<u8>, signature: &str) {
 /// Removes and returns a line's trailing link, if any.
 pub(super) fn take_link(line: &mut Vec<u8>) -> Option<Digest> {
     let hex = take_last(line, LINK_FIELD, LINK_CHARS)?;
-    let digest = blake3::Hash::from_hex(&hex).ok().map(|hash| Digest(*hash.as_bytes()))?;
+    let digest = blake3::Hash::from_hex(&hex)
+        .ok()
+        .map(|hash| Digest(*hash.as_bytes()))?;
     // No hash covers the link itself, so require its canonical form.
     (digest.to_string().as_bytes() == hex).then_some(digest)
 }

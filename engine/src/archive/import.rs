@@ -38,14 +38,32 @@ pub enum ImportError {
     Journal(#[from] JournalError),
 }
 
-/// Appends a run's history with its original id, sequence numbers and times. Returns the number of new events.
+/// Appends a run's history with its original id, sequence numbers and times. Returns the number of
+/// new events.
 ///
-/// Events already in the journal must match; the rest are appended. If the journal has more, nothing is appended. A crash leaves a prefix, which a second call completes.
+/// Events already in the journal must match; the rest are appended. If the journal has more,
+/// nothing is appended. A crash leaves a prefix, which a second call completes.
 pub fn import_run(journal: &mut dyn Journal, records: Vec<Record>) -> Result<usize, ImportError> {
     let run = check(&records)?;
     let known = known_part(journal, run, &records)?;
-    let new: Vec<NewEvent> =
-        records.into_iter().skip(known).map(|Record { run, seq, at, event, .. }| NewEvent { run, seq, at, event }).collect();
+    let new: Vec<NewEvent> = records
+        .into_iter()
+        .skip(known)
+        .map(
+            |Record {
+                 run,
+                 seq,
+                 at,
+                 event,
+                 ..
+             }| NewEvent {
+                run,
+                seq,
+                at,
+                event,
+            },
+        )
+        .collect();
     for commit in new.chunks(EVENTS_IN_A_COMMIT) {
         journal.append(commit)?;
     }
@@ -65,7 +83,10 @@ fn check(records: &[Record]) -> Result<RunId, ImportError> {
             return wrong(seq, format!("found event {} instead", record.seq));
         }
         if (seq == 1) != matches!(record.event, Event::RunStarted { .. }) {
-            return wrong(seq, "a history starts with RunStarted and has only one".to_owned());
+            return wrong(
+                seq,
+                "a history starts with RunStarted and has only one".to_owned(),
+            );
         }
         if ended {
             return wrong(seq, "the run had already ended".to_owned());
@@ -76,12 +97,18 @@ fn check(records: &[Record]) -> Result<RunId, ImportError> {
 }
 
 /// How many of the records the journal has already.
-fn known_part(journal: &mut dyn Journal, run: RunId, records: &[Record]) -> Result<usize, ImportError> {
+fn known_part(
+    journal: &mut dyn Journal,
+    run: RunId,
+    records: &[Record],
+) -> Result<usize, ImportError> {
     let mut known = 0;
     let mut differs = None;
     journal.replay(run, &mut |ours| {
         // The journal may have more than `records`.
-        let Some(theirs) = records.get(known) else { return ControlFlow::Break(()) };
+        let Some(theirs) = records.get(known) else {
+            return ControlFlow::Break(());
+        };
         if (ours.at, &ours.event) != (theirs.at, &theirs.event) {
             differs = Some(ours.seq);
             return ControlFlow::Break(());

@@ -1,4 +1,5 @@
-//! Histories outside of their journal: in one file that proves itself, and into another journal. Format: docs/journal-copies.md, "Export".
+//! Histories outside of their journal: in one file that proves itself, and into another journal.
+//! Format: docs/journal-copies.md, "Export".
 
 mod error;
 mod format;

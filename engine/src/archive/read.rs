@@ -6,8 +6,8 @@ use std::io::{self, BufRead, Read as _};
 use serde::Deserialize;
 
 use super::format::{
-    self, AnyHeader, Chain, Digest, EVENTS_IN, EXPORT_FORMAT, EventLine, Header, KIND, MAX_DEPTH, MAX_LINE_BYTES, TRAILER_BEGINS,
-    Trailer, UNLINKED_FORMAT, UnlinkedLine,
+    self, AnyHeader, Chain, Digest, EVENTS_IN, EXPORT_FORMAT, EventLine, Header, KIND, MAX_DEPTH,
+    MAX_LINE_BYTES, TRAILER_BEGINS, Trailer, UNLINKED_FORMAT, UnlinkedLine,
 };
 use crate::event::{Event, Record};
 use crate::ids::RunId;
@@ -78,7 +78,10 @@ pub enum ReadError {
         known: u32,
     },
     /// An intact event that this build does not know.
-    #[error("event {seq} is an event {name:?}, which this windlass does not know; a newer version wrote it")]
+    #[error(
+        "event {seq} is an event {name:?}, which this windlass does not know; a newer version \
+         wrote it"
+    )]
     UnknownEvent {
         /// The event's sequence number.
         seq: u64,
@@ -99,16 +102,24 @@ pub enum ReadError {
 ///
 /// Memory is bounded by the maximum line length for any input.
 pub fn read(source: &mut dyn BufRead, each: &mut dyn FnMut(Record)) -> Result<Archive, ReadError> {
-    let mut lines = LineReader { source, line: Vec::new() };
+    let mut lines = LineReader {
+        source,
+        line: Vec::new(),
+    };
     let foreign = |detail: &dyn fmt::Display| ReadError::Foreign(detail.to_string());
-    if !lines.next(Part::Header).map_err(|e| no_header(e, foreign))? {
+    if !lines
+        .next(Part::Header)
+        .map_err(|e| no_header(e, foreign))?
+    {
         return Err(foreign(&"it is empty"));
     }
     let header: AnyHeader = serde_json::from_slice(&lines.line).map_err(|e| foreign(&e))?;
     if header.windlass != KIND {
         return Err(foreign(&format!("its header says {:?}", header.windlass)));
     }
-    let AnyHeader { format, build, run, .. } = header;
+    let AnyHeader {
+        format, build, run, ..
+    } = header;
     let archive = Archive {
         format,
         build,
@@ -123,8 +134,17 @@ pub fn read(source: &mut dyn BufRead, each: &mut dyn FnMut(Record)) -> Result<Ar
     };
     match format {
         UNLINKED_FORMAT => read_unlinked(lines, archive, each),
-        EXPORT_FORMAT => LinkedExport { archive, chain: Chain::default(), before: None, each }.read(lines),
-        found => Err(ReadError::NewerFormat { found, known: EXPORT_FORMAT }),
+        EXPORT_FORMAT => LinkedExport {
+            archive,
+            chain: Chain::default(),
+            before: None,
+            each,
+        }
+        .read(lines),
+        found => Err(ReadError::NewerFormat {
+            found,
+            known: EXPORT_FORMAT,
+        }),
     }
 }
 
@@ -132,12 +152,18 @@ pub fn read(source: &mut dyn BufRead, each: &mut dyn FnMut(Record)) -> Result<Ar
 fn no_header(error: ReadError, foreign: impl Fn(&dyn fmt::Display) -> ReadError) -> ReadError {
     match error {
         ReadError::Wrong { detail, .. } => foreign(&format!("its first line {detail}")),
-        ReadError::Io(_) | ReadError::Foreign(_) | ReadError::NewerFormat { .. } | ReadError::UnknownEvent { .. } => error,
+        ReadError::Io(_)
+        | ReadError::Foreign(_)
+        | ReadError::NewerFormat { .. }
+        | ReadError::UnknownEvent { .. } => error,
     }
 }
 
 fn wrong<T>(part: Part, detail: impl Into<String>) -> Result<T, ReadError> {
-    Err(ReadError::Wrong { part, detail: detail.into() })
+    Err(ReadError::Wrong {
+        part,
+        detail: detail.into(),
+    })
 }
 
 /// The lines of a source, one at a time.
@@ -151,12 +177,18 @@ impl LineReader<'_> {
     fn next(&mut self, part: Part) -> Result<bool, ReadError> {
         self.line.clear();
         let max = MAX_LINE_BYTES as u64 + 1;
-        (&mut *self.source).take(max).read_until(b'\n', &mut self.line)?;
+        (&mut *self.source)
+            .take(max)
+            .read_until(b'\n', &mut self.line)?;
         match self.line.pop() {
             None => return Ok(false),
             Some(b'\n') => {}
-            Some(_) if self.line.len() >= MAX_LINE_BYTES => return wrong(part, format!("is longer than {MAX_LINE_BYTES} bytes")),
-            Some(_) if self.line.starts_with(TRAILER_BEGINS) => return wrong(Part::Trailer, "is cut off"),
+            Some(_) if self.line.len() >= MAX_LINE_BYTES => {
+                return wrong(part, format!("is longer than {MAX_LINE_BYTES} bytes"));
+            }
+            Some(_) if self.line.starts_with(TRAILER_BEGINS) => {
+                return wrong(Part::Trailer, "is cut off");
+            }
             Some(_) => return wrong(part, "is cut off"),
         }
         if std::str::from_utf8(&self.line).is_err() {
@@ -199,26 +231,44 @@ fn parse<'a, T: Deserialize<'a>>(part: Part, line: &'a [u8]) -> Result<T, ReadEr
 fn check_place(seq: u64, expected: u64) -> Result<(), ReadError> {
     match seq {
         _ if seq == expected => Ok(()),
-        _ if seq > expected => wrong(Part::Event(expected), format!("is missing: found event {seq} instead")),
-        _ => wrong(Part::Event(seq), format!("appears a second time, where event {expected} should be")),
+        _ if seq > expected => wrong(
+            Part::Event(expected),
+            format!("is missing: found event {seq} instead"),
+        ),
+        _ => wrong(
+            Part::Event(seq),
+            format!("appears a second time, where event {expected} should be"),
+        ),
     }
 }
 
 fn decode(seq: u64, text: &str) -> Result<Event, ReadError> {
     decode_event(text.as_bytes(), EVENTS_IN).or_else(|failure| match failure {
         DecodeFailure::Unknown(name) => Err(ReadError::UnknownEvent { seq, name }),
-        DecodeFailure::Malformed(detail) => wrong(Part::Event(seq), format!("is not a valid event: {detail}")),
+        DecodeFailure::Malformed(detail) => {
+            wrong(Part::Event(seq), format!("is not a valid event: {detail}"))
+        }
     })
 }
 
-fn read_unlinked(mut lines: LineReader<'_>, mut archive: Archive, each: &mut dyn FnMut(Record)) -> Result<Archive, ReadError> {
+fn read_unlinked(
+    mut lines: LineReader<'_>,
+    mut archive: Archive,
+    each: &mut dyn FnMut(Record),
+) -> Result<Archive, ReadError> {
     while lines.next(Part::Event(archive.events + 1))? {
         let seq = archive.events + 1;
         let line: UnlinkedLine<'_> = parse(Part::Event(seq), &lines.line)?;
         check_place(line.seq, seq)?;
         let event = decode(seq, line.event.get())?;
         (archive.events, archive.ended) = (seq, event.ends_run());
-        each(Record { global: seq, run: archive.run, seq, at: line.at, event });
+        each(Record {
+            global: seq,
+            run: archive.run,
+            seq,
+            at: line.at,
+            event,
+        });
     }
     Ok(archive)
 }
@@ -241,7 +291,13 @@ impl LinkedExport<'_> {
         loop {
             let next = Part::Event(self.archive.events + 1);
             if !lines.next(next)? {
-                return wrong(Part::Trailer, format!("is missing: the file is cut off after event {}", self.archive.events));
+                return wrong(
+                    Part::Trailer,
+                    format!(
+                        "is missing: the file is cut off after event {}",
+                        self.archive.events
+                    ),
+                );
             }
             if lines.line.starts_with(TRAILER_BEGINS) {
                 self.close(&mut lines.line, header.key)?;
@@ -259,7 +315,10 @@ impl LinkedExport<'_> {
     fn follow(&mut self, part: Part, body: &[u8], link: Option<Digest>) -> Result<(), ReadError> {
         match link {
             Some(link) if self.chain.add(body) == link => Ok(()),
-            Some(_) => wrong(part, "was changed, or belongs to another export: its link does not match"),
+            Some(_) => wrong(
+                part,
+                "was changed, or belongs to another export: its link does not match",
+            ),
             None => wrong(part, "has no link"),
         }
     }
@@ -285,7 +344,13 @@ impl LinkedExport<'_> {
         }
         self.before = Some((entry.global, entry.hash));
         (self.archive.events, self.archive.ended) = (seq, event.ends_run());
-        (self.each)(Record { global: entry.global, run: self.archive.run, seq, at: entry.at, event });
+        (self.each)(Record {
+            global: entry.global,
+            run: self.archive.run,
+            seq,
+            at: entry.at,
+            event,
+        });
         Ok(())
     }
 
@@ -295,7 +360,10 @@ impl LinkedExport<'_> {
         let header = entry.frame_header(self.archive.run, payload.len());
         match header.map(|header| header.hash_with(payload)) {
             Some(Ok(hash)) if Digest(hash) == entry.hash => Ok(()),
-            Some(_) | None => wrong(Part::Event(entry.seq), "was changed: its hash does not match"),
+            Some(_) | None => wrong(
+                Part::Event(entry.seq),
+                "was changed: its hash does not match",
+            ),
         }
     }
 
@@ -303,12 +371,17 @@ impl LinkedExport<'_> {
     fn check_record(&self, entry: &EventLine<'_>) -> Result<(), ReadError> {
         let part = Part::Event(entry.seq);
         match self.before {
-            Some((global, _)) if entry.global <= global => {
-                wrong(part, format!("is out of order: it was record {}, after record {global}", entry.global))
-            }
-            Some((global, hash)) if entry.global == global + 1 && entry.prev != hash => {
-                wrong(part, "does not follow the previous event: the hashes differ")
-            }
+            Some((global, _)) if entry.global <= global => wrong(
+                part,
+                format!(
+                    "is out of order: it was record {}, after record {global}",
+                    entry.global
+                ),
+            ),
+            Some((global, hash)) if entry.global == global + 1 && entry.prev != hash => wrong(
+                part,
+                "does not follow the previous event: the hashes differ",
+            ),
             Some(_) | None => Ok(()),
         }
     }
@@ -319,15 +392,26 @@ impl LinkedExport<'_> {
         let trailer: Trailer = parse(Part::Trailer, line)?;
         let there = self.archive.events;
         if trailer.events > there {
-            return wrong(Part::Event(there + 1), format!("is missing: the export had {} events", trailer.events));
+            return wrong(
+                Part::Event(there + 1),
+                format!("is missing: the export had {} events", trailer.events),
+            );
         }
         if trailer.events < there {
-            return wrong(Part::Event(trailer.events + 1), format!("was added: the export had {} events", trailer.events));
+            return wrong(
+                Part::Event(trailer.events + 1),
+                format!("was added: the export had {} events", trailer.events),
+            );
         }
         self.follow(Part::Trailer, line, claimed)?;
-        let Some(signature) = signature else { return wrong(Part::Trailer, "has no signature") };
+        let Some(signature) = signature else {
+            return wrong(Part::Trailer, "has no signature");
+        };
         if !signed_by(&key, &self.chain.signed(), &signature) {
-            return wrong(Part::Trailer, format!("is not signed by {key}: the signature or something before it was changed"));
+            return wrong(
+                Part::Trailer,
+                format!("is not signed by {key}: the signature or something before it was changed"),
+            );
         }
         self.archive.damage = trailer.damage;
         self.archive.signer = Some(key);

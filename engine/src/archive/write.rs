@@ -6,7 +6,9 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::error::ExportError;
-use super::format::{self, Chain, Digest, EXPORT_FORMAT, EventLine, Header, JournalHead, KIND, Trailer};
+use super::format::{
+    self, Chain, Digest, EXPORT_FORMAT, EventLine, Header, JournalHead, KIND, Trailer,
+};
 use super::redact::Redactor;
 use crate::ids::RunId;
 use crate::journal::{FrameHeader, JournalError, JournalReader, Scanner};
@@ -40,11 +42,34 @@ pub struct Exported {
 
 /// Writes a run's history, up to any journal damage.
 ///
-/// Redaction reads the log twice: a secret detected in a later event must not appear in an earlier one.
-pub fn export(reader: &JournalReader, export: Export<'_>, out: &mut dyn Write) -> Result<Exported, ExportError> {
-    let Export { run, build, journal, key, sign, mut redactor } = export;
-    let mut lines = LineWriter { out, chain: Chain::default(), line: Vec::new() };
-    let header = Header { windlass: KIND.to_owned(), format: EXPORT_FORMAT, build: build.to_owned(), run, journal, key };
+/// Redaction reads the log twice: a secret detected in a later event must not appear in an earlier
+/// one.
+pub fn export(
+    reader: &JournalReader,
+    export: Export<'_>,
+    out: &mut dyn Write,
+) -> Result<Exported, ExportError> {
+    let Export {
+        run,
+        build,
+        journal,
+        key,
+        sign,
+        mut redactor,
+    } = export;
+    let mut lines = LineWriter {
+        out,
+        chain: Chain::default(),
+        line: Vec::new(),
+    };
+    let header = Header {
+        windlass: KIND.to_owned(),
+        format: EXPORT_FORMAT,
+        build: build.to_owned(),
+        run,
+        journal,
+        key,
+    };
     lines.put(0, &header)?;
     // A running worker may append between the two passes.
     let mut last = u64::MAX;
@@ -56,7 +81,11 @@ pub fn export(reader: &JournalReader, export: Export<'_>, out: &mut dyn Write) -
             Ok(())
         })?;
     }
-    let mut exported = Exported { events: 0, redacted: 0, damage: None };
+    let mut exported = Exported {
+        events: 0,
+        redacted: 0,
+        damage: None,
+    };
     let (head, damage) = walk(reader, run, &mut |header, payload| {
         if header.seq > last {
             return Ok(());
@@ -65,7 +94,11 @@ pub fn export(reader: &JournalReader, export: Export<'_>, out: &mut dyn Write) -
         exported.redacted += u64::from(put_event(&mut lines, header, payload, redactor.as_mut())?);
         Ok(())
     })?;
-    let trailer = Trailer { events: exported.events, damage: damage.as_ref().map(ToString::to_string), head };
+    let trailer = Trailer {
+        events: exported.events,
+        damage: damage.as_ref().map(ToString::to_string),
+        head,
+    };
     exported.damage = damage;
     lines.put_signed(&trailer, sign)?;
     Ok(exported)
@@ -80,7 +113,11 @@ struct ScannedRecord {
 }
 
 /// Visits a run's records and payloads, up to the end or to damage. Returns the journal's head.
-fn walk(reader: &JournalReader, run: RunId, visit: Visit<'_>) -> Result<(JournalHead, Option<JournalError>), ExportError> {
+fn walk(
+    reader: &JournalReader,
+    run: RunId,
+    visit: Visit<'_>,
+) -> Result<(JournalHead, Option<JournalError>), ExportError> {
     let mut scan: Scanner = reader.scan().checking_chain();
     let mut record = 0;
     let damage = loop {
@@ -90,14 +127,29 @@ fn walk(reader: &JournalReader, run: RunId, visit: Visit<'_>) -> Result<(Journal
             Err(error @ JournalError::Corrupt { .. }) => break Some(error),
             Err(error) => return Err(ExportError::Journal(error)),
         }
-        let Some(header) = scan.header() else { break None };
+        let Some(header) = scan.header() else {
+            break None;
+        };
         record = header.global;
         if header.run == run {
             let hash = Digest(scan.chain_head().unwrap_or_default());
-            visit(&ScannedRecord { seq: header.seq, header: *header, hash }, scan.payload())?;
+            visit(
+                &ScannedRecord {
+                    seq: header.seq,
+                    header: *header,
+                    hash,
+                },
+                scan.payload(),
+            )?;
         }
     };
-    Ok((JournalHead { record, hash: Digest(scan.chain_head().unwrap_or_default()) }, damage))
+    Ok((
+        JournalHead {
+            record,
+            hash: Digest(scan.chain_head().unwrap_or_default()),
+        },
+        damage,
+    ))
 }
 
 /// Writes an event; returns whether it was redacted.
@@ -110,10 +162,17 @@ fn put_event(
     let ScannedRecord { seq, header, hash } = seen;
     let unwritable = |detail: String| ExportError::Unwritable { seq: *seq, detail };
     let unredactable = |detail: String| ExportError::Unredactable { seq: *seq, detail };
-    let redaction = redactor.map(|redactor| redactor.apply(payload)).transpose().map_err(unredactable)?.flatten();
+    let redaction = redactor
+        .map(|redactor| redactor.apply(payload))
+        .transpose()
+        .map_err(unredactable)?
+        .flatten();
     let (shown, redacted) = match &redaction {
         Some(redaction) => (redaction.shown.as_str(), redaction.paths.clone()),
-        None => (std::str::from_utf8(payload).map_err(|e| unwritable(e.to_string()))?, Vec::new()),
+        None => (
+            std::str::from_utf8(payload).map_err(|e| unwritable(e.to_string()))?,
+            Vec::new(),
+        ),
     };
     if shown.contains(['\n', '\r']) {
         return Err(unwritable("its text has line breaks".to_owned()));
@@ -148,7 +207,11 @@ impl LineWriter<'_> {
         self.end()
     }
 
-    fn put_signed<T: Serialize>(&mut self, value: &T, sign: &dyn Fn(&[u8]) -> String) -> Result<(), ExportError> {
+    fn put_signed<T: Serialize>(
+        &mut self,
+        value: &T,
+        sign: &dyn Fn(&[u8]) -> String,
+    ) -> Result<(), ExportError> {
         self.begin(0, value)?;
         format::put_signature(&mut self.line, &sign(&self.chain.signed()));
         self.end()?;
@@ -157,7 +220,10 @@ impl LineWriter<'_> {
 
     fn begin<T: Serialize>(&mut self, seq: u64, value: &T) -> Result<(), ExportError> {
         self.line.clear();
-        let unwritable = |e: serde_json::Error| ExportError::Unwritable { seq, detail: e.to_string() };
+        let unwritable = |e: serde_json::Error| ExportError::Unwritable {
+            seq,
+            detail: e.to_string(),
+        };
         serde_json::to_writer(&mut self.line, value).map_err(unwritable)?;
         let link = self.chain.add(&self.line);
         format::put_link(&mut self.line, link);

@@ -1,4 +1,5 @@
-//! The futures behind `ctx.sleep`, `ctx.signal` and `ctx.gate`. Each issues its command on first poll.
+//! The futures behind `ctx.sleep`, `ctx.signal` and `ctx.gate`. Each issues its command on first
+//! poll.
 
 use std::future::Future;
 use std::marker::PhantomData;
@@ -24,7 +25,12 @@ pub(super) struct PendingCommand {
 
 impl PendingCommand {
     pub(super) fn new(shared: Arc<SharedReplayState>, site: &'static Location<'static>) -> Self {
-        Self { shared, site, id: None, done: false }
+        Self {
+            shared,
+            site,
+            id: None,
+            done: false,
+        }
     }
 
     pub(super) fn poll(&mut self, command: impl FnOnce() -> CommandKind) -> Poll<CommandOutcome> {
@@ -76,8 +82,17 @@ pub struct TimerCall {
 }
 
 impl TimerCall {
-    pub(super) fn new(shared: Arc<SharedReplayState>, due_at: Timestamp, site: &'static Location<'static>) -> Self {
-        Self { call: PendingCommand::new(shared, site), due_at, why: None, is_deadline: false }
+    pub(super) fn new(
+        shared: Arc<SharedReplayState>,
+        due_at: Timestamp,
+        site: &'static Location<'static>,
+    ) -> Self {
+        Self {
+            call: PendingCommand::new(shared, site),
+            due_at,
+            why: None,
+            is_deadline: false,
+        }
     }
 
     /// Makes this the deadline of another future, which receives a cancellation instead.
@@ -86,7 +101,8 @@ impl TimerCall {
         self
     }
 
-    /// Describes the wait: `the window to unpause pool worker`. For display only; may change between builds.
+    /// Describes the wait: `the window to unpause pool worker`. For display only; may change
+    /// between builds.
     pub fn because(mut self, why: impl Into<String>) -> Self {
         self.why = Some(why.into());
         self
@@ -96,15 +112,24 @@ impl TimerCall {
 impl Future for TimerCall {
     type Output = WorkflowResult<()>;
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the machine answers in kind, else with a cancellation")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the machine answers in kind, else with a cancellation"
+    )]
     fn poll(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
         let due_at = self.due_at;
         let why = self.why.clone();
         let is_deadline = self.is_deadline;
-        self.call.poll(|| CommandKind::Timer { due_at, why, is_deadline }).map(|outcome| match outcome {
-            CommandOutcome::Fired => Ok(()),
-            _ => Err(WorkflowError::Cancelled),
-        })
+        self.call
+            .poll(|| CommandKind::Timer {
+                due_at,
+                why,
+                is_deadline,
+            })
+            .map(|outcome| match outcome {
+                CommandOutcome::Fired => Ok(()),
+                _ => Err(WorkflowError::Cancelled),
+            })
     }
 }
 
@@ -117,8 +142,16 @@ pub struct SignalCall<T> {
 }
 
 impl<T> SignalCall<T> {
-    pub(super) fn new(shared: Arc<SharedReplayState>, name: String, site: &'static Location<'static>) -> Self {
-        Self { call: PendingCommand::new(shared, site), name, payload: PhantomData }
+    pub(super) fn new(
+        shared: Arc<SharedReplayState>,
+        name: String,
+        site: &'static Location<'static>,
+    ) -> Self {
+        Self {
+            call: PendingCommand::new(shared, site),
+            name,
+            payload: PhantomData,
+        }
     }
 }
 
@@ -131,7 +164,10 @@ impl<T: DeserializeOwned> Future for SignalCall<T> {
             Poll::Pending => Poll::Pending,
             Poll::Ready(CommandOutcome::Signal(payload)) => match payload.to() {
                 Ok(payload) => Poll::Ready(Ok(payload)),
-                Err(e) => Poll::Ready(Err(WorkflowError::Failed(format!("signal {} can't be read: {e}", self.name)))),
+                Err(e) => Poll::Ready(Err(WorkflowError::Failed(format!(
+                    "signal {} can't be read: {e}",
+                    self.name
+                )))),
             },
             Poll::Ready(_) => Poll::Ready(Err(WorkflowError::Cancelled)),
         }
@@ -146,9 +182,13 @@ pub struct Gate {
 }
 
 impl Gate {
-    /// `name` is kebab case and unique in a run. `text` is the question, with the evidence needed to decide.
+    /// `name` is kebab case and unique in a run. `text` is the question, with the evidence needed
+    /// to decide.
     pub fn new(name: impl Into<String>, text: impl Into<String>) -> Self {
-        Self { name: name.into(), text: text.into() }
+        Self {
+            name: name.into(),
+            text: text.into(),
+        }
     }
 }
 
@@ -171,21 +211,44 @@ pub struct GateCall {
 }
 
 impl GateCall {
-    pub(super) fn new(shared: Arc<SharedReplayState>, gate: Gate, site: &'static Location<'static>) -> Self {
-        Self { call: PendingCommand::new(shared, site), gate }
+    pub(super) fn new(
+        shared: Arc<SharedReplayState>,
+        gate: Gate,
+        site: &'static Location<'static>,
+    ) -> Self {
+        Self {
+            call: PendingCommand::new(shared, site),
+            gate,
+        }
     }
 }
 
 impl Future for GateCall {
     type Output = WorkflowResult<Approval>;
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the machine answers in kind, else with a cancellation")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the machine answers in kind, else with a cancellation"
+    )]
     fn poll(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
         let gate = self.gate.clone();
-        self.call.poll(|| CommandKind::Gate { name: gate.name.clone(), text: gate.text.clone() }).map(|outcome| match outcome {
-            CommandOutcome::Approved { by, reason } => Ok(Approval { gate: gate.name.clone(), by, reason }),
-            CommandOutcome::Rejected { by, reason } => Err(WorkflowError::Rejected { gate: gate.name.clone(), by, reason }),
-            _ => Err(WorkflowError::Cancelled),
-        })
+        self.call
+            .poll(|| CommandKind::Gate {
+                name: gate.name.clone(),
+                text: gate.text.clone(),
+            })
+            .map(|outcome| match outcome {
+                CommandOutcome::Approved { by, reason } => Ok(Approval {
+                    gate: gate.name.clone(),
+                    by,
+                    reason,
+                }),
+                CommandOutcome::Rejected { by, reason } => Err(WorkflowError::Rejected {
+                    gate: gate.name.clone(),
+                    by,
+                    reason,
+                }),
+                _ => Err(WorkflowError::Cancelled),
+            })
     }
 }

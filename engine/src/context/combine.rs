@@ -17,7 +17,12 @@ enum JoinSlot<F: Future> {
 
 impl<F: Future> All<F> {
     pub(super) fn new(futures: impl IntoIterator<Item = F>) -> Self {
-        Self { parts: futures.into_iter().map(|future| JoinSlot::Waiting(Box::pin(future))).collect() }
+        Self {
+            parts: futures
+                .into_iter()
+                .map(|future| JoinSlot::Waiting(Box::pin(future)))
+                .collect(),
+        }
     }
 }
 
@@ -66,7 +71,9 @@ type RacePair<A, B> = (Pin<Box<A>>, Pin<Box<B>>);
 
 impl<A, B> Race<A, B> {
     pub(super) fn new(first: A, second: B) -> Self {
-        Self { parts: Some((Box::pin(first), Box::pin(second))) }
+        Self {
+            parts: Some((Box::pin(first), Box::pin(second))),
+        }
     }
 }
 

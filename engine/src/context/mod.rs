@@ -45,45 +45,79 @@ type ActivityCheck = Arc<dyn Fn(&str) -> Result<(), String> + Send + Sync + RefU
 
 impl WorkflowContext {
     pub(crate) fn new(shared: Arc<SharedReplayState>) -> Self {
-        Self { shared, activity_check: None }
+        Self {
+            shared,
+            activity_check: None,
+        }
     }
 
     /// Restricts the activities that this context and its clones may [run](Self::run).
     ///
-    /// `check` gets the name of each. If it returns an error, the run parks with that message and the activity is not scheduled.
+    /// `check` gets the name of each. If it returns an error, the run parks with that message and
+    /// the activity is not scheduled.
     #[must_use]
-    pub fn with_activity_check(self, check: impl Fn(&str) -> Result<(), String> + Send + Sync + RefUnwindSafe + 'static) -> Self {
-        Self { activity_check: Some(Arc::new(check)), ..self }
+    pub fn with_activity_check(
+        self,
+        check: impl Fn(&str) -> Result<(), String> + Send + Sync + RefUnwindSafe + 'static,
+    ) -> Self {
+        Self {
+            activity_check: Some(Arc::new(check)),
+            ..self
+        }
     }
 
     /// Runs an activity. Nothing is scheduled until the call is first awaited.
     #[track_caller]
     pub fn run<A: Activity>(&self, activity: A) -> ActivityCall<A> {
         self.check_activity(A::NAME.as_str());
-        ActivityCall { invocation: self.invoke(A::NAME.as_str(), A::EFFECT), activity }
+        ActivityCall {
+            invocation: self.invoke(A::NAME.as_str(), A::EFFECT),
+            activity,
+        }
     }
 
-    /// Runs a step. Nothing is scheduled until the call is first awaited; [`StepCall`] has its options.
+    /// Runs a step. Nothing is scheduled until the call is first awaited; [`StepCall`] has its
+    /// options.
     #[track_caller]
     pub fn call<I: Serialize, O>(&self, step: &StepDef<I, O>, input: I) -> StepCall<O> {
         StepCall::new(self.invoke(step.name(), step.effect()), Json::of(&input))
     }
 
-    /// Runs the newest revision of a workflow as a child, with a history of its own and this run's labels.
+    /// Runs the newest revision of a workflow as a child, with a history of its own and this run's
+    /// labels.
     ///
-    /// Its key must be unused among all runs of that workflow, so put this run's key or id into it. Its failure arrives as
-    /// [`WorkflowError::Activity`] with the code `child-failed`, `child-cancelled` or `child-exists`.
-    /// If this run is cancelled, the child is too, and is waited for. If the call is dropped, the child is cancelled.
+    /// Its key must be unused among all runs of that workflow, so put this run's key or id into it.
+    /// Its failure arrives as [`WorkflowError::Activity`] with the code `child-failed`,
+    /// `child-cancelled` or `child-exists`. If this run is cancelled, the child is too, and is
+    /// waited for. If the call is dropped, the child is cancelled.
     #[track_caller]
-    pub fn child<I: Serialize, O>(&self, def: &WorkflowDef<I, O>, key: &str, input: I) -> ChildCall<O> {
+    pub fn child<I: Serialize, O>(
+        &self,
+        def: &WorkflowDef<I, O>,
+        key: &str,
+        input: I,
+    ) -> ChildCall<O> {
         self.child_named(def.name(), key, &input)
     }
 
     #[track_caller]
-    pub(crate) fn child_named<O>(&self, workflow: &str, key: &str, input: &impl Serialize) -> ChildCall<O> {
-        let child =
-            Json::of(input).and_then(|input| Json::of(&Child { workflow: workflow.to_owned(), key: key.to_owned(), input }));
-        ChildCall(StepCall::new(self.invoke(CHILD, Effect::Declare), child).summary(format!("run {workflow} {key}")))
+    pub(crate) fn child_named<O>(
+        &self,
+        workflow: &str,
+        key: &str,
+        input: &impl Serialize,
+    ) -> ChildCall<O> {
+        let child = Json::of(input).and_then(|input| {
+            Json::of(&Child {
+                workflow: workflow.to_owned(),
+                key: key.to_owned(),
+                input,
+            })
+        });
+        ChildCall(
+            StepCall::new(self.invoke(CHILD, Effect::Declare), child)
+                .summary(format!("run {workflow} {key}")),
+        )
     }
 
     fn check_activity(&self, name: &str) {
@@ -94,14 +128,25 @@ impl WorkflowContext {
 
     #[track_caller]
     fn invoke(&self, name: &'static str, class: Effect) -> Invocation {
-        Invocation::new(PendingCommand::new(self.shared.clone(), Location::caller()), name, class)
+        Invocation::new(
+            PendingCommand::new(self.shared.clone(), Location::caller()),
+            name,
+            class,
+        )
     }
 
-    /// Ends this run, and starts the newest revision of the same workflow with an empty history: for loops that never end.
+    /// Ends this run, and starts the newest revision of the same workflow with an empty history:
+    /// for loops that never end.
     ///
-    /// Key, labels, parent and unread signals carry over, and handles follow. It returns only in a run that was cancelled.
-    pub async fn continue_as_new<I: Serialize, O>(&self, def: &WorkflowDef<I, O>, input: I) -> WorkflowResult<O> {
-        let input = Json::of(&input).map_err(|e| WorkflowError::Failed(format!("the new input can't be recorded: {e}")))?;
+    /// Key, labels, parent and unread signals carry over, and handles follow. It returns only in a
+    /// run that was cancelled.
+    pub async fn continue_as_new<I: Serialize, O>(
+        &self,
+        def: &WorkflowDef<I, O>,
+        input: I,
+    ) -> WorkflowResult<O> {
+        let input = Json::of(&input)
+            .map_err(|e| WorkflowError::Failed(format!("the new input can't be recorded: {e}")))?;
         if self.shared.lock().is_cancelled {
             return Err(WorkflowError::Cancelled);
         }
@@ -112,7 +157,11 @@ impl WorkflowContext {
     /// Waits for a duration, counted from the event that is being processed; durable and absolute.
     #[track_caller]
     pub fn sleep(&self, duration: Duration) -> TimerCall {
-        TimerCall::new(self.shared.clone(), self.now().plus(duration), Location::caller())
+        TimerCall::new(
+            self.shared.clone(),
+            self.now().plus(duration),
+            Location::caller(),
+        )
     }
 
     /// Waits until a wall-clock time.
@@ -123,13 +172,15 @@ impl WorkflowContext {
 
     /// Waits for an external signal. Early signals are buffered.
     ///
-    /// A payload that is not a `T` returns [`WorkflowError::Failed`]. With `?` one bad sender ends the run; catch it to wait for the next.
+    /// A payload that is not a `T` returns [`WorkflowError::Failed`]. With `?` one bad sender ends
+    /// the run; catch it to wait for the next.
     #[track_caller]
     pub fn signal<T: DeserializeOwned>(&self, name: impl Into<String>) -> SignalCall<T> {
         SignalCall::new(self.shared.clone(), name.into(), Location::caller())
     }
 
-    /// Waits for a person to [approve](crate::RunHandle::approve); a rejection gives [`WorkflowError::Rejected`].
+    /// Waits for a person to [approve](crate::RunHandle::approve); a rejection gives
+    /// [`WorkflowError::Rejected`].
     #[track_caller]
     pub fn gate(&self, gate: Gate) -> GateCall {
         GateCall::new(self.shared.clone(), gate, Location::caller())
@@ -153,7 +204,9 @@ impl WorkflowContext {
     /// A random number, the same on each replay.
     pub fn random(&self) -> u64 {
         let bytes = self.shared.lock().draw();
-        u64::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3], bytes[4], bytes[5], bytes[6], bytes[7]])
+        u64::from_le_bytes([
+            bytes[0], bytes[1], bytes[2], bytes[3], bytes[4], bytes[5], bytes[6], bytes[7],
+        ])
     }
 
     /// Waits for all of the futures; their results come in the order given.
@@ -170,7 +223,11 @@ impl WorkflowContext {
     ///
     /// A running step of [`Effect::Once`] is never cancelled: it is awaited even past the limit.
     #[track_caller]
-    pub fn timeout<T, F>(&self, limit: Duration, future: F) -> impl Future<Output = WorkflowResult<Option<T>>> + use<T, F>
+    pub fn timeout<T, F>(
+        &self,
+        limit: Duration,
+        future: F,
+    ) -> impl Future<Output = WorkflowResult<Option<T>>> + use<T, F>
     where
         F: Future<Output = WorkflowResult<T>>,
     {
@@ -189,35 +246,46 @@ impl WorkflowContext {
             let inner = shared.lock();
             once.extend((first..inner.next_command).map(CommandId));
             once.retain(|id| inner.slots.get(id).is_some_and(|slot| slot.is_once));
-            if is_over && once.is_empty() { Poll::Ready(Ok(None)) } else { Poll::Pending }
+            if is_over && once.is_empty() {
+                Poll::Ready(Ok(None))
+            } else {
+                Poll::Pending
+            }
         });
         // Cancels the remainder on completion, however long the caller keeps the future.
         limited.fuse()
     }
 
-    /// Waits for the first of two futures and cancels the other. A cancelled step is aborted without an outcome check.
+    /// Waits for the first of two futures and cancels the other. A cancelled step is aborted
+    /// without an outcome check.
     pub fn race<A: Future, B: Future>(&self, first: A, second: B) -> Race<A, B> {
         Race::new(first, second)
     }
 
-    /// Whether this run takes the new path of a code change; `false` if it passed this point before the change.
+    /// Whether this run takes the new path of a code change; `false` if it passed this point before
+    /// the change.
     #[track_caller]
     pub fn patched(&self, change: &str) -> bool {
         self.shared.lock().patched(change, Location::caller())
     }
 
-    /// Replaces [`patched`](Self::patched) once no run is on the old path. Runs with the marker still replay and new runs get none, so remove this call once the marked runs have ended.
+    /// Replaces [`patched`](Self::patched) once no run is on the old path. Runs with the marker
+    /// still replay and new runs get none, so remove this call once the marked runs have ended.
     #[track_caller]
     pub fn deprecate_patch(&self, change: &str) {
-        self.shared.lock().deprecate_patch(change, Location::caller());
+        self.shared
+            .lock()
+            .deprecate_patch(change, Location::caller());
     }
 
-    /// Whether this code has run before: use it to keep log lines from repeating, and never to decide on a command.
+    /// Whether this code has run before: use it to keep log lines from repeating, and never to
+    /// decide on a command.
     pub fn is_replaying(&self) -> bool {
         self.shared.lock().is_replaying()
     }
 
-    /// Sets the answer to a [query](crate::RunHandle::query). It is not recorded; a replay brings it back.
+    /// Sets the answer to a [query](crate::RunHandle::query). It is not recorded; a replay brings
+    /// it back.
     pub fn publish<T: Serialize + ?Sized>(&self, name: &str, value: &T) {
         let value = Json::of(value).map_err(|error| error.to_string());
         self.shared.lock().published.insert(name.to_owned(), value);
@@ -228,11 +296,23 @@ impl WorkflowContext {
         self.shared.lock().status = Some(text.into());
     }
 
-    /// Records an upcoming temporary change and the prior value. It is listed as a pending revert until [`Self::mark_reverted`] is called with the same key, however the run ends.
+    /// Records an upcoming temporary change and the prior value. It is listed as a pending revert
+    /// until [`Self::mark_reverted`] is called with the same key, however the run ends.
     #[track_caller]
-    pub fn hold<T: Serialize>(&self, key: impl Into<String>, text: impl Into<String>, prior: &T) -> WorkflowResult<()> {
-        let prior = Json::of(prior).map_err(|e| WorkflowError::Failed(format!("the previous value can't be recorded: {e}")))?;
-        let hold = CommandKind::Hold { key: key.into(), text: text.into(), prior };
+    pub fn hold<T: Serialize>(
+        &self,
+        key: impl Into<String>,
+        text: impl Into<String>,
+        prior: &T,
+    ) -> WorkflowResult<()> {
+        let prior = Json::of(prior).map_err(|e| {
+            WorkflowError::Failed(format!("the previous value can't be recorded: {e}"))
+        })?;
+        let hold = CommandKind::Hold {
+            key: key.into(),
+            text: text.into(),
+            prior,
+        };
         self.shared.lock().mark(hold, Location::caller());
         Ok(())
     }
@@ -240,6 +320,9 @@ impl WorkflowContext {
     /// Records that a temporary change was reverted.
     #[track_caller]
     pub fn mark_reverted(&self, key: impl Into<String>) {
-        self.shared.lock().mark(CommandKind::GiveBack { key: key.into() }, Location::caller());
+        self.shared.lock().mark(
+            CommandKind::GiveBack { key: key.into() },
+            Location::caller(),
+        );
     }
 }

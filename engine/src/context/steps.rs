@@ -35,7 +35,11 @@ const DEFAULT_SETTLE: Duration = Duration::from_secs(5);
 
 impl Default for ActivityOptions {
     fn default() -> Self {
-        Self { timeout: DEFAULT_TIMEOUT, heartbeat: None, retry: RetryPolicy::default() }
+        Self {
+            timeout: DEFAULT_TIMEOUT,
+            heartbeat: None,
+            retry: RetryPolicy::default(),
+        }
     }
 }
 
@@ -49,7 +53,11 @@ pub(crate) struct Policy {
 
 impl Default for Policy {
     fn default() -> Self {
-        Self { limits: ActivityOptions::default(), settle: DEFAULT_SETTLE, fails_when_exhausted: false }
+        Self {
+            limits: ActivityOptions::default(),
+            settle: DEFAULT_SETTLE,
+            fails_when_exhausted: false,
+        }
     }
 }
 
@@ -64,7 +72,13 @@ pub(super) struct Invocation {
 
 impl Invocation {
     pub(super) fn new(call: PendingCommand, name: &'static str, class: Effect) -> Self {
-        Self { call, name, class, policy: Policy::default(), approval: None }
+        Self {
+            call,
+            name,
+            class,
+            policy: Policy::default(),
+            approval: None,
+        }
     }
 
     fn poll<O: DeserializeOwned>(
@@ -74,7 +88,10 @@ impl Invocation {
     ) -> Poll<WorkflowResult<O>> {
         match ready!(self.poll_recorded(input, summary))?.to() {
             Ok(output) => Poll::Ready(Ok(output)),
-            Err(e) => self.call.violate(format!("the recorded result of {} can't be read by this build: {e}", self.name)),
+            Err(e) => self.call.violate(format!(
+                "the recorded result of {} can't be read by this build: {e}",
+                self.name
+            )),
         }
     }
 
@@ -85,7 +102,11 @@ impl Invocation {
     ) -> Poll<WorkflowResult<Json>> {
         let input = match self.call.id.is_none().then(input).transpose() {
             Ok(input) => input,
-            Err(e) => return self.call.violate(format!("the input of {} can't be recorded: {e}", self.name)),
+            Err(e) => {
+                return self
+                    .call
+                    .violate(format!("the input of {} can't be recorded: {e}", self.name));
+            }
         };
         let ask = || {
             CommandKind::Activity(RequestedActivity {
@@ -100,7 +121,12 @@ impl Invocation {
         match self.call.poll(ask) {
             Poll::Pending => Poll::Pending,
             Poll::Ready(CommandOutcome::Completed(output)) => Poll::Ready(Ok(output)),
-            Poll::Ready(CommandOutcome::Failed(error)) => Poll::Ready(Err(WorkflowError::Activity { summary: summary(), error })),
+            Poll::Ready(CommandOutcome::Failed(error)) => {
+                Poll::Ready(Err(WorkflowError::Activity {
+                    summary: summary(),
+                    error,
+                }))
+            }
             Poll::Ready(_) => Poll::Ready(Err(WorkflowError::Cancelled)),
         }
     }
@@ -109,33 +135,40 @@ impl Invocation {
 /// The options of a call. They are not compared in a replay, so they may change between builds.
 macro_rules! options {
     () => {
-        /// Bounds each attempt and each outcome check. A timed-out attempt has an unknown outcome. Default: 120 s.
+        /// Bounds each attempt and each outcome check. A timed-out attempt has an unknown outcome.
+        /// Default: 120 s.
         pub fn timeout(mut self, limit: Duration) -> Self {
             self.invocation.policy.limits.timeout = limit;
             self
         }
 
-        /// Bounds the time between [progress](crate::ActivityContext::progress) reports. Default: no limit.
+        /// Bounds the time between [progress](crate::ActivityContext::progress) reports. Default:
+        /// no limit.
         pub fn heartbeat(mut self, limit: Duration) -> Self {
             self.invocation.policy.limits.heartbeat = Some(limit);
             self
         }
 
-        /// Sets the retry policy for transient failures. Default: 10 attempts within about 15 minutes.
+        /// Sets the retry policy for transient failures. Default: 10 attempts within about 15
+        /// minutes.
         pub fn retry(mut self, policy: RetryPolicy) -> Self {
             self.invocation.policy.limits.retry = policy;
             self
         }
 
-        /// Returns the last error to the workflow when retries are exhausted, so that it can compensate. By default the run parks.
+        /// Returns the last error to the workflow when retries are exhausted, so that it can
+        /// compensate. By default the run parks.
         ///
-        /// A step of [`Effect::Once`] still parks if its outcome check is inconclusive: it may have taken effect.
+        /// A step of [`Effect::Once`] still parks if its outcome check is inconclusive: it may have
+        /// taken effect.
         pub fn fail_when_exhausted(mut self) -> Self {
             self.invocation.policy.fails_when_exhausted = true;
             self
         }
 
-        /// The delay before the outcome check of an attempt in doubt, counted from its timeout, its lost reply or the first restart after a crash. Make it longer than the server can take to process a request. Default: 5 s.
+        /// The delay before the outcome check of an attempt in doubt, counted from its timeout, its
+        /// lost reply or the first restart after a crash. Make it longer than the server can take
+        /// to process a request. Default: 5 s.
         pub fn settle(mut self, time: Duration) -> Self {
             self.invocation.policy.settle = time;
             self
@@ -166,7 +199,10 @@ impl<A: Activity> Future for ActivityCall<A> {
     type Output = WorkflowResult<A::Output>;
 
     fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self { invocation, activity } = self.get_mut();
+        let Self {
+            invocation,
+            activity,
+        } = self.get_mut();
         invocation.poll(&mut || Json::of(activity), &|| activity.summary())
     }
 }
@@ -183,7 +219,12 @@ pub struct StepCall<O> {
 
 impl<O> StepCall<O> {
     pub(super) fn new(invocation: Invocation, input: serde_json::Result<Json>) -> Self {
-        Self { invocation, input: Some(input), summary: None, output: PhantomData }
+        Self {
+            invocation,
+            input: Some(input),
+            summary: None,
+            output: PhantomData,
+        }
     }
 
     options!();
@@ -199,9 +240,17 @@ impl<O: DeserializeOwned> Future for StepCall<O> {
     type Output = WorkflowResult<O>;
 
     fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self { invocation, input, summary, .. } = self.get_mut();
+        let Self {
+            invocation,
+            input,
+            summary,
+            ..
+        } = self.get_mut();
         let summary = summary.as_deref().unwrap_or(invocation.name);
-        invocation.poll(&mut || input.take().unwrap_or_else(|| Ok(Json::null())), &|| summary.to_owned())
+        invocation.poll(
+            &mut || input.take().unwrap_or_else(|| Ok(Json::null())),
+            &|| summary.to_owned(),
+        )
     }
 }
 

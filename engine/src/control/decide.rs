@@ -16,11 +16,16 @@ pub struct DecisionContext<'a> {
     pub under_way: &'a dyn Fn(CommandId) -> bool,
 }
 
-/// The events that record a request. Pure; `state` is the run's current state, `None` for an unknown run.
+/// The events that record a request. Pure; `state` is the run's current state, `None` for an
+/// unknown run.
 ///
 /// # Errors
 /// A [`Refusal`] if the request is invalid in that state.
-pub fn decide(state: Option<&OpenRun>, request: &Request, grounds: &DecisionContext<'_>) -> Result<Vec<Event>, Refusal> {
+pub fn decide(
+    state: Option<&OpenRun>,
+    request: &Request,
+    grounds: &DecisionContext<'_>,
+) -> Result<Vec<Event>, Refusal> {
     let run = request.run;
     let by = request.by.clone();
     let reason = request.reason.clone();
@@ -28,7 +33,11 @@ pub fn decide(state: Option<&OpenRun>, request: &Request, grounds: &DecisionCont
         overrides::fits("reason", reason)?;
     }
     if let Some(events) = start(request) {
-        return if state.is_some() { Err(Refusal::RunExists { run }) } else { Ok(events) };
+        return if state.is_some() {
+            Err(Refusal::RunExists { run })
+        } else {
+            Ok(events)
+        };
     }
     let state = state.ok_or(Refusal::NoSuchRun { run })?;
     if state.ended.is_some() {
@@ -36,8 +45,17 @@ pub fn decide(state: Option<&OpenRun>, request: &Request, grounds: &DecisionCont
     }
     let event = match &request.what {
         Action::Start { .. } => return Err(Refusal::RunExists { run }),
-        Action::Signal { signal, payload } => Event::SignalReceived { signal: signal.clone(), payload: payload.clone(), by },
-        Action::Approve { gate, in_advance, seen, plan } => {
+        Action::Signal { signal, payload } => Event::SignalReceived {
+            signal: signal.clone(),
+            payload: payload.clone(),
+            by,
+        },
+        Action::Approve {
+            gate,
+            in_advance,
+            seen,
+            plan,
+        } => {
             let open = open_gate(state, gate);
             if !in_advance || seen.is_some() {
                 same_text(open.clone()?, state, gate, seen.as_deref())?;
@@ -45,11 +63,22 @@ pub fn decide(state: Option<&OpenRun>, request: &Request, grounds: &DecisionCont
             let in_advance = open.is_err();
             let seen = seen.clone();
             let plan = plan.clone();
-            Event::GateApproved { gate: gate.clone(), by, reason, in_advance, seen, plan }
+            Event::GateApproved {
+                gate: gate.clone(),
+                by,
+                reason,
+                in_advance,
+                seen,
+                plan,
+            }
         }
         Action::Reject { gate } => {
             open_gate(state, gate)?;
-            Event::GateRejected { gate: gate.clone(), by, reason }
+            Event::GateRejected {
+                gate: gate.clone(),
+                by,
+                reason,
+            }
         }
         Action::Cancel if state.cancelling => return Err(Refusal::AlreadyCancelling { run }),
         Action::Cancel => Event::CancelRequested { by, reason },
@@ -58,15 +87,34 @@ pub fn decide(state: Option<&OpenRun>, request: &Request, grounds: &DecisionCont
         Action::Unpause if state.paused.is_none() => return Err(Refusal::NotPaused { run }),
         Action::Unpause => Event::RunUnpaused { by, reason },
         Action::Pause => overrides::pause(state, Attribution::of(request)?)?,
-        Action::Retry { step } => overrides::retry(&OverriddenStep::named(state, step)?, Attribution::of(request)?, grounds)?,
-        Action::Skip { step } => overrides::skip(&OverriddenStep::named(state, step)?, Attribution::of(request)?, grounds)?,
-        Action::MarkDone { step, evidence, output } => {
+        Action::Retry { step } => overrides::retry(
+            &OverriddenStep::named(state, step)?,
+            Attribution::of(request)?,
+            grounds,
+        )?,
+        Action::Skip { step } => overrides::skip(
+            &OverriddenStep::named(state, step)?,
+            Attribution::of(request)?,
+            grounds,
+        )?,
+        Action::MarkDone {
+            step,
+            evidence,
+            output,
+        } => {
             let attested = (evidence.as_str(), output.as_ref());
-            overrides::mark_done(&OverriddenStep::named(state, step)?, attested, Attribution::of(request)?, grounds)?
+            overrides::mark_done(
+                &OverriddenStep::named(state, step)?,
+                attested,
+                Attribution::of(request)?,
+                grounds,
+            )?
         }
-        Action::SetTimeout { step, seconds } => {
-            overrides::set_timeout(&OverriddenStep::named(state, step)?, *seconds, Attribution::of(request)?)?
-        }
+        Action::SetTimeout { step, seconds } => overrides::set_timeout(
+            &OverriddenStep::named(state, step)?,
+            *seconds,
+            Attribution::of(request)?,
+        )?,
         Action::Note { text } => overrides::note(by, text)?,
     };
     Ok(vec![event])
@@ -74,7 +122,18 @@ pub fn decide(state: Option<&OpenRun>, request: &Request, grounds: &DecisionCont
 
 /// The events that create a run, if this is a start request.
 fn start(request: &Request) -> Option<Vec<Event>> {
-    let Action::Start { workflow, revision, build, input, cluster, approvals, plan } = &request.what else { return None };
+    let Action::Start {
+        workflow,
+        revision,
+        build,
+        input,
+        cluster,
+        approvals,
+        plan,
+    } = &request.what
+    else {
+        return None;
+    };
     let started = Event::RunStarted {
         workflow: workflow.clone(),
         revision: *revision,
@@ -91,14 +150,21 @@ fn start(request: &Request) -> Option<Vec<Event>> {
         seen: None,
         plan: plan.clone(),
     };
-    Some(std::iter::once(started).chain(approvals.iter().map(approve)).collect())
+    Some(
+        std::iter::once(started)
+            .chain(approvals.iter().map(approve))
+            .collect(),
+    )
 }
 
 /// The text of an open gate.
 fn open_gate<'a>(state: &'a OpenRun, name: &str) -> Result<&'a str, Refusal> {
     let text = state.open.values().find_map(|open| match open {
         OpenCommand::Gate { gate, text, .. } if gate == name => Some(text.as_str()),
-        OpenCommand::Gate { .. } | OpenCommand::Activity(_) | OpenCommand::Timer { .. } | OpenCommand::Signal { .. } => None,
+        OpenCommand::Gate { .. }
+        | OpenCommand::Activity(_)
+        | OpenCommand::Timer { .. }
+        | OpenCommand::Signal { .. } => None,
     });
     text.ok_or_else(|| Refusal::GateNotOpen {
         run: state.run,
@@ -110,9 +176,12 @@ fn open_gate<'a>(state: &'a OpenRun, name: &str) -> Result<&'a str, Refusal> {
 fn same_text(text: &str, state: &OpenRun, gate: &str, seen: Option<&str>) -> Result<(), Refusal> {
     let asked = text_digest(text);
     match seen {
-        Some(seen) if seen != asked => {
-            Err(Refusal::OtherText { run: state.run, gate: gate.to_owned(), seen: seen.to_owned(), asked })
-        }
+        Some(seen) if seen != asked => Err(Refusal::OtherText {
+            run: state.run,
+            gate: gate.to_owned(),
+            seen: seen.to_owned(),
+            asked,
+        }),
         Some(_) | None => Ok(()),
     }
 }

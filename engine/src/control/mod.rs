@@ -1,4 +1,5 @@
-//! External requests to a run. One pure function decides them for both the worker and the offline commands.
+//! External requests to a run. One pure function decides them for both the worker and the offline
+//! commands.
 
 mod decide;
 mod offline;

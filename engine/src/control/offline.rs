@@ -7,15 +7,21 @@ use crate::state::OpenRun;
 use crate::time::Timestamp;
 use crate::workflow::Registry;
 
-/// Records a request in a journal that no worker holds; the next worker acts on it. Skipping a step or marking it done depends on its activity, and needs [`record_offline_with`].
+/// Records a request in a journal that no worker holds; the next worker acts on it. Skipping a step
+/// or marking it done depends on its activity, and needs [`record_offline_with`].
 ///
 /// # Errors
 /// The refusal, or the journal's error.
-pub fn record_offline(journal: &mut dyn Journal, request: &Request, now: Timestamp) -> Result<Result<(), Refusal>, JournalError> {
+pub fn record_offline(
+    journal: &mut dyn Journal,
+    request: &Request,
+    now: Timestamp,
+) -> Result<Result<(), Refusal>, JournalError> {
     record_offline_with(journal, &Registry::new(), request, now)
 }
 
-/// Like [`record_offline`], with access to the registered activities. The registry's world is not touched.
+/// Like [`record_offline`], with access to the registered activities. The registry's world is not
+/// touched.
 ///
 /// # Errors
 /// The refusal, or the journal's error.
@@ -33,14 +39,24 @@ pub fn record_offline_with(
         }
         std::ops::ControlFlow::Continue(())
     })?;
-    let grounds = DecisionContext { registry, under_way: &|_| false };
+    let grounds = DecisionContext {
+        registry,
+        under_way: &|_| false,
+    };
     let events = match decide(state.as_ref(), request, &grounds) {
         Ok(events) => events,
         Err(refusal) => return Ok(Err(refusal)),
     };
     let first = state.as_ref().map_or(1, |s| s.next_seq);
-    let events: Vec<NewEvent> =
-        (first..).zip(events).map(|(seq, event)| NewEvent { run: request.run, seq, at: now, event }).collect();
+    let events: Vec<NewEvent> = (first..)
+        .zip(events)
+        .map(|(seq, event)| NewEvent {
+            run: request.run,
+            seq,
+            at: now,
+            event,
+        })
+        .collect();
     journal.append(&events)?;
     Ok(Ok(()))
 }

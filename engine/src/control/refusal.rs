@@ -48,7 +48,9 @@ pub enum Refusal {
         run: RunId,
     },
     /// The gate's text differs from the one the approver saw.
-    #[error("the text of gate {gate} of run {run:#} has changed: its digest is {asked}, not {seen}")]
+    #[error(
+        "the text of gate {gate} of run {run:#} has changed: its digest is {asked}, not {seen}"
+    )]
     OtherText {
         /// The target run.
         run: RunId,
@@ -106,7 +108,10 @@ pub enum Refusal {
         verb: String,
     },
     /// A mutating attempt of the step is in flight.
-    #[error("step {step} of run {run:#} is running and may change the cluster; its result must be known first")]
+    #[error(
+        "step {step} of run {run:#} is running and may change the cluster; its result must be \
+         known first"
+    )]
     UnderWay {
         /// The target run.
         run: RunId,
@@ -178,9 +183,17 @@ pub enum Refusal {
 }
 
 fn open_list(open: &[String]) -> String {
-    if open.is_empty() { "; no gate is open".to_owned() } else { format!("; open: {}", open.join(", ")) }
+    if open.is_empty() {
+        "; no gate is open".to_owned()
+    } else {
+        format!("; open: {}", open.join(", "))
+    }
 }
 
 fn steps_list(open: &[String]) -> String {
-    if open.is_empty() { "; no step is open".to_owned() } else { format!("; open: {}", open.join(", ")) }
+    if open.is_empty() {
+        "; no step is open".to_owned()
+    } else {
+        format!("; open: {}", open.join(", "))
+    }
 }

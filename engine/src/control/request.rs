@@ -73,7 +73,8 @@ pub enum Action {
     Pause,
     /// Resume a paused run.
     Unpause,
-    /// Retry a step or its outcome check now. Name it by number, or by activity if that is unambiguous.
+    /// Retry a step or its outcome check now. Name it by number, or by activity if that is
+    /// unambiguous.
     Retry {
         /// The step's number or activity name.
         step: String,

@@ -1,4 +1,5 @@
-//! Client calls, in one form for an in-process worker, a worker over the socket, and a journal without a worker.
+//! Client calls, in one form for an in-process worker, a worker over the socket, and a journal
+//! without a worker.
 
 use std::ops::ControlFlow;
 
@@ -67,15 +68,17 @@ impl WaitResult {
     pub(crate) fn of(state: &OpenRun, goal: &WaitTarget) -> Option<Self> {
         Some(Self(match (&state.ended, &state.parked, goal) {
             (Some(RunEnd::Completed(output)), _, WaitTarget::End) => Ok(output.clone()),
-            (Some(RunEnd::Completed(_)), _, WaitTarget::Gate(_)) => {
-                Err(RunError::Engine(Refusal::RunEnded { run: state.run }.into()))
-            }
+            (Some(RunEnd::Completed(_)), _, WaitTarget::Gate(_)) => Err(RunError::Engine(
+                Refusal::RunEnded { run: state.run }.into(),
+            )),
             (Some(RunEnd::Failed(error)), ..) => Err(RunError::Failed(error.clone())),
             (Some(RunEnd::Cancelled(error)), ..) => Err(RunError::Cancelled(error.clone())),
             (None, Some(why), _) => Err(RunError::Parked(why.clone())),
             (None, None, WaitTarget::End) => return None,
             (None, None, WaitTarget::Gate(name)) => state.open.values().find_map(|open| {
-                let OpenCommand::Gate { gate, text, .. } = open else { return None };
+                let OpenCommand::Gate { gate, text, .. } = open else {
+                    return None;
+                };
                 (gate == name).then(|| Ok(reply(text)?))
             })?,
         }))
@@ -97,20 +100,43 @@ impl JournalQuery {
     pub(crate) fn answer(self, journal: &mut dyn Journal, lineages: &Lineages) -> CallResult {
         match self {
             Self::Runs { only_open } => {
-                let runs = journal.runs()?.into_iter().rev().filter(|head| !(only_open && head.ended)).map(|head| head.run);
-                reply(&runs.filter(|run| lineages.newest(*run) == *run).collect::<Vec<_>>())
+                let runs = journal
+                    .runs()?
+                    .into_iter()
+                    .rev()
+                    .filter(|head| !(only_open && head.ended))
+                    .map(|head| head.run);
+                reply(
+                    &runs
+                        .filter(|run| lineages.newest(*run) == *run)
+                        .collect::<Vec<_>>(),
+                )
             }
             Self::Summaries { runs, filter } => {
                 let mut found = Vec::new();
                 for run in runs {
-                    let stored = StoredRun::read_if(journal, lineages.newest(run), &|first| filter.matches_start(first))?;
+                    let stored = StoredRun::read_if(journal, lineages.newest(run), &|first| {
+                        filter.matches_start(first)
+                    })?;
                     found.extend(stored.and_then(|stored| filter.summary(stored)));
                 }
                 reply(&found)
             }
             Self::History(run) => {
                 let records = history(journal, lineages.newest(run))?.into_iter();
-                reply(&records.map(|Record { global, run, seq, at, event }| (global, run, seq, at, event)).collect::<Vec<_>>())
+                reply(
+                    &records
+                        .map(
+                            |Record {
+                                 global,
+                                 run,
+                                 seq,
+                                 at,
+                                 event,
+                             }| (global, run, seq, at, event),
+                        )
+                        .collect::<Vec<_>>(),
+                )
             }
         }
     }
@@ -123,21 +149,37 @@ pub(crate) struct StoredRun {
 }
 
 impl StoredRun {
-    pub(crate) fn read(journal: &mut dyn Journal, run: RunId) -> Result<Option<Self>, JournalError> {
+    pub(crate) fn read(
+        journal: &mut dyn Journal,
+        run: RunId,
+    ) -> Result<Option<Self>, JournalError> {
         Self::read_if(journal, run, &|_| true)
     }
 
     /// Reads past the first record only if `wanted` accepts the run at that point.
-    fn read_if(journal: &mut dyn Journal, run: RunId, wanted: &dyn Fn(&Self) -> bool) -> Result<Option<Self>, JournalError> {
+    fn read_if(
+        journal: &mut dyn Journal,
+        run: RunId,
+        wanted: &dyn Fn(&Self) -> bool,
+    ) -> Result<Option<Self>, JournalError> {
         let mut found: Option<Self> = None;
         journal.replay(run, &mut |record| {
             match &mut found {
                 Some(found) => found.state.apply(&record),
                 None => {
-                    found = OpenRun::begin(&record).map(|state| Self { state, origin: Origin::of(&record.event) }).filter(wanted);
+                    found = OpenRun::begin(&record)
+                        .map(|state| Self {
+                            state,
+                            origin: Origin::of(&record.event),
+                        })
+                        .filter(wanted);
                 }
             }
-            if found.is_some() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            if found.is_some() {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
         })?;
         Ok(found)
     }
@@ -149,5 +191,9 @@ pub(crate) fn history(journal: &mut dyn Journal, run: RunId) -> Result<Vec<Recor
         records.push(record);
         ControlFlow::Continue(())
     })?;
-    if records.is_empty() { Err(Refusal::NoSuchRun { run }.into()) } else { Ok(records) }
+    if records.is_empty() {
+        Err(Refusal::NoSuchRun { run }.into())
+    } else {
+        Ok(records)
+    }
 }

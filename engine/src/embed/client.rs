@@ -25,7 +25,8 @@ use crate::time::Timestamp;
 /// Runs read per batch before the worker returns to driving.
 const SEARCH_PAGE: usize = 128;
 
-/// Starts, finds and prunes runs; cheap to clone. An [`Engine`](crate::Engine) is one, and other processes [open](Self::open) theirs.
+/// Starts, finds and prunes runs; cheap to clone. An [`Engine`](crate::Engine) is one, and other
+/// processes [open](Self::open) theirs.
 ///
 /// ```no_run
 /// # use windlass_engine::*;
@@ -53,18 +54,22 @@ pub(super) enum ClientBackend {
 impl Client {
     /// Opens a journal that exists, from another process of the same user on the same machine.
     ///
-    /// Each call goes to the engine that runs on it. If none does, the call locks the journal for a moment and records the request
-    /// there, for the next engine to act on.
+    /// Each call goes to the engine that runs on it. If none does, the call locks the journal for a
+    /// moment and records the request there, for the next engine to act on.
     #[expect(clippy::unused_async, reason = "it is called as Engine::open is")]
     pub async fn open(dir: impl AsRef<Path>) -> Result<Self, EngineError> {
         JournalReader::open(dir.as_ref())?;
         Ok(Self {
-            route: ClientBackend::Directory(DirectoryClient { path: dir.as_ref().to_owned(), codec: None }),
+            route: ClientBackend::Directory(DirectoryClient {
+                path: dir.as_ref().to_owned(),
+                codec: None,
+            }),
             program: own_name().into(),
         })
     }
 
-    /// The engine's [codec](crate::EngineBuilder::codec), needed while no engine runs. Default: none.
+    /// The engine's [codec](crate::EngineBuilder::codec), needed while no engine runs. Default:
+    /// none.
     #[must_use]
     pub fn codec(mut self, codec: impl Codec) -> Self {
         if let ClientBackend::Directory(directory) = &mut self.route {
@@ -75,29 +80,59 @@ impl Client {
 
     /// Starts a run; awaiting it gives its [`RunHandle`] once the start is durable.
     ///
-    /// **The same key is the same run.** If the workflow has a run with this key, open or ended, you get that one and `input` is
-    /// ignored. So a start may be repeated after any crash or lost reply, until the run is [pruned](Self::prune).
+    /// **The same key is the same run.** If the workflow has a run with this key, open or ended,
+    /// you get that one and `input` is ignored. So a start may be repeated after any crash or lost
+    /// reply, until the run is [pruned](Self::prune).
     pub fn start<I: Serialize, O>(&self, def: &WorkflowDef<I, O>, key: &str, input: I) -> Start<O> {
-        let origin = Origin { by: self.program.to_string(), key: Some(key.to_owned()), labels: BTreeMap::new(), parent: None };
-        let new =
-            Json::of(&input).map(|input| NewRun { workflow: def.name().to_owned(), revision: def.revision(), input, origin });
-        Start { client: self.clone(), run: RunId::of_key(def.name(), key), new, again: false, output: PhantomData }
+        let origin = Origin {
+            by: self.program.to_string(),
+            key: Some(key.to_owned()),
+            labels: BTreeMap::new(),
+            parent: None,
+        };
+        let new = Json::of(&input).map(|input| NewRun {
+            workflow: def.name().to_owned(),
+            revision: def.revision(),
+            input,
+            origin,
+        });
+        Start {
+            client: self.clone(),
+            run: RunId::of_key(def.name(), key),
+            new,
+            again: false,
+            output: PhantomData,
+        }
     }
 
     /// The run of a workflow with this key, open or ended.
-    pub async fn find<I, O>(&self, def: &WorkflowDef<I, O>, key: &str) -> Result<Option<RunHandle<O>>, EngineError> {
+    pub async fn find<I, O>(
+        &self,
+        def: &WorkflowDef<I, O>,
+        key: &str,
+    ) -> Result<Option<RunHandle<O>>, EngineError> {
         let run = RunId::of_key(def.name(), key);
-        Ok(self.summaries(&[run], &Filter::new()).await?.first().map(|_| RunHandle::new(self.clone(), run, false)))
+        Ok(self
+            .summaries(&[run], &Filter::new())
+            .await?
+            .first()
+            .map(|_| RunHandle::new(self.clone(), run, false)))
     }
 
-    /// A handle for the run with this id, whatever its workflow. Its calls are refused if there is no such run.
+    /// A handle for the run with this id, whatever its workflow. Its calls are refused if there is
+    /// no such run.
     pub fn run(&self, id: RunId) -> RunHandle<Json> {
         RunHandle::new(self.clone(), id, false)
     }
 
-    /// The matching runs, newest first. There is no index: it scans until the filter's limit is reached, skipping ended runs if only open ones can match.
+    /// The matching runs, newest first. There is no index: it scans until the filter's limit is
+    /// reached, skipping ended runs if only open ones can match.
     pub async fn search(&self, filter: Filter) -> Result<Vec<RunSummary>, EngineError> {
-        let runs: Vec<RunId> = self.call(ClientCall::Read(JournalQuery::Runs { only_open: filter.only_open })).await?;
+        let runs: Vec<RunId> = self
+            .call(ClientCall::Read(JournalQuery::Runs {
+                only_open: filter.only_open,
+            }))
+            .await?;
         let limit = filter.limit.unwrap_or(usize::MAX);
         let mut found = Vec::new();
         for page in runs.chunks(SEARCH_PAGE) {
@@ -109,16 +144,29 @@ impl Client {
         Ok(found)
     }
 
-    /// Deletes runs that ended before the given time, which frees their keys. Runs that still [hold](crate::WorkflowContext::hold) a change are kept. All runs stall while the journal is rewritten.
+    /// Deletes runs that ended before the given time, which frees their keys. Runs that still
+    /// [hold](crate::WorkflowContext::hold) a change are kept. All runs stall while the journal is
+    /// rewritten.
     pub async fn prune(&self, ended_before: Timestamp) -> Result<Pruned, EngineError> {
         self.call(ClientCall::Prune(ended_before)).await
     }
 
-    pub(super) async fn summaries(&self, runs: &[RunId], filter: &Filter) -> Result<Vec<RunSummary>, EngineError> {
-        self.call(ClientCall::Read(JournalQuery::Summaries { runs: runs.to_vec(), filter: filter.clone() })).await
+    pub(super) async fn summaries(
+        &self,
+        runs: &[RunId],
+        filter: &Filter,
+    ) -> Result<Vec<RunSummary>, EngineError> {
+        self.call(ClientCall::Read(JournalQuery::Summaries {
+            runs: runs.to_vec(),
+            filter: filter.clone(),
+        }))
+        .await
     }
 
-    pub(super) async fn call<T: DeserializeOwned>(&self, call: ClientCall) -> Result<T, EngineError> {
+    pub(super) async fn call<T: DeserializeOwned>(
+        &self,
+        call: ClientCall,
+    ) -> Result<T, EngineError> {
         let answer = match &self.route {
             ClientBackend::Worker(running) => running.call(call).await,
             ClientBackend::Directory(directory) => directory.call(call).await,
@@ -129,7 +177,9 @@ impl Client {
 
 impl std::fmt::Debug for Client {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Client").field("program", &self.program).finish_non_exhaustive()
+        f.debug_struct("Client")
+            .field("program", &self.program)
+            .finish_non_exhaustive()
     }
 }
 
@@ -158,9 +208,21 @@ impl<O: 'static> IntoFuture for Start<O> {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        let Self { client, run, new, again, .. } = self;
+        let Self {
+            client,
+            run,
+            new,
+            again,
+            ..
+        } = self;
         Box::pin(async move {
-            let is_new = client.call(ClientCall::Start { run, new: new?, again }).await?;
+            let is_new = client
+                .call(ClientCall::Start {
+                    run,
+                    new: new?,
+                    again,
+                })
+                .await?;
             Ok(RunHandle::new(client, run, is_new))
         })
     }

@@ -31,7 +31,8 @@ pub enum EngineError {
     /// No worker runs; nothing was recorded.
     #[error("the engine is not running; open it again")]
     Stopped,
-    /// The worker exited before responding. A start is safe to retry; a signal may be delivered twice.
+    /// The worker exited before responding. A start is safe to retry; a signal may be delivered
+    /// twice.
     #[error("no answer from the engine, so it is unknown whether the request was recorded: {0}")]
     NoAnswer(String),
 }

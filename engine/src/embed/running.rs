@@ -20,7 +20,13 @@ impl RunningWorker {
     }
 
     pub(super) async fn stopped(&self) -> EngineError {
-        self.end.clone().wait_for(Option::is_some).await.ok().and_then(|end| end.clone()).unwrap_or(EngineError::Stopped)
+        self.end
+            .clone()
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|end| end.clone())
+            .unwrap_or(EngineError::Stopped)
     }
 }
 
@@ -32,6 +38,8 @@ impl Drop for RunningWorker {
 
 impl std::fmt::Debug for RunningWorker {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Running").field("end", &*self.end.borrow()).finish_non_exhaustive()
+        f.debug_struct("Running")
+            .field("end", &*self.end.borrow())
+            .finish_non_exhaustive()
     }
 }

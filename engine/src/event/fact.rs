@@ -41,7 +41,8 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<u64>,
     },
-    /// The run was adopted from another journal's replica or export. All earlier events were recorded there.
+    /// The run was adopted from another journal's replica or export. All earlier events were
+    /// recorded there.
     RunAdopted {
         /// The source of its history.
         from: String,
@@ -53,7 +54,8 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason: Option<String>,
     },
-    /// The workflow scheduled an activity. Except for `Observe`, this is on disk before any request is sent.
+    /// The workflow scheduled an activity. Except for `Observe`, this is on disk before any request
+    /// is sent.
     ActivityScheduled {
         /// The command's number within the run.
         command: CommandId,
@@ -119,7 +121,8 @@ pub enum Event {
         /// Why the outcome is unknown.
         reason: String,
     },
-    /// An outcome check found no effect or was inconclusive. (Finding the effect records `ActivityCompleted`.)
+    /// An outcome check found no effect or was inconclusive. (Finding the effect records
+    /// `ActivityCompleted`.)
     ActivityProbed {
         /// The command that scheduled the activity.
         command: CommandId,
@@ -384,6 +387,9 @@ impl Event {
 
     /// Whether a run's history ends with this event.
     pub fn ends_run(&self) -> bool {
-        matches!(self, Self::RunCompleted { .. } | Self::RunFailed { .. } | Self::RunCancelled { .. })
+        matches!(
+            self,
+            Self::RunCompleted { .. } | Self::RunFailed { .. } | Self::RunCancelled { .. }
+        )
     }
 }

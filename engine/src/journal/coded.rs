@@ -1,4 +1,5 @@
-//! A journal that passes values and free text through a codec. What stays clear: docs/journal-maintenance.md, "Codec".
+//! A journal that passes values and free text through a codec. What stays clear:
+//! docs/journal-maintenance.md, "Codec".
 
 mod encryption;
 mod fields;
@@ -46,7 +47,8 @@ const NOTE_SEQ: u64 = 0;
 /// }
 /// ```
 pub trait Codec: Send + Sync + 'static {
-    /// Encodes one field. The same input must always give the same length: events are measured before they are written.
+    /// Encodes one field. The same input must always give the same length: events are measured
+    /// before they are written.
     fn encode(&self, plain: &[u8]) -> io::Result<Vec<u8>>;
 
     /// Reverses `encode`, or fails.
@@ -55,8 +57,8 @@ pub trait Codec: Send + Sync + 'static {
 
 /// Wraps a journal and encodes every value and free text in its events and notes.
 ///
-/// Ids, times, error codes and the names of workflows, steps, signals, gates, patches and held changes stay clear.
-/// Records that were written without a codec stay readable.
+/// Ids, times, error codes and the names of workflows, steps, signals, gates, patches and held
+/// changes stay clear. Records that were written without a codec stay readable.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -86,8 +88,13 @@ impl CodedJournal {
 impl Journal for CodedJournal {
     fn append(&mut self, events: &[NewEvent]) -> Result<(), JournalError> {
         let mut events = events.to_vec();
-        for NewEvent { run, seq, event, .. } in &mut events {
-            Envelope::new(&*self.codec, *run, *seq).encode(event).map_err(|error| failed("encoding", *run, *seq, error))?;
+        for NewEvent {
+            run, seq, event, ..
+        } in &mut events
+        {
+            Envelope::new(&*self.codec, *run, *seq)
+                .encode(event)
+                .map_err(|error| failed("encoding", *run, *seq, error))?;
         }
         self.inner.append(&events)
     }
@@ -96,11 +103,19 @@ impl Journal for CodedJournal {
         self.inner.runs()
     }
 
-    fn replay(&mut self, run: RunId, each: &mut dyn FnMut(Record) -> ControlFlow<()>) -> Result<(), JournalError> {
+    fn replay(
+        &mut self,
+        run: RunId,
+        each: &mut dyn FnMut(Record) -> ControlFlow<()>,
+    ) -> Result<(), JournalError> {
         let mut decoded = Ok(());
         self.inner.replay(run, &mut |mut record| {
             decoded = decode_record(&*self.codec, &mut record);
-            if decoded.is_ok() { each(record) } else { ControlFlow::Break(()) }
+            if decoded.is_ok() {
+                each(record)
+            } else {
+                ControlFlow::Break(())
+            }
         })?;
         decoded
     }
@@ -117,7 +132,8 @@ impl Journal for CodedJournal {
         let mut notes = self.inner.notes(run);
         for note in &mut notes {
             if let Some(plain) = envelope.open(&note.text).transpose() {
-                note.text = plain.unwrap_or_else(|error| format!("this note can't be decoded: {error}"));
+                note.text =
+                    plain.unwrap_or_else(|error| format!("this note can't be decoded: {error}"));
             }
         }
         notes
@@ -134,8 +150,10 @@ impl Journal for CodedJournal {
     fn stored_bytes(&self, event: &Event) -> usize {
         let mut stored = event.clone();
         // An envelope's length does not depend on its position. `append` reports codec errors.
-        let encoded = Envelope::new(&*self.codec, RunId::from_bytes([0; 16]), 1).encode(&mut stored);
-        self.inner.stored_bytes(if encoded.is_ok() { &stored } else { event })
+        let encoded =
+            Envelope::new(&*self.codec, RunId::from_bytes([0; 16]), 1).encode(&mut stored);
+        self.inner
+            .stored_bytes(if encoded.is_ok() { &stored } else { event })
     }
 
     fn prune(&mut self, ended_before: Timestamp) -> Result<Pruned, JournalError> {
@@ -149,25 +167,37 @@ impl Journal for CodedJournal {
 
 /// Whether the `by` of a `RunStarted` is still encoded, so that a codec is missing.
 pub(crate) fn is_encoded(by: &str) -> bool {
-    by.strip_prefix(MARK).and_then(|rest| rest.split_once(':')).is_some_and(|(place, stored)| {
-        place.len() == PLACE_DIGITS && place.bytes().all(|digit| digit.is_ascii_hexdigit()) && BASE64.decode(stored).is_ok()
-    })
+    by.strip_prefix(MARK)
+        .and_then(|rest| rest.split_once(':'))
+        .is_some_and(|(place, stored)| {
+            place.len() == PLACE_DIGITS
+                && place.bytes().all(|digit| digit.is_ascii_hexdigit())
+                && BASE64.decode(stored).is_ok()
+        })
 }
 
 /// Decodes the fields of a stored record that are encoded.
 pub(crate) fn decode_record(codec: &dyn Codec, record: &mut Record) -> Result<(), JournalError> {
-    let Record { run, seq, event, .. } = record;
-    Envelope::new(codec, *run, *seq).decode(event).map_err(|error| failed("decoding", *run, *seq, error))
+    let Record {
+        run, seq, event, ..
+    } = record;
+    Envelope::new(codec, *run, *seq)
+        .decode(event)
+        .map_err(|error| failed("decoding", *run, *seq, error))
 }
 
 fn failed(action: &'static str, run: RunId, seq: u64, error: io::Error) -> JournalError {
-    JournalError::io(action, Path::new(&format!("event {seq} of run {run:#}")), error)
+    JournalError::io(
+        action,
+        Path::new(&format!("event {seq} of run {run:#}")),
+        error,
+    )
 }
 
 /// The stored form of one event's fields.
 ///
-/// Its prefix names the event, so data that was written without a codec is not mistaken for an envelope even if it is a
-/// copy of a real one.
+/// Its prefix names the event, so data that was written without a codec is not mistaken for an
+/// envelope even if it is a copy of a real one.
 struct Envelope<'a> {
     codec: &'a dyn Codec,
     prefix: String,
@@ -175,8 +205,15 @@ struct Envelope<'a> {
 
 impl<'a> Envelope<'a> {
     fn new(codec: &'a dyn Codec, run: RunId, seq: u64) -> Self {
-        let place = blake3::Hasher::new().update(run.as_bytes()).update(&seq.to_le_bytes()).finalize().to_hex();
-        Self { codec, prefix: format!("{MARK}{}:", &place[..PLACE_DIGITS]) }
+        let place = blake3::Hasher::new()
+            .update(run.as_bytes())
+            .update(&seq.to_le_bytes())
+            .finalize()
+            .to_hex();
+        Self {
+            codec,
+            prefix: format!("{MARK}{}:", &place[..PLACE_DIGITS]),
+        }
     }
 
     fn encode(&self, event: &mut Event) -> io::Result<()> {
@@ -216,9 +253,15 @@ impl<'a> Envelope<'a> {
 
     /// `None` for text that was written without a codec.
     fn open(&self, stored: &str) -> io::Result<Option<String>> {
-        let Some(stored) = stored.strip_prefix(&self.prefix) else { return Ok(None) };
-        let plain = self.codec.decode(&BASE64.decode(stored).map_err(invalid)?)?;
-        String::from_utf8(plain).map(Some).map_err(|_| invalid("the codec did not return the text that was encoded"))
+        let Some(stored) = stored.strip_prefix(&self.prefix) else {
+            return Ok(None);
+        };
+        let plain = self
+            .codec
+            .decode(&BASE64.decode(stored).map_err(invalid)?)?;
+        String::from_utf8(plain)
+            .map(Some)
+            .map_err(|_| invalid("the codec did not return the text that was encoded"))
     }
 }
 

@@ -22,12 +22,15 @@ use super::media::{FileSystem, Media};
 use super::scan::Scanner;
 use super::segment::{self, Position};
 use super::store::{DerivedStore, StoreLimits};
-use super::{Journal, JournalError, LogTail, OperationalNote, Pruned, RecoveryNote, RunHead, newer, private};
+use super::{
+    Journal, JournalError, LogTail, OperationalNote, Pruned, RecoveryNote, RunHead, newer, private,
+};
 use crate::event::{NewEvent, Record};
 use crate::ids::RunId;
 use crate::time::{Clock, Timestamp};
 
-/// A segment's size: large enough that the store is rarely needed to open, small enough to be scanned in milliseconds.
+/// A segment's size: large enough that the store is rarely needed to open, small enough to be
+/// scanned in milliseconds.
 const SEGMENT_BYTES: u64 = 64 << 20;
 
 /// How many operational notes of a run are kept; a week of heartbeats is not worth more.
@@ -116,8 +119,18 @@ pub enum ReplaySource {
 
 impl DiskJournal {
     /// Opens a journal for writing. Creates it if missing, and recovers from a crash.
-    pub fn open(dir: &Path, clock: &Arc<dyn Clock>, options: JournalOptions) -> Result<Self, JournalError> {
-        let JournalOptions { segment_bytes, notes_per_run, store_patience, replay_from, media } = options;
+    pub fn open(
+        dir: &Path,
+        clock: &Arc<dyn Clock>,
+        options: JournalOptions,
+    ) -> Result<Self, JournalError> {
+        let JournalOptions {
+            segment_bytes,
+            notes_per_run,
+            store_patience,
+            replay_from,
+            media,
+        } = options;
         let log_dir = dir.join("log");
         let seen = newer::read_unless_newer(dir)?;
         private::check(dir)?;
@@ -125,11 +138,18 @@ impl DiskJournal {
         let lock = WorkerLock::take(dir, clock.now())?;
         prune::remove_staged(dir, media.as_ref())?;
         let id = JournalId::ensure(dir)?;
-        let OpenedLog { mut log, heads: tail, incarnation: last_recorded, cut } =
-            Log::open_with(log_dir.clone(), Arc::clone(&media), segment_bytes, seen)?;
+        let OpenedLog {
+            mut log,
+            heads: tail,
+            incarnation: last_recorded,
+            cut,
+        } = Log::open_with(log_dir.clone(), Arc::clone(&media), segment_bytes, seen)?;
         let incarnation = lock::next_incarnation(dir, last_recorded, media.as_ref())?;
         log.set_incarnation(incarnation);
-        let limits = StoreLimits { notes_per_run, timeout: store_patience };
+        let limits = StoreLimits {
+            notes_per_run,
+            timeout: store_patience,
+        };
         let store = DerivedStore::start(dir, log_dir.clone(), log.durable(), limits)?;
         let heads = all_heads(&log_dir, &log, tail, &store)?;
         let current_format_from = segment::current_format_from(&log_dir, log.durable().global + 1)?;
@@ -166,24 +186,39 @@ impl DiskJournal {
     fn refuse_conflicts(&mut self, events: &[NewEvent]) -> Result<(), JournalError> {
         self.staged.clear();
         for event in events {
-            let next = self.staged.entry(event.run).or_insert_with(|| self.heads.next_seq(event.run));
+            let next = self
+                .staged
+                .entry(event.run)
+                .or_insert_with(|| self.heads.next_seq(event.run));
             if event.seq != *next {
-                return Err(JournalError::Conflict { run: event.run, expected: event.seq, found: *next });
+                return Err(JournalError::Conflict {
+                    run: event.run,
+                    expected: event.seq,
+                    found: *next,
+                });
             }
             *next += 1;
         }
         Ok(())
     }
 
-    fn replay_from_log(&self, head: &Head, from: u64, each: RecordVisitor<'_>) -> Result<(), JournalError> {
+    fn replay_from_log(
+        &self,
+        head: &Head,
+        from: u64,
+        each: RecordVisitor<'_>,
+    ) -> Result<(), JournalError> {
         let mut scan = Scanner::new(self.log_dir.clone(), head.first).until(self.log.durable().end);
         let mut next = 1;
         while next <= head.last_seq && scan.advance()? {
-            let Some(header) = scan.header().filter(|header| header.run == head.run) else { continue };
+            let Some(header) = scan.header().filter(|header| header.run == head.run) else {
+                continue;
+            };
             if header.seq != next {
-                return Err(
-                    scan.damage_here(format!("found event {} of run {:#} where event {next} should be", header.seq, head.run))
-                );
+                return Err(scan.damage_here(format!(
+                    "found event {} of run {:#} where event {next} should be",
+                    header.seq, head.run
+                )));
             }
             if next >= from
                 && let Some(record) = scan.record()?
@@ -203,14 +238,17 @@ impl DiskJournal {
         }
     }
 
-    /// Whether the next start would read the store: for the heads in earlier segments, or to replay a run.
+    /// Whether the next start would read the store: for the heads in earlier segments, or to replay
+    /// a run.
     fn needs_store(&self) -> bool {
         let Durable { global, end, .. } = self.log.durable();
         end.segment > 1
             || match self.replay_from {
                 ReplaySource::Log => false,
                 ReplaySource::Store => true,
-                ReplaySource::Cheapest => global > ALWAYS_LOG_RECORDS && self.heads.any(|head| !self.wants_log(head)),
+                ReplaySource::Cheapest => {
+                    global > ALWAYS_LOG_RECORDS && self.heads.any(|head| !self.wants_log(head))
+                }
             }
     }
 
@@ -223,7 +261,9 @@ impl DiskJournal {
         match self.replay_from {
             ReplaySource::Log => true,
             ReplaySource::Store => false,
-            ReplaySource::Cheapest => span <= ALWAYS_LOG_RECORDS || head.last_seq.saturating_mul(STORE_COST) >= span,
+            ReplaySource::Cheapest => {
+                span <= ALWAYS_LOG_RECORDS || head.last_seq.saturating_mul(STORE_COST) >= span
+            }
         }
     }
 }
@@ -252,7 +292,9 @@ impl Journal for DiskJournal {
     }
 
     fn replay(&mut self, run: RunId, each: RecordVisitor<'_>) -> Result<(), JournalError> {
-        let Some(head) = self.heads.get(run).copied() else { return Ok(()) };
+        let Some(head) = self.heads.get(run).copied() else {
+            return Ok(());
+        };
         if self.wants_log(&head) {
             return self.replay_from_log(&head, 1, each);
         }
@@ -276,7 +318,13 @@ impl Journal for DiskJournal {
     }
 
     fn recovery(&self) -> &[RecoveryNote] {
-        self.recovery.get_or_init(|| self.cut.iter().chain(&self.store.report().notes).cloned().collect())
+        self.recovery.get_or_init(|| {
+            self.cut
+                .iter()
+                .chain(&self.store.report().notes)
+                .cloned()
+                .collect()
+        })
     }
 
     fn prune(&mut self, ended_before: Timestamp) -> Result<Pruned, JournalError> {
@@ -289,8 +337,14 @@ impl Journal for DiskJournal {
     }
 }
 
-/// The heads of all runs: from the last segment, and for those before it from the store, or else from the log itself.
-fn all_heads(log_dir: &Path, log: &Log, tail: Heads, store: &DerivedStore) -> Result<Heads, JournalError> {
+/// The heads of all runs: from the last segment, and for those before it from the store, or else
+/// from the log itself.
+fn all_heads(
+    log_dir: &Path,
+    log: &Log,
+    tail: Heads,
+    store: &DerivedStore,
+) -> Result<Heads, JournalError> {
     let durable = log.durable();
     if tail.complete(durable.global) {
         return Ok(tail);
@@ -298,7 +352,17 @@ fn all_heads(log_dir: &Path, log: &Log, tail: Heads, store: &DerivedStore) -> Re
     let report = store.report();
     let mut heads = tail.clone();
     if let Some(applied) = report.applied {
-        heads.extend_back(read_heads(log_dir, Position { segment: applied.segment, offset: 0 }, durable.end)?.into_all());
+        heads.extend_back(
+            read_heads(
+                log_dir,
+                Position {
+                    segment: applied.segment,
+                    offset: 0,
+                },
+                durable.end,
+            )?
+            .into_all(),
+        );
         heads.extend_back(report.heads.iter().copied());
     }
     if heads.complete(durable.global) {
@@ -312,10 +376,15 @@ fn all_heads(log_dir: &Path, log: &Log, tail: Heads, store: &DerivedStore) -> Re
 /// Reads heads from `from` up to the last segment, which was already read.
 fn read_heads(log_dir: &Path, from: Position, end: Position) -> Result<Heads, JournalError> {
     let mut heads = Heads::default();
-    let mut scan = Scanner::new(log_dir.to_owned(), from).until(Position { segment: end.segment, offset: 0 });
+    let mut scan = Scanner::new(log_dir.to_owned(), from).until(Position {
+        segment: end.segment,
+        offset: 0,
+    });
     while scan.advance()? {
         if let Some(header) = scan.header() {
-            heads.absorb(header, scan.begins()).map_err(|detail| scan.damage_here(detail))?;
+            heads
+                .absorb(header, scan.begins())
+                .map_err(|detail| scan.damage_here(detail))?;
         }
     }
     Ok(heads)
@@ -326,7 +395,10 @@ fn create_directories(log_dir: &Path, media: &dyn Media) -> Result<(), JournalEr
     if segment::holds_records(log_dir) {
         return Ok(());
     }
-    let missing: Vec<&Path> = log_dir.ancestors().take_while(|path| !within(path).is_dir()).collect();
+    let missing: Vec<&Path> = log_dir
+        .ancestors()
+        .take_while(|path| !within(path).is_dir())
+        .collect();
     for path in missing.iter().rev() {
         match media.create_dir(path) {
             Ok(()) => {}
@@ -338,9 +410,14 @@ fn create_directories(log_dir: &Path, media: &dyn Media) -> Result<(), JournalEr
     sync_names(log_dir, media)
 }
 
-/// Syncs the entries of a directory and its ancestors: a worker may have died after creating any of them.
+/// Syncs the entries of a directory and its ancestors: a worker may have died after creating any of
+/// them.
 fn sync_names(log_dir: &Path, media: &dyn Media) -> Result<(), JournalError> {
-    let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).map_err(|e| JournalError::io("reading", path, e));
+    let device = |path: &Path| {
+        fs::metadata(path)
+            .map(|found| found.dev())
+            .map_err(|e| JournalError::io("reading", path, e))
+    };
     let home = device(log_dir)?;
     for path in log_dir.ancestors().skip(1).map(within) {
         // We did not create a mount point, and its file system may not support sync.
@@ -351,7 +428,12 @@ fn sync_names(log_dir: &Path, media: &dyn Media) -> Result<(), JournalError> {
             Ok(()) => {}
             // Nor did we create an unreadable directory.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => break,
-            Err(source) => return Err(JournalError::SyncFailed { path: path.to_owned(), source }),
+            Err(source) => {
+                return Err(JournalError::SyncFailed {
+                    path: path.to_owned(),
+                    source,
+                });
+            }
         }
     }
     Ok(())
@@ -359,5 +441,9 @@ fn sync_names(log_dir: &Path, media: &dyn Media) -> Result<(), JournalError> {
 
 /// The parent of a relative path's first part is the working directory.
 fn within(path: &Path) -> &Path {
-    if path.as_os_str().is_empty() { Path::new(".") } else { path }
+    if path.as_os_str().is_empty() {
+        Path::new(".")
+    } else {
+        path
+    }
 }

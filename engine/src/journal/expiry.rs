@@ -6,7 +6,8 @@ use crate::event::Event;
 use crate::ids::RunId;
 use crate::time::Timestamp;
 
-/// Consumes records in order, and finds runs that ended before the cutoff and hold no temporary change.
+/// Consumes records in order, and finds runs that ended before the cutoff and hold no temporary
+/// change.
 pub(super) struct Expiry {
     ended_before: Timestamp,
     ended: HashSet<RunId>,
@@ -15,7 +16,11 @@ pub(super) struct Expiry {
 
 impl Expiry {
     pub(super) fn new(ended_before: Timestamp) -> Self {
-        Self { ended_before, ended: HashSet::new(), held: HashSet::new() }
+        Self {
+            ended_before,
+            ended: HashSet::new(),
+            held: HashSet::new(),
+        }
     }
 
     /// Applies a record's header; a run's last one wins.

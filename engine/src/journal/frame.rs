@@ -37,7 +37,12 @@ pub(crate) struct FrameHeader {
     pub(crate) prev: RecordHash,
 }
 
-type Layout = ((u32, u32, u64), ([u8; 16], u64, i64), (u64, u32, u8, u8, u16), RecordHash);
+type Layout = (
+    (u32, u32, u64),
+    ([u8; 16], u64, i64),
+    (u64, u32, u8, u8, u16),
+    RecordHash,
+);
 
 impl FrameHeader {
     /// The length of the whole record.
@@ -52,13 +57,18 @@ impl FrameHeader {
 
     /// The flags as stored.
     pub(crate) fn flags(&self) -> u8 {
-        let last = if self.last_of_commit { LAST_OF_COMMIT } else { 0 };
+        let last = if self.last_of_commit {
+            LAST_OF_COMMIT
+        } else {
+            0
+        };
         last | if self.ends_run { ENDS_RUN } else { 0 }
     }
 
     /// Decodes the flags as (ends commit, ends run); `None` for unknown flags.
     pub(crate) fn read_flags(flags: u8) -> Option<(bool, bool)> {
-        (flags & !(LAST_OF_COMMIT | ENDS_RUN) == 0).then_some((flags & LAST_OF_COMMIT != 0, flags & ENDS_RUN != 0))
+        (flags & !(LAST_OF_COMMIT | ENDS_RUN) == 0)
+            .then_some((flags & LAST_OF_COMMIT != 0, flags & ENDS_RUN != 0))
     }
 
     /// The hash of the record made of this header and `payload`.
@@ -92,8 +102,13 @@ impl FrameHeader {
         let flags = bytes[60];
         let codec = bytes[61];
         let reserved = u16::from_le_bytes(field(bytes, 62));
-        let (Some((last_of_commit, ends_run)), CODEC_JSON, 0) = (Self::read_flags(flags), codec, reserved) else {
-            return Err(FrameCheck::Newer { global, detail: format!("flags {flags}, codec {codec} and reserved {reserved}") });
+        let (Some((last_of_commit, ends_run)), CODEC_JSON, 0) =
+            (Self::read_flags(flags), codec, reserved)
+        else {
+            return Err(FrameCheck::Newer {
+                global,
+                detail: format!("flags {flags}, codec {codec} and reserved {reserved}"),
+            });
         };
         if [global, seq, commit].contains(&u64::MAX) {
             return Err(FrameCheck::Bad("its number is out of range".to_owned()));
@@ -137,7 +152,9 @@ pub(crate) fn check(bytes: &[u8]) -> FrameCheck {
     };
     let length = le_u32(header, 0) as usize;
     if length > MAX_PAYLOAD_BYTES {
-        return FrameCheck::Bad(format!("its length is {length} bytes, over the limit of {MAX_PAYLOAD_BYTES}"));
+        return FrameCheck::Bad(format!(
+            "its length is {length} bytes, over the limit of {MAX_PAYLOAD_BYTES}"
+        ));
     }
     let Some(frame) = bytes.get(..FRAME_HEADER_BYTES + length) else {
         return FrameCheck::Short(FRAME_HEADER_BYTES + length);
@@ -160,9 +177,14 @@ pub(crate) struct UncheckedHeader {
 /// Peeks at a possible header, ignoring the checksum; `None` if it is not one.
 pub(crate) fn peek(bytes: &[u8]) -> Option<UncheckedHeader> {
     let header = bytes.get(..FRAME_HEADER_BYTES)?;
-    let possible =
-        header[61] == CODEC_JSON && header[62] == 0 && header[63] == 0 && le_u32(header, 0) as usize <= MAX_PAYLOAD_BYTES;
-    possible.then(|| UncheckedHeader { global: le_u64(header, 8), commit: le_u64(header, 48) })
+    let possible = header[61] == CODEC_JSON
+        && header[62] == 0
+        && header[63] == 0
+        && le_u32(header, 0) as usize <= MAX_PAYLOAD_BYTES;
+    possible.then(|| UncheckedHeader {
+        global: le_u64(header, 8),
+        commit: le_u64(header, 48),
+    })
 }
 
 /// BLAKE3 of a whole record.
@@ -173,12 +195,20 @@ pub(crate) fn hash(frame: &[u8]) -> RecordHash {
 /// The raw event name in a complete frame; equal for events of one kind.
 pub(crate) fn kind(frame: &[u8]) -> &[u8] {
     let payload = frame.get(FRAME_HEADER_BYTES..).unwrap_or_default();
-    payload.split(|byte| *byte == b'"').nth(1).unwrap_or_default()
+    payload
+        .split(|byte| *byte == b'"')
+        .nth(1)
+        .unwrap_or_default()
 }
 
-/// The beginning of a payload, up to the quote that ends its event's name: quicker to compare than its [`kind`].
+/// The beginning of a payload, up to the quote that ends its event's name: quicker to compare than
+/// its [`kind`].
 pub(crate) fn opening(payload: &[u8]) -> Option<&[u8]> {
-    let (end, _) = payload.iter().enumerate().filter(|(_, byte)| **byte == b'"').nth(1)?;
+    let (end, _) = payload
+        .iter()
+        .enumerate()
+        .filter(|(_, byte)| **byte == b'"')
+        .nth(1)?;
     Some(&payload[..=end])
 }
 
@@ -191,23 +221,38 @@ pub(crate) enum DecodeFailure {
 }
 
 /// Decodes a complete frame in the given format.
-pub(crate) fn record(header: &FrameHeader, frame: &[u8], format: JournalFormat) -> Result<Record, DecodeFailure> {
+pub(crate) fn record(
+    header: &FrameHeader,
+    frame: &[u8],
+    format: JournalFormat,
+) -> Result<Record, DecodeFailure> {
     let event = event(&frame[FRAME_HEADER_BYTES..], format)?;
-    Ok(Record { global: header.global, run: header.run, seq: header.seq, at: header.at, event })
+    Ok(Record {
+        global: header.global,
+        run: header.run,
+        seq: header.seq,
+        at: header.at,
+        event,
+    })
 }
 
 /// Decodes a payload in the given format.
 pub(crate) fn event(payload: &[u8], format: JournalFormat) -> Result<Event, DecodeFailure> {
     // Checked once as a whole, so that serde_json need not check each string.
-    let text = std::str::from_utf8(payload).map_err(|error| DecodeFailure::Malformed(error.to_string()))?;
+    let text = std::str::from_utf8(payload)
+        .map_err(|error| DecodeFailure::Malformed(error.to_string()))?;
     let text = upcast::upcast(text, format).map_err(DecodeFailure::Malformed)?;
     if let Some(event) = step::event(&text) {
         return Ok(event);
     }
     serde_json::from_str(&text).map_err(|error| {
         let error = error.to_string();
-        // Relies on serde's message, pinned by a test. The tag alone can't identify a nested variant.
-        match error.strip_prefix("unknown variant `").and_then(|rest| rest.split_once('`')) {
+        // Relies on serde's message, pinned by a test. The tag alone can't identify a nested
+        // variant.
+        match error
+            .strip_prefix("unknown variant `")
+            .and_then(|rest| rest.split_once('`'))
+        {
             Some((name, _)) => DecodeFailure::Unknown(name.to_owned()),
             None => DecodeFailure::Malformed(error),
         }
@@ -249,8 +294,14 @@ mod tests {
             };
             assert_eq!(found, expect);
         };
-        check(r#"{"TimerFired":{"command":3}}"#, "TimerFired { command: #3 }");
-        check(r#"{"TimerFired":{"command":3,"since":7}}"#, "TimerFired { command: #3 }");
+        check(
+            r#"{"TimerFired":{"command":3}}"#,
+            "TimerFired { command: #3 }",
+        );
+        check(
+            r#"{"TimerFired":{"command":3,"since":7}}"#,
+            "TimerFired { command: #3 }",
+        );
         check(r#"{"TimerStopped":{"command":3}}"#, "unknown TimerStopped");
         check(r#"{"RunParked":{"why":{"Bored":{}}}}"#, "unknown Bored");
         check(r#"{"TimerFired":{}}"#, "malformed");

@@ -45,9 +45,12 @@ impl Heads {
                 head.ended = header.ends_run;
                 Ok(())
             }
-            Some(head) => {
-                Err(format!("found event {} of run {:#} where event {} should be", header.seq, head.run, head.last_seq + 1))
-            }
+            Some(head) => Err(format!(
+                "found event {} of run {:#} where event {} should be",
+                header.seq,
+                head.run,
+                head.last_seq + 1
+            )),
             None => {
                 let head = Head {
                     run: header.run,
@@ -68,8 +71,14 @@ impl Heads {
         let run = event.run;
         let seq = event.seq;
         let ended = event.event.ends_run();
-        let head =
-            self.by_run.entry(run).or_insert(Head { run, first: at, first_global: global, first_seq: seq, last_seq: seq, ended });
+        let head = self.by_run.entry(run).or_insert(Head {
+            run,
+            first: at,
+            first_global: global,
+            first_seq: seq,
+            last_seq: seq,
+            ended,
+        });
         head.last_seq = seq;
         head.ended = ended;
     }
@@ -80,19 +89,29 @@ impl Heads {
             self.by_run
                 .entry(old.run)
                 .and_modify(|head| {
-                    // Overlap is fine and a gap is not; a gap leaves `first_seq` above 1 and so shows in `complete`.
+                    // Overlap is fine and a gap is not; a gap leaves `first_seq` above 1 and so
+                    // shows in `complete`.
                     if old.first_seq < head.first_seq && old.last_seq + 1 >= head.first_seq {
-                        *head = Head { last_seq: head.last_seq, ended: head.ended, ..old };
+                        *head = Head {
+                            last_seq: head.last_seq,
+                            ended: head.ended,
+                            ..old
+                        };
                     }
                 })
                 .or_insert(old);
         }
     }
 
-    /// Whether these heads account for each of the log's records: every record raises exactly one run's last sequence by one.
+    /// Whether these heads account for each of the log's records: every record raises exactly one
+    /// run's last sequence by one.
     pub(crate) fn complete(&self, records: u64) -> bool {
         self.by_run.values().all(|head| head.first_seq == 1)
-            && self.by_run.values().try_fold(0_u64, |sum, head| sum.checked_add(head.last_seq)) == Some(records)
+            && self
+                .by_run
+                .values()
+                .try_fold(0_u64, |sum, head| sum.checked_add(head.last_seq))
+                == Some(records)
     }
 
     pub(crate) fn insert(&mut self, head: Head) {
@@ -111,7 +130,14 @@ impl Heads {
     pub(crate) fn sorted(&self) -> Vec<RunHead> {
         let mut heads: Vec<&Head> = self.by_run.values().collect();
         heads.sort_unstable_by_key(|head| head.first_global);
-        heads.iter().map(|head| RunHead { run: head.run, last_seq: head.last_seq, ended: head.ended }).collect()
+        heads
+            .iter()
+            .map(|head| RunHead {
+                run: head.run,
+                last_seq: head.last_seq,
+                ended: head.ended,
+            })
+            .collect()
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -26,10 +26,20 @@ impl WorkerLock {
             .map_err(|e| JournalError::refused("opening", &path, e))?;
         match file.try_lock() {
             Ok(()) => {}
-            Err(TryLockError::WouldBlock) => return Err(JournalError::Locked { owner: owner(&mut file) }),
-            Err(TryLockError::Error(error)) => return Err(JournalError::io("locking", &path, error)),
+            Err(TryLockError::WouldBlock) => {
+                return Err(JournalError::Locked {
+                    owner: owner(&mut file),
+                });
+            }
+            Err(TryLockError::Error(error)) => {
+                return Err(JournalError::io("locking", &path, error));
+            }
         }
-        let owner = LockOwner { pid: std::process::id(), host: host(), since: now };
+        let owner = LockOwner {
+            pid: std::process::id(),
+            host: host(),
+            since: now,
+        };
         serde_json::to_vec(&owner)
             .map_err(io::Error::from)
             .and_then(|text| {
@@ -46,19 +56,27 @@ impl WorkerLock {
 fn owner(file: &mut File) -> LockOwner {
     let mut text = String::new();
     let read = file.take(4096).read_to_string(&mut text).ok();
-    read.and_then(|_| serde_json::from_str(&text).ok()).unwrap_or(LockOwner {
-        pid: 0,
-        host: "an unknown machine".to_owned(),
-        since: Timestamp::default(),
-    })
+    read.and_then(|_| serde_json::from_str(&text).ok())
+        .unwrap_or(LockOwner {
+            pid: 0,
+            host: "an unknown machine".to_owned(),
+            since: Timestamp::default(),
+        })
 }
 
 fn host() -> String {
-    rustix::system::uname().nodename().to_string_lossy().into_owned()
+    rustix::system::uname()
+        .nodename()
+        .to_string_lossy()
+        .into_owned()
 }
 
 /// Increments the start counter, from the higher of the file and the log's last record.
-pub(crate) fn next_incarnation(dir: &Path, last_recorded: u32, media: &dyn Media) -> Result<u32, JournalError> {
+pub(crate) fn next_incarnation(
+    dir: &Path,
+    last_recorded: u32,
+    media: &dyn Media,
+) -> Result<u32, JournalError> {
     let path = dir.join("incarnation");
     let mut text = String::new();
     // An unreadable or corrupt file counts as absent; fall back to the log.
@@ -68,13 +86,30 @@ pub(crate) fn next_incarnation(dir: &Path, last_recorded: u32, media: &dyn Media
     };
     let incarnation = counted.max(last_recorded).saturating_add(1);
     // Always the same length and written in place, so that a torn write fails the checksum.
-    let line = format!("{incarnation:010} {:08x}\n", crc32c::crc32c(format!("{incarnation:010}").as_bytes()));
-    let mut file = if path.exists() { media.open(&path) } else { media.create(&path) }
-        .map_err(|e| JournalError::refused("opening", &path, e))?;
+    let line = format!(
+        "{incarnation:010} {:08x}\n",
+        crc32c::crc32c(format!("{incarnation:010}").as_bytes())
+    );
+    let mut file = if path.exists() {
+        media.open(&path)
+    } else {
+        media.create(&path)
+    }
+    .map_err(|e| JournalError::refused("opening", &path, e))?;
     file.write_all_at(line.as_bytes(), 0)
-        .and_then(|()| if text.len() == line.len() { Ok(()) } else { file.truncate(line.len() as u64) })
+        .and_then(|()| {
+            if text.len() == line.len() {
+                Ok(())
+            } else {
+                file.truncate(line.len() as u64)
+            }
+        })
         .map_err(|e| JournalError::refused("writing", &path, e))?;
-    file.sync_data().map_err(|source| JournalError::SyncFailed { path: path.clone(), source })?;
+    file.sync_data()
+        .map_err(|source| JournalError::SyncFailed {
+            path: path.clone(),
+            source,
+        })?;
     Ok(incarnation)
 }
 
@@ -99,7 +134,10 @@ mod tests {
             std::fs::write(dir.path().join(name), [b'x'; 500]).unwrap();
         }
         let _held = WorkerLock::take(dir.path(), Timestamp::default()).unwrap();
-        assert_eq!(owner(&mut File::open(dir.path().join("worker.lock")).unwrap()).pid, std::process::id());
+        assert_eq!(
+            owner(&mut File::open(dir.path().join("worker.lock")).unwrap()).pid,
+            std::process::id()
+        );
         for start in 1..=2 {
             assert_eq!(next_incarnation(dir.path(), 0, &FileSystem).unwrap(), start);
         }
@@ -110,9 +148,18 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(next_incarnation(dir.path(), 0, &FileSystem).unwrap(), 1);
         assert_eq!(next_incarnation(dir.path(), 0, &FileSystem).unwrap(), 2);
-        assert_eq!(std::fs::read_to_string(dir.path().join("incarnation")).unwrap().len(), 20);
+        assert_eq!(
+            std::fs::read_to_string(dir.path().join("incarnation"))
+                .unwrap()
+                .len(),
+            20
+        );
         std::fs::write(dir.path().join("incarnation"), "0000000009 00000000\n").unwrap();
-        assert_eq!(next_incarnation(dir.path(), 2, &FileSystem).unwrap(), 3, "a damaged file falls back to the log");
+        assert_eq!(
+            next_incarnation(dir.path(), 2, &FileSystem).unwrap(),
+            3,
+            "a damaged file falls back to the log"
+        );
         std::fs::remove_file(dir.path().join("incarnation")).unwrap();
         assert_eq!(next_incarnation(dir.path(), 3, &FileSystem).unwrap(), 4);
     }

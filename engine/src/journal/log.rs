@@ -61,11 +61,16 @@ pub(crate) struct Durable {
 
 impl Log {
     /// Opens or creates the log, and truncates any torn tail.
-    pub(crate) fn open(log_dir: PathBuf, media: Arc<dyn Media>, segment_bytes: u64) -> Result<OpenedLog, JournalError> {
+    pub(crate) fn open(
+        log_dir: PathBuf,
+        media: Arc<dyn Media>,
+        segment_bytes: u64,
+    ) -> Result<OpenedLog, JournalError> {
         Self::open_with(log_dir, media, segment_bytes, None)
     }
 
-    /// As [`Log::open`]. `seen` was read before the lock was taken, and is used if the log has not changed since.
+    /// As [`Log::open`]. `seen` was read before the lock was taken, and is used if the log has not
+    /// changed since.
     pub(super) fn open_with(
         log_dir: PathBuf,
         media: Arc<dyn Media>,
@@ -75,7 +80,13 @@ impl Log {
         let segments = segment::list(&log_dir)?;
         if let Some((gap, _)) = (1..).zip(&segments).find(|(want, have)| want != *have) {
             return Err(JournalError::Corrupt {
-                record: scan::record_number_at(&log_dir, Position { segment: gap, offset: 0 }),
+                record: scan::record_number_at(
+                    &log_dir,
+                    Position {
+                        segment: gap,
+                        offset: 0,
+                    },
+                ),
                 segment: segment::name(gap),
                 offset: 0,
                 detail: "the segment is missing".to_owned(),
@@ -85,20 +96,37 @@ impl Log {
             return Self::create(log_dir, media, segment_bytes);
         };
         // A worker may have died between creating or removing a segment and syncing its name.
-        media.sync_dir(&log_dir).map_err(|source| JournalError::SyncFailed { path: log_dir.clone(), source })?;
-        let mut tail = seen.filter(|seen| seen.is_current(last)).map_or_else(|| Tail::read(log_dir.clone(), last), Ok)?;
+        media
+            .sync_dir(&log_dir)
+            .map_err(|source| JournalError::SyncFailed {
+                path: log_dir.clone(),
+                source,
+            })?;
+        let mut tail = seen
+            .filter(|seen| seen.is_current(last))
+            .map_or_else(|| Tail::read(log_dir.clone(), last), Ok)?;
         let mut cut = None;
         if tail.scan.position().offset == 0 {
             // The header is incomplete, so discard the file. The previous segment was fully synced.
             cut = tail.cut();
             let path = segment::path(&log_dir, last);
-            media.remove(&path).map_err(|e| JournalError::io("removing", &path, e))?;
-            media.sync_dir(&log_dir).map_err(|source| JournalError::SyncFailed { path: log_dir.clone(), source })?;
+            media
+                .remove(&path)
+                .map_err(|e| JournalError::io("removing", &path, e))?;
+            media
+                .sync_dir(&log_dir)
+                .map_err(|source| JournalError::SyncFailed {
+                    path: log_dir.clone(),
+                    source,
+                })?;
             if last == 1 {
-                return Self::create(log_dir, media, segment_bytes).map(|opened| OpenedLog { cut, ..opened });
+                return Self::create(log_dir, media, segment_bytes)
+                    .map(|opened| OpenedLog { cut, ..opened });
             }
             tail = Tail::read(log_dir.clone(), last - 1)?;
-            if let (Some(RecoveryNote::TailCut { last_good, .. }), Some(next)) = (&mut cut, tail.scan.expected().0) {
+            if let (Some(RecoveryNote::TailCut { last_good, .. }), Some(next)) =
+                (&mut cut, tail.scan.expected().0)
+            {
                 *last_good = next - 1;
             }
             if let Some(torn) = tail.scan.torn() {
@@ -107,14 +135,23 @@ impl Log {
         }
         let end = tail.scan.position();
         let path = segment::path(&log_dir, end.segment);
-        let mut file = media.open(&path).map_err(|e| JournalError::io("opening", &path, e))?;
+        let mut file = media
+            .open(&path)
+            .map_err(|e| JournalError::io("opening", &path, e))?;
         if let Some(note) = tail.cut() {
-            file.truncate(end.offset).map_err(|e| JournalError::refused("cutting", &path, e))?;
+            file.truncate(end.offset)
+                .map_err(|e| JournalError::refused("cutting", &path, e))?;
             cut = Some(note);
         }
-        // After a failed sync, the kernel may mark these bytes clean although they are not on disk. Rewrite them so the next sync covers them. See docs/journal.md, "Reopening".
-        file.write_all_at(&tail.unproven()?, tail.unproven_from).map_err(|e| JournalError::refused("writing", &path, e))?;
-        file.sync_data().map_err(|source| JournalError::SyncFailed { path: log_dir.clone(), source })?;
+        // After a failed sync, the kernel may mark these bytes clean although they are not on disk.
+        // Rewrite them so the next sync covers them. See docs/journal.md, "Reopening".
+        file.write_all_at(&tail.unproven()?, tail.unproven_from)
+            .map_err(|e| JournalError::refused("writing", &path, e))?;
+        file.sync_data()
+            .map_err(|source| JournalError::SyncFailed {
+                path: log_dir.clone(),
+                source,
+            })?;
         let log = Self {
             dir: log_dir.clone(),
             media,
@@ -129,11 +166,24 @@ impl Log {
             poison: None,
         };
         let incarnation = last_incarnation(&log_dir, &tail)?;
-        Ok(OpenedLog { log, heads: tail.heads, incarnation, cut })
+        Ok(OpenedLog {
+            log,
+            heads: tail.heads,
+            incarnation,
+            cut,
+        })
     }
 
-    fn create(log_dir: PathBuf, media: Arc<dyn Media>, segment_bytes: u64) -> Result<OpenedLog, JournalError> {
-        let next = NextRecord { global: 1, commit: 1, prev: [0; 32] };
+    fn create(
+        log_dir: PathBuf,
+        media: Arc<dyn Media>,
+        segment_bytes: u64,
+    ) -> Result<OpenedLog, JournalError> {
+        let next = NextRecord {
+            global: 1,
+            commit: 1,
+            prev: [0; 32],
+        };
         let (file, end) = create_segment(&log_dir, media.as_ref(), 1, next)?;
         let log = Self {
             dir: log_dir,
@@ -148,7 +198,12 @@ impl Log {
             offsets: Vec::new(),
             poison: None,
         };
-        Ok(OpenedLog { log, heads: Heads::default(), incarnation: 0, cut: None })
+        Ok(OpenedLog {
+            log,
+            heads: Heads::default(),
+            incarnation: 0,
+            cut: None,
+        })
     }
 
     /// Sets the worker incarnation stamped on new records.
@@ -157,11 +212,18 @@ impl Log {
     }
 
     pub(crate) fn durable(&self) -> Durable {
-        Durable { global: self.next.global - 1, hash: self.next.prev, end: self.end }
+        Durable {
+            global: self.next.global - 1,
+            hash: self.next.prev,
+            end: self.end,
+        }
     }
 
     /// Makes the events durable in one commit and returns their positions.
-    pub(crate) fn append(&mut self, events: &[NewEvent]) -> Result<impl Iterator<Item = (u64, Position)> + '_, JournalError> {
+    pub(crate) fn append(
+        &mut self,
+        events: &[NewEvent],
+    ) -> Result<impl Iterator<Item = (u64, Position)> + '_, JournalError> {
         self.check_poison()?;
         let after = self.encode(events)?;
         let full = self.end.offset + self.buffer.len() as u64 > self.segment_bytes;
@@ -178,22 +240,29 @@ impl Log {
         let begin = self.end;
         self.end.offset += self.buffer.len() as u64;
         self.next = after;
-        let places = self.offsets.iter().map(move |offset| Position { offset: begin.offset + *offset as u64, ..begin });
+        let places = self.offsets.iter().map(move |offset| Position {
+            offset: begin.offset + *offset as u64,
+            ..begin
+        });
         Ok((first..).zip(places))
     }
 
     pub(crate) fn check_poison(&self) -> Result<(), JournalError> {
         match &self.poison {
-            Some((kind, text)) => {
-                Err(JournalError::SyncFailed { path: self.dir.clone(), source: io::Error::new(*kind, text.clone()) })
-            }
+            Some((kind, text)) => Err(JournalError::SyncFailed {
+                path: self.dir.clone(),
+                source: io::Error::new(*kind, text.clone()),
+            }),
             None => Ok(()),
         }
     }
 
     fn poisoned_by(&mut self, error: &io::Error) -> JournalError {
         self.poison = Some((error.kind(), error.to_string()));
-        JournalError::SyncFailed { path: self.dir.clone(), source: io::Error::new(error.kind(), error.to_string()) }
+        JournalError::SyncFailed {
+            path: self.dir.clone(),
+            source: io::Error::new(error.kind(), error.to_string()),
+        }
     }
 
     /// Fills the buffer with the commit's records; nothing is written yet.
@@ -204,10 +273,16 @@ impl Log {
         for (i, new) in events.iter().enumerate() {
             let begin = self.buffer.len();
             self.buffer.resize(begin + FRAME_HEADER_BYTES, 0);
-            serde_json::to_writer(&mut self.buffer, &new.event).map_err(|e| self.encoding(io::Error::from(e)))?;
+            serde_json::to_writer(&mut self.buffer, &new.event)
+                .map_err(|e| self.encoding(io::Error::from(e)))?;
             let length = self.buffer.len() - begin - FRAME_HEADER_BYTES;
             if length > MAX_PAYLOAD_BYTES {
-                return Err(JournalError::TooLarge { run: new.run, seq: new.seq, bytes: length, limit: MAX_PAYLOAD_BYTES });
+                return Err(JournalError::TooLarge {
+                    run: new.run,
+                    seq: new.seq,
+                    bytes: length,
+                    limit: MAX_PAYLOAD_BYTES,
+                });
             }
             let header = FrameHeader {
                 // Below the limit, so it fits.
@@ -222,9 +297,15 @@ impl Log {
                 ends_run: new.event.ends_run(),
                 prev: next.prev,
             };
-            header.seal(&mut self.buffer[begin..]).map_err(|e| self.encoding(io::Error::other(e)))?;
+            header
+                .seal(&mut self.buffer[begin..])
+                .map_err(|e| self.encoding(io::Error::other(e)))?;
             self.offsets.push(begin);
-            next = NextRecord { global: next.global + 1, commit: header.next_commit(), prev: frame::hash(&self.buffer[begin..]) };
+            next = NextRecord {
+                global: next.global + 1,
+                commit: header.next_commit(),
+                prev: frame::hash(&self.buffer[begin..]),
+            };
         }
         Ok(next)
     }
@@ -236,10 +317,18 @@ impl Log {
     /// Rolls back a failed write, so that the next append can succeed.
     fn undo_write(&mut self, error: io::Error) -> JournalError {
         // Synced, so that a crash in the next commit can't mix its blocks with those of this one.
-        if let Err(error) = self.file.truncate(self.end.offset).and_then(|()| self.file.sync_data()) {
+        if let Err(error) = self
+            .file
+            .truncate(self.end.offset)
+            .and_then(|()| self.file.sync_data())
+        {
             return self.poisoned_by(&error);
         }
-        JournalError::refused("writing", &segment::path(&self.dir, self.end.segment), error)
+        JournalError::refused(
+            "writing",
+            &segment::path(&self.dir, self.end.segment),
+            error,
+        )
     }
 
     fn rotate(&mut self) -> Result<(), JournalError> {
@@ -251,10 +340,14 @@ impl Log {
             }
             Err(JournalError::SyncFailed { source, .. }) => Err(self.poisoned_by(&source)),
             Err(refused) => {
-                // A leftover file would block a retry and make this segment look sealed, even after a crash.
+                // A leftover file would block a retry and make this segment look sealed, even after
+                // a crash.
                 let path = segment::path(&self.dir, segment);
                 if path.exists()
-                    && let Err(error) = self.media.remove(&path).and_then(|()| self.media.sync_dir(&self.dir))
+                    && let Err(error) = self
+                        .media
+                        .remove(&path)
+                        .and_then(|()| self.media.sync_dir(&self.dir))
                 {
                     return Err(self.poisoned_by(&error));
                 }
@@ -272,14 +365,34 @@ fn create_segment(
 ) -> Result<(Box<dyn MediaFile>, Position), JournalError> {
     let path = segment::path(log_dir, segment);
     let format = JournalFormat::CURRENT;
-    let header = SegmentHeader { format, segment, first_global: next.global, commit: next.commit, prev: next.prev };
-    let header = header.encode().map_err(|e| JournalError::io("encoding the header of", &path, io::Error::other(e)))?;
-    let mut file = media.create(&path).map_err(|e| JournalError::refused("creating", &path, e))?;
-    file.write_all_at(&header, 0).map_err(|e| JournalError::refused("writing", &path, e))?;
+    let header = SegmentHeader {
+        format,
+        segment,
+        first_global: next.global,
+        commit: next.commit,
+        prev: next.prev,
+    };
+    let header = header
+        .encode()
+        .map_err(|e| JournalError::io("encoding the header of", &path, io::Error::other(e)))?;
+    let mut file = media
+        .create(&path)
+        .map_err(|e| JournalError::refused("creating", &path, e))?;
+    file.write_all_at(&header, 0)
+        .map_err(|e| JournalError::refused("writing", &path, e))?;
     file.sync_data()
         .and_then(|()| media.sync_dir(log_dir))
-        .map_err(|source| JournalError::SyncFailed { path: log_dir.to_owned(), source })?;
-    Ok((file, Position { segment, offset: SEGMENT_HEADER_BYTES as u64 }))
+        .map_err(|source| JournalError::SyncFailed {
+            path: log_dir.to_owned(),
+            source,
+        })?;
+    Ok((
+        file,
+        Position {
+            segment,
+            offset: SEGMENT_HEADER_BYTES as u64,
+        },
+    ))
 }
 
 /// The last segment, read to its end.
@@ -288,7 +401,8 @@ pub(super) struct Tail {
     heads: Heads,
     /// Where the last record begins, and its header.
     last: Option<(Position, FrameHeader)>,
-    /// The start of the last commit, or of the header if there is none. No later write proves it was synced.
+    /// The start of the last commit, or of the header if there is none. No later write proves it
+    /// was synced.
     unproven_from: u64,
     log_dir: PathBuf,
 }
@@ -312,19 +426,30 @@ impl Tail {
         while scan.advance()? {
             check(&scan)?;
             if let Some(header) = scan.header() {
-                heads.absorb(header, scan.begins()).map_err(|detail| scan.damage_here(detail))?;
+                heads
+                    .absorb(header, scan.begins())
+                    .map_err(|detail| scan.damage_here(detail))?;
                 last = Some((scan.begins(), *header));
                 if commit.replace(header.commit) != Some(header.commit) {
                     unproven_from = scan.begins().offset;
                 }
             }
         }
-        Ok(Self { scan, heads, last, unproven_from, log_dir })
+        Ok(Self {
+            scan,
+            heads,
+            last,
+            unproven_from,
+            log_dir,
+        })
     }
 
-    /// Whether the log still ends cleanly with the same record, whose header chains to all earlier ones.
+    /// Whether the log still ends cleanly with the same record, whose header chains to all earlier
+    /// ones.
     fn is_current(&self, last_segment: u64) -> bool {
-        let Some((at, header)) = self.last else { return false };
+        let Some((at, header)) = self.last else {
+            return false;
+        };
         let mut again = Scanner::new(self.log_dir.clone(), at);
         at.segment == last_segment
             && self.scan.torn().is_none()
@@ -340,7 +465,8 @@ impl Tail {
         let end = self.scan.position();
         let path = segment::path(&self.log_dir, end.segment);
         // As long as one commit, which its writer held in memory too.
-        let mut bytes = vec![0; usize::try_from(end.offset - self.unproven_from).unwrap_or(usize::MAX)];
+        let mut bytes =
+            vec![0; usize::try_from(end.offset - self.unproven_from).unwrap_or(usize::MAX)];
         File::open(&path)
             .and_then(|file| file.read_exact_at(&mut bytes, self.unproven_from))
             .map_err(|e| JournalError::io("reading", &path, e))?;
@@ -353,7 +479,11 @@ impl Tail {
             Some((at, _)) => scan::record_at(self.log_dir.clone(), at)?.map(|(_, hash)| hash),
             None => self.scan.chain_head(),
         };
-        Ok(NextRecord { global: global.unwrap_or(1), commit: commit.unwrap_or(1), prev: last.unwrap_or_default() })
+        Ok(NextRecord {
+            global: global.unwrap_or(1),
+            commit: commit.unwrap_or(1),
+            prev: last.unwrap_or_default(),
+        })
     }
 
     fn cut(&self) -> Option<RecoveryNote> {
@@ -366,7 +496,8 @@ impl Tail {
     }
 }
 
-/// The incarnation of the last record. The last segment may be empty, as may an older-format one before it.
+/// The incarnation of the last record. The last segment may be empty, as may an older-format one
+/// before it.
 fn last_incarnation(log_dir: &Path, tail: &Tail) -> Result<u32, JournalError> {
     let mut last = tail.last;
     let mut segment = tail.scan.position().segment;

@@ -30,9 +30,10 @@ pub trait Media: Send + Sync + 'static {
     /// Swaps two directories atomically. Defaults to the real file system.
     fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
         renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE).map_err(|errno| match errno {
-            Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP => {
-                io::Error::new(io::ErrorKind::Unsupported, "this file system can't do that atomically")
-            }
+            Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP => io::Error::new(
+                io::ErrorKind::Unsupported,
+                "this file system can't do that atomically",
+            ),
             other => other.into(),
         })
     }
@@ -65,7 +66,9 @@ impl Media for FileSystem {
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
-        Ok(Box::new(private::options().write(true).create_new(true).open(path)?))
+        Ok(Box::new(
+            private::options().write(true).create_new(true).open(path)?,
+        ))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {

@@ -1,4 +1,5 @@
-//! A journal in memory, whose handles share one history, so that a test can crash a worker and open it again.
+//! A journal in memory, whose handles share one history, so that a test can crash a worker and open
+//! it again.
 
 use std::collections::HashMap;
 use std::io;
@@ -7,7 +8,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::expiry::Expiry;
-use super::{Journal, JournalError, MAX_PAYLOAD_BYTES, OperationalNote, Pruned, RecoveryNote, RunHead};
+use super::{
+    Journal, JournalError, MAX_PAYLOAD_BYTES, OperationalNote, Pruned, RecoveryNote, RunHead,
+};
 use crate::event::{NewEvent, Record};
 use crate::ids::RunId;
 use crate::time::Timestamp;
@@ -39,7 +42,8 @@ impl MemoryJournal {
         Self::holding(Vec::new())
     }
 
-    /// A journal that holds the first `count` records of another's history, as after a crash at that boundary.
+    /// A journal that holds the first `count` records of another's history, as after a crash at
+    /// that boundary.
     pub fn truncated(records: &[Record], count: usize) -> Self {
         Self::holding(records.iter().take(count).cloned().collect())
     }
@@ -49,7 +53,11 @@ impl MemoryJournal {
         for record in records {
             history.push(record);
         }
-        Self { history: Arc::new(Mutex::new(history)), incarnation: 0 }.reopen()
+        Self {
+            history: Arc::new(Mutex::new(history)),
+            incarnation: 0,
+        }
+        .reopen()
     }
 
     /// A new handle on the same history, as after a worker restart. Clears the crash point.
@@ -60,7 +68,10 @@ impl MemoryJournal {
         history.fail_at = None;
         let incarnation = history.opened;
         drop(history);
-        Self { history: Arc::clone(&self.history), incarnation }
+        Self {
+            history: Arc::clone(&self.history),
+            incarnation,
+        }
     }
 
     /// Lets `appends` more appends succeed; all later ones are dropped and fail.
@@ -91,17 +102,27 @@ impl History {
     }
 
     fn of(&self, run: RunId) -> impl DoubleEndedIterator<Item = &Record> {
-        self.places.get(&run).into_iter().flatten().map(|place| &self.records[*place])
+        self.places
+            .get(&run)
+            .into_iter()
+            .flatten()
+            .map(|place| &self.records[*place])
     }
 
     fn push(&mut self, record: Record) {
-        self.places.entry(record.run).or_default().push(self.records.len());
+        self.places
+            .entry(record.run)
+            .or_default()
+            .push(self.records.len());
         self.records.push(record);
     }
 
     fn check_crash_point(&self) -> Result<(), JournalError> {
         if self.fail_at.is_some_and(|at| self.appends >= at) {
-            return Err(JournalError::SyncFailed { path: PathBuf::from("memory"), source: io::Error::other("the crash point") });
+            return Err(JournalError::SyncFailed {
+                path: PathBuf::from("memory"),
+                source: io::Error::other("the crash point"),
+            });
         }
         Ok(())
     }
@@ -116,21 +137,44 @@ impl Journal for MemoryJournal {
         history.check_crash_point()?;
         let mut next = HashMap::new();
         for event in events {
-            let place = next.entry(event.run).or_insert_with(|| history.next_seq(event.run));
+            let place = next
+                .entry(event.run)
+                .or_insert_with(|| history.next_seq(event.run));
             if event.seq != *place {
-                return Err(JournalError::Conflict { run: event.run, expected: event.seq, found: *place });
+                return Err(JournalError::Conflict {
+                    run: event.run,
+                    expected: event.seq,
+                    found: *place,
+                });
             }
             *place += 1;
         }
         for new in events {
             let bytes = self.stored_bytes(&new.event);
             if bytes > MAX_PAYLOAD_BYTES {
-                return Err(JournalError::TooLarge { run: new.run, seq: new.seq, bytes, limit: MAX_PAYLOAD_BYTES });
+                return Err(JournalError::TooLarge {
+                    run: new.run,
+                    seq: new.seq,
+                    bytes,
+                    limit: MAX_PAYLOAD_BYTES,
+                });
             }
         }
-        for NewEvent { run, seq, at, event } in events.iter().cloned() {
+        for NewEvent {
+            run,
+            seq,
+            at,
+            event,
+        } in events.iter().cloned()
+        {
             let global = history.records.len() as u64 + 1;
-            history.push(Record { global, run, seq, at, event });
+            history.push(Record {
+                global,
+                run,
+                seq,
+                at,
+                event,
+            });
         }
         history.appends += 1;
         Ok(())
@@ -142,7 +186,11 @@ impl Journal for MemoryJournal {
         let mut places = HashMap::new();
         for record in &history.records {
             let place = *places.entry(record.run).or_insert(heads.len());
-            let head = RunHead { run: record.run, last_seq: record.seq, ended: record.event.ends_run() };
+            let head = RunHead {
+                run: record.run,
+                last_seq: record.seq,
+                ended: record.event.ends_run(),
+            };
             match heads.get_mut(place) {
                 Some(known) => *known = head,
                 None => heads.push(head),
@@ -151,7 +199,11 @@ impl Journal for MemoryJournal {
         Ok(heads)
     }
 
-    fn replay(&mut self, run: RunId, each: &mut dyn FnMut(Record) -> ControlFlow<()>) -> Result<(), JournalError> {
+    fn replay(
+        &mut self,
+        run: RunId,
+        each: &mut dyn FnMut(Record) -> ControlFlow<()>,
+    ) -> Result<(), JournalError> {
         let records: Vec<Record> = self.lock().of(run).cloned().collect();
         for record in records {
             if each(record).is_break() {
@@ -193,11 +245,16 @@ impl Journal for MemoryJournal {
         let before = history.records.len();
         history.notes.retain(|run, _| !runs.contains(run));
         history.places.clear();
-        let kept = std::mem::take(&mut history.records).into_iter().filter(|record| !runs.contains(&record.run));
+        let kept = std::mem::take(&mut history.records)
+            .into_iter()
+            .filter(|record| !runs.contains(&record.run));
         for (global, record) in (1..).zip(kept) {
             history.push(Record { global, ..record });
         }
-        Ok(Pruned { runs: runs.len() as u64, events: (before - history.records.len()) as u64 })
+        Ok(Pruned {
+            runs: runs.len() as u64,
+            events: (before - history.records.len()) as u64,
+        })
     }
 
     fn close(self: Box<Self>) -> Result<(), JournalError> {

@@ -1,4 +1,5 @@
-//! The journal: an append-only log as the source of truth, and a sled store derived from it. Format: docs/journal.md.
+//! The journal: an append-only log as the source of truth, and a sled store derived from it.
+//! Format: docs/journal.md.
 
 mod coded;
 mod disk;
@@ -58,18 +59,24 @@ impl JournalFormat {
     pub const CURRENT: Self = Self(1);
 }
 
-/// A durable history of runs, with a single writer. Anything `append` accepted survives a power cut.
+/// A durable history of runs, with a single writer. Anything `append` accepted survives a power
+/// cut.
 pub trait Journal: Send {
     /// Makes the events durable, in order, with one commit and one sync.
     ///
-    /// Each event's `seq` must be the next in its run; otherwise this writes nothing and returns [`JournalError::Conflict`]. After [`JournalError::SyncFailed`] all further appends fail.
+    /// Each event's `seq` must be the next in its run; otherwise this writes nothing and returns
+    /// [`JournalError::Conflict`]. After [`JournalError::SyncFailed`] all further appends fail.
     fn append(&mut self, events: &[NewEvent]) -> Result<(), JournalError>;
 
     /// The runs, oldest first.
     fn runs(&mut self) -> Result<Vec<RunHead>, JournalError>;
 
     /// Passes a run's records to `each`, in order, until it breaks. An unknown run has none.
-    fn replay(&mut self, run: RunId, each: &mut dyn FnMut(Record) -> std::ops::ControlFlow<()>) -> Result<(), JournalError>;
+    fn replay(
+        &mut self,
+        run: RunId,
+        each: &mut dyn FnMut(Record) -> std::ops::ControlFlow<()>,
+    ) -> Result<(), JournalError>;
 
     /// Adds to the bounded operational stream: not synced, never replayed, safe to lose.
     fn note(&mut self, note: OperationalNote);
@@ -82,18 +89,22 @@ pub trait Journal: Send {
 
     /// The repairs made on opening, for the operator.
     ///
-    /// The store opens on first use or when the log grows. This call waits for it, so make it once the runs are in progress.
+    /// The store opens on first use or when the log grows. This call waits for it, so make it once
+    /// the runs are in progress.
     fn recovery(&self) -> &[RecoveryNote];
 
-    /// How many bytes an event takes as this journal stores it; more than [`MAX_PAYLOAD_BYTES`] are refused.
+    /// How many bytes an event takes as this journal stores it; more than [`MAX_PAYLOAD_BYTES`] are
+    /// refused.
     fn stored_bytes(&self, event: &crate::Event) -> usize {
         size::payload_bytes(event)
     }
 
-    /// Deletes the runs that ended before a time, except those with temporary changes that were never reverted.
+    /// Deletes the runs that ended before a time, except those with temporary changes that were
+    /// never reverted.
     ///
-    /// [`DiskJournal`] rewrites its log for this, and refuses while a mirror or a [`LogTail`] follows it. After an error the
-    /// other runs are whole, and unless it is [`JournalError::SyncFailed`] the journal can be appended to.
+    /// [`DiskJournal`] rewrites its log for this, and refuses while a mirror or a [`LogTail`]
+    /// follows it. After an error the other runs are whole, and unless it is
+    /// [`JournalError::SyncFailed`] the journal can be appended to.
     ///
     /// ```
     /// use windlass_engine::journal::{Journal, MemoryJournal, Pruned};
@@ -107,7 +118,11 @@ pub trait Journal: Send {
     /// ```
     fn prune(&mut self, ended_before: Timestamp) -> Result<Pruned, JournalError> {
         let _ = ended_before;
-        Err(JournalError::io("pruning", Path::new("this journal"), std::io::ErrorKind::Unsupported.into()))
+        Err(JournalError::io(
+            "pruning",
+            Path::new("this journal"),
+            std::io::ErrorKind::Unsupported.into(),
+        ))
     }
 
     /// Flushes derived data and releases the lock. Dropping does the same, but can't report errors.
@@ -214,7 +229,9 @@ pub enum JournalError {
         known: u32,
     },
     /// A record of a kind that this build does not know; nothing is damaged.
-    #[error("record {record} has {detail}, which this windlass does not know; a newer version wrote it")]
+    #[error(
+        "record {record} has {detail}, which this windlass does not know; a newer version wrote it"
+    )]
     NewerRecord {
         /// The record's number.
         record: u64,
@@ -222,7 +239,10 @@ pub enum JournalError {
         detail: String,
     },
     /// An event that this build does not know; nothing is damaged.
-    #[error("record {record} is an event {name:?}, which this windlass does not know; a newer version wrote it")]
+    #[error(
+        "record {record} is an event {name:?}, which this windlass does not know; a newer version \
+         wrote it"
+    )]
     UnknownEvent {
         /// The variant's name.
         name: String,
@@ -287,13 +307,22 @@ pub enum JournalError {
 
 impl JournalError {
     fn io(action: &'static str, path: &Path, source: std::io::Error) -> Self {
-        Self::Io { action, path: path.to_owned(), source }
+        Self::Io {
+            action,
+            path: path.to_owned(),
+            source,
+        }
     }
 
     /// Wraps a write error. A full disk has its own variant, because the fix differs.
     fn refused(action: &'static str, path: &Path, source: std::io::Error) -> Self {
-        if matches!(source.kind(), std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded) {
-            return Self::NoSpace { path: path.to_owned() };
+        if matches!(
+            source.kind(),
+            std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded
+        ) {
+            return Self::NoSpace {
+                path: path.to_owned(),
+            };
         }
         Self::io(action, path, source)
     }

@@ -7,9 +7,11 @@ use super::frame;
 use super::log::Tail;
 use super::segment;
 
-/// Refuses a journal written by a newer windlass; a missing one passes. Takes no lock and changes nothing.
+/// Refuses a journal written by a newer windlass; a missing one passes. Takes no lock and changes
+/// nothing.
 ///
-/// Checks each segment's format and the last segment's records, where a newer version's latest writes would be. Ignores damage.
+/// Checks each segment's format and the last segment's records, where a newer version's latest
+/// writes would be. Ignores damage.
 ///
 /// # Errors
 /// [`JournalError::NewerFormat`], [`JournalError::NewerRecord`] or [`JournalError::UnknownEvent`].
@@ -17,11 +19,14 @@ pub fn refuse_newer(dir: &Path) -> Result<(), JournalError> {
     read_unless_newer(dir).map(drop)
 }
 
-/// As [`refuse_newer`], and keeps what it read of the last segment, so that opening the log need not read it again.
+/// As [`refuse_newer`], and keeps what it read of the last segment, so that opening the log need
+/// not read it again.
 pub(super) fn read_unless_newer(dir: &Path) -> Result<Option<Tail>, JournalError> {
     let log_dir = dir.join("log");
     segment::refuse_newer(&log_dir)?;
-    let Some(last) = segment::list(&log_dir)?.pop() else { return Ok(None) };
+    let Some(last) = segment::list(&log_dir)?.pop() else {
+        return Ok(None);
+    };
     let mut known: Vec<Vec<u8>> = Vec::new();
     let tail = Tail::read_with(log_dir, last, |scan| {
         let payload = scan.payload();
@@ -37,7 +42,9 @@ pub(super) fn read_unless_newer(dir: &Path) -> Result<Option<Tail>, JournalError
     });
     match tail {
         Err(
-            error @ (JournalError::NewerFormat { .. } | JournalError::NewerRecord { .. } | JournalError::UnknownEvent { .. }),
+            error @ (JournalError::NewerFormat { .. }
+            | JournalError::NewerRecord { .. }
+            | JournalError::UnknownEvent { .. }),
         ) => Err(error),
         // Damage is reported when the journal is opened.
         tail => Ok(tail.ok()),

@@ -21,7 +21,9 @@ const LINK: &str = "it is a symbolic link, which is not followed";
 /// Options that follow no link, and create files with mode 0600.
 pub(crate) fn options() -> OpenOptions {
     let mut options = OpenOptions::new();
-    options.mode(0o600).custom_flags(OFlags::NOFOLLOW.bits().cast_signed());
+    options
+        .mode(0o600)
+        .custom_flags(OFlags::NOFOLLOW.bits().cast_signed());
     options
 }
 
@@ -32,7 +34,11 @@ pub fn create(path: &Path) -> io::Result<File> {
     if let Ok(found) = fs::metadata(path) {
         refuse_foreign(&found)?;
     }
-    let file = options().write(true).create(true).truncate(true).open(path)?;
+    let file = options()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .open(path)?;
     if file.metadata()?.mode() & 0o077 != 0 {
         file.set_permissions(Permissions::from_mode(0o600))?;
     }
@@ -46,31 +52,49 @@ pub fn open_key(path: &Path) -> io::Result<File> {
     let found = file.metadata()?;
     refuse_foreign(&found)?;
     if found.mode() & 0o077 != 0 {
-        return Err(denied(format!("other users have access to it (mode {:04o})", found.mode() & 0o7777)));
+        return Err(denied(format!(
+            "other users have access to it (mode {:04o})",
+            found.mode() & 0o7777
+        )));
     }
     Ok(file)
 }
 
-/// Refuses a journal that another user owns or could modify, or whose parts include a symlink. A missing one passes.
+/// Refuses a journal that another user owns or could modify, or whose parts include a symlink. A
+/// missing one passes.
 ///
 /// Returns whether other users can read it. Changes nothing.
 pub fn check(dir: &Path) -> Result<bool, JournalError> {
     let refused = |path: &Path, error| JournalError::io(REFUSING, path, error);
-    // The user named this directory, so it may be a symlink. If it is unreadable, opening it reports why.
-    let Ok(top) = fs::metadata(dir) else { return Ok(false) };
-    refuse_foreign(&top).and_then(|()| refuse_writable(&top)).map_err(|error| refused(dir, error))?;
-    let mut parts: Vec<(PathBuf, bool)> = PARTS.iter().map(|name| (dir.join(name), others_may(&top, ENTER))).collect();
+    // The user named this directory, so it may be a symlink. If it is unreadable, opening it
+    // reports why.
+    let Ok(top) = fs::metadata(dir) else {
+        return Ok(false);
+    };
+    refuse_foreign(&top)
+        .and_then(|()| refuse_writable(&top))
+        .map_err(|error| refused(dir, error))?;
+    let mut parts: Vec<(PathBuf, bool)> = PARTS
+        .iter()
+        .map(|name| (dir.join(name), others_may(&top, ENTER)))
+        .collect();
     let mut is_readable = false;
     while let Some((path, is_reachable)) = parts.pop() {
-        let Ok(found) = fs::symlink_metadata(&path) else { continue };
-        refuse_link(&path).and_then(|()| refuse_foreign(&found)).map_err(|error| refused(&path, error))?;
+        let Ok(found) = fs::symlink_metadata(&path) else {
+            continue;
+        };
+        refuse_link(&path)
+            .and_then(|()| refuse_foreign(&found))
+            .map_err(|error| refused(&path, error))?;
         if is_reachable {
             refuse_writable(&found).map_err(|error| refused(&path, error))?;
             is_readable |= found.is_file() && others_may(&found, READ);
         }
         if found.is_dir() {
             let below = fs::read_dir(&path).into_iter().flatten().flatten();
-            parts.extend(below.map(|entry| (entry.path(), is_reachable && others_may(&found, ENTER))));
+            parts.extend(
+                below.map(|entry| (entry.path(), is_reachable && others_may(&found, ENTER))),
+            );
         }
     }
     Ok(is_readable)
@@ -87,19 +111,29 @@ fn others_may(found: &Metadata, right: u32) -> bool {
 }
 
 pub(crate) fn refuse_link(path: &Path) -> io::Result<()> {
-    if path.is_symlink() { Err(denied(LINK.to_owned())) } else { Ok(()) }
+    if path.is_symlink() {
+        Err(denied(LINK.to_owned()))
+    } else {
+        Ok(())
+    }
 }
 
 fn refuse_foreign(found: &Metadata) -> io::Result<()> {
     if found.uid() == geteuid().as_raw() {
         return Ok(());
     }
-    Err(denied(format!("it belongs to another user (uid {})", found.uid())))
+    Err(denied(format!(
+        "it belongs to another user (uid {})",
+        found.uid()
+    )))
 }
 
 fn refuse_writable(found: &Metadata) -> io::Result<()> {
     if others_may(found, WRITE) {
-        return Err(denied(format!("other users can write to it (mode {:04o})", found.mode() & 0o7777)));
+        return Err(denied(format!(
+            "other users can write to it (mode {:04o})",
+            found.mode() & 0o7777
+        )));
     }
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! Gives a damaged journal its good part back and keeps the rest, on demand only: docs/journal-maintenance.md, "Repair".
+//! Gives a damaged journal its good part back and keeps the rest, on demand only:
+//! docs/journal-maintenance.md, "Repair".
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -82,7 +83,8 @@ pub struct Repaired {
     pub paused: Vec<RunId>,
 }
 
-/// Verifies a journal; if it is damaged, takes the worker's lock and finds out what a repair would cost.
+/// Verifies a journal; if it is damaged, takes the worker's lock and finds out what a repair would
+/// cost.
 pub fn examine(dir: &Path, now: Timestamp) -> Result<Examined, JournalError> {
     let report = verify(dir)?;
     if report.damage.is_none() {
@@ -92,9 +94,15 @@ pub fn examine(dir: &Path, now: Timestamp) -> Result<Examined, JournalError> {
     let lock = WorkerLock::take(dir, now)?;
     // Verify again: a worker may have been writing until now.
     let (report, heads) = verified_heads(dir)?;
-    let Some(damage) = report.damage.clone() else { return Ok(Examined::Sound(report)) };
+    let Some(damage) = report.damage.clone() else {
+        return Ok(Examined::Sound(report));
+    };
     let loss = survey(&dir.join("log"), damage, report.records, &heads)?;
-    Ok(Examined::Damaged(Repair { dir: dir.to_owned(), loss, _lock: lock }))
+    Ok(Examined::Damaged(Repair {
+        dir: dir.to_owned(),
+        loss,
+        _lock: lock,
+    }))
 }
 
 impl Repair {
@@ -103,14 +111,21 @@ impl Repair {
         &self.loss
     }
 
-    /// Keeps the intact records and moves the damaged and later segments aside. Pauses every run that may have lost events, so that an operator first compares it with its cluster.
+    /// Keeps the intact records and moves the damaged and later segments aside. Pauses every run
+    /// that may have lost events, so that an operator first compares it with its cluster.
     ///
-    /// `asked_by` appears in the pause reason. After an error or a crash, the log is either unchanged or repaired.
+    /// `asked_by` appears in the pause reason. After an error or a crash, the log is either
+    /// unchanged or repaired.
     pub fn apply(self, asked_by: &str, now: Timestamp) -> Result<Repaired, JournalError> {
         self.apply_with(&mut RealDirectories, asked_by, now)
     }
 
-    fn apply_with(self, on: &mut dyn Directories, asked_by: &str, now: Timestamp) -> Result<Repaired, JournalError> {
+    fn apply_with(
+        self,
+        on: &mut dyn Directories,
+        asked_by: &str,
+        now: Timestamp,
+    ) -> Result<Repaired, JournalError> {
         let log = self.dir.join("log");
         let staged = self.dir.join("log.repaired");
         remove_leftovers(on, &self.dir, &staged)?;
@@ -124,20 +139,26 @@ impl Repair {
         Ok(Repaired { moved_to, paused })
     }
 
-    /// Hard-links the damaged and later files into a separate directory, and dumps their readable records.
+    /// Hard-links the damaged and later files into a separate directory, and dumps their readable
+    /// records.
     fn keep_the_rest(&self, on: &mut dyn Directories, log: &Path) -> Result<PathBuf, JournalError> {
         let kept = damaged_dirs(&self.dir)?;
         let number = kept.last().map_or(1, |(number, _)| number + 1);
         let aside = self.dir.join(format!("log.damaged-{number}"));
         on.make(&aside)?;
         let from = self.damaged_segment();
-        for number in segment::list(log)?.into_iter().filter(|number| *number >= from) {
+        for number in segment::list(log)?
+            .into_iter()
+            .filter(|number| *number >= from)
+        {
             on.link(&segment::path(log, number), &segment::path(&aside, number))?;
         }
         let path = aside.join("readable.jsonl");
         let mut file = BufWriter::new(on.create(&path)?);
         let refused = |e| JournalError::io("writing", &path, e);
-        search_behind(log, &self.loss.damage, self.loss.kept, &mut |found| write_line(&mut file, &found).map_err(refused))?;
+        search_behind(log, &self.loss.damage, self.loss.kept, &mut |found| {
+            write_line(&mut file, &found).map_err(refused)
+        })?;
         file.flush().map_err(refused)?;
         on.sync(&path)?;
         on.sync(&aside)?;
@@ -153,7 +174,8 @@ impl Repair {
         pauses: &[NewEvent],
     ) -> Result<Vec<RunId>, JournalError> {
         let damaged = self.damaged_segment();
-        // The last file is copied: it will be appended to, and the log must stay as it is until the exchange.
+        // The last file is copied: it will be appended to, and the log must stay as it is until the
+        // exchange.
         let (last, length) = match self.loss.damage.offset {
             0 => (damaged - 1, u64::MAX),
             good => (damaged, good),
@@ -167,10 +189,16 @@ impl Repair {
             on.copy(&segment::path(log, last), &copy, length)?;
             on.sync(&copy)?;
         }
-        let JournalOptions { media, segment_bytes, .. } = JournalOptions::default();
+        let JournalOptions {
+            media,
+            segment_bytes,
+            ..
+        } = JournalOptions::default();
         let mut opened = Log::open(staged.to_owned(), Arc::clone(&media), segment_bytes)?;
         let recorded = opened.incarnation.max(self.loss.incarnation);
-        opened.log.set_incarnation(lock::next_incarnation(&self.dir, recorded, media.as_ref())?);
+        opened
+            .log
+            .set_incarnation(lock::next_incarnation(&self.dir, recorded, media.as_ref())?);
         if !pauses.is_empty() {
             opened.log.append(pauses).map(Iterator::count)?;
         }
@@ -179,17 +207,32 @@ impl Repair {
     }
 
     fn pauses(&self, moved_to: &Path, asked_by: &str, now: Timestamp) -> Vec<NewEvent> {
-        let Damage { record, segment, .. } = &self.loss.damage;
+        let Damage {
+            record, segment, ..
+        } = &self.loss.damage;
         let place = moved_to.file_name().unwrap_or_default().display();
         let open = self.loss.runs.iter().filter(|lost| lost.last_good > 0);
         let pause = |lost: &RunLoss| {
             let RunLoss { run, last_good, .. } = *lost;
-            let what = if self.loss.accounted { "were" } else { "may have been" };
+            let what = if self.loss.accounted {
+                "were"
+            } else {
+                "may have been"
+            };
             let reason = format!(
-                "events after {last_good} {what} lost: the journal was damaged at record {record} ({segment}); the rest is in \
-                 {place}; check the cluster for their changes before you continue (repaired by {asked_by})"
+                "events after {last_good} {what} lost: the journal was damaged at record {record} \
+                 ({segment}); the rest is in {place}; check the cluster for their changes before \
+                 you continue (repaired by {asked_by})"
             );
-            NewEvent { run, seq: last_good + 1, at: now, event: Event::RunPaused { by: BY.to_owned(), reason } }
+            NewEvent {
+                run,
+                seq: last_good + 1,
+                at: now,
+                event: Event::RunPaused {
+                    by: BY.to_owned(),
+                    reason,
+                },
+            }
         };
         open.map(pause).collect()
     }
@@ -206,9 +249,20 @@ fn survey(log: &Path, damage: Damage, kept: u64, heads: &Heads) -> Result<Loss, 
     let mut last_record = kept;
     let mut incarnation = 0;
     let clean_end = search_behind(log, &damage, kept, &mut |found| {
-        let FrameHeader { run, seq, ends_run, global, .. } = found.header;
+        let FrameHeader {
+            run,
+            seq,
+            ends_run,
+            global,
+            ..
+        } = found.header;
         let last_good = heads.get(run).map_or(0, |head| head.last_seq);
-        let lost = seen.entry(run).or_insert(RunLoss { run, last_good, last_seen: last_good, ended: false });
+        let lost = seen.entry(run).or_insert(RunLoss {
+            run,
+            last_good,
+            last_seen: last_good,
+            ended: false,
+        });
         if seq > lost.last_seen {
             (lost.last_seen, lost.ended) = (seq, ends_run);
         }
@@ -217,8 +271,11 @@ fn survey(log: &Path, damage: Damage, kept: u64, heads: &Heads) -> Result<Loss, 
         incarnation = incarnation.max(found.header.incarnation);
         Ok(())
     })?;
-    // Each record advances one run by one event. If the runs found account for all records, no other run lost any.
-    let lost = seen.values().try_fold(0_u64, |sum, lost| sum.checked_add(lost.last_seen - lost.last_good));
+    // Each record advances one run by one event. If the runs found account for all records, no
+    // other run lost any.
+    let lost = seen.values().try_fold(0_u64, |sum, lost| {
+        sum.checked_add(lost.last_seen - lost.last_good)
+    });
     let accounted = clean_end && lost == Some(last_record - kept) && !is_intact(log, &damage)?;
     let mut runs: Vec<RunLoss> = Vec::new();
     for head in heads.sorted().into_iter().filter(|head| !head.ended) {
@@ -227,15 +284,28 @@ fn survey(log: &Path, damage: Damage, kept: u64, heads: &Heads) -> Result<Loss, 
         match seen.remove(&run) {
             Some(lost) => runs.push(lost),
             None if accounted => {}
-            None => runs.push(RunLoss { run, last_good, last_seen: last_good, ended: false }),
+            None => runs.push(RunLoss {
+                run,
+                last_good,
+                last_seen: last_good,
+                ended: false,
+            }),
         }
     }
     // Only runs that started after the damage remain; one that ended before it lost nothing.
     runs.extend(seen.into_values().filter(|lost| lost.last_good == 0));
-    Ok(Loss { damage, kept, readable, accounted, runs, incarnation })
+    Ok(Loss {
+        damage,
+        kept,
+        readable,
+        accounted,
+        runs,
+        incarnation,
+    })
 }
 
-/// Whether the offending data is itself intact. If so, something was inserted or removed, and the record numbers can't be trusted.
+/// Whether the offending data is itself intact. If so, something was inserted or removed, and the
+/// record numbers can't be trusted.
 fn is_intact(log: &Path, damage: &Damage) -> Result<bool, JournalError> {
     let path = log.join(&damage.segment);
     let file = match File::open(&path) {
@@ -247,7 +317,9 @@ fn is_intact(log: &Path, damage: &Damage) -> Result<bool, JournalError> {
         let mut header = [0; SEGMENT_HEADER_BYTES];
         read_at(&file, &mut header, 0).map(|got| SegmentHeader::decode(&header[..got]).is_ok())
     } else {
-        SalvageScanner::new(&file, damage.offset).whole().map(|header| header.is_some())
+        SalvageScanner::new(&file, damage.offset)
+            .whole()
+            .map(|header| header.is_some())
     };
     whole.map_err(|e| JournalError::io("reading", &path, e))
 }
@@ -255,13 +327,22 @@ fn is_intact(log: &Path, damage: &Damage) -> Result<bool, JournalError> {
 type RecordVisitor<'a> = &'a mut dyn FnMut(SalvagedRecord<'_>) -> Result<(), JournalError>;
 
 /// Visits every intact record that could follow the damage. Returns whether the log ends in one.
-fn search_behind(log: &Path, damage: &Damage, kept: u64, each: RecordVisitor<'_>) -> Result<bool, JournalError> {
+fn search_behind(
+    log: &Path,
+    damage: &Damage,
+    kept: u64,
+    each: RecordVisitor<'_>,
+) -> Result<bool, JournalError> {
     let from = segment::number(&damage.segment).unwrap_or(1);
     let mut files = Vec::new();
     let mut bytes = 0;
-    for number in segment::list(log)?.into_iter().filter(|number| *number >= from) {
+    for number in segment::list(log)?
+        .into_iter()
+        .filter(|number| *number >= from)
+    {
         let path = segment::path(log, number);
-        let open = File::open(&path).and_then(|file| file.metadata().map(|meta| (file, meta.len())));
+        let open =
+            File::open(&path).and_then(|file| file.metadata().map(|meta| (file, meta.len())));
         let (file, length) = open.map_err(|e| JournalError::io("opening", &path, e))?;
         bytes += length;
         files.push((number, path, file, length));
@@ -273,8 +354,9 @@ fn search_behind(log: &Path, damage: &Damage, kept: u64, each: RecordVisitor<'_>
         let begin = if *number == from { damage.offset } else { 0 };
         let mut search = SalvageScanner::new(file, begin);
         clean_end = false;
-        while let Some(found) =
-            search.next(|seen| seen.global > kept && seen.global <= last).map_err(|e| JournalError::io("reading", path, e))?
+        while let Some(found) = search
+            .next(|seen| seen.global > kept && seen.global <= last)
+            .map_err(|e| JournalError::io("reading", path, e))?
         {
             clean_end = found.begins + found.bytes.len() as u64 == *length;
             each(found)?;
@@ -285,10 +367,20 @@ fn search_behind(log: &Path, damage: &Damage, kept: u64, each: RecordVisitor<'_>
 
 /// Writes one record as a line of `readable.jsonl`; invalid JSON is written as a string.
 fn write_line(file: &mut impl Write, found: &SalvagedRecord<'_>) -> io::Result<()> {
-    let FrameHeader { global, run, seq, at, .. } = found.header;
+    let FrameHeader {
+        global,
+        run,
+        seq,
+        at,
+        ..
+    } = found.header;
     let payload = &found.bytes[FRAME_HEADER_BYTES..];
-    let event = serde_json::from_slice(payload).unwrap_or_else(|_| Value::String(String::from_utf8_lossy(payload).into_owned()));
-    serde_json::to_writer(&mut *file, &json!({"record": global, "run": run, "seq": seq, "at": at, "event": event}))?;
+    let event = serde_json::from_slice(payload)
+        .unwrap_or_else(|_| Value::String(String::from_utf8_lossy(payload).into_owned()));
+    serde_json::to_writer(
+        &mut *file,
+        &json!({"record": global, "run": run, "seq": seq, "at": at, "event": event}),
+    )?;
     file.write_all(b"\n")
 }
 
@@ -297,21 +389,37 @@ fn damaged_dirs(dir: &Path) -> Result<Vec<(u64, PathBuf)>, JournalError> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).map_err(|e| JournalError::io("reading", dir, e))? {
         let entry = entry.map_err(|e| JournalError::io("reading", dir, e))?;
-        let number = entry.file_name().to_str().and_then(|name| name.strip_prefix("log.damaged-")?.parse().ok());
+        let number = entry
+            .file_name()
+            .to_str()
+            .and_then(|name| name.strip_prefix("log.damaged-")?.parse().ok());
         found.extend(number.map(|number: u64| (number, entry.path())));
     }
     found.sort_unstable();
     Ok(found)
 }
 
-/// Cleans up after an interrupted repair. Before the swap, the files set aside are just hard links to the log's own. After it, everything in `log.repaired` has another link.
-fn remove_leftovers(on: &mut dyn Directories, dir: &Path, staged: &Path) -> Result<(), JournalError> {
+/// Cleans up after an interrupted repair. Before the swap, the files set aside are just hard links
+/// to the log's own. After it, everything in `log.repaired` has another link.
+fn remove_leftovers(
+    on: &mut dyn Directories,
+    dir: &Path,
+    staged: &Path,
+) -> Result<(), JournalError> {
     if staged.exists() {
         on.remove(staged)?;
     }
     for (_, aside) in damaged_dirs(dir)? {
-        let shares = |number: &u64| same_file(&segment::path(&aside, *number), &segment::path(&dir.join("log"), *number));
-        let empty = fs::read_dir(&aside).map_err(|e| JournalError::io("reading", &aside, e))?.next().is_none();
+        let shares = |number: &u64| {
+            same_file(
+                &segment::path(&aside, *number),
+                &segment::path(&dir.join("log"), *number),
+            )
+        };
+        let empty = fs::read_dir(&aside)
+            .map_err(|e| JournalError::io("reading", &aside, e))?
+            .next()
+            .is_none();
         if empty || segment::list(&aside)?.iter().any(shares) {
             on.remove(&aside)?;
         }

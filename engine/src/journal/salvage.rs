@@ -32,13 +32,24 @@ pub(crate) struct SalvagedRecord<'a> {
 impl<'a> SalvageScanner<'a> {
     /// Starts searching at offset `from`.
     pub(crate) fn new(file: &'a File, from: u64) -> Self {
-        Self { file, base: from, buffer: Vec::new(), read: 0, at: 0 }
+        Self {
+            file,
+            base: from,
+            buffer: Vec::new(),
+            read: 0,
+            at: 0,
+        }
     }
 
     /// The next intact record whose header passes `wanted`. Filtering first avoids most checksums.
-    pub(crate) fn next(&mut self, wanted: impl Fn(&UncheckedHeader) -> bool) -> io::Result<Option<SalvagedRecord<'_>>> {
+    pub(crate) fn next(
+        &mut self,
+        wanted: impl Fn(&UncheckedHeader) -> bool,
+    ) -> io::Result<Option<SalvagedRecord<'_>>> {
         while self.fill_to(FRAME_HEADER_BYTES)? {
-            let header = if frame::peek(&self.buffer[self.at..self.read]).is_some_and(|seen| wanted(&seen)) {
+            let header = if frame::peek(&self.buffer[self.at..self.read])
+                .is_some_and(|seen| wanted(&seen))
+            {
                 self.whole()?
             } else {
                 None
@@ -46,7 +57,11 @@ impl<'a> SalvageScanner<'a> {
             if let Some(header) = header {
                 let bytes = self.at..self.at + header.frame_bytes();
                 self.at = bytes.end;
-                return Ok(Some(SalvagedRecord { header, begins: self.base + bytes.start as u64, bytes: &self.buffer[bytes] }));
+                return Ok(Some(SalvagedRecord {
+                    header,
+                    begins: self.base + bytes.start as u64,
+                    bytes: &self.buffer[bytes],
+                }));
             }
             self.at += 1;
         }
@@ -59,7 +74,9 @@ impl<'a> SalvageScanner<'a> {
             match frame::check(&self.buffer[self.at..self.read]) {
                 FrameCheck::Whole(header) => return Ok(Some(header)),
                 FrameCheck::Short(need) if self.fill_to(need)? => {}
-                FrameCheck::Short(_) | FrameCheck::Bad(_) | FrameCheck::Newer { .. } => return Ok(None),
+                FrameCheck::Short(_) | FrameCheck::Bad(_) | FrameCheck::Newer { .. } => {
+                    return Ok(None);
+                }
             }
         }
     }
@@ -75,7 +92,11 @@ impl<'a> SalvageScanner<'a> {
         if self.buffer.len() < need.max(CHUNK_BYTES) {
             self.buffer.resize(need.max(CHUNK_BYTES), 0);
         }
-        self.read += read_at(self.file, &mut self.buffer[self.read..], self.base + self.read as u64)?;
+        self.read += read_at(
+            self.file,
+            &mut self.buffer[self.read..],
+            self.base + self.read as u64,
+        )?;
         Ok(self.read >= need)
     }
 }
@@ -112,29 +133,56 @@ mod tests {
         file.write_all(bytes).unwrap();
         let mut search = SalvageScanner::new(&file, 0);
         let mut found = Vec::new();
-        while let Some(SalvagedRecord { header, begins, bytes }) = search.next(|seen| seen.global < 10).unwrap() {
+        while let Some(SalvagedRecord {
+            header,
+            begins,
+            bytes,
+        }) = search.next(|seen| seen.global < 10).unwrap()
+        {
             assert_eq!(bytes.len(), header.frame_bytes());
             found.push((header.global, begins));
         }
         // A bogus length can't make it read more than the largest record.
-        assert!(search.buffer.len() <= FRAME_HEADER_BYTES + MAX_PAYLOAD_BYTES, "{} bytes", search.buffer.len());
+        assert!(
+            search.buffer.len() <= FRAME_HEADER_BYTES + MAX_PAYLOAD_BYTES,
+            "{} bytes",
+            search.buffer.len()
+        );
         found
     }
 
-    /// Catches: the search skips a record rather than a byte after a bad one; the frame limit is not checked.
+    /// Catches: the search skips a record rather than a byte after a bad one; the frame limit is
+    /// not checked.
     #[test]
     fn finds_intact_records_at_any_offset() {
-        for junk in [0, 1, 95, 96, 97, CHUNK_BYTES - 100, CHUNK_BYTES, CHUNK_BYTES + 1] {
+        for junk in [
+            0,
+            1,
+            95,
+            96,
+            97,
+            CHUNK_BYTES - 100,
+            CHUNK_BYTES,
+            CHUNK_BYTES + 1,
+        ] {
             let mut bytes = vec![0xAB; junk];
             bytes.extend(record(3, 2));
             let torn = bytes.len();
             bytes.extend(&record(4, 300)[..200]);
             let last = bytes.len() as u64;
             bytes.extend(record(5, CHUNK_BYTES + 7));
-            assert_eq!(found(&bytes), [(3, junk as u64), (5, last)], "{junk} bytes before");
+            assert_eq!(
+                found(&bytes),
+                [(3, junk as u64), (5, last)],
+                "{junk} bytes before"
+            );
             bytes[junk + 50] ^= 1;
             assert_eq!(found(&bytes), [(5, last)], "a flipped one is none");
-            assert_eq!(found(&bytes[..torn + 200]), [], "neither is one whose end is missing");
+            assert_eq!(
+                found(&bytes[..torn + 200]),
+                [],
+                "neither is one whose end is missing"
+            );
         }
         // Various length fields, all past the end of the file.
         for length in [1_u32, 1 << 20, 4 << 20, (4 << 20) + 1, 1 << 31, u32::MAX] {

@@ -5,14 +5,17 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use super::frame::{self, DecodeFailure, FRAME_HEADER_BYTES, FrameCheck, FrameHeader, RecordHash, UncheckedHeader};
+use super::frame::{
+    self, DecodeFailure, FRAME_HEADER_BYTES, FrameCheck, FrameHeader, RecordHash, UncheckedHeader,
+};
 use super::generation::LogGeneration;
 use super::salvage::SalvageScanner;
 use super::segment::{self, HeaderProblem, Position, SEGMENT_HEADER_BYTES, SegmentHeader, read_at};
 use super::{JournalError, JournalFormat};
 use crate::event::Record;
 
-/// How much is read at once. More saves few system calls, and each fresh page of the buffer costs a fault.
+/// How much is read at once. More saves few system calls, and each fresh page of the buffer costs a
+/// fault.
 const CHUNK_BYTES: usize = 32 << 10;
 
 /// Walks over the records of the log.
@@ -77,7 +80,11 @@ impl Scanner {
             limit: None,
             chain: false,
             generation: None,
-            expect: if from == Position::START { ExpectedRecord::start() } else { ExpectedRecord::default() },
+            expect: if from == Position::START {
+                ExpectedRecord::start()
+            } else {
+                ExpectedRecord::default()
+            },
             current: None,
             torn: None,
         }
@@ -110,7 +117,8 @@ impl Scanner {
     pub(crate) fn advance(&mut self) -> Result<bool, JournalError> {
         let open = self.file.is_some().then_some(self.at.segment);
         let found = self.step();
-        // A record from an already open file is from the same log. Any other result depends on path lookups.
+        // A record from an already open file is from the same log. Any other result depends on path
+        // lookups.
         if let Some(generation) = &self.generation
             && !(matches!(found, Ok(true)) && open == Some(self.at.segment))
         {
@@ -123,7 +131,9 @@ impl Scanner {
         self.torn = None;
         self.current = None;
         loop {
-            if self.limit.is_some_and(|limit| self.at >= limit) || (self.file.is_none() && !self.enter()?) {
+            if self.limit.is_some_and(|limit| self.at >= limit)
+                || (self.file.is_none() && !self.enter()?)
+            {
                 return Ok(false);
             }
             // Nearly always the record is in the buffer already.
@@ -140,11 +150,16 @@ impl Scanner {
             match next {
                 NextFrame::Whole(header) => return self.accept(&header).map(|()| true),
                 NextFrame::End if sealed => {
-                    self.at = Position { segment: self.at.segment + 1, offset: 0 };
+                    self.at = Position {
+                        segment: self.at.segment + 1,
+                        offset: 0,
+                    };
                     self.file = None;
                 }
                 NextFrame::End => return Ok(false),
-                NextFrame::Bad(detail) => return self.classify_tail(sealed, detail).map(|()| false),
+                NextFrame::Bad(detail) => {
+                    return self.classify_tail(sealed, detail).map(|()| false);
+                }
             }
         }
     }
@@ -156,12 +171,16 @@ impl Scanner {
 
     /// The current record's bytes.
     pub(crate) fn frame(&self) -> &[u8] {
-        self.current.as_ref().map_or(&[], |current| &self.buffer[current.bytes.clone()])
+        self.current
+            .as_ref()
+            .map_or(&[], |current| &self.buffer[current.bytes.clone()])
     }
 
     /// The current record's raw event.
     pub(crate) fn payload(&self) -> &[u8] {
-        self.frame().get(frame::FRAME_HEADER_BYTES..).unwrap_or_default()
+        self.frame()
+            .get(frame::FRAME_HEADER_BYTES..)
+            .unwrap_or_default()
     }
 
     /// The current record's format.
@@ -189,25 +208,41 @@ impl Scanner {
         (self.expect.global, self.expect.commit)
     }
 
-    /// The hash of the last record, if the chain is checked or the position is a segment's beginning.
+    /// The hash of the last record, if the chain is checked or the position is a segment's
+    /// beginning.
     pub(crate) fn chain_head(&self) -> Option<RecordHash> {
         self.expect.prev
     }
 
     /// Decodes the current record.
     pub(crate) fn record(&self) -> Result<Option<Record>, JournalError> {
-        let Some(current) = &self.current else { return Ok(None) };
+        let Some(current) = &self.current else {
+            return Ok(None);
+        };
         match frame::record(&current.header, self.frame(), self.format) {
             Ok(record) => Ok(Some(record)),
-            Err(DecodeFailure::Unknown(name)) => Err(JournalError::UnknownEvent { name, record: current.header.global }),
-            Err(DecodeFailure::Malformed(detail)) => Err(self.damage_here(format!("its event can't be decoded: {detail}"))),
+            Err(DecodeFailure::Unknown(name)) => Err(JournalError::UnknownEvent {
+                name,
+                record: current.header.global,
+            }),
+            Err(DecodeFailure::Malformed(detail)) => {
+                Err(self.damage_here(format!("its event can't be decoded: {detail}")))
+            }
         }
     }
 
     /// A corruption error for the current record.
     pub(crate) fn damage_here(&self, detail: String) -> JournalError {
-        let (record, at) = self.current.as_ref().map_or((self.next_record(), self.at), |c| (c.header.global, c.at));
-        JournalError::Corrupt { record, segment: segment::name(at.segment), offset: at.offset, detail }
+        let (record, at) = self
+            .current
+            .as_ref()
+            .map_or((self.next_record(), self.at), |c| (c.header.global, c.at));
+        JournalError::Corrupt {
+            record,
+            segment: segment::name(at.segment),
+            offset: at.offset,
+            detail,
+        }
     }
 
     /// A corruption error for data after the last good record that only looks torn.
@@ -216,7 +251,9 @@ impl Scanner {
     }
 
     fn next_record(&self) -> u64 {
-        self.expect.global.unwrap_or_else(|| record_number_at(&self.log_dir, self.at))
+        self.expect
+            .global
+            .unwrap_or_else(|| record_number_at(&self.log_dir, self.at))
     }
 
     fn damage(&self, detail: String) -> JournalError {
@@ -246,26 +283,40 @@ impl Scanner {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let last = segment::list(&self.log_dir)?.last().copied();
                 return match last {
-                    Some(last) if last > self.at.segment => Err(self.damage("the segment is missing".to_owned())),
+                    Some(last) if last > self.at.segment => {
+                        Err(self.damage("the segment is missing".to_owned()))
+                    }
                     Some(_) | None => Ok(false),
                 };
             }
             Err(error) => return Err(JournalError::io("opening", &path, error)),
         };
         let mut bytes = [0; SEGMENT_HEADER_BYTES];
-        let got = read_at(&file, &mut bytes, 0).map_err(|e| JournalError::io("reading", &path, e))?;
+        let got =
+            read_at(&file, &mut bytes, 0).map_err(|e| JournalError::io("reading", &path, e))?;
         match SegmentHeader::decode(&bytes[..got]) {
             Ok(header) => self.follow_on(&header)?,
             Err(HeaderProblem::Newer(found)) => {
-                return Err(JournalError::NewerFormat { found, known: JournalFormat::CURRENT.0 });
+                return Err(JournalError::NewerFormat {
+                    found,
+                    known: JournalFormat::CURRENT.0,
+                });
             }
             Err(HeaderProblem::Bad(detail)) => {
-                let length = file.metadata().map_err(|e| JournalError::io("reading", &path, e))?.len();
-                // Records come only after the header was synced, so a file without any was being created.
+                let length = file
+                    .metadata()
+                    .map_err(|e| JournalError::io("reading", &path, e))?
+                    .len();
+                // Records come only after the header was synced, so a file without any was being
+                // created.
                 if length > SEGMENT_HEADER_BYTES as u64 || self.has_successor()? {
                     return Err(self.damage(detail.to_owned()));
                 }
-                self.torn = Some(TornTail { at: self.at, bytes: length, detail: detail.to_owned() });
+                self.torn = Some(TornTail {
+                    at: self.at,
+                    bytes: length,
+                    detail: detail.to_owned(),
+                });
                 return Ok(false);
             }
         }
@@ -281,15 +332,24 @@ impl Scanner {
         if header.format < self.format {
             let JournalFormat(format) = header.format;
             let JournalFormat(before) = self.format;
-            return Err(self.damage(format!("the segment has format {format}, after one of format {before}")));
+            return Err(self.damage(format!(
+                "the segment has format {format}, after one of format {before}"
+            )));
         }
         self.format = header.format;
         if self.at.offset > SEGMENT_HEADER_BYTES as u64 {
             return Ok(());
         }
-        let found = ExpectedRecord { global: Some(header.first_global), commit: Some(header.commit), prev: Some(header.prev) };
-        self.check_expected(found)
-            .map_err(|what| self.damage(format!("the segment does not follow the previous one: {what}")))?;
+        let found = ExpectedRecord {
+            global: Some(header.first_global),
+            commit: Some(header.commit),
+            prev: Some(header.prev),
+        };
+        self.check_expected(found).map_err(|what| {
+            self.damage(format!(
+                "the segment does not follow the previous one: {what}"
+            ))
+        })?;
         self.expect = found;
         Ok(())
     }
@@ -297,7 +357,9 @@ impl Scanner {
     #[inline]
     fn check_expected(&self, found: ExpectedRecord) -> Result<(), String> {
         let unlike = |what: &str, want: Option<u64>, got: Option<u64>| match (want, got) {
-            (Some(want), Some(got)) if want != got => Err(format!("found {what} {got} where {want} should be")),
+            (Some(want), Some(got)) if want != got => {
+                Err(format!("found {what} {got} where {want} should be"))
+            }
             (Some(_) | None, Some(_) | None) => Ok(()),
         };
         unlike("record", self.expect.global, found.global)?;
@@ -315,7 +377,12 @@ impl Scanner {
             let need = match frame::check(bytes) {
                 FrameCheck::Whole(header) => return Ok(NextFrame::Whole(header)),
                 FrameCheck::Bad(detail) => return Ok(NextFrame::Bad(detail)),
-                FrameCheck::Newer { global, detail } => return Err(JournalError::NewerRecord { record: global, detail }),
+                FrameCheck::Newer { global, detail } => {
+                    return Err(JournalError::NewerRecord {
+                        record: global,
+                        detail,
+                    });
+                }
                 FrameCheck::Short(need) => need,
             };
             if self.fill(need)? {
@@ -342,26 +409,39 @@ impl Scanner {
         let from = self.at.offset + have as u64;
         let mut room = self.buffer.len() - have;
         if let Some(limit) = self.limit.filter(|limit| limit.segment == self.at.segment) {
-            room = room.min(usize::try_from(limit.offset.saturating_sub(from)).unwrap_or(usize::MAX));
+            room =
+                room.min(usize::try_from(limit.offset.saturating_sub(from)).unwrap_or(usize::MAX));
         }
-        let Some(file) = &self.file else { return Ok(false) };
-        let got = read_at(file, &mut self.buffer[have..have + room], from)
-            .map_err(|e| JournalError::io("reading", &segment::path(&self.log_dir, self.at.segment), e))?;
+        let Some(file) = &self.file else {
+            return Ok(false);
+        };
+        let got = read_at(file, &mut self.buffer[have..have + room], from).map_err(|e| {
+            JournalError::io("reading", &segment::path(&self.log_dir, self.at.segment), e)
+        })?;
         self.unread.end += got;
         Ok(self.unread.len() >= need)
     }
 
     #[inline]
     fn accept(&mut self, header: &FrameHeader) -> Result<(), JournalError> {
-        let found = ExpectedRecord { global: Some(header.global), commit: Some(header.commit), prev: Some(header.prev) };
-        self.check_expected(found).map_err(|what| self.damage(what))?;
+        let found = ExpectedRecord {
+            global: Some(header.global),
+            commit: Some(header.commit),
+            prev: Some(header.prev),
+        };
+        self.check_expected(found)
+            .map_err(|what| self.damage(what))?;
         let bytes = self.unread.start..self.unread.start + header.frame_bytes();
         self.expect = ExpectedRecord {
             global: Some(header.global + 1),
             commit: Some(header.next_commit()),
             prev: self.chain.then(|| frame::hash(&self.buffer[bytes.clone()])),
         };
-        self.current = Some(CurrentFrame { header: *header, at: self.at, bytes: bytes.clone() });
+        self.current = Some(CurrentFrame {
+            header: *header,
+            at: self.at,
+            bytes: bytes.clone(),
+        });
         self.at.offset += bytes.len() as u64;
         self.unread.start = bytes.end;
         Ok(())
@@ -374,35 +454,59 @@ impl Scanner {
         if sealed || self.limit.is_some() {
             return Err(self.damage(detail));
         }
-        let Some(file) = &self.file else { return Ok(()) };
+        let Some(file) = &self.file else {
+            return Ok(());
+        };
         let path = segment::path(&self.log_dir, self.at.segment);
-        let length = file.metadata().map_err(|e| JournalError::io("reading", &path, e))?.len();
+        let length = file
+            .metadata()
+            .map_err(|e| JournalError::io("reading", &path, e))?
+            .len();
         let behind = length.saturating_sub(self.at.offset);
         // There can't be more commits than records.
         let commit = self.expect.commit.unwrap_or(0);
         let max = behind / FRAME_HEADER_BYTES as u64 + 1;
-        let later = |seen: &UncheckedHeader| seen.commit.checked_sub(commit).is_some_and(|ahead| ahead > 0 && ahead <= max);
-        let found = SalvageScanner::new(file, self.at.offset + 1).next(later).map(|found| found.is_some());
+        let later = |seen: &UncheckedHeader| {
+            seen.commit
+                .checked_sub(commit)
+                .is_some_and(|ahead| ahead > 0 && ahead <= max)
+        };
+        let found = SalvageScanner::new(file, self.at.offset + 1)
+            .next(later)
+            .map(|found| found.is_some());
         if found.map_err(|e| JournalError::io("reading", &path, e))? {
             return Err(self.damage(detail));
         }
-        self.torn = Some(TornTail { at: self.at, bytes: behind, detail });
+        self.torn = Some(TornTail {
+            at: self.at,
+            bytes: behind,
+            detail,
+        });
         Ok(())
     }
 }
 
 /// The header and hash of the record at a position.
-pub(crate) fn record_at(log_dir: PathBuf, at: Position) -> Result<Option<(FrameHeader, RecordHash)>, JournalError> {
+pub(crate) fn record_at(
+    log_dir: PathBuf,
+    at: Position,
+) -> Result<Option<(FrameHeader, RecordHash)>, JournalError> {
     let mut scan = Scanner::new(log_dir, at);
     if scan.advance()? && scan.begins() == at {
-        return Ok(scan.header().map(|header| (*header, frame::hash(scan.frame()))));
+        return Ok(scan
+            .header()
+            .map(|header| (*header, frame::hash(scan.frame()))));
     }
     Ok(None)
 }
 
 /// The number of the record at a position, counted from the preceding ones.
 pub(crate) fn record_number_at(log_dir: &Path, at: Position) -> u64 {
-    let segment = if at.offset == 0 { at.segment - 1 } else { at.segment };
+    let segment = if at.offset == 0 {
+        at.segment - 1
+    } else {
+        at.segment
+    };
     if segment == 0 {
         return 1;
     }
@@ -413,7 +517,11 @@ pub(crate) fn record_number_at(log_dir: &Path, at: Position) -> u64 {
 
 impl ExpectedRecord {
     fn start() -> Self {
-        Self { global: Some(1), commit: Some(1), prev: Some([0; 32]) }
+        Self {
+            global: Some(1),
+            commit: Some(1),
+            prev: Some([0; 32]),
+        }
     }
 }
 

@@ -27,7 +27,10 @@ pub struct Position {
 
 impl Position {
     /// The beginning of the log.
-    pub const START: Self = Self { segment: 1, offset: 0 };
+    pub const START: Self = Self {
+        segment: 1,
+        offset: 0,
+    };
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -53,15 +56,27 @@ impl SegmentHeader {
         let mut bytes = [0; SEGMENT_HEADER_BYTES];
         codec::encode_into((MAGIC, self.format.0), &mut bytes[..12])?;
         let prelude = crc32c::crc32c(&bytes[..12]);
-        codec::encode_into((prelude, self.segment, self.first_global, self.commit, self.prev), &mut bytes[12..72])?;
+        codec::encode_into(
+            (
+                prelude,
+                self.segment,
+                self.first_global,
+                self.commit,
+                self.prev,
+            ),
+            &mut bytes[12..72],
+        )?;
         let crc = crc32c::crc32c(&bytes[..72]);
         codec::encode_into(crc, &mut bytes[72..])?;
         Ok(bytes)
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, HeaderProblem> {
-        let prelude = bytes.get(..PRELUDE_BYTES).ok_or(HeaderProblem::Bad("the segment's header is cut short"))?;
-        let (magic, format, crc): ([u8; 8], u32, u32) = codec::decode(prelude).map_err(|_| HeaderProblem::Bad(BAD_HEADER))?;
+        let prelude = bytes
+            .get(..PRELUDE_BYTES)
+            .ok_or(HeaderProblem::Bad("the segment's header is cut short"))?;
+        let (magic, format, crc): ([u8; 8], u32, u32) =
+            codec::decode(prelude).map_err(|_| HeaderProblem::Bad(BAD_HEADER))?;
         if magic != MAGIC || crc != crc32c::crc32c(&prelude[..12]) {
             return Err(HeaderProblem::Bad(BAD_HEADER));
         }
@@ -70,15 +85,25 @@ impl SegmentHeader {
             return Err(HeaderProblem::Newer(format.0));
         }
         if format < JournalFormat::OLDEST {
-            return Err(HeaderProblem::Bad("the segment's header has an unknown format"));
+            return Err(HeaderProblem::Bad(
+                "the segment's header has an unknown format",
+            ));
         }
-        let bytes = bytes.get(..SEGMENT_HEADER_BYTES).ok_or(HeaderProblem::Bad("the segment's header is cut short"))?;
+        let bytes = bytes
+            .get(..SEGMENT_HEADER_BYTES)
+            .ok_or(HeaderProblem::Bad("the segment's header is cut short"))?;
         let (segment, first_global, commit, prev, crc): (u64, u64, u64, RecordHash, u32) =
             codec::decode(&bytes[PRELUDE_BYTES..]).map_err(|_| HeaderProblem::Bad(BAD_HEADER))?;
         if crc != crc32c::crc32c(&bytes[..72]) {
             return Err(HeaderProblem::Bad(BAD_HEADER));
         }
-        Ok(Self { format, segment, first_global, commit, prev })
+        Ok(Self {
+            format,
+            segment,
+            first_global,
+            commit,
+            prev,
+        })
     }
 }
 
@@ -123,7 +148,10 @@ pub(crate) fn holds_records(log_dir: &Path) -> bool {
 pub(crate) fn refuse_newer(log_dir: &Path) -> Result<(), JournalError> {
     for segment in list(log_dir)? {
         if let Err(HeaderProblem::Newer(found)) = header(log_dir, segment)? {
-            return Err(JournalError::NewerFormat { found, known: JournalFormat::CURRENT.0 });
+            return Err(JournalError::NewerFormat {
+                found,
+                known: JournalFormat::CURRENT.0,
+            });
         }
     }
     Ok(())
@@ -131,24 +159,38 @@ pub(crate) fn refuse_newer(log_dir: &Path) -> Result<(), JournalError> {
 
 /// The record from which all use the current format; `next` is the next one to be appended.
 pub(crate) fn current_format_from(log_dir: &Path, next: u64) -> Result<u64, JournalError> {
-    let todays = |segment| Ok(header(log_dir, segment)?.ok().filter(|header| header.format == JournalFormat::CURRENT));
+    let todays = |segment| {
+        Ok(header(log_dir, segment)?
+            .ok()
+            .filter(|header| header.format == JournalFormat::CURRENT))
+    };
     // Formats never decrease: if the first segment is current, the others need not be opened.
     if JournalFormat::OLDEST == JournalFormat::CURRENT || todays(1)?.is_some() {
         return Ok(1);
     }
     let mut from = next;
     for segment in list(log_dir)?.into_iter().rev() {
-        let Some(header) = todays(segment)? else { break };
+        let Some(header) = todays(segment)? else {
+            break;
+        };
         from = header.first_global;
     }
     Ok(from)
 }
 
-fn header(log_dir: &Path, segment: u64) -> Result<Result<SegmentHeader, HeaderProblem>, JournalError> {
+fn header(
+    log_dir: &Path,
+    segment: u64,
+) -> Result<Result<SegmentHeader, HeaderProblem>, JournalError> {
     let path = path(log_dir, segment);
     let mut bytes = Vec::with_capacity(SEGMENT_HEADER_BYTES);
     std::fs::File::open(&path)
-        .and_then(|file| io::Read::read_to_end(&mut io::Read::take(file, SEGMENT_HEADER_BYTES as u64), &mut bytes))
+        .and_then(|file| {
+            io::Read::read_to_end(
+                &mut io::Read::take(file, SEGMENT_HEADER_BYTES as u64),
+                &mut bytes,
+            )
+        })
         .map_err(|e| JournalError::io("reading", &path, e))?;
     Ok(SegmentHeader::decode(&bytes))
 }

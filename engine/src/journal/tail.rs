@@ -21,7 +21,12 @@ pub struct LogTail {
 impl LogTail {
     pub(crate) fn new(log_dir: PathBuf, durable: watch::Receiver<Durable>) -> Self {
         let scan = Scanner::new(log_dir.clone(), Position::START);
-        Self { log_dir, scan, durable, read_to: 0 }
+        Self {
+            log_dir,
+            scan,
+            durable,
+            read_to: 0,
+        }
     }
 
     /// Restarts from the first record.

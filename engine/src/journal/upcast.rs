@@ -12,7 +12,8 @@ use super::JournalFormat;
 type Upcaster = fn(&mut Value) -> Result<(), String>;
 
 impl JournalFormat {
-    /// The oldest readable format. This crate's tests use a fictional one, to write and read an old journal.
+    /// The oldest readable format. This crate's tests use a fictional one, to write and read an old
+    /// journal.
     pub(crate) const OLDEST: Self = Self(if cfg!(test) { 0 } else { 1 });
 }
 
@@ -27,12 +28,22 @@ const STEPS: [Upcaster; OLDER] = [
 
 /// Upgrades an event's text to the current format, if needed.
 pub(super) fn upcast(text: &str, format: JournalFormat) -> Result<Cow<'_, str>, String> {
-    upcast_with(&STEPS, text, format.0.saturating_sub(JournalFormat::OLDEST.0) as usize)
+    upcast_with(
+        &STEPS,
+        text,
+        format.0.saturating_sub(JournalFormat::OLDEST.0) as usize,
+    )
 }
 
 /// Applies all steps after the first `passed`.
-fn upcast_with<'a>(steps: &[Upcaster], text: &'a str, passed: usize) -> Result<Cow<'a, str>, String> {
-    let Some(steps @ [_, ..]) = steps.get(passed..) else { return Ok(Cow::Borrowed(text)) };
+fn upcast_with<'a>(
+    steps: &[Upcaster],
+    text: &'a str,
+    passed: usize,
+) -> Result<Cow<'a, str>, String> {
+    let Some(steps @ [_, ..]) = steps.get(passed..) else {
+        return Ok(Cow::Borrowed(text));
+    };
     let mut event = serde_json::from_str(text).map_err(|error| error.to_string())?;
     for step in steps {
         step(&mut event)?;

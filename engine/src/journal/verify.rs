@@ -34,13 +34,15 @@ pub struct Damage {
     pub offset: u64,
     /// A description of the damage.
     pub detail: String,
-    /// Whether it is in the last commit, and so may be a torn write that opening for writing truncates.
+    /// Whether it is in the last commit, and so may be a torn write that opening for writing
+    /// truncates.
     pub at_tail: bool,
 }
 
 /// Checks each record's checksum, position and event, and the hash chain.
 ///
-/// Damage is part of the report. An error means that the log is unreadable or from a newer windlass.
+/// Damage is part of the report. An error means that the log is unreadable or from a newer
+/// windlass.
 pub fn verify(dir: &Path) -> Result<VerifyReport, JournalError> {
     undisturbed(&dir.join("log"), || verified_heads(dir)).map(|(report, _)| report)
 }
@@ -58,19 +60,44 @@ pub(crate) fn verified_heads(dir: &Path) -> Result<(VerifyReport, Heads), Journa
         match check_next(&mut scan, &mut heads) {
             Ok(true) => records += 1,
             Ok(false) => match tail_damage(&scan, records) {
-                // A worker may be writing these bytes; a second read then finds them longer or complete.
-                Some(damage) if grown == scan.torn().map_or(0, |torn| torn.bytes) => break Some(damage),
+                // A worker may be writing these bytes; a second read then finds them longer or
+                // complete.
+                Some(damage) if grown == scan.torn().map_or(0, |torn| torn.bytes) => {
+                    break Some(damage);
+                }
                 Some(_) => grown = scan.torn().map_or(0, |torn| torn.bytes),
                 None => break None,
             },
-            Err(JournalError::Corrupt { record, segment, offset, detail }) => {
-                break Some(Damage { record, segment, offset, detail, at_tail: false });
+            Err(JournalError::Corrupt {
+                record,
+                segment,
+                offset,
+                detail,
+            }) => {
+                break Some(Damage {
+                    record,
+                    segment,
+                    offset,
+                    detail,
+                    at_tail: false,
+                });
             }
             Err(error) => return Err(error),
         }
     };
-    let head = scan.chain_head().map_or_else(String::new, |hash| blake3::Hash::from_bytes(hash).to_hex().to_string());
-    Ok((VerifyReport { records, runs: heads.len(), segments, head, damage }, heads))
+    let head = scan.chain_head().map_or_else(String::new, |hash| {
+        blake3::Hash::from_bytes(hash).to_hex().to_string()
+    });
+    Ok((
+        VerifyReport {
+            records,
+            runs: heads.len(),
+            segments,
+            head,
+            damage,
+        },
+        heads,
+    ))
 }
 
 pub(super) fn check_next(scan: &mut Scanner, heads: &mut Heads) -> Result<bool, JournalError> {
@@ -80,13 +107,20 @@ pub(super) fn check_next(scan: &mut Scanner, heads: &mut Heads) -> Result<bool, 
     if let Some(header) = scan.header() {
         let ends = scan.record()?.is_some_and(|record| record.event.ends_run());
         if ends != header.ends_run {
-            return Err(scan.damage_here("its header and its event disagree on whether the run ended".to_owned()));
+            return Err(scan.damage_here(
+                "its header and its event disagree on whether the run ended".to_owned(),
+            ));
         }
         if header.seq != 1 && heads.get(header.run).is_none() {
-            return Err(scan.damage_here(format!("run {:#} starts with event {}", header.run, header.seq)));
+            return Err(scan.damage_here(format!(
+                "run {:#} starts with event {}",
+                header.run, header.seq
+            )));
         }
         // Last, because a repair continues from these heads, which must exclude damaged records.
-        heads.absorb(header, scan.begins()).map_err(|detail| scan.damage_here(detail))?;
+        heads
+            .absorb(header, scan.begins())
+            .map_err(|detail| scan.damage_here(detail))?;
     }
     Ok(true)
 }

@@ -3,14 +3,23 @@ use std::sync::Arc;
 use super::*;
 use crate::journal::MemoryJournal;
 use crate::json::Json;
-use crate::{Gate, Registry, SystemClock, Until, Worker, WorkerOptions, WorkflowContext, WorkflowResult};
+use crate::{
+    Gate, Registry, SystemClock, Until, Worker, WorkerOptions, WorkflowContext, WorkflowResult,
+};
 
 async fn gated(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-    ctx.gate(Gate::new("go", "Shall it?")).await.map(|approval| approval.by)
+    ctx.gate(Gate::new("go", "Shall it?"))
+        .await
+        .map(|approval| approval.by)
 }
 
 fn request(what: Action) -> Request {
-    Request { run: RunId::from_bytes([7; 16]), by: "ana".to_owned(), reason: None, what }
+    Request {
+        run: RunId::from_bytes([7; 16]),
+        by: "ana".to_owned(),
+        reason: None,
+        what,
+    }
 }
 
 fn start(cluster: Option<&str>) -> Action {
@@ -26,14 +35,27 @@ fn start(cluster: Option<&str>) -> Action {
 }
 
 fn approve(gate: &str) -> Action {
-    Action::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None }
+    Action::Approve {
+        gate: gate.to_owned(),
+        in_advance: false,
+        seen: None,
+        plan: None,
+    }
 }
 
 /// A worker for cluster `here` that listens in `dir`.
 fn serve(dir: &Path) -> WorkerHandle {
     let registry = Registry::new().workflow("gated", 1, gated);
-    let options = WorkerOptions { until: Until::Stopped, ..WorkerOptions::default() };
-    let worker = Worker::new(Box::new(MemoryJournal::new()), registry, Arc::new(SystemClock), options);
+    let options = WorkerOptions {
+        until: Until::Stopped,
+        ..WorkerOptions::default()
+    };
+    let worker = Worker::new(
+        Box::new(MemoryJournal::new()),
+        registry,
+        Arc::new(SystemClock),
+        options,
+    );
     let handle = worker.handle();
     let listener = Listener::bind(dir).expect("the socket can be bound");
     tokio::spawn(listener.serve(handle.clone(), Some("here".to_owned())));
@@ -43,9 +65,15 @@ fn serve(dir: &Path) -> WorkerHandle {
 
 async fn next_event(watch: &mut Watch) -> Event {
     loop {
-        match watch.next().await.expect("the connection holds").expect("the worker lives") {
+        match watch
+            .next()
+            .await
+            .expect("the connection holds")
+            .expect("the worker lives")
+        {
             WorkerEvent::Update(Update::Recorded(record)) => return record.event.clone(),
-            WorkerEvent::Update(Update::Progress(_) | Update::Status { .. }) | WorkerEvent::Missed(_) => {}
+            WorkerEvent::Update(Update::Progress(_) | Update::Status { .. })
+            | WorkerEvent::Missed(_) => {}
         }
     }
 }
@@ -54,15 +82,45 @@ async fn next_event(watch: &mut Watch) -> Event {
 async fn requests_are_applied_or_refused_over_the_socket() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     serve(dir.path());
-    let mut remote = Remote::connect(dir.path()).await.expect("the worker listens");
+    let mut remote = Remote::connect(dir.path())
+        .await
+        .expect("the worker listens");
     let other = remote.send(request(start(Some("there")))).await;
     assert!(matches!(other, Err(RemoteError::OtherCluster { worker }) if worker == "here"));
     let run = request(Action::Cancel).run;
-    assert_eq!(remote.send(request(approve("go"))).await.expect("it answers"), Err(Refusal::NoSuchRun { run }));
-    assert_eq!(remote.send(request(start(Some("here")))).await.expect("it answers"), Ok(()));
-    let shut = remote.send(request(approve("stop"))).await.expect("it answers");
-    assert_eq!(shut, Err(Refusal::GateNotOpen { run, gate: "stop".to_owned(), open: vec!["go".to_owned()] }));
-    assert_eq!(remote.send(request(approve("go"))).await.expect("it answers"), Ok(()));
+    assert_eq!(
+        remote
+            .send(request(approve("go")))
+            .await
+            .expect("it answers"),
+        Err(Refusal::NoSuchRun { run })
+    );
+    assert_eq!(
+        remote
+            .send(request(start(Some("here"))))
+            .await
+            .expect("it answers"),
+        Ok(())
+    );
+    let shut = remote
+        .send(request(approve("stop")))
+        .await
+        .expect("it answers");
+    assert_eq!(
+        shut,
+        Err(Refusal::GateNotOpen {
+            run,
+            gate: "stop".to_owned(),
+            open: vec!["go".to_owned()]
+        })
+    );
+    assert_eq!(
+        remote
+            .send(request(approve("go")))
+            .await
+            .expect("it answers"),
+        Ok(())
+    );
     assert_eq!(remote.progress().await.expect("it answers"), Vec::new());
 }
 
@@ -70,24 +128,63 @@ async fn requests_are_applied_or_refused_over_the_socket() {
 async fn overrides_go_through_the_socket_and_come_back_refused_in_full() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let handle = serve(dir.path());
-    let mut watch = Remote::connect(dir.path()).await.expect("it listens").watch().await.expect("it answers");
-    let mut remote = Remote::connect(dir.path()).await.expect("the worker listens");
+    let mut watch = Remote::connect(dir.path())
+        .await
+        .expect("it listens")
+        .watch()
+        .await
+        .expect("it answers");
+    let mut remote = Remote::connect(dir.path())
+        .await
+        .expect("the worker listens");
     let mut tell = async |what: Action| {
-        let signed = Request { reason: Some("because".to_owned()), ..request(what) };
+        let signed = Request {
+            reason: Some("because".to_owned()),
+            ..request(what)
+        };
         remote.send(signed).await.expect("it answers")
     };
     let run = request(Action::Cancel).run;
     assert_eq!(tell(start(None)).await, Ok(()));
-    assert_eq!(tell(Action::Note { text: "hm".to_owned() }).await, Ok(()));
+    assert_eq!(
+        tell(Action::Note {
+            text: "hm".to_owned()
+        })
+        .await,
+        Ok(())
+    );
     assert_eq!(tell(Action::Pause).await, Ok(()));
-    assert_eq!(tell(Action::Pause).await, Err(Refusal::AlreadyPaused { run, by: "ana".to_owned() }));
+    assert_eq!(
+        tell(Action::Pause).await,
+        Err(Refusal::AlreadyPaused {
+            run,
+            by: "ana".to_owned()
+        })
+    );
     let open = vec!["#0 (gate go)".to_owned()];
     let step = || "await-pool".to_owned();
-    assert_eq!(tell(Action::Skip { step: step() }).await, Err(Refusal::NoSuchStep { run, step: step(), open }));
+    assert_eq!(
+        tell(Action::Skip { step: step() }).await,
+        Err(Refusal::NoSuchStep {
+            run,
+            step: step(),
+            open
+        })
+    );
     let gate = "go".to_owned();
     let asked = crate::control::text_digest("Shall it?");
-    let approve = |seen: &str| Action::Approve { gate: gate.clone(), in_advance: false, seen: Some(seen.to_owned()), plan: None };
-    let other = Refusal::OtherText { run, gate: gate.clone(), seen: "0".repeat(16), asked: asked.clone() };
+    let approve = |seen: &str| Action::Approve {
+        gate: gate.clone(),
+        in_advance: false,
+        seen: Some(seen.to_owned()),
+        plan: None,
+    };
+    let other = Refusal::OtherText {
+        run,
+        gate: gate.clone(),
+        seen: "0".repeat(16),
+        asked: asked.clone(),
+    };
     assert_eq!(tell(approve(&"0".repeat(16))).await, Err(other));
     // The approval answers the gate, but the run ends only when it is unpaused.
     assert_eq!(tell(approve(&asked)).await, Ok(()));
@@ -96,8 +193,15 @@ async fn overrides_go_through_the_socket_and_come_back_refused_in_full() {
     while !received.last().is_some_and(Event::ends_run) {
         received.push(next_event(&mut watch).await);
     }
-    let kinds: Vec<bool> = received.iter().map(|event| matches!(event, Event::RunUnpaused { .. })).collect();
-    assert_eq!(kinds.iter().rposition(|unpaused| *unpaused), Some(received.len() - 2), "{received:?}");
+    let kinds: Vec<bool> = received
+        .iter()
+        .map(|event| matches!(event, Event::RunUnpaused { .. }))
+        .collect();
+    assert_eq!(
+        kinds.iter().rposition(|unpaused| *unpaused),
+        Some(received.len() - 2),
+        "{received:?}"
+    );
     handle.stop();
 }
 
@@ -105,14 +209,32 @@ async fn overrides_go_through_the_socket_and_come_back_refused_in_full() {
 async fn watcher_receives_each_event_and_the_end() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let handle = serve(dir.path());
-    let mut watch = Remote::connect(dir.path()).await.expect("it listens").watch().await.expect("it answers");
+    let mut watch = Remote::connect(dir.path())
+        .await
+        .expect("it listens")
+        .watch()
+        .await
+        .expect("it answers");
     let mut teller = Remote::connect(dir.path()).await.expect("it listens");
     for what in [start(None), approve("go")] {
-        teller.send(request(what)).await.expect("it answers").expect("it is not refused");
+        teller
+            .send(request(what))
+            .await
+            .expect("it answers")
+            .expect("it is not refused");
     }
-    assert!(matches!(next_event(&mut watch).await, Event::RunStarted { .. }));
-    assert!(matches!(next_event(&mut watch).await, Event::GateOpened { .. }));
-    assert!(matches!(next_event(&mut watch).await, Event::GateApproved { .. }));
+    assert!(matches!(
+        next_event(&mut watch).await,
+        Event::RunStarted { .. }
+    ));
+    assert!(matches!(
+        next_event(&mut watch).await,
+        Event::GateOpened { .. }
+    ));
+    assert!(matches!(
+        next_event(&mut watch).await,
+        Event::GateApproved { .. }
+    ));
     assert!(next_event(&mut watch).await.ends_run());
     handle.stop();
 }
@@ -130,10 +252,19 @@ async fn path_may_exceed_the_socket_address_limit() {
 #[tokio::test]
 async fn stale_socket_means_no_worker_and_is_replaced() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    assert!(matches!(Remote::connect(dir.path()).await, Err(RemoteError::NoWorker)));
+    assert!(matches!(
+        Remote::connect(dir.path()).await,
+        Err(RemoteError::NoWorker)
+    ));
     drop(Listener::bind(dir.path()).expect("it can be bound"));
-    assert!(dir.path().join(SOCKET).exists(), "a killed worker leaves its socket");
-    assert!(matches!(Remote::connect(dir.path()).await, Err(RemoteError::NoWorker)));
+    assert!(
+        dir.path().join(SOCKET).exists(),
+        "a killed worker leaves its socket"
+    );
+    assert!(matches!(
+        Remote::connect(dir.path()).await,
+        Err(RemoteError::NoWorker)
+    ));
     serve(dir.path());
     assert!(Remote::connect(dir.path()).await.is_ok());
 }
@@ -142,8 +273,19 @@ async fn stale_socket_means_no_worker_and_is_replaced() {
 async fn unknown_request_gets_an_error_response() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     serve(dir.path());
-    let mut remote = Remote::connect(dir.path()).await.expect("the worker listens");
+    let mut remote = Remote::connect(dir.path())
+        .await
+        .expect("the worker listens");
     remote.wire.send(&"retire").await.expect("it is sent");
-    assert!(matches!(remote.answer().await, Ok(WireResponse::Unreadable(_))));
-    assert_eq!(remote.progress().await.expect("the connection still serves"), Vec::new());
+    assert!(matches!(
+        remote.answer().await,
+        Ok(WireResponse::Unreadable(_))
+    ));
+    assert_eq!(
+        remote
+            .progress()
+            .await
+            .expect("the connection still serves"),
+        Vec::new()
+    );
 }

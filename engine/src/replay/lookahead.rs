@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::event::{Event, Record};
 
-/// The remaining history, shared by clones: the machine consumes it, and `ctx.patched` peeks into it.
+/// The remaining history, shared by clones: the machine consumes it, and `ctx.patched` peeks into
+/// it.
 #[derive(Clone)]
 pub(crate) struct Lookahead(Arc<Mutex<HistoryBuffer>>);
 
@@ -17,9 +18,13 @@ struct HistoryBuffer {
 }
 
 impl Lookahead {
-    /// A history that another thread streams in batches. Only batches in transit are in memory, unless a lookahead needs it all.
+    /// A history that another thread streams in batches. Only batches in transit are in memory,
+    /// unless a lookahead needs it all.
     pub(crate) fn arriving(rest: Receiver<Vec<Record>>) -> Self {
-        Self(Arc::new(Mutex::new(HistoryBuffer { read: VecDeque::new(), rest: Some(rest) })))
+        Self(Arc::new(Mutex::new(HistoryBuffer {
+            read: VecDeque::new(),
+            rest: Some(rest),
+        })))
     }
 
     /// Peeks at the next record.
@@ -43,7 +48,10 @@ impl Lookahead {
             parts.read.extend(rest.into_iter().flatten());
         }
         let marks = |record: &Record| matches!(&record.event, Event::PatchMarked { patch, .. } if patch == name);
-        let mut commands = parts.read.iter().filter(|record| record.event.asked().is_some());
+        let mut commands = parts
+            .read
+            .iter()
+            .filter(|record| record.event.asked().is_some());
         commands.clone().any(marks) || commands.nth(asked).is_none()
     }
 
@@ -52,10 +60,15 @@ impl Lookahead {
         let mut parts = self.lock();
         loop {
             let events = parts.read.iter().map(|record| &record.event);
-            if let Some(found) = events.filter(|event| event.asked().is_some() || event.ends_run()).nth(asked) {
+            if let Some(found) = events
+                .filter(|event| event.asked().is_some() || event.ends_run())
+                .nth(asked)
+            {
                 return test(found);
             }
-            let Some(part) = parts.rest.as_ref().and_then(|rest| rest.recv().ok()) else { return false };
+            let Some(part) = parts.rest.as_ref().and_then(|rest| rest.recv().ok()) else {
+                return false;
+            };
             parts.read.extend(part);
         }
     }
@@ -81,6 +94,9 @@ impl HistoryBuffer {
 
 impl From<Vec<Record>> for Lookahead {
     fn from(records: Vec<Record>) -> Self {
-        Self(Arc::new(Mutex::new(HistoryBuffer { read: records.into(), rest: None })))
+        Self(Arc::new(Mutex::new(HistoryBuffer {
+            read: records.into(),
+            rest: None,
+        })))
     }
 }

@@ -15,7 +15,9 @@ use crate::oversize;
 use crate::program::Program;
 use crate::replay::mismatch::{Deviation, Mismatch, compare};
 use crate::replay::provenance::Provenance;
-use crate::replay::{CommandOutcome, DeterminismCheck, Lookahead, SharedReplayState, WorkflowCommand};
+use crate::replay::{
+    CommandOutcome, DeterminismCheck, Lookahead, SharedReplayState, WorkflowCommand,
+};
 use crate::state::OpenRun;
 use crate::time::Timestamp;
 use crate::workflow::{Registry, WorkflowFuture};
@@ -35,7 +37,8 @@ pub struct Step {
 /// Replays a history with the workflow that it names; a pure function.
 ///
 /// # Errors
-/// A [`Mismatch`] if the code's commands differ from the recorded ones in order, kind, name or input.
+/// A [`Mismatch`] if the code's commands differ from the recorded ones in order, kind, name or
+/// input.
 pub fn replay(history: Vec<Record>, registry: &Registry) -> Result<Step, Mismatch> {
     replay_with(history, registry, DeterminismCheck::default())
 }
@@ -44,10 +47,18 @@ pub fn replay(history: Vec<Record>, registry: &Registry) -> Result<Step, Mismatc
 ///
 /// # Errors
 /// A [`Mismatch`], also if the check finds that two replays issue different commands.
-pub fn replay_with(history: Vec<Record>, registry: &Registry, check: DeterminismCheck) -> Result<Step, Mismatch> {
+pub fn replay_with(
+    history: Vec<Record>,
+    registry: &Registry,
+    check: DeterminismCheck,
+) -> Result<Step, Mismatch> {
     let mut machine = ReplayMachine::load(history, registry, check)?;
     Ok(Step {
-        asked: machine.take_commands().iter().map(WorkflowCommand::to_event).collect(),
+        asked: machine
+            .take_commands()
+            .iter()
+            .map(WorkflowCommand::to_event)
+            .collect(),
         ended: machine.ended.take(),
         state: machine.state.clone(),
     })
@@ -67,7 +78,8 @@ pub(crate) struct ReplayMachine {
     waker: Waker,
 }
 
-/// The waker for workflow futures. Ours never keep it, so a retained clone reveals a foreign future.
+/// The waker for workflow futures. Ours never keep it, so a retained clone reveals a foreign
+/// future.
 struct Sentinel;
 
 impl Wake for Sentinel {
@@ -79,7 +91,11 @@ const OWN_WAKERS: usize = 2;
 
 impl ReplayMachine {
     /// Replays a whole history.
-    pub(crate) fn load(history: impl Into<Lookahead>, registry: &Registry, check: DeterminismCheck) -> Result<Self, Mismatch> {
+    pub(crate) fn load(
+        history: impl Into<Lookahead>,
+        registry: &Registry,
+        check: DeterminismCheck,
+    ) -> Result<Self, Mismatch> {
         let ahead = history.into();
         let Some(first) = ahead.next() else {
             return Err(Mismatch::unsupported("the history is empty".to_owned()));
@@ -95,10 +111,18 @@ impl ReplayMachine {
         Ok(machine)
     }
 
-    fn begin(first: &Record, ahead: Lookahead, registry: &Registry, is_shadow: bool) -> Result<Self, Mismatch> {
+    fn begin(
+        first: &Record,
+        ahead: Lookahead,
+        registry: &Registry,
+        is_shadow: bool,
+    ) -> Result<Self, Mismatch> {
         let unsupported = Mismatch::unsupported;
         let Some(state) = OpenRun::begin(first) else {
-            return Err(unsupported(format!("run {:#}: its history does not begin with RunStarted", first.run)));
+            return Err(unsupported(format!(
+                "run {:#}: its history does not begin with RunStarted",
+                first.run
+            )));
         };
         let Some(entry) = registry.find_workflow(&state.workflow, state.revision) else {
             let known: Vec<_> = registry.workflow_names().collect();
@@ -107,14 +131,20 @@ impl ReplayMachine {
             let known = known.join(", ");
             let resume = registry.program.resume(run);
             return Err(unsupported(format!(
-                "run {run:#}: this build has no workflow {workflow} (it has: {known})\n  next: {resume} with a build that \
-                 has it"
+                "run {run:#}: this build has no workflow {workflow} (it has: {known})\n  next: \
+                 {resume} with a build that has it"
             )));
         };
-        let shared = Arc::new(SharedReplayState::new(state.run, first.at, ahead, is_shadow));
-        let future = (entry.make)(WorkflowContext::new(shared.clone()), &state.input).map_err(|e| {
-            unsupported(format!("run {:#}: this build can't read the input of {}: {e}", state.run, state.workflow))
-        })?;
+        let shared = Arc::new(SharedReplayState::new(
+            state.run, first.at, ahead, is_shadow,
+        ));
+        let future =
+            (entry.make)(WorkflowContext::new(shared.clone()), &state.input).map_err(|e| {
+                unsupported(format!(
+                    "run {:#}: this build can't read the input of {}: {e}",
+                    state.run, state.workflow
+                ))
+            })?;
         let sentinel = Arc::new(Sentinel);
         let waker = Waker::from(sentinel.clone());
         let provenance = Provenance::default();
@@ -143,7 +173,10 @@ impl ReplayMachine {
     }
 
     /// Applies a record without checking the shadow.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are not commands or answer nothing")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the other events are not commands or answer nothing"
+    )]
     pub(super) fn apply_record(&mut self, mut record: Record) -> Result<(), Mismatch> {
         if let Some(command) = record.event.asked() {
             self.match_command(command, &mut record)?;
@@ -161,23 +194,42 @@ impl ReplayMachine {
         }
         self.note_build(&record.event);
         match record.event {
-            Event::ActivityCompleted { command, output, .. } => self.answer(seq, at, command, CommandOutcome::Completed(output)),
-            Event::ActivityFailed { command, error, .. } => self.answer(seq, at, command, CommandOutcome::Failed(error)),
-            Event::StepSkipped { command, output, .. } | Event::StepMarkedDone { command, output, .. } => {
-                self.wake(seq, at, |shared| shared.lock().assume(command, output))
+            Event::ActivityCompleted {
+                command, output, ..
+            } => self.answer(seq, at, command, CommandOutcome::Completed(output)),
+            Event::ActivityFailed { command, error, .. } => {
+                self.answer(seq, at, command, CommandOutcome::Failed(error))
             }
+            Event::StepSkipped {
+                command, output, ..
+            }
+            | Event::StepMarkedDone {
+                command, output, ..
+            } => self.wake(seq, at, |shared| shared.lock().assume(command, output)),
             Event::ActivityInDoubt { command, .. } => {
-                self.shared.lock().slots.entry(command).and_modify(|slot| slot.doubted_at = Some(at));
+                self.shared
+                    .lock()
+                    .slots
+                    .entry(command)
+                    .and_modify(|slot| slot.doubted_at = Some(at));
                 Ok(())
             }
             Event::TimerFired { command } => self.answer(seq, at, command, CommandOutcome::Fired),
-            Event::SignalReceived { signal, payload, .. } => self.wake(seq, at, |shared| shared.lock().signal(&signal, payload)),
-            Event::GateApproved { gate, by, reason, .. } => {
-                self.wake(seq, at, |shared| shared.lock().decide(&gate, CommandOutcome::Approved { by, reason }))
-            }
-            Event::GateRejected { gate, by, reason } => {
-                self.wake(seq, at, |shared| shared.lock().decide(&gate, CommandOutcome::Rejected { by, reason }))
-            }
+            Event::SignalReceived {
+                signal, payload, ..
+            } => self.wake(seq, at, |shared| shared.lock().signal(&signal, payload)),
+            Event::GateApproved {
+                gate, by, reason, ..
+            } => self.wake(seq, at, |shared| {
+                shared
+                    .lock()
+                    .decide(&gate, CommandOutcome::Approved { by, reason })
+            }),
+            Event::GateRejected { gate, by, reason } => self.wake(seq, at, |shared| {
+                shared
+                    .lock()
+                    .decide(&gate, CommandOutcome::Rejected { by, reason })
+            }),
             _ => Ok(()),
         }
     }
@@ -213,7 +265,13 @@ impl ReplayMachine {
 
     /// An open activity's options, as set by the current code.
     pub(crate) fn options(&self, command: CommandId) -> Policy {
-        match self.shared.lock().slots.get(&command).map(|slot| &slot.wait) {
+        match self
+            .shared
+            .lock()
+            .slots
+            .get(&command)
+            .map(|slot| &slot.wait)
+        {
             Some(super::shared::SlotWait::Activity(options)) => *options,
             Some(_) | None => Policy::default(),
         }
@@ -227,14 +285,29 @@ impl ReplayMachine {
 
     /// Whether the run was cancelled while a command was open.
     pub(crate) fn is_cancelled(&self, command: CommandId) -> bool {
-        self.shared.lock().slots.get(&command).is_some_and(|slot| slot.is_cancelled)
+        self.shared
+            .lock()
+            .slots
+            .get(&command)
+            .is_some_and(|slot| slot.is_cancelled)
     }
 
-    fn answer(&mut self, seq: u64, at: Timestamp, command: CommandId, outcome: CommandOutcome) -> Result<(), Mismatch> {
+    fn answer(
+        &mut self,
+        seq: u64,
+        at: Timestamp,
+        command: CommandId,
+        outcome: CommandOutcome,
+    ) -> Result<(), Mismatch> {
         self.wake(seq, at, |shared| shared.lock().answer(command, outcome))
     }
 
-    fn wake(&mut self, seq: u64, at: Timestamp, change: impl FnOnce(&SharedReplayState)) -> Result<(), Mismatch> {
+    fn wake(
+        &mut self,
+        seq: u64,
+        at: Timestamp,
+        change: impl FnOnce(&SharedReplayState),
+    ) -> Result<(), Mismatch> {
         change(&self.shared);
         self.shared.lock().now = at;
         self.poll(seq)
@@ -244,7 +317,10 @@ impl ReplayMachine {
     fn cancel(&mut self, record: &Record) -> Result<(), Mismatch> {
         let before: Vec<CommandId> = self.state.open.keys().copied().collect();
         self.state.apply(record);
-        let ended: Vec<CommandId> = before.into_iter().filter(|id| !self.state.open.contains_key(id)).collect();
+        let ended: Vec<CommandId> = before
+            .into_iter()
+            .filter(|id| !self.state.open.contains_key(id))
+            .collect();
         self.wake(record.seq, record.at, |shared| shared.lock().cancel(&ended))
     }
 
@@ -262,7 +338,9 @@ impl ReplayMachine {
                 None => Ok(()),
                 Some(field) => Err((
                     Some(asked.describe()),
-                    inner.issues_later(&record.event).unwrap_or_else(|| field.describe("recorded", "now")),
+                    inner
+                        .issues_later(&record.event)
+                        .unwrap_or_else(|| field.describe("recorded", "now")),
                 )),
             },
         };
@@ -274,14 +352,29 @@ impl ReplayMachine {
             return Ok(());
         };
         let asked = asked.unwrap_or_else(|| {
-            let returned = if self.future.is_none() { ": the workflow has returned" } else { "" };
+            let returned = if self.future.is_none() {
+                ": the workflow has returned"
+            } else {
+                ""
+            };
             format!("nothing{returned}; {}", inner.position())
         });
-        let given_up = if let Event::CommandCancelled { target, .. } = &record.event { inner.slots.get(target) } else { None };
+        let given_up = if let Event::CommandCancelled { target, .. } = &record.event {
+            inner.slots.get(target)
+        } else {
+            None
+        };
         let given_up = given_up.and_then(|slot| slot.recorded_at.as_deref());
         let recorded = self.provenance.describe(&record.event, given_up);
         drop(inner);
-        Err(self.deviation(record.seq, &Deviation { recorded, asked, differs }))
+        Err(self.deviation(
+            record.seq,
+            &Deviation {
+                recorded,
+                asked,
+                differs,
+            },
+        ))
     }
 
     /// At the recorded end, the code must issue no more commands and end the same way.
@@ -290,21 +383,31 @@ impl ReplayMachine {
         let completed = matches!(record.event, Event::RunCompleted { .. });
         let (asked, differs) = match (inner.asked.front(), &self.ended) {
             (Some(command), _) => (command.describe(), "command: issued now, but not recorded"),
-            (None, None) if self.future.is_some() => {
-                (format!("the workflow still waits; {}", inner.position()), "end: recorded, but not reached now")
-            }
-            (None, Some(Ok(_))) if !completed && record.event != oversize::run_failed() => {
-                (format!("the workflow completes; {}", inner.position()), "end: recorded as not completed, now completed")
-            }
-            (None, Some(Err(error))) if completed => {
-                (format!("the workflow fails ({error}); {}", inner.position()), "end: recorded as completed, now failed")
-            }
+            (None, None) if self.future.is_some() => (
+                format!("the workflow still waits; {}", inner.position()),
+                "end: recorded, but not reached now",
+            ),
+            (None, Some(Ok(_))) if !completed && record.event != oversize::run_failed() => (
+                format!("the workflow completes; {}", inner.position()),
+                "end: recorded as not completed, now completed",
+            ),
+            (None, Some(Err(error))) if completed => (
+                format!("the workflow fails ({error}); {}", inner.position()),
+                "end: recorded as completed, now failed",
+            ),
             // In the worker the end was taken before it was recorded.
             (None, None | Some(_)) => return Ok(()),
         };
         let recorded = format!("the end of the run, {}", self.provenance.after());
         drop(inner);
-        Err(self.deviation(record.seq, &Deviation { recorded, asked, differs: differs.to_owned() }))
+        Err(self.deviation(
+            record.seq,
+            &Deviation {
+                recorded,
+                asked,
+                differs: differs.to_owned(),
+            },
+        ))
     }
 
     fn poll(&mut self, seq: u64) -> Result<(), Mismatch> {
@@ -321,7 +424,10 @@ impl ReplayMachine {
             }
             Ok(Poll::Pending) if self.shared.lock().continued.is_some() => self.continue_as_new(),
             Ok(Poll::Pending) => self.foreign_wait(),
-            Err(panic) => Some(format!("the workflow panicked: {}", panic_text(panic.as_ref()))),
+            Err(panic) => Some(format!(
+                "the workflow panicked: {}",
+                panic_text(panic.as_ref())
+            )),
         };
         match violation.or_else(|| self.shared.lock().violation.take()) {
             None => Ok(()),
@@ -330,10 +436,14 @@ impl ReplayMachine {
                 let workflow = &self.state.workflow;
                 let resume = self.program.resume(run);
                 let message = format!(
-                    "run {run:#} ({workflow}) broke a rule for workflows after event {seq}\n  {violation}\n  next: fix the \
-                     workflow, then {resume} with the new build; no progress was lost"
+                    "run {run:#} ({workflow}) broke a rule for workflows after event {seq}\n  \
+                     {violation}\n  next: fix the workflow, then {resume} with the new build; no \
+                     progress was lost"
                 );
-                Err(Mismatch { nondeterminism: false, message })
+                Err(Mismatch {
+                    nondeterminism: false,
+                    message,
+                })
             }
         }
     }
@@ -342,26 +452,35 @@ impl ReplayMachine {
     fn continue_as_new(&mut self) -> Option<String> {
         let workflow = self.shared.lock().continued.as_ref()?.0;
         if workflow != self.state.workflow {
-            return Some(format!("it continues as {workflow}, but a run can only continue as its own workflow"));
+            return Some(format!(
+                "it continues as {workflow}, but a run can only continue as its own workflow"
+            ));
         }
         // Open commands are cancelled, as if it had returned.
         self.future = None;
-        self.ended = Some(Ok(Json::field("continued_as", &successor(self.state.run).to_string())));
+        self.ended = Some(Ok(Json::field(
+            "continued_as",
+            &successor(self.state.run).to_string(),
+        )));
         None
     }
 
     fn foreign_wait(&self) -> Option<String> {
         if Arc::strong_count(&self.sentinel) > OWN_WAKERS {
             let position = self.shared.lock().position();
-            return Some(format!("it awaits a future that is not from its context (only ctx.* may be awaited); {position}"));
+            return Some(format!(
+                "it awaits a future that is not from its context (only ctx.* may be awaited); \
+                 {position}"
+            ));
         }
         let inner = self.shared.lock();
-        let answerable = inner.waits() || inner.asked.iter().any(|c| inner.slots.contains_key(&c.id));
+        let answerable =
+            inner.waits() || inner.asked.iter().any(|c| inner.slots.contains_key(&c.id));
         (!answerable).then(|| {
             let position = inner.position();
             format!(
-                "it is pending but waits for no command: it awaits a future that is not from its context, or one that was \
-                 already done; {position}"
+                "it is pending but waits for no command: it awaits a future that is not from its \
+                 context, or one that was already done; {position}"
             )
         })
     }

@@ -1,4 +1,5 @@
-//! Replay: from a history and a workflow function to the commands that come next. Pure: no clock, no disk, no tasks.
+//! Replay: from a history and a workflow function to the commands that come next. Pure: no clock,
+//! no disk, no tasks.
 
 mod command;
 mod lookahead;

@@ -23,8 +23,12 @@ impl Provenance {
         &self.build
     }
 
-    /// Tracks a recorded command and returns its location, moved out of the event since nothing else needs it.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the other commands have no place")]
+    /// Tracks a recorded command and returns its location, moved out of the event since nothing
+    /// else needs it.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the other commands have no place"
+    )]
     pub(crate) fn passed(&mut self, command: CommandId, event: &mut Event) -> Option<String> {
         let kind = kind_of(event);
         let site = match event {
@@ -39,12 +43,21 @@ impl Provenance {
         Some(site)
     }
 
-    /// One line for an event: kind, name, and its own or the nearest earlier source location. `given_up` is the location of a cancellation's target.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are not commands")]
+    /// One line for an event: kind, name, and its own or the nearest earlier source location.
+    /// `given_up` is the location of a cancellation's target.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the other events are not commands"
+    )]
     pub(crate) fn describe(&self, event: &Event, given_up: Option<&str>) -> String {
         let kind = kind_of(event);
         match event {
-            Event::ActivityScheduled { activity, summary, site, .. } => format!("{kind} {activity} ({summary}) at {site}"),
+            Event::ActivityScheduled {
+                activity,
+                summary,
+                site,
+                ..
+            } => format!("{kind} {activity} ({summary}) at {site}"),
             Event::TimerStarted { due_at, site, .. } => format!("{kind} until {due_at} at {site}"),
             Event::SignalAwaited { signal, site, .. } => format!("{kind} {signal} at {site}"),
             Event::GateOpened { gate, site, .. } => format!("{kind} {gate} at {site}"),
@@ -53,7 +66,9 @@ impl Provenance {
                 None => format!("{kind} of command {target}, {}", self.after()),
             },
             Event::PatchMarked { patch, .. } => format!("{kind} {patch}, {}", self.after()),
-            Event::ChangeHeld { key, .. } | Event::ChangeGivenBack { key, .. } => format!("{kind} {key}, {}", self.after()),
+            Event::ChangeHeld { key, .. } | Event::ChangeGivenBack { key, .. } => {
+                format!("{kind} {key}, {}", self.after())
+            }
             _ => format!("{kind}, {}", self.after()),
         }
     }

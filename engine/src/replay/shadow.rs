@@ -1,4 +1,5 @@
-//! Replays the same records on a shadow machine, so that nondeterminism shows on the first run, not weeks later.
+//! Replays the same records on a shadow machine, so that nondeterminism shows on the first run, not
+//! weeks later.
 
 use crate::event::Record;
 use crate::replay::ReplayMachine;
@@ -16,7 +17,11 @@ pub enum DeterminismCheck {
 impl Default for DeterminismCheck {
     /// Twice in a debug build: it costs a second replay.
     fn default() -> Self {
-        if cfg!(debug_assertions) { Self::Twice } else { Self::Once }
+        if cfg!(debug_assertions) {
+            Self::Twice
+        } else {
+            Self::Once
+        }
     }
 }
 
@@ -29,7 +34,11 @@ impl ReplayMachine {
     }
 
     /// Applies one record to both. Earlier commands were already compared.
-    pub(super) fn apply_with_shadow(&mut self, mut shadow: Box<Self>, record: Record) -> Result<(), Mismatch> {
+    pub(super) fn apply_with_shadow(
+        &mut self,
+        mut shadow: Box<Self>,
+        record: Record,
+    ) -> Result<(), Mismatch> {
         let seq = record.seq;
         let is_command = record.event.asked().is_some();
         let known = self.shared.lock().asked.len();
@@ -46,21 +55,34 @@ impl ReplayMachine {
     fn refuse_difference(&self, shadow: &Self, seq: u64, known: usize) -> Result<(), Mismatch> {
         let ours = self.shared.lock();
         let theirs = shadow.shared.lock();
-        let nondeterministic =
-            |first: &str, again: &str, differs: &str| Err(Mismatch::nondeterministic(self, seq, first, again, differs));
+        let nondeterministic = |first: &str, again: &str, differs: &str| {
+            Err(Mismatch::nondeterministic(self, seq, first, again, differs))
+        };
         let nothing = |position: String| format!("nothing; {position}");
         for place in known..ours.asked.len().max(theirs.asked.len()) {
             match (ours.asked.get(place), theirs.asked.get(place)) {
                 (Some(first), Some(again)) => {
                     if let Some(field) = compare(&first.to_event(), again) {
-                        return nondeterministic(&first.describe(), &again.describe(), &field.describe("first", "second"));
+                        return nondeterministic(
+                            &first.describe(),
+                            &again.describe(),
+                            &field.describe("first", "second"),
+                        );
                     }
                 }
                 (Some(first), None) => {
-                    return nondeterministic(&first.describe(), &nothing(theirs.position()), "command: only in the first replay");
+                    return nondeterministic(
+                        &first.describe(),
+                        &nothing(theirs.position()),
+                        "command: only in the first replay",
+                    );
                 }
                 (None, Some(again)) => {
-                    return nondeterministic(&nothing(ours.position()), &again.describe(), "command: only in the second replay");
+                    return nondeterministic(
+                        &nothing(ours.position()),
+                        &again.describe(),
+                        "command: only in the second replay",
+                    );
                 }
                 (None, None) => {}
             }
@@ -73,6 +95,10 @@ impl ReplayMachine {
             Some(Ok(output)) => format!("the workflow completes with {output}; {position}"),
             Some(Err(error)) => format!("the workflow fails ({error}); {position}"),
         };
-        nondeterministic(&end(self, ours.position()), &end(shadow, theirs.position()), "end of the run")
+        nondeterministic(
+            &end(self, ours.position()),
+            &end(shadow, theirs.position()),
+            "end of the run",
+        )
     }
 }

@@ -15,10 +15,14 @@ use crate::replay::mismatch::compare;
 use crate::replay::{CommandKind, CommandOutcome, Lookahead, WorkflowCommand};
 use crate::time::Timestamp;
 
-/// Shared by the context, its futures and the machine; only one of them runs at a time, so the lock is never contended.
+/// Shared by the context, its futures and the machine; only one of them runs at a time, so the lock
+/// is never contended.
 pub(crate) struct SharedReplayState(Mutex<ReplayState>);
 
-#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they are independent of each other"
+)]
 pub(crate) struct ReplayState {
     pub(crate) run: RunId,
     /// The time of the event that is being processed; a workflow's only clock.
@@ -106,38 +110,82 @@ impl SharedReplayState {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, ReplayState> {
-        // A panic in workflow code is caught and parks the run; the state behind it is not used again.
+        // A panic in workflow code is caught and parks the run; the state behind it is not used
+        // again.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl ReplayState {
     /// Issues a command that expects an outcome. `Err` is an immediate outcome, without a command.
-    pub(crate) fn issue(&mut self, kind: CommandKind, site: &'static Location<'static>) -> Result<CommandId, CommandOutcome> {
-        if !matches!(kind, CommandKind::Timer { is_deadline: true, .. }) && std::mem::take(&mut self.cancel_undelivered) {
+    pub(crate) fn issue(
+        &mut self,
+        kind: CommandKind,
+        site: &'static Location<'static>,
+    ) -> Result<CommandId, CommandOutcome> {
+        if !matches!(
+            kind,
+            CommandKind::Timer {
+                is_deadline: true,
+                ..
+            }
+        ) && std::mem::take(&mut self.cancel_undelivered)
+        {
             return Err(CommandOutcome::Cancelled);
         }
         let (wait, answer) = match &kind {
             CommandKind::Activity(asked) => (SlotWait::Activity(asked.options), None),
-            CommandKind::Timer { is_deadline, .. } => (SlotWait::Timer { is_deadline: *is_deadline }, None),
-            CommandKind::Signal { name } => (SlotWait::Signal(name.clone()), self.buffered_signal(name)),
-            CommandKind::Gate { name, .. } => (SlotWait::Gate(name.clone()), self.early_decisions.remove(name)),
-            CommandKind::Cancel { .. } | CommandKind::Patch { .. } | CommandKind::Hold { .. } | CommandKind::GiveBack { .. } => {
+            CommandKind::Timer { is_deadline, .. } => (
+                SlotWait::Timer {
+                    is_deadline: *is_deadline,
+                },
+                None,
+            ),
+            CommandKind::Signal { name } => {
+                (SlotWait::Signal(name.clone()), self.buffered_signal(name))
+            }
+            CommandKind::Gate { name, .. } => (
+                SlotWait::Gate(name.clone()),
+                self.early_decisions.remove(name),
+            ),
+            CommandKind::Cancel { .. }
+            | CommandKind::Patch { .. }
+            | CommandKind::Hold { .. }
+            | CommandKind::GiveBack { .. } => {
                 return Ok(self.mark(kind, site));
             }
         };
-        let is_once = matches!(&kind, CommandKind::Activity(asked) if asked.class.needs_outcome_check());
+        let is_once =
+            matches!(&kind, CommandKind::Activity(asked) if asked.class.needs_outcome_check());
         let id = self.mark(kind, site);
-        self.slots.insert(id, CommandSlot { answer, wait, recorded_at: None, is_once, doubted_at: None, is_cancelled: false });
+        self.slots.insert(
+            id,
+            CommandSlot {
+                answer,
+                wait,
+                recorded_at: None,
+                is_once,
+                doubted_at: None,
+                is_cancelled: false,
+            },
+        );
         Ok(id)
     }
 
     /// Issues a command that only needs recording.
-    pub(crate) fn mark(&mut self, kind: CommandKind, site: &'static Location<'static>) -> CommandId {
+    pub(crate) fn mark(
+        &mut self,
+        kind: CommandKind,
+        site: &'static Location<'static>,
+    ) -> CommandId {
         let id = CommandId(self.next_command);
         self.next_command += 1;
         let (of, name) = kind.label();
-        self.last_asked = Some(LastCommand { kind: of, name, site });
+        self.last_asked = Some(LastCommand {
+            kind: of,
+            name,
+            site,
+        });
         self.asked.push_back(WorkflowCommand { id, kind, site });
         id
     }
@@ -148,15 +196,23 @@ impl ReplayState {
             Some(LastCommand { kind, name, site }) if name.is_empty() => {
                 format!("its last command was a {kind} at {}", place(site))
             }
-            Some(LastCommand { kind, name, site }) => format!("its last command was {kind} {name} at {}", place(site)),
+            Some(LastCommand { kind, name, site }) => {
+                format!("its last command was {kind} {name} at {}", place(site))
+            }
             None => "it has not issued a command yet".to_owned(),
         }
     }
 
     /// Whether the code issues the recorded command, but later.
     pub(crate) fn issues_later(&self, event: &Event) -> Option<String> {
-        let later = self.asked.iter().find(|command| compare(event, command).is_none())?;
-        Some(format!("order: the recorded command now comes later, at {}", place(later.site)))
+        let later = self
+            .asked
+            .iter()
+            .find(|command| compare(event, command).is_none())?;
+        Some(format!(
+            "order: the recorded command now comes later, at {}",
+            place(later.site)
+        ))
     }
 
     /// Takes a command's outcome, if any.
@@ -171,7 +227,10 @@ impl ReplayState {
         if self.ending {
             return;
         }
-        let unanswered = self.slots.remove(&id).is_some_and(|slot| slot.answer.is_none());
+        let unanswered = self
+            .slots
+            .remove(&id)
+            .is_some_and(|slot| slot.answer.is_none());
         if unanswered {
             self.mark(CommandKind::Cancel { target: id }, site);
         }
@@ -179,17 +238,31 @@ impl ReplayState {
 
     pub(crate) fn answer(&mut self, id: CommandId, outcome: CommandOutcome) {
         // A cancelled command has no slot, so its outcome is ignored.
-        let Some(slot) = self.slots.get_mut(&id) else { return };
+        let Some(slot) = self.slots.get_mut(&id) else {
+            return;
+        };
         // A cancellation forwarded to a child is delivered when the child ends.
-        let is_back = slot.is_cancelled && matches!(&outcome, CommandOutcome::Failed(error) if error.code == CHILD_CANCELLED);
+        let is_back = slot.is_cancelled
+            && matches!(&outcome, CommandOutcome::Failed(error) if error.code == CHILD_CANCELLED);
         self.cancel_undelivered &= !is_back;
-        slot.answer.get_or_insert(if is_back { CommandOutcome::Cancelled } else { outcome });
+        slot.answer.get_or_insert(if is_back {
+            CommandOutcome::Cancelled
+        } else {
+            outcome
+        });
     }
 
     /// The run was cancelled, which ended these commands.
     pub(crate) fn cancel(&mut self, ended: &[CommandId]) {
-        let is_deadline =
-            |id| matches!(self.slots.get(id), Some(CommandSlot { wait: SlotWait::Timer { is_deadline: true }, .. }));
+        let is_deadline = |id| {
+            matches!(
+                self.slots.get(id),
+                Some(CommandSlot {
+                    wait: SlotWait::Timer { is_deadline: true },
+                    ..
+                })
+            )
+        };
         self.cancel_undelivered = ended.iter().all(is_deadline);
         self.is_cancelled = true;
         for id in ended {
@@ -202,14 +275,28 @@ impl ReplayState {
 
     /// Applies a step result supplied by a user.
     pub(crate) fn assume(&mut self, id: CommandId, output: Json) {
-        let timer = matches!(self.slots.get(&id).map(|slot| &slot.wait), Some(SlotWait::Timer { .. }));
-        self.answer(id, if timer { CommandOutcome::Fired } else { CommandOutcome::Completed(output) });
+        let timer = matches!(
+            self.slots.get(&id).map(|slot| &slot.wait),
+            Some(SlotWait::Timer { .. })
+        );
+        self.answer(
+            id,
+            if timer {
+                CommandOutcome::Fired
+            } else {
+                CommandOutcome::Completed(output)
+            },
+        );
     }
 
     pub(crate) fn signal(&mut self, name: &str, payload: Json) {
         match self.first_waiting(|wait| matches!(wait, SlotWait::Signal(n) if n == name)) {
             Some(id) => self.answer(id, CommandOutcome::Signal(payload)),
-            None => self.early_signals.entry(name.to_owned()).or_default().push_back(payload),
+            None => self
+                .early_signals
+                .entry(name.to_owned())
+                .or_default()
+                .push_back(payload),
         }
     }
 
@@ -228,15 +315,28 @@ impl ReplayState {
         let new_side = self.ahead.allows_patch(name, self.asked.len());
         self.patches.insert(name.to_owned(), new_side);
         if new_side {
-            self.mark(CommandKind::Patch { name: name.to_owned() }, site);
+            self.mark(
+                CommandKind::Patch {
+                    name: name.to_owned(),
+                },
+                site,
+            );
         }
         new_side
     }
 
     /// Accepts the marker of a change if the history has it here.
     pub(crate) fn deprecate_patch(&mut self, name: &str, site: &'static Location<'static>) {
-        if self.ahead.has_command(self.asked.len(), |event| matches!(event, Event::PatchMarked { patch, .. } if patch == name)) {
-            self.mark(CommandKind::Patch { name: name.to_owned() }, site);
+        if self.ahead.has_command(
+            self.asked.len(),
+            |event| matches!(event, Event::PatchMarked { patch, .. } if patch == name),
+        ) {
+            self.mark(
+                CommandKind::Patch {
+                    name: name.to_owned(),
+                },
+                site,
+            );
         }
     }
 
@@ -262,10 +362,16 @@ impl ReplayState {
     }
 
     fn buffered_signal(&mut self, name: &str) -> Option<CommandOutcome> {
-        self.early_signals.get_mut(name)?.pop_front().map(CommandOutcome::Signal)
+        self.early_signals
+            .get_mut(name)?
+            .pop_front()
+            .map(CommandOutcome::Signal)
     }
 
     fn first_waiting(&self, wanted: impl Fn(&SlotWait) -> bool) -> Option<CommandId> {
-        self.slots.iter().find(|(_, slot)| slot.answer.is_none() && wanted(&slot.wait)).map(|(id, _)| *id)
+        self.slots
+            .iter()
+            .find(|(_, slot)| slot.answer.is_none() && wanted(&slot.wait))
+            .map(|(id, _)| *id)
     }
 }

@@ -1,4 +1,5 @@
-//! A run's history in small chunks, for size-limited storage. Each digest covers the chunk's position and all earlier chunks, which detects changes, removal and reordering.
+//! A run's history in small chunks, for size-limited storage. Each digest covers the chunk's
+//! position and all earlier chunks, which detects changes, removal and reordering.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +13,8 @@ use crate::time::Timestamp;
 /// Covers a chunk and all earlier ones.
 pub type ChunkDigest = [u8; 32];
 
-/// Consecutive events of one run, a JSON object each. An event that is larger than a chunk fills several.
+/// Consecutive events of one run, a JSON object each. An event that is larger than a chunk fills
+/// several.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Chunk {
     /// The run that the events belong to.
@@ -58,13 +60,24 @@ impl Chunk {
     /// The digest of this one and of all before it.
     pub fn digest(&self) -> ChunkDigest {
         let mut hasher = blake3::Hasher::new();
-        hasher.update(&self.before).update(self.run.as_bytes()).update(&self.number.to_le_bytes()).update(&self.text);
+        hasher
+            .update(&self.before)
+            .update(self.run.as_bytes())
+            .update(&self.number.to_le_bytes())
+            .update(&self.text);
         *hasher.finalize().as_bytes()
     }
 
     fn behind(last: Option<&Self>, run: RunId, text: &[u8]) -> Self {
-        let (number, before) = last.map_or((1, ChunkDigest::default()), |last| (last.number + 1, last.digest()));
-        Self { run, number, before, text: text.to_owned() }
+        let (number, before) = last.map_or((1, ChunkDigest::default()), |last| {
+            (last.number + 1, last.digest())
+        });
+        Self {
+            run,
+            number,
+            before,
+            text: text.to_owned(),
+        }
     }
 
     fn takes(&mut self, line: &[u8], limit: usize) -> bool {
@@ -77,7 +90,12 @@ impl Chunk {
 }
 
 /// The chunks to write to append `records` after `last`. None exceeds `limit`.
-pub fn grow(run: RunId, last: Option<&Chunk>, records: &[Record], limit: usize) -> Result<Growth, ReplicaError> {
+pub fn grow(
+    run: RunId,
+    last: Option<&Chunk>,
+    records: &[Record],
+    limit: usize,
+) -> Result<Growth, ReplicaError> {
     let mut growth = Growth::default();
     for record in records {
         let line = line(record).map_err(ReplicaError::refused)?;
@@ -91,7 +109,11 @@ pub fn grow(run: RunId, last: Option<&Chunk>, records: &[Record], limit: usize) 
                 continue;
             }
         }
-        if growth.new.last_mut().is_some_and(|new| new.takes(&line, limit)) {
+        if growth
+            .new
+            .last_mut()
+            .is_some_and(|new| new.takes(&line, limit))
+        {
             continue;
         }
         for part in line.chunks(limit.max(1)) {
@@ -110,7 +132,10 @@ pub fn events(run: RunId, chunks: &[Chunk]) -> Result<Vec<Record>, ChunkError> {
     for chunk in chunks {
         let expect = Chunk::behind(last, run, &[]);
         if (chunk.run, chunk.number, chunk.before) != (run, expect.number, expect.before) {
-            return Err(ChunkError { number: expect.number, detail: "it does not follow the previous one".to_owned() });
+            return Err(ChunkError {
+                number: expect.number,
+                detail: "it does not follow the previous one".to_owned(),
+            });
         }
         text.extend_from_slice(&chunk.text);
         last = Some(chunk);
@@ -118,25 +143,59 @@ pub fn events(run: RunId, chunks: &[Chunk]) -> Result<Vec<Record>, ChunkError> {
     let number = last.map_or(1, |last| last.number);
     // A recorded value may contain newlines, so lines are only for readability.
     let lines = serde_json::Deserializer::from_slice(&text).into_iter::<ChunkLine>();
-    let line = |line: Result<ChunkLine, _>| line.map_err(|error| format!("an event can't be read: {error}"));
-    lines.map(|read| line(read).and_then(|line| record(run, line)).map_err(|detail| ChunkError { number, detail })).collect()
+    let line = |line: Result<ChunkLine, _>| {
+        line.map_err(|error| format!("an event can't be read: {error}"))
+    };
+    lines
+        .map(|read| {
+            line(read)
+                .and_then(|line| record(run, line))
+                .map_err(|detail| ChunkError { number, detail })
+        })
+        .collect()
 }
 
 fn line(record: &Record) -> Result<Vec<u8>, serde_json::Error> {
     let event = Json::of(&record.event)?;
-    let mut line = serde_json::to_vec(&ChunkLine { format: JournalFormat::CURRENT.0, seq: record.seq, at: record.at, event })?;
+    let mut line = serde_json::to_vec(&ChunkLine {
+        format: JournalFormat::CURRENT.0,
+        seq: record.seq,
+        at: record.at,
+        event,
+    })?;
     line.push(b'\n');
     Ok(line)
 }
 
-fn record(run: RunId, ChunkLine { format, seq, at, event }: ChunkLine) -> Result<Record, String> {
+fn record(
+    run: RunId,
+    ChunkLine {
+        format,
+        seq,
+        at,
+        event,
+    }: ChunkLine,
+) -> Result<Record, String> {
     if format > JournalFormat::CURRENT.0 {
-        return Err(format!("event {seq} has format {format}, from a newer windlass"));
+        return Err(format!(
+            "event {seq} has format {format}, from a newer windlass"
+        ));
     }
-    let event = decode_event(event.as_str().as_bytes(), JournalFormat(format)).map_err(|failure| match failure {
-        DecodeFailure::Unknown(name) => format!("event {seq} is a {name}, from a newer windlass"),
-        DecodeFailure::Malformed(detail) => format!("event {seq} can't be read: {detail}"),
-    })?;
+    let event =
+        decode_event(event.as_str().as_bytes(), JournalFormat(format)).map_err(|failure| {
+            match failure {
+                DecodeFailure::Unknown(name) => {
+                    format!("event {seq} is a {name}, from a newer windlass")
+                }
+                DecodeFailure::Malformed(detail) => format!("event {seq} can't be read: {detail}"),
+            }
+        })?;
     // Global numbers are local to each journal.
-    Ok(Record { global: 0, run, seq, at, event })
+    Ok(Record {
+        global: 0,
+        run,
+        seq,
+        at,
+        event,
+    })
 }

@@ -26,7 +26,10 @@ pub struct ReplicaContents {
 impl ReplicaContents {
     /// Applies a run's next record; fails on a gap.
     pub fn absorb(&mut self, record: &Record) -> Result<(), String> {
-        let held = self.runs.entry(record.run).or_insert(ReplicatedRun { last_seq: 0, digest: [0; 32] });
+        let held = self.runs.entry(record.run).or_insert(ReplicatedRun {
+            last_seq: 0,
+            digest: [0; 32],
+        });
         if record.seq != held.last_seq + 1 {
             return Err(format!(
                 "found event {} of run {:#} where event {} should be",
@@ -37,8 +40,15 @@ impl ReplicaContents {
         }
         let event = serde_json::to_vec(&record.event).map_err(|error| error.to_string())?;
         let mut hasher = blake3::Hasher::new();
-        hasher.update(&held.digest).update(&record.seq.to_le_bytes()).update(&record.at.as_micros().to_le_bytes()).update(&event);
-        *held = ReplicatedRun { last_seq: record.seq, digest: *hasher.finalize().as_bytes() };
+        hasher
+            .update(&held.digest)
+            .update(&record.seq.to_le_bytes())
+            .update(&record.at.as_micros().to_le_bytes())
+            .update(&event);
+        *held = ReplicatedRun {
+            last_seq: record.seq,
+            digest: *hasher.finalize().as_bytes(),
+        };
         Ok(())
     }
 

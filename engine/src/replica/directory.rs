@@ -1,4 +1,5 @@
-//! A replica in a directory: a network share, USB drive or other disk. All I/O runs off the event loop, because a share may hang.
+//! A replica in a directory: a network share, USB drive or other disk. All I/O runs off the event
+//! loop, because a share may hang.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::Write as _;
@@ -49,7 +50,13 @@ struct OpenDirectory {
 impl Directory {
     /// A journal's replica in an existing directory.
     pub fn new(root: &Path, journal: &str, clock: Arc<dyn Clock>) -> Self {
-        Self { root: root.to_owned(), journal: journal.to_owned(), media: Arc::new(FileSystem), clock, open: None }
+        Self {
+            root: root.to_owned(),
+            journal: journal.to_owned(),
+            media: Arc::new(FileSystem),
+            clock,
+            open: None,
+        }
     }
 
     /// Replaces the file system for log writes, for tests.
@@ -73,7 +80,9 @@ impl ReplicaTarget for Directory {
         let media = self.media.clone();
         let clock = self.clock.clone();
         async move {
-            let opened = tokio::task::spawn_blocking(move || open(&root, journal, required, (&media, clock.as_ref())));
+            let opened = tokio::task::spawn_blocking(move || {
+                open(&root, journal, required, (&media, clock.as_ref()))
+            });
             let (open, held) = opened.await.map_err(ReplicaError::trouble)??;
             self.open = Some(open);
             Ok(held)
@@ -82,7 +91,10 @@ impl ReplicaTarget for Directory {
     }
 
     fn vouch(&mut self) -> BoxFuture<'_, Result<(), ReplicaError>> {
-        let manifest = DirectoryManifest { journal: self.journal.clone(), required: true };
+        let manifest = DirectoryManifest {
+            journal: self.journal.clone(),
+            required: true,
+        };
         let dir = self.root.join(&self.journal);
         let media = self.media.clone();
         async move {
@@ -99,7 +111,12 @@ impl ReplicaTarget for Directory {
         async move {
             let mut open = open.ok_or_else(|| ReplicaError::trouble("it is not open"))?;
             let written = tokio::task::spawn_blocking(move || open.append(records).map(|()| open));
-            self.open = Some(written.await.map_err(ReplicaError::trouble)?.map_err(|error| replica_error(&error))?);
+            self.open = Some(
+                written
+                    .await
+                    .map_err(ReplicaError::trouble)?
+                    .map_err(|error| replica_error(&error))?,
+            );
             Ok(())
         }
         .boxed()
@@ -108,7 +125,18 @@ impl ReplicaTarget for Directory {
 
 impl OpenDirectory {
     fn append(&mut self, records: Vec<Record>) -> Result<(), JournalError> {
-        let event = |Record { run, seq, at, event, .. }| NewEvent { run, seq, at, event };
+        let event = |Record {
+                         run,
+                         seq,
+                         at,
+                         event,
+                         ..
+                     }| NewEvent {
+            run,
+            seq,
+            at,
+            event,
+        };
         let events: Vec<NewEvent> = records.into_iter().map(event).collect();
         self.log.append(&events).map(drop)
     }
@@ -127,49 +155,91 @@ fn open(
     let log_dir = dir.join("log");
     make(&dir, &log_dir, root, media.as_ref())?;
     let lock = WorkerLock::take(&dir, clock.now()).map_err(|error| replica_error(&error))?;
-    let mut opened = Log::open(log_dir.clone(), Arc::clone(media), SEGMENT_BYTES).map_err(|error| replica_error(&error))?;
+    let mut opened = Log::open(log_dir.clone(), Arc::clone(media), SEGMENT_BYTES)
+        .map_err(|error| replica_error(&error))?;
     // A replica's log only ever has one writer, so it needs no distinct incarnations.
     opened.log.set_incarnation(1);
     let held = read(log_dir, &opened.log)?;
     let vouches = read_manifest(&dir.join(MANIFEST)).is_some_and(|manifest| manifest.required);
-    write_manifest(&dir, &DirectoryManifest { journal, required: required && vouches }, media.as_ref())?;
-    Ok((OpenDirectory { log: opened.log, _lock: lock }, held))
+    write_manifest(
+        &dir,
+        &DirectoryManifest {
+            journal,
+            required: required && vouches,
+        },
+        media.as_ref(),
+    )?;
+    Ok((
+        OpenDirectory {
+            log: opened.log,
+            _lock: lock,
+        },
+        held,
+    ))
 }
 
 /// Reads the whole replica and verifies its hash chain.
 fn read(log_dir: PathBuf, log: &Log) -> Result<ReplicaContents, ReplicaError> {
-    let mut scan = Scanner::new(log_dir, crate::journal::Position::START).checking_chain().until(log.durable().end);
+    let mut scan = Scanner::new(log_dir, crate::journal::Position::START)
+        .checking_chain()
+        .until(log.durable().end);
     let mut held = ReplicaContents::default();
     while scan.advance().map_err(|error| replica_error(&error))? {
         if let Some(record) = scan.record().map_err(|error| replica_error(&error))? {
-            held.absorb(&record).map_err(|detail| replica_error(&scan.damage_here(detail)))?;
+            held.absorb(&record)
+                .map_err(|detail| replica_error(&scan.damage_here(detail)))?;
         }
     }
     Ok(held)
 }
 
 fn make(dir: &Path, log_dir: &Path, root: &Path, media: &dyn Media) -> Result<(), ReplicaError> {
-    let failed = |error: std::io::Error| ReplicaError::trouble(format!("creating {}: {error}", dir.display()));
-    private::refuse_link(dir).and_then(|()| private::refuse_link(log_dir)).map_err(failed)?;
+    let failed = |error: std::io::Error| {
+        ReplicaError::trouble(format!("creating {}: {error}", dir.display()))
+    };
+    private::refuse_link(dir)
+        .and_then(|()| private::refuse_link(log_dir))
+        .map_err(failed)?;
     if log_dir.is_dir() {
         return Ok(());
     }
-    DirBuilder::new().recursive(true).mode(0o700).create(log_dir).map_err(failed)?;
-    media.sync_dir(dir).and_then(|()| media.sync_dir(root)).map_err(failed)
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(log_dir)
+        .map_err(failed)?;
+    media
+        .sync_dir(dir)
+        .and_then(|()| media.sync_dir(root))
+        .map_err(failed)
 }
 
 /// Writes the replica's metadata durably, if it changed.
-fn write_manifest(dir: &Path, manifest: &DirectoryManifest, media: &dyn Media) -> Result<(), ReplicaError> {
+fn write_manifest(
+    dir: &Path,
+    manifest: &DirectoryManifest,
+    media: &dyn Media,
+) -> Result<(), ReplicaError> {
     let path = dir.join(MANIFEST);
     if read_manifest(&path).is_some_and(|known| known == *manifest) {
         return Ok(());
     }
-    let failed = |error: std::io::Error| ReplicaError::trouble(format!("writing {}: {error}", path.display()));
+    let failed = |error: std::io::Error| {
+        ReplicaError::trouble(format!("writing {}: {error}", path.display()))
+    };
     let text = serde_json::to_vec(manifest).map_err(ReplicaError::trouble)?;
     let new = dir.join("mirror.json.new");
     let write = |mut file: File| file.write_all(&text).and_then(|()| file.sync_all());
-    private::options().write(true).create(true).truncate(true).open(&new).and_then(write).map_err(failed)?;
-    fs::rename(&new, &path).and_then(|()| media.sync_dir(dir)).map_err(failed)
+    private::options()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .open(&new)
+        .and_then(write)
+        .map_err(failed)?;
+    fs::rename(&new, &path)
+        .and_then(|()| media.sync_dir(dir))
+        .map_err(failed)
 }
 
 pub(super) fn read_manifest(path: &Path) -> Option<DirectoryManifest> {
@@ -182,9 +252,13 @@ fn replica_error(error: &JournalError) -> ReplicaError {
         JournalError::Corrupt { .. }
         | JournalError::NewerFormat { .. }
         | JournalError::NewerRecord { .. }
-        | JournalError::UnknownEvent { .. } => ReplicaError::refused(format!("it can't be used: {error}")),
+        | JournalError::UnknownEvent { .. } => {
+            ReplicaError::refused(format!("it can't be used: {error}"))
+        }
         JournalError::NoSpace { .. } => ReplicaError::trouble("no space left"),
-        JournalError::Locked { owner } => ReplicaError::trouble(format!("another windlass is writing to it: {owner}")),
+        JournalError::Locked { owner } => {
+            ReplicaError::trouble(format!("another windlass is writing to it: {owner}"))
+        }
         JournalError::Conflict { .. }
         | JournalError::TooLarge { .. }
         | JournalError::SyncFailed { .. }

@@ -26,7 +26,8 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// A recovered replica is noticed within a minute.
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
-/// A target silent for this long is reported as failing. The call is still awaited, to avoid duplicate writes.
+/// A target silent for this long is reported as failing. The call is still awaited, to avoid
+/// duplicate writes.
 const SLOW_AFTER: Duration = Duration::from_secs(10);
 
 /// Which runs a replica keeps.
@@ -68,7 +69,11 @@ impl Follower {
             selection,
             unwanted: HashSet::new(),
             clock,
-            publisher: StatePublisher::new(ReplicaState { held_to: known.held_to, runs: known.runs, ..ReplicaState::default() }),
+            publisher: StatePublisher::new(ReplicaState {
+                held_to: known.held_to,
+                runs: known.runs,
+                ..ReplicaState::default()
+            }),
             failures: 0,
         }
     }
@@ -92,15 +97,24 @@ impl Follower {
             if matches!(error, ReplicaError::Refused(_)) {
                 return;
             }
-            let pause = FIRST_PAUSE.saturating_mul(1 << self.failures.min(6)).min(MAX_PAUSE);
+            let pause = FIRST_PAUSE
+                .saturating_mul(1 << self.failures.min(6))
+                .min(MAX_PAUSE);
             self.failures += 1;
-            self.clock.sleep_until(self.clock.now().plus(pause.mul_f64(self.clock.speed()))).await;
+            self.clock
+                .sleep_until(self.clock.now().plus(pause.mul_f64(self.clock.speed())))
+                .await;
         }
     }
 
     /// Opens the replica and copies until the first error or the journal's end.
     async fn session(&mut self) -> Result<(), ReplicaError> {
-        let held = warn_if_slow(&self.publisher, &self.clock, self.target.open(self.required)).await?;
+        let held = warn_if_slow(
+            &self.publisher,
+            &self.clock,
+            self.target.open(self.required),
+        )
+        .await?;
         let ended = self.verify(&held).await?;
         let held = self.without(ended, held).await?;
         self.publisher.attached(&held);
@@ -121,7 +135,12 @@ impl Follower {
             }
             let missing = self.missing(records, &held);
             if !missing.is_empty() {
-                warn_if_slow(&self.publisher, &self.clock, self.target.put(missing.clone())).await?;
+                warn_if_slow(
+                    &self.publisher,
+                    &self.clock,
+                    self.target.put(missing.clone()),
+                )
+                .await?;
                 self.publisher.put(&missing);
             }
             self.failures = 0;
@@ -130,16 +149,28 @@ impl Follower {
     }
 
     /// Lets the replica drop ended runs.
-    async fn without(&mut self, mut ended: BTreeSet<RunId>, mut held: ReplicaContents) -> Result<ReplicaContents, ReplicaError> {
+    async fn without(
+        &mut self,
+        mut ended: BTreeSet<RunId>,
+        mut held: ReplicaContents,
+    ) -> Result<ReplicaContents, ReplicaError> {
         ended.retain(|run| !held.let_go.contains(run));
         if !ended.is_empty() {
-            held.let_go.extend(warn_if_slow(&self.publisher, &self.clock, self.target.release_ended(ended)).await?);
+            held.let_go.extend(
+                warn_if_slow(
+                    &self.publisher,
+                    &self.clock,
+                    self.target.release_ended(ended),
+                )
+                .await?,
+            );
             held.runs.retain(|run, _| !held.let_go.contains(run));
         }
         Ok(held)
     }
 
-    /// Refuses a replica with records that this journal lacks. Returns the selected runs that have ended here.
+    /// Refuses a replica with records that this journal lacks. Returns the selected runs that have
+    /// ended here.
     async fn verify(&mut self, held: &ReplicaContents) -> Result<BTreeSet<RunId>, ReplicaError> {
         // An unmounted share looks like an empty directory.
         let had = self.publisher.runs();
@@ -172,15 +203,21 @@ impl Follower {
         }
         open.retain(|run| !ended.contains(run));
         if let Some(run) = open.intersection(&held.let_go).next() {
-            return Err(ReplicaError::refused(format!("run {run:#} has ended there, but is still open in this journal")));
+            return Err(ReplicaError::refused(format!(
+                "run {run:#} has ended there, but is still open in this journal"
+            )));
         }
         ended.retain(|run| !self.unwanted.contains(run));
-        let ahead = held.runs.iter().find(|(run, there)| ours.last_seq(**run) < there.last_seq);
+        let ahead = held
+            .runs
+            .iter()
+            .find(|(run, there)| ours.last_seq(**run) < there.last_seq);
         ahead.map_or(Ok(ended), |(run, there)| {
             let last = there.last_seq;
             let have = ours.last_seq(*run);
             Err(ReplicaError::refused(format!(
-                "it has {last} events of run {run:#}, this journal only {have}: adopt the run from it first"
+                "it has {last} events of run {run:#}, this journal only {have}: adopt the run \
+                 from it first"
             )))
         })
     }
@@ -192,13 +229,17 @@ impl Follower {
     }
 
     fn at_end(&self) -> bool {
-        self.tail.as_ref().is_none_or(|tail| tail.read_to() >= self.durable.borrow().global)
+        self.tail
+            .as_ref()
+            .is_none_or(|tail| tail.read_to() >= self.durable.borrow().global)
     }
 
     /// The next durable records, read off the event loop.
     async fn read(&mut self) -> Result<Vec<Record>, ReplicaError> {
         let Some(mut tail) = self.tail.take() else {
-            return Err(ReplicaError::refused("reading the journal crashed; this is a bug in windlass, please report it"));
+            return Err(ReplicaError::refused(
+                "reading the journal crashed; this is a bug in windlass, please report it",
+            ));
         };
         let read = tokio::task::spawn_blocking(move || {
             let records = tail.next_batch(BATCH_RECORDS, BATCH_BYTES);
@@ -206,20 +247,31 @@ impl Follower {
         });
         let (tail, records) = read.await.map_err(ReplicaError::refused)?;
         self.tail = Some(tail);
-        records.map_err(|error: JournalError| ReplicaError::refused(format!("the journal can't be read: {error}")))
+        records.map_err(|error: JournalError| {
+            ReplicaError::refused(format!("the journal can't be read: {error}"))
+        })
     }
 
     /// The selected records that the replica lacks.
     fn missing(&mut self, records: Vec<Record>, held: &ReplicaContents) -> Vec<Record> {
         let mut missing = records;
-        missing
-            .retain(|record| self.wants(record) && !held.let_go.contains(&record.run) && record.seq > held.last_seq(record.run));
+        missing.retain(|record| {
+            self.wants(record)
+                && !held.let_go.contains(&record.run)
+                && record.seq > held.last_seq(record.run)
+        });
         missing
     }
 
     /// Whether a record belongs in the replica. A run's first event names its cluster.
     fn wants(&mut self, record: &Record) -> bool {
-        if let (Event::RunStarted { cluster: Some(bound), .. }, Selection::OfCluster(ours)) = (&record.event, &self.selection)
+        if let (
+            Event::RunStarted {
+                cluster: Some(bound),
+                ..
+            },
+            Selection::OfCluster(ours),
+        ) = (&record.event, &self.selection)
             && bound != ours
         {
             self.unwanted.insert(record.run);
@@ -229,16 +281,26 @@ impl Follower {
 }
 
 /// Refuses a replica whose history of a run differs from ours, as of its last event.
-fn check_common_prefix(record: &Record, ours: &ReplicaContents, held: &ReplicaContents) -> Result<(), ReplicaError> {
+fn check_common_prefix(
+    record: &Record,
+    ours: &ReplicaContents,
+    held: &ReplicaContents,
+) -> Result<(), ReplicaError> {
     let run = record.run;
     if record.seq == held.last_seq(run) && ours.runs.get(&run) != held.runs.get(&run) {
-        return Err(ReplicaError::refused(format!("its history of run {run:#} differs from this journal's")));
+        return Err(ReplicaError::refused(format!(
+            "its history of run {run:#} differs from this journal's"
+        )));
     }
     Ok(())
 }
 
 /// Waits for the target, and reports if it is slow.
-async fn warn_if_slow<T>(publisher: &StatePublisher, clock: &Arc<dyn Clock>, answer: impl Future<Output = T>) -> T {
+async fn warn_if_slow<T>(
+    publisher: &StatePublisher,
+    clock: &Arc<dyn Clock>,
+    answer: impl Future<Output = T>,
+) -> T {
     let mut answer = pin!(answer);
     let asked = clock.now();
     tokio::select! {

@@ -1,4 +1,5 @@
-//! Replicates committed records to survive the loss of a machine: the follower, its guarantees to the worker, and the targets. A replica only holds records that are durable in the journal.
+//! Replicates committed records to survive the loss of a machine: the follower, its guarantees to
+//! the worker, and the targets. A replica only holds records that are durable in the journal.
 
 mod chunk;
 mod contents;
@@ -27,23 +28,37 @@ pub trait ReplicaTarget: Send + 'static {
     /// Its display name: a path, or `cluster`.
     fn name(&self) -> String;
 
-    /// Opens it, or reopens it after an error, and returns what it holds. Unless `required`, any earlier guarantee is withdrawn before this returns.
+    /// Opens it, or reopens it after an error, and returns what it holds. Unless `required`, any
+    /// earlier guarantee is withdrawn before this returns.
     fn open(&mut self, required: bool) -> BoxFuture<'_, Result<ReplicaContents, ReplicaError>>;
 
-    /// Reports the ended runs, once the replica is verified as this journal's. A size-limited target drops them and keeps only the fact that they ended. The returned runs are not replicated again.
-    fn release_ended(&mut self, ended: BTreeSet<RunId>) -> BoxFuture<'_, Result<BTreeSet<RunId>, ReplicaError>> {
-        #[expect(deprecated, reason = "targets that implement the former name must still be called")]
+    /// Reports the ended runs, once the replica is verified as this journal's. A size-limited
+    /// target drops them and keeps only the fact that they ended. The returned runs are not
+    /// replicated again.
+    fn release_ended(
+        &mut self,
+        ended: BTreeSet<RunId>,
+    ) -> BoxFuture<'_, Result<BTreeSet<RunId>, ReplicaError>> {
+        #[expect(
+            deprecated,
+            reason = "targets that implement the former name must still be called"
+        )]
         self.let_go(ended)
     }
 
     /// The former name of [`release_ended`](Self::release_ended), which calls it by default.
     #[deprecated(note = "renamed to `release_ended`")]
-    fn let_go(&mut self, ended: BTreeSet<RunId>) -> BoxFuture<'_, Result<BTreeSet<RunId>, ReplicaError>> {
+    fn let_go(
+        &mut self,
+        ended: BTreeSet<RunId>,
+    ) -> BoxFuture<'_, Result<BTreeSet<RunId>, ReplicaError>> {
         drop(ended);
         async { Ok(BTreeSet::new()) }.boxed()
     }
 
-    /// Guarantees to adopters, from now on, that every intent was replicated before its external change. Called once fully caught up: records from before it was required may already have been acted on.
+    /// Guarantees to adopters, from now on, that every intent was replicated before its external
+    /// change. Called once fully caught up: records from before it was required may already have
+    /// been acted on.
     fn vouch(&mut self) -> BoxFuture<'_, Result<(), ReplicaError>>;
 
     /// Makes the records durable there, in the order given. After an error it is opened again.

@@ -44,7 +44,12 @@ impl ReplicaCopy {
         records: impl IntoIterator<Item = Result<Record, String>>,
     ) -> Result<Self, String> {
         let mut held = ReplicaContents::default();
-        let mut copy = Self { journal, required, open: BTreeMap::new(), ended: BTreeSet::new() };
+        let mut copy = Self {
+            journal,
+            required,
+            open: BTreeMap::new(),
+            ended: BTreeSet::new(),
+        };
         for record in records {
             let record = record?;
             held.absorb(&record)?;
@@ -61,12 +66,25 @@ impl ReplicaCopy {
 
 /// The latest history of each run that has not ended in any replica, oldest run first.
 ///
-/// An adopted run is in two replicas, and its former worker may have written after losing it. So the history with more adoptions wins, then the longer one. Histories that diverged without an adoption are an error.
+/// An adopted run is in two replicas, and its former worker may have written after losing it. So
+/// the history with more adoptions wins, then the longer one. Histories that diverged without an
+/// adoption are an error.
 pub fn adoptable(copies: &[ReplicaCopy]) -> Result<Vec<Adoptable>, ReplicaError> {
     let mut found: BTreeMap<RunId, Adoptable> = BTreeMap::new();
-    let open = copies.iter().flat_map(|copy| copy.open.iter().map(move |(run, records)| (copy, *run, records)));
-    for (copy, run, records) in open.filter(|(_, run, _)| !copies.iter().any(|copy| copy.ended.contains(run))) {
-        let this = Adoptable { run, journal: copy.journal.clone(), required: copy.required, records: records.clone() };
+    let open = copies.iter().flat_map(|copy| {
+        copy.open
+            .iter()
+            .map(move |(run, records)| (copy, *run, records))
+    });
+    for (copy, run, records) in
+        open.filter(|(_, run, _)| !copies.iter().any(|copy| copy.ended.contains(run)))
+    {
+        let this = Adoptable {
+            run,
+            journal: copy.journal.clone(),
+            required: copy.required,
+            records: records.clone(),
+        };
         match found.remove(&run) {
             None => found.insert(run, this),
             Some(other) => found.insert(run, latest(other, this)?),
@@ -78,15 +96,26 @@ pub fn adoptable(copies: &[ReplicaCopy]) -> Result<Vec<Adoptable>, ReplicaError>
 }
 
 fn latest(one: Adoptable, other: Adoptable) -> Result<Adoptable, ReplicaError> {
-    let adoptions = |run: &Adoptable| run.records.iter().filter(|r| matches!(r.event, Event::RunAdopted { .. })).count();
+    let adoptions = |run: &Adoptable| {
+        run.records
+            .iter()
+            .filter(|r| matches!(r.event, Event::RunAdopted { .. }))
+            .count()
+    };
     let rank = |run: &Adoptable| (adoptions(run), run.records.len());
-    let (less, more) = if rank(&one) <= rank(&other) { (one, other) } else { (other, one) };
+    let (less, more) = if rank(&one) <= rank(&other) {
+        (one, other)
+    } else {
+        (other, one)
+    };
     let same = |(a, b): (&Record, &Record)| (a.seq, a.at, &a.event) == (b.seq, b.at, &b.event);
     if adoptions(&less) == adoptions(&more) && !less.records.iter().zip(&more.records).all(same) {
         let run = less.run;
         let a = less.journal;
         let b = more.journal;
-        return Err(ReplicaError::refused(format!("run {run:#} continued separately in journals {a} and {b}")));
+        return Err(ReplicaError::refused(format!(
+            "run {run:#} continued separately in journals {a} and {b}"
+        )));
     }
     Ok(more)
 }
@@ -96,18 +125,42 @@ pub fn read_directory(root: &Path) -> Result<Vec<ReplicaCopy>, ReplicaError> {
     if root.join("log").is_dir() {
         return Ok(vec![read_one(root)?]);
     }
-    let failed = |error: std::io::Error| ReplicaError::trouble(format!("{} can't be read: {error}", root.display()));
-    let mut folders: Vec<_> = fs::read_dir(root).map_err(failed)?.collect::<Result<_, _>>().map_err(failed)?;
+    let failed = |error: std::io::Error| {
+        ReplicaError::trouble(format!("{} can't be read: {error}", root.display()))
+    };
+    let mut folders: Vec<_> = fs::read_dir(root)
+        .map_err(failed)?
+        .collect::<Result<_, _>>()
+        .map_err(failed)?;
     folders.sort_by_key(fs::DirEntry::file_name);
-    folders.iter().map(fs::DirEntry::path).filter(|path| path.join("log").is_dir()).map(|path| read_one(&path)).collect()
+    folders
+        .iter()
+        .map(fs::DirEntry::path)
+        .filter(|path| path.join("log").is_dir())
+        .map(|path| read_one(&path))
+        .collect()
 }
 
 fn read_one(dir: &Path) -> Result<ReplicaCopy, ReplicaError> {
     let manifest = read_manifest(&dir.join(MANIFEST));
-    let name = dir.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    let name = dir
+        .file_name()
+        .map(|name| name.to_string_lossy().into_owned())
+        .unwrap_or_default();
     let mut scan = Scanner::new(dir.join("log"), Position::START).checking_chain();
-    let mut next = || -> Result<Option<Record>, JournalError> { if scan.advance()? { scan.record() } else { Ok(None) } };
-    let records = std::iter::from_fn(|| next().transpose()).map(|record| record.map_err(|error| error.to_string()));
-    ReplicaCopy::of(name, manifest.is_some_and(|manifest| manifest.required), records)
-        .map_err(|detail| ReplicaError::refused(format!("{} can't be used: {detail}", dir.display())))
+    let mut next = || -> Result<Option<Record>, JournalError> {
+        if scan.advance()? {
+            scan.record()
+        } else {
+            Ok(None)
+        }
+    };
+    let records = std::iter::from_fn(|| next().transpose())
+        .map(|record| record.map_err(|error| error.to_string()));
+    ReplicaCopy::of(
+        name,
+        manifest.is_some_and(|manifest| manifest.required),
+        records,
+    )
+    .map_err(|detail| ReplicaError::refused(format!("{} can't be used: {detail}", dir.display())))
 }

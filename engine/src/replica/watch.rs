@@ -56,7 +56,8 @@ struct PublishedState {
 pub enum BarrierCondition {
     /// The replica has every event of the run.
     Holds,
-    /// The replica is no longer marked as required. Until then it would guarantee more than it holds.
+    /// The replica is no longer marked as required. Until then it would guarantee more than it
+    /// holds.
     KnowsItIsNotRequired,
 }
 
@@ -69,12 +70,21 @@ pub struct Barrier {
 
 impl StatePublisher {
     pub(super) fn new(state: ReplicaState) -> Self {
-        let known = PublishedState { state, ..PublishedState::default() };
-        Self { known: Arc::new(Mutex::new(known)), changes: watch::Sender::new(0) }
+        let known = PublishedState {
+            state,
+            ..PublishedState::default()
+        };
+        Self {
+            known: Arc::new(Mutex::new(known)),
+            changes: watch::Sender::new(0),
+        }
     }
 
     pub(super) fn watch(&self) -> ReplicaWatch {
-        ReplicaWatch { known: Arc::clone(&self.known), changes: self.changes.subscribe() }
+        ReplicaWatch {
+            known: Arc::clone(&self.known),
+            changes: self.changes.subscribe(),
+        }
     }
 
     /// The number of runs it is known to have held.
@@ -84,7 +94,11 @@ impl StatePublisher {
 
     pub(super) fn attached(&self, held: &ReplicaContents) {
         self.change(|known| {
-            known.runs = held.runs.iter().map(|(run, held)| (*run, held.last_seq)).collect();
+            known.runs = held
+                .runs
+                .iter()
+                .map(|(run, held)| (*run, held.last_seq))
+                .collect();
             known.state.runs = known.runs.len() + held.let_go.len();
             known.attached = true;
             (known.state.error, known.state.since, known.state.refused) = (None, None, false);
@@ -94,7 +108,9 @@ impl StatePublisher {
     pub(super) fn put(&self, records: &[Record]) {
         self.change(|known| {
             let before = known.runs.len();
-            known.runs.extend(records.iter().map(|record| (record.run, record.seq)));
+            known
+                .runs
+                .extend(records.iter().map(|record| (record.run, record.seq)));
             known.state.runs += known.runs.len() - before;
         });
     }
@@ -133,7 +149,10 @@ impl ReplicaWatch {
 
     /// Whether it has the run's events up to `seq`.
     pub fn holds(&self, run: RunId, seq: u64) -> bool {
-        lock(&self.known).runs.get(&run).is_some_and(|held| *held >= seq)
+        lock(&self.known)
+            .runs
+            .get(&run)
+            .is_some_and(|held| *held >= seq)
     }
 
     /// Returns when something changed since the last time; `false` when the follower has ended.
@@ -143,7 +162,10 @@ impl ReplicaWatch {
 
     /// A barrier for a worker.
     pub fn barrier(&self, demand: BarrierCondition) -> Barrier {
-        Barrier { watch: self.clone(), demand }
+        Barrier {
+            watch: self.clone(),
+            demand,
+        }
     }
 }
 
@@ -160,9 +182,16 @@ impl Barrier {
     pub(crate) fn why(&self) -> String {
         let what = match self.demand {
             BarrierCondition::Holds => "waiting for the mirror to catch up",
-            BarrierCondition::KnowsItIsNotRequired => "waiting for the mirror to record that it is no longer required",
+            BarrierCondition::KnowsItIsNotRequired => {
+                "waiting for the mirror to record that it is no longer required"
+            }
         };
-        let error = self.watch.state().error.map(|error| format!(": {error}")).unwrap_or_default();
+        let error = self
+            .watch
+            .state()
+            .error
+            .map(|error| format!(": {error}"))
+            .unwrap_or_default();
         format!("{what}{error}")
     }
 

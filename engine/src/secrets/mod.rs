@@ -21,19 +21,30 @@ pub const REDACTED: &str = "REDACTED";
 /// Redacts anything that looks like a secret.
 pub fn scrub(text: &str) -> Cow<'_, str> {
     let spans = patterns::find(text);
-    if spans.is_empty() { Cow::Borrowed(text) } else { Cow::Owned(replace(text, spans, |_| REDACTED.to_owned())) }
+    if spans.is_empty() {
+        Cow::Borrowed(text)
+    } else {
+        Cow::Owned(replace(text, spans, |_| REDACTED.to_owned()))
+    }
 }
 
-/// Scrubs every string in a value, and returns whether any changed. Keys, numbers and shape are kept, so it deserializes as the same type.
+/// Scrubs every string in a value, and returns whether any changed. Keys, numbers and shape are
+/// kept, so it deserializes as the same type.
 pub fn scrub_value(value: &mut Value) -> bool {
     match value {
         Value::String(text) => {
-            let Cow::Owned(clean) = scrub(text) else { return false };
+            let Cow::Owned(clean) = scrub(text) else {
+                return false;
+            };
             *text = clean;
             true
         }
-        Value::Array(items) => items.iter_mut().fold(false, |changed, item| scrub_value(item) | changed),
-        Value::Object(fields) => fields.values_mut().fold(false, |changed, field| scrub_value(field) | changed),
+        Value::Array(items) => items
+            .iter_mut()
+            .fold(false, |changed, item| scrub_value(item) | changed),
+        Value::Object(fields) => fields
+            .values_mut()
+            .fold(false, |changed, field| scrub_value(field) | changed),
         Value::Null | Value::Bool(_) | Value::Number(_) => false,
     }
 }
@@ -61,14 +72,21 @@ impl Scrub for Json {
             return self;
         }
         let mut value = self.to_value();
-        if scrub_value(&mut value) { Self::of(&value).expect("a tree of JSON is JSON") } else { self }
+        if scrub_value(&mut value) {
+            Self::of(&value).expect("a tree of JSON is JSON")
+        } else {
+            self
+        }
     }
 }
 
 impl Scrub for OutcomeCheck<Json> {
     fn scrubbed(self) -> Self {
         match self {
-            Self::Happened { output, evidence } => Self::Happened { output: output.scrubbed(), evidence: evidence.scrubbed() },
+            Self::Happened { output, evidence } => Self::Happened {
+                output: output.scrubbed(),
+                evidence: evidence.scrubbed(),
+            },
             Self::DidNotHappen(evidence) => Self::DidNotHappen(evidence.scrubbed()),
             Self::CannotTell(evidence) => Self::CannotTell(evidence.scrubbed()),
         }
@@ -77,12 +95,19 @@ impl Scrub for OutcomeCheck<Json> {
 
 impl<T: Scrub> Scrub for Result<T, ActivityError> {
     fn scrubbed(self) -> Self {
-        self.map(T::scrubbed).map_err(|error| ActivityError { message: error.message.scrubbed(), ..error })
+        self.map(T::scrubbed).map_err(|error| ActivityError {
+            message: error.message.scrubbed(),
+            ..error
+        })
     }
 }
 
 /// The text with a placeholder for each span.
-pub(crate) fn replace(text: &str, spans: Vec<Range<usize>>, mut placeholder: impl FnMut(&str) -> String) -> String {
+pub(crate) fn replace(
+    text: &str,
+    spans: Vec<Range<usize>>,
+    mut placeholder: impl FnMut(&str) -> String,
+) -> String {
     let mut masked = String::with_capacity(text.len());
     let mut end = 0;
     for span in merged(spans) {
@@ -112,21 +137,43 @@ mod tests {
 
     #[test]
     fn a_result_keeps_its_shape_and_its_names() {
-        let scrubbed = |text: &str| serde_json::from_str::<Json>(text).unwrap().scrubbed().to_string();
+        let scrubbed = |text: &str| {
+            serde_json::from_str::<Json>(text)
+                .unwrap()
+                .scrubbed()
+                .to_string()
+        };
         let names = r#"{"without_secret":["ingress/cloud"],"secret":"pull-secret","note":"a\nb"}"#;
         assert_eq!(scrubbed(names), names);
-        assert_eq!(scrubbed(r#"["a\nBearer 0123456789abcdef",1]"#), r#"["a\nBearer REDACTED",1]"#);
-        assert_eq!(scrubbed(r#"{"a":["token=1","token=2"]}"#), r#"{"a":["token=REDACTED","token=REDACTED"]}"#);
+        assert_eq!(
+            scrubbed(r#"["a\nBearer 0123456789abcdef",1]"#),
+            r#"["a\nBearer REDACTED",1]"#
+        );
+        assert_eq!(
+            scrubbed(r#"{"a":["token=1","token=2"]}"#),
+            r#"{"a":["token=REDACTED","token=REDACTED"]}"#
+        );
     }
 
     #[test]
     fn the_evidence_of_an_outcome_check_is_scrubbed() {
         let each = |text: &str| {
-            let happened = OutcomeCheck::Happened { output: Json::of(text).unwrap(), evidence: text.to_owned() };
+            let happened = OutcomeCheck::Happened {
+                output: Json::of(text).unwrap(),
+                evidence: text.to_owned(),
+            };
             let not = OutcomeCheck::DidNotHappen(text.to_owned());
             let unknown = OutcomeCheck::CannotTell(text.to_owned());
-            [Ok(happened), Ok(not), Ok(unknown), Err(ActivityError::transient("away", text))]
+            [
+                Ok(happened),
+                Ok(not),
+                Ok(unknown),
+                Err(ActivityError::transient("away", text)),
+            ]
         };
-        assert_eq!(each("password=hunter2").map(Scrub::scrubbed), each("password=REDACTED"));
+        assert_eq!(
+            each("password=hunter2").map(Scrub::scrubbed),
+            each("password=REDACTED")
+        );
     }
 }

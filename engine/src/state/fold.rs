@@ -1,4 +1,5 @@
-//! Folds a history into a run's open state. Shared by the worker, the offline commands and the status.
+//! Folds a history into a run's open state. Shared by the worker, the offline commands and the
+//! status.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,7 +13,14 @@ use crate::time::Timestamp;
 impl OpenRun {
     /// Starts from a history's first record; `None` unless it is `RunStarted`.
     pub fn begin(record: &Record) -> Option<Self> {
-        let Event::RunStarted { workflow, revision, input, cluster, .. } = &record.event else {
+        let Event::RunStarted {
+            workflow,
+            revision,
+            input,
+            cluster,
+            ..
+        } = &record.event
+        else {
             return None;
         };
         Some(Self {
@@ -62,21 +70,35 @@ impl OpenRun {
                 a.attempt = *attempt;
                 a.phase = Phase::Began;
             }),
-            Event::ActivityRetryScheduled { command, attempt, error, due_at } => self.with_activity(*command, |a| {
+            Event::ActivityRetryScheduled {
+                command,
+                attempt,
+                error,
+                due_at,
+            } => self.with_activity(*command, |a| {
                 a.attempt = *attempt;
                 a.failures += 1;
-                a.phase = Phase::RetryDue { due_at: *due_at, error: error.clone() };
+                a.phase = Phase::RetryDue {
+                    due_at: *due_at,
+                    error: error.clone(),
+                };
             }),
-            Event::ActivityInDoubt { command, attempt, .. } => self.with_activity(*command, |a| {
+            Event::ActivityInDoubt {
+                command, attempt, ..
+            } => self.with_activity(*command, |a| {
                 a.attempt = *attempt;
                 a.phase = Phase::InDoubt;
             }),
-            Event::ActivityProbed { command, verdict, .. } => self.with_activity(*command, |a| {
+            Event::ActivityProbed {
+                command, verdict, ..
+            } => self.with_activity(*command, |a| {
                 if *verdict == crate::event::OutcomeVerdict::DidNotHappen {
                     a.phase = Phase::Cleared;
                 }
             }),
-            Event::ActivityCompleted { command, .. } | Event::ActivityFailed { command, .. } | Event::TimerFired { command } => {
+            Event::ActivityCompleted { command, .. }
+            | Event::ActivityFailed { command, .. }
+            | Event::TimerFired { command } => {
                 self.open.remove(command);
             }
             Event::SignalReceived { signal, .. } => self.on_signal(signal),
@@ -89,7 +111,11 @@ impl OpenRun {
             Event::RunParked { why } => self.park(why, record.at),
             Event::RunUnparked { .. } => self.unpark(),
             Event::RunPaused { by, reason } => {
-                self.paused = Some(Pause { by: by.clone(), reason: reason.clone(), since: record.at });
+                self.paused = Some(Pause {
+                    by: by.clone(),
+                    reason: reason.clone(),
+                    since: record.at,
+                });
             }
             Event::RunUnpaused { .. } => self.paused = None,
             Event::RetryRequested { command, .. } => self.retry(*command, record.at),
@@ -97,8 +123,12 @@ impl OpenRun {
                 self.open.remove(command);
                 self.settle_park(*command);
             }
-            Event::TimeoutChanged { command, seconds, .. } => {
-                self.with_activity(*command, |a| a.timeout = Some(Duration::from_secs(*seconds)));
+            Event::TimeoutChanged {
+                command, seconds, ..
+            } => {
+                self.with_activity(*command, |a| {
+                    a.timeout = Some(Duration::from_secs(*seconds))
+                });
             }
             Event::RunCompleted { output } => self.end(RunEnd::Completed(output.clone())),
             Event::RunFailed { error } => self.end(RunEnd::Failed(error.clone())),
@@ -111,48 +141,99 @@ impl OpenRun {
         }
     }
 
-    /// Applies a command record, moving its strings instead of copying. This dominates long replays.
+    /// Applies a command record, moving its strings instead of copying. This dominates long
+    /// replays.
     pub(crate) fn keep(&mut self, record: Record) {
-        let Event::ActivityScheduled { command, activity, class, input, summary, approval, .. } = record.event else {
+        let Event::ActivityScheduled {
+            command,
+            activity,
+            class,
+            input,
+            summary,
+            approval,
+            ..
+        } = record.event
+        else {
             return self.apply(&record);
         };
         self.next_seq = record.seq + 1;
         self.last_at = record.at;
-        let activity = OpenActivity::scheduled(activity, class, input, summary, approval, record.at);
+        let activity =
+            OpenActivity::scheduled(activity, class, input, summary, approval, record.at);
         self.open.insert(command, OpenCommand::Activity(activity));
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "called for commands only")]
     fn asked(&mut self, record: &Record) {
         match &record.event {
-            Event::ActivityScheduled { command, activity, class, input, summary, approval, .. } => {
+            Event::ActivityScheduled {
+                command,
+                activity,
+                class,
+                input,
+                summary,
+                approval,
+                ..
+            } => {
                 let name = activity.clone();
                 let summary = summary.clone();
                 let approval = approval.clone();
-                let activity = OpenActivity::scheduled(name, *class, input.clone(), summary, approval, record.at);
+                let activity = OpenActivity::scheduled(
+                    name,
+                    *class,
+                    input.clone(),
+                    summary,
+                    approval,
+                    record.at,
+                );
                 self.open.insert(*command, OpenCommand::Activity(activity));
             }
-            Event::TimerStarted { command, due_at, .. } => {
-                self.open.insert(*command, OpenCommand::Timer { due_at: *due_at });
+            Event::TimerStarted {
+                command, due_at, ..
+            } => {
+                self.open
+                    .insert(*command, OpenCommand::Timer { due_at: *due_at });
             }
-            Event::SignalAwaited { command, signal, .. } => match self.early_signals.get_mut(signal) {
+            Event::SignalAwaited {
+                command, signal, ..
+            } => match self.early_signals.get_mut(signal) {
                 Some(count) if *count > 0 => *count -= 1,
                 Some(_) | None => {
-                    self.open.insert(*command, OpenCommand::Signal { signal: signal.clone() });
+                    self.open.insert(
+                        *command,
+                        OpenCommand::Signal {
+                            signal: signal.clone(),
+                        },
+                    );
                 }
             },
-            Event::GateOpened { command, gate, text, .. } => {
+            Event::GateOpened {
+                command,
+                gate,
+                text,
+                ..
+            } => {
                 if self.decided_early.remove(gate) {
                     return;
                 }
-                let gate = OpenCommand::Gate { gate: gate.clone(), text: text.clone(), opened_at: record.at };
+                let gate = OpenCommand::Gate {
+                    gate: gate.clone(),
+                    text: text.clone(),
+                    opened_at: record.at,
+                };
                 self.open.insert(*command, gate);
             }
             Event::CommandCancelled { target, .. } => {
                 self.open.remove(target);
             }
-            Event::ChangeHeld { key, text, prior, .. } => {
-                let change = PendingRevert { text: text.clone(), prior: prior.clone(), since: record.at };
+            Event::ChangeHeld {
+                key, text, prior, ..
+            } => {
+                let change = PendingRevert {
+                    text: text.clone(),
+                    prior: prior.clone(),
+                    since: record.at,
+                };
                 self.held.entry(key.clone()).or_insert(change);
             }
             Event::ChangeGivenBack { key, .. } => {
@@ -182,39 +263,55 @@ impl OpenRun {
         }
     }
 
-    /// Ends every wait, and every step that needs a retry or a user. A mutating attempt in flight may finish, to avoid a half-made change.
+    /// Ends every wait, and every step that needs a retry or a user. A mutating attempt in flight
+    /// may finish, to avoid a half-made change.
     fn cancel(&mut self) {
         self.cancelling = true;
         self.paused = None;
         let checking_outcome = self.parked.take().is_none();
         self.open.retain(|_, command| match command {
-            OpenCommand::Activity(activity) if activity.class != Effect::Observe => match activity.phase {
-                Phase::Began | Phase::Cleared => true,
-                Phase::InDoubt => checking_outcome,
-                Phase::RetryDue { .. } => false,
-            },
-            OpenCommand::Activity(_) | OpenCommand::Timer { .. } | OpenCommand::Signal { .. } | OpenCommand::Gate { .. } => false,
+            OpenCommand::Activity(activity) if activity.class != Effect::Observe => {
+                match activity.phase {
+                    Phase::Began | Phase::Cleared => true,
+                    Phase::InDoubt => checking_outcome,
+                    Phase::RetryDue { .. } => false,
+                }
+            }
+            OpenCommand::Activity(_)
+            | OpenCommand::Timer { .. }
+            | OpenCommand::Signal { .. }
+            | OpenCommand::Gate { .. } => false,
         });
     }
 
     fn park(&mut self, why: &ParkReason, at: Timestamp) {
         match why {
             ParkReason::RetriesExhausted { command, error, .. } => {
-                self.with_activity(*command, |a| a.phase = Phase::RetryDue { due_at: at, error: error.clone() });
+                self.with_activity(*command, |a| {
+                    a.phase = Phase::RetryDue {
+                        due_at: at,
+                        error: error.clone(),
+                    }
+                });
             }
-            ParkReason::InDoubt { command, .. } => self.with_activity(*command, |a| a.phase = Phase::InDoubt),
+            ParkReason::InDoubt { command, .. } => {
+                self.with_activity(*command, |a| a.phase = Phase::InDoubt)
+            }
             ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. } => {}
         }
         self.parked = Some(why.clone());
     }
 
-    /// A pending step starts now, and a running wait restarts. A step in doubt is checked again, not repeated.
+    /// A pending step starts now, and a running wait restarts. A step in doubt is checked again,
+    /// not repeated.
     fn retry(&mut self, command: CommandId, at: Timestamp) {
         self.with_activity(command, |activity| {
             activity.failures = 0;
             match &mut activity.phase {
                 Phase::RetryDue { due_at, .. } => *due_at = at,
-                phase @ Phase::Began if activity.class == Effect::Observe => *phase = Phase::Cleared,
+                phase @ Phase::Began if activity.class == Effect::Observe => {
+                    *phase = Phase::Cleared
+                }
                 Phase::Began | Phase::InDoubt | Phase::Cleared => {}
             }
         });

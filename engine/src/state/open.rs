@@ -9,7 +9,8 @@ use crate::ids::{CommandId, RunId};
 use crate::json::Json;
 use crate::time::Timestamp;
 
-/// The open state of one run. Finished steps leave nothing behind, so a run of 100,000 steps stays small.
+/// The open state of one run. Finished steps leave nothing behind, so a run of 100,000 steps stays
+/// small.
 #[derive(Clone, Debug)]
 pub struct OpenRun {
     /// The run's id.
@@ -108,7 +109,18 @@ impl OpenActivity {
         approval: Option<String>,
         scheduled_at: Timestamp,
     ) -> Self {
-        Self { name, class, input, summary, scheduled_at, approval, attempt: 1, failures: 0, phase: Phase::Began, timeout: None }
+        Self {
+            name,
+            class,
+            input,
+            summary,
+            scheduled_at,
+            approval,
+            attempt: 1,
+            failures: 0,
+            phase: Phase::Began,
+            timeout: None,
+        }
     }
 }
 
@@ -168,7 +180,10 @@ impl OpenRun {
     pub fn activity(&self, command: CommandId) -> Option<&OpenActivity> {
         match self.open.get(&command) {
             Some(OpenCommand::Activity(activity)) => Some(activity),
-            Some(OpenCommand::Timer { .. } | OpenCommand::Signal { .. } | OpenCommand::Gate { .. }) | None => None,
+            Some(
+                OpenCommand::Timer { .. } | OpenCommand::Signal { .. } | OpenCommand::Gate { .. },
+            )
+            | None => None,
         }
     }
 
@@ -176,7 +191,9 @@ impl OpenRun {
     pub fn open_gates(&self) -> impl Iterator<Item = &str> {
         self.open.values().filter_map(|command| match command {
             OpenCommand::Gate { gate, .. } => Some(gate.as_str()),
-            OpenCommand::Activity(_) | OpenCommand::Timer { .. } | OpenCommand::Signal { .. } => None,
+            OpenCommand::Activity(_) | OpenCommand::Timer { .. } | OpenCommand::Signal { .. } => {
+                None
+            }
         })
     }
 
@@ -185,7 +202,8 @@ impl OpenRun {
         self.parked.is_some() || self.paused.is_some()
     }
 
-    /// Whether only a user or an external signal can advance this run. A timer alongside a gate is its deadline; any other timer advances the run by itself.
+    /// Whether only a user or an external signal can advance this run. A timer alongside a gate is
+    /// its deadline; any other timer advances the run by itself.
     pub fn needs_input(&self) -> bool {
         let mut gates = false;
         let mut timers = false;
@@ -201,6 +219,9 @@ impl OpenRun {
     }
 
     pub(super) fn first_open(&self, wanted: impl Fn(&OpenCommand) -> bool) -> Option<CommandId> {
-        self.open.iter().find(|(_, command)| wanted(command)).map(|(id, _)| *id)
+        self.open
+            .iter()
+            .find(|(_, command)| wanted(command))
+            .map(|(id, _)| *id)
     }
 }

@@ -52,13 +52,31 @@ impl RunView {
             | Event::ActivityInDoubt { .. }
             | Event::ActivityProbed { .. } => self.attempted(record),
             Event::TimerFired { command } => self.close(*command, StepState::Done, record.at),
-            Event::CommandCancelled { target, .. } => self.close(*target, StepState::GivenUp, record.at),
-            Event::SignalReceived { .. } => self.close_answered(StepState::Done, record.at),
-            Event::GateApproved { gate, by, reason, seen, plan, .. } => {
-                let decision = decision(true, by, reason.as_ref(), record.at);
-                self.decided(gate, Decision { seen: seen.clone(), plan: plan.clone(), ..decision });
+            Event::CommandCancelled { target, .. } => {
+                self.close(*target, StepState::GivenUp, record.at)
             }
-            Event::GateRejected { gate, by, reason } => self.decided(gate, decision(false, by, reason.as_ref(), record.at)),
+            Event::SignalReceived { .. } => self.close_answered(StepState::Done, record.at),
+            Event::GateApproved {
+                gate,
+                by,
+                reason,
+                seen,
+                plan,
+                ..
+            } => {
+                let decision = decision(true, by, reason.as_ref(), record.at);
+                self.decided(
+                    gate,
+                    Decision {
+                        seen: seen.clone(),
+                        plan: plan.clone(),
+                        ..decision
+                    },
+                );
+            }
+            Event::GateRejected { gate, by, reason } => {
+                self.decided(gate, decision(false, by, reason.as_ref(), record.at))
+            }
             Event::RetryRequested { .. }
             | Event::StepSkipped { .. }
             | Event::StepMarkedDone { .. }
@@ -70,11 +88,23 @@ impl RunView {
             }
             Event::RunParked { why } => self.parked(why, record.at),
             Event::RunUnparked { .. } => self.parked_at = None,
-            Event::RunResumed { incarnation, build, host, pid, .. } => {
+            Event::RunResumed {
+                incarnation,
+                build,
+                host,
+                pid,
+                ..
+            } => {
                 let incarnation = *incarnation;
                 let pid = *pid;
                 let at = record.at;
-                self.resumes.push(ResumeView { incarnation, build: build.clone(), host: host.clone(), pid, at });
+                self.resumes.push(ResumeView {
+                    incarnation,
+                    build: build.clone(),
+                    host: host.clone(),
+                    pid,
+                    at,
+                });
             }
             Event::RunCompleted { .. } | Event::RunFailed { .. } | Event::RunCancelled { .. } => {
                 self.ended_at = Some(record.at);
@@ -92,25 +122,63 @@ impl RunView {
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "`apply` hands over what the workflow asked for, nothing else")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "`apply` hands over what the workflow asked for, nothing else"
+    )]
     fn asked(&mut self, record: &Record) {
         let (command, kind, summary) = match &record.event {
-            Event::ActivityScheduled { command, activity, class, input, summary, .. } => {
-                let kind = StepKind::Activity { name: activity.clone(), class: *class, input: input.clone() };
+            Event::ActivityScheduled {
+                command,
+                activity,
+                class,
+                input,
+                summary,
+                ..
+            } => {
+                let kind = StepKind::Activity {
+                    name: activity.clone(),
+                    class: *class,
+                    input: input.clone(),
+                };
                 (*command, kind, summary.clone())
             }
-            Event::TimerStarted { command, due_at, why, .. } => {
+            Event::TimerStarted {
+                command,
+                due_at,
+                why,
+                ..
+            } => {
                 let what = why.as_deref().unwrap_or("a timer");
-                (*command, StepKind::Timer { due_at: *due_at }, format!("wait for {what}"))
+                (
+                    *command,
+                    StepKind::Timer { due_at: *due_at },
+                    format!("wait for {what}"),
+                )
             }
-            Event::SignalAwaited { command, signal, .. } => {
-                (*command, StepKind::Signal { name: signal.clone() }, format!("wait for signal {signal}"))
-            }
-            Event::GateOpened { command, gate, text, .. } => {
+            Event::SignalAwaited {
+                command, signal, ..
+            } => (
+                *command,
+                StepKind::Signal {
+                    name: signal.clone(),
+                },
+                format!("wait for signal {signal}"),
+            ),
+            Event::GateOpened {
+                command,
+                gate,
+                text,
+                ..
+            } => {
                 let view = self.gate(gate);
                 view.text.clone_from(text);
                 view.opened_at = Some(record.at);
-                (*command, StepKind::Gate { name: gate.clone() }, format!("gate {gate}"))
+                (
+                    *command,
+                    StepKind::Gate { name: gate.clone() },
+                    format!("gate {gate}"),
+                )
             }
             _ => return,
         };
@@ -143,25 +211,45 @@ impl RunView {
         });
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "`apply` hands over what became of attempts, nothing else")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "`apply` hands over what became of attempts, nothing else"
+    )]
     fn attempted(&mut self, record: &Record) {
         match &record.event {
             Event::ActivityStarted { command, attempt } => self.change(*command, |step| {
                 step.attempts = *attempt;
                 step.state = StepState::Running;
             }),
-            Event::ActivityRetryScheduled { command, error, due_at, .. } => self.change(*command, |step| {
+            Event::ActivityRetryScheduled {
+                command,
+                error,
+                due_at,
+                ..
+            } => self.change(*command, |step| {
                 step.error = Some(error.clone());
                 step.state = StepState::RetryDue { due_at: *due_at };
             }),
-            Event::ActivityInDoubt { command, .. } => self.change(*command, |step| step.state = StepState::InDoubt),
-            Event::ActivityProbed { command, verdict, evidence, .. } => self.change(*command, |step| {
+            Event::ActivityInDoubt { command, .. } => {
+                self.change(*command, |step| step.state = StepState::InDoubt)
+            }
+            Event::ActivityProbed {
+                command,
+                verdict,
+                evidence,
+                ..
+            } => self.change(*command, |step| {
                 step.evidence = Some(evidence.clone());
                 if *verdict == OutcomeVerdict::DidNotHappen {
                     step.state = StepState::Running;
                 }
             }),
-            Event::ActivityCompleted { command, output, evidence, .. } => {
+            Event::ActivityCompleted {
+                command,
+                output,
+                evidence,
+                ..
+            } => {
                 self.change(*command, |step| {
                     step.output = Some(output.clone());
                     step.evidence = evidence.clone().or_else(|| step.evidence.take());
@@ -176,7 +264,10 @@ impl RunView {
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "`apply` hands over the overrides of steps, nothing else")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "`apply` hands over the overrides of steps, nothing else"
+    )]
     fn overridden(&mut self, record: &Record) {
         let at = record.at;
         let over = |by: &str, reason: &String| Some(decision(true, by, Some(reason), at));
@@ -189,7 +280,12 @@ impl RunView {
                 });
                 self.unparked();
             }
-            Event::StepSkipped { command, output, by, reason } => {
+            Event::StepSkipped {
+                command,
+                output,
+                by,
+                reason,
+            } => {
                 self.change(*command, |step| {
                     step.output = Some(output.clone());
                     step.decided = over(by, reason);
@@ -197,7 +293,13 @@ impl RunView {
                 self.close(*command, StepState::Skipped, at);
                 self.unparked();
             }
-            Event::StepMarkedDone { command, output, evidence, by, reason } => {
+            Event::StepMarkedDone {
+                command,
+                output,
+                evidence,
+                by,
+                reason,
+            } => {
                 self.change(*command, |step| {
                     step.output = Some(output.clone());
                     step.evidence = Some(evidence.clone());
@@ -206,8 +308,12 @@ impl RunView {
                 self.close(*command, StepState::Done, at);
                 self.unparked();
             }
-            Event::TimeoutChanged { command, seconds, .. } => {
-                self.change(*command, |step| step.timeout = Some(Duration::from_secs(*seconds)));
+            Event::TimeoutChanged {
+                command, seconds, ..
+            } => {
+                self.change(*command, |step| {
+                    step.timeout = Some(Duration::from_secs(*seconds))
+                });
             }
             _ => {}
         }
@@ -224,7 +330,14 @@ impl RunView {
         let approved = decision.approved;
         let at = decision.at;
         self.gate(gate).decision = Some(decision);
-        self.close_answered(if approved { StepState::Done } else { StepState::Failed }, at);
+        self.close_answered(
+            if approved {
+                StepState::Done
+            } else {
+                StepState::Failed
+            },
+            at,
+        );
     }
 
     fn parked(&mut self, why: &ParkReason, at: Timestamp) {
@@ -234,21 +347,36 @@ impl RunView {
                 step.error = Some(error.clone());
                 step.state = StepState::RetryDue { due_at: at };
             }),
-            ParkReason::InDoubt { command, .. } => self.change(*command, |step| step.state = StepState::InDoubt),
+            ParkReason::InDoubt { command, .. } => {
+                self.change(*command, |step| step.state = StepState::InDoubt)
+            }
             ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. } => {}
         }
     }
 
     fn gate(&mut self, name: &str) -> &mut GateView {
-        let at = self.gates.iter().position(|gate| gate.name == name).unwrap_or_else(|| {
-            self.gates.push(GateView { name: name.to_owned(), text: String::new(), opened_at: None, decision: None });
-            self.gates.len() - 1
-        });
+        let at = self
+            .gates
+            .iter()
+            .position(|gate| gate.name == name)
+            .unwrap_or_else(|| {
+                self.gates.push(GateView {
+                    name: name.to_owned(),
+                    text: String::new(),
+                    opened_at: None,
+                    decision: None,
+                });
+                self.gates.len() - 1
+            });
         &mut self.gates[at]
     }
 
     fn change(&mut self, command: CommandId, change: impl FnOnce(&mut StepView)) {
-        if let Some(step) = self.live.get(&command).and_then(|at| self.steps.get_mut(*at)) {
+        if let Some(step) = self
+            .live
+            .get(&command)
+            .and_then(|at| self.steps.get_mut(*at))
+        {
             change(step);
         }
     }
@@ -264,7 +392,12 @@ impl RunView {
     /// Closes the steps that the shared fold closed after an external request.
     fn close_answered(&mut self, state: StepState, at: Timestamp) {
         let open = &self.state.open;
-        let answered: Vec<CommandId> = self.live.keys().filter(|command| !open.contains_key(command)).copied().collect();
+        let answered: Vec<CommandId> = self
+            .live
+            .keys()
+            .filter(|command| !open.contains_key(command))
+            .copied()
+            .collect();
         for command in answered {
             self.close(command, state, at);
         }
@@ -272,5 +405,12 @@ impl RunView {
 }
 
 fn decision(approved: bool, by: &str, reason: Option<&String>, at: Timestamp) -> Decision {
-    Decision { approved, by: by.to_owned(), reason: reason.cloned(), at, seen: None, plan: None }
+    Decision {
+        approved,
+        by: by.to_owned(),
+        reason: reason.cloned(),
+        at,
+        seen: None,
+        plan: None,
+    }
 }

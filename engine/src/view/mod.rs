@@ -1,6 +1,7 @@
 //! A run for display: its steps in order, gates, pending reverts and result.
 //!
-//! [`crate::OpenRun`] decides what is open, so that worker, replay and display always agree. This fold only keeps what `OpenRun` discards.
+//! [`crate::OpenRun`] decides what is open, so that worker, replay and display always agree. This
+//! fold only keeps what `OpenRun` discards.
 
 mod fold;
 mod parts;

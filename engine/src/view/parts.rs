@@ -121,7 +121,10 @@ pub enum StepState {
 impl StepState {
     /// Whether the step is over.
     pub const fn is_over(&self) -> bool {
-        matches!(self, Self::Done | Self::Skipped | Self::Failed | Self::GivenUp)
+        matches!(
+            self,
+            Self::Done | Self::Skipped | Self::Failed | Self::GivenUp
+        )
     }
 }
 
@@ -206,7 +209,11 @@ impl RunView {
     /// The step of a command, if it has one.
     pub fn step(&self, command: CommandId) -> Option<&StepView> {
         let at = self.live.get(&command).copied();
-        let at = at.or_else(|| self.steps.binary_search_by_key(&command, |step| step.command).ok())?;
+        let at = at.or_else(|| {
+            self.steps
+                .binary_search_by_key(&command, |step| step.command)
+                .ok()
+        })?;
         self.steps.get(at)
     }
 }

@@ -3,7 +3,9 @@
 use crate::state::{OpenCommand, OpenRun, RunEnd};
 
 /// A run's one-word status.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize, serde::Deserialize)]
+#[derive(
+    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize, serde::Deserialize,
+)]
 #[serde(rename_all = "lowercase")]
 pub enum RunStatus {
     /// Work is in progress, or would be if a worker drove it.
@@ -29,7 +31,13 @@ impl RunStatus {
             Some(RunEnd::Cancelled(_)) => Self::Cancelled,
             None if state.is_suspended() => Self::Parked,
             None if state.open.is_empty() => Self::Running,
-            None if state.open.values().any(|open| matches!(open, OpenCommand::Activity(_))) => Self::Running,
+            None if state
+                .open
+                .values()
+                .any(|open| matches!(open, OpenCommand::Activity(_))) =>
+            {
+                Self::Running
+            }
             None => Self::Waiting,
         }
     }

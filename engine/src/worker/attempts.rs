@@ -22,7 +22,9 @@ const STOP_GRACE: Duration = Duration::from_secs(5);
 impl Worker {
     /// Starts the recorded attempt.
     pub(super) fn start_attempt(&mut self, run: RunId, command: CommandId) {
-        let Some((entry, info, input)) = self.find_attempt(run, command) else { return };
+        let Some((entry, info, input)) = self.find_attempt(run, command) else {
+            return;
+        };
         self.forget_progress(run, command);
         let span = self.span(&info, false);
         let setting = self.setting(info.attempt);
@@ -31,7 +33,9 @@ impl Worker {
         let hook = self.options.hook.clone();
         let attempt = async move {
             let make = || (entry.run)(&input, setting.clone());
-            let before = hook.as_ref().map_or(Before::Proceed, |hook| hook.before(&info));
+            let before = hook
+                .as_ref()
+                .map_or(Before::Proceed, |hook| hook.before(&info));
             let result = match before {
                 Before::Fail(error) => Err(error),
                 Before::Proceed => guarded(make).await,
@@ -46,7 +50,12 @@ impl Worker {
                 None => result,
             };
             // If the worker is gone, an outcome check finds the result after a restart.
-            let _ = sender.send(Message::AttemptEnded { run, command, number, result });
+            let _ = sender.send(Message::AttemptEnded {
+                run,
+                command,
+                number,
+                result,
+            });
         };
         let task = tokio::spawn(attempt.instrument(span)).abort_handle();
         self.track_attempt(run, command, number, false, task);
@@ -54,8 +63,13 @@ impl Worker {
 
     /// Checks whether the attempt in doubt took effect, after its settle time.
     pub(super) fn start_outcome_check(&mut self, run: RunId, command: CommandId) {
-        let Some((entry, info, input)) = self.find_attempt(run, command) else { return };
-        let settles_at = self.runs[&run].machine.as_ref().and_then(|machine| machine.settles_at(command));
+        let Some((entry, info, input)) = self.find_attempt(run, command) else {
+            return;
+        };
+        let settles_at = self.runs[&run]
+            .machine
+            .as_ref()
+            .and_then(|machine| machine.settles_at(command));
         if let Some(at) = settles_at.filter(|at| *at > self.now) {
             self.await_outcome_check(run, command, info.attempt.number);
             return self.deadlines.insert(at, run, command, Due::ProbeRetry);
@@ -66,16 +80,33 @@ impl Worker {
         let number = info.attempt.number;
         let outcome_check = async move {
             let result = guarded(|| (entry.outcome_check)(&input, setting)).await;
-            let _ = sender.send(Message::OutcomeCheckEnded { run, command, number, result });
+            let _ = sender.send(Message::OutcomeCheckEnded {
+                run,
+                command,
+                number,
+                result,
+            });
         };
         let task = tokio::spawn(outcome_check.instrument(span)).abort_handle();
         self.track_attempt(run, command, number, true, task);
     }
 
-    fn find_attempt(&mut self, run: RunId, command: CommandId) -> Option<(ActivityEntry, AttemptInfo, Json)> {
+    fn find_attempt(
+        &mut self,
+        run: RunId,
+        command: CommandId,
+    ) -> Option<(ActivityEntry, AttemptInfo, Json)> {
         let activity = self.runs.get(&run)?.state()?.activity(command)?;
-        let attempt = Attempt { run, command, number: activity.attempt };
-        let info = AttemptInfo { attempt, activity: activity.name.clone(), class: activity.class };
+        let attempt = Attempt {
+            run,
+            command,
+            number: activity.attempt,
+        };
+        let info = AttemptInfo {
+            attempt,
+            activity: activity.name.clone(),
+            class: activity.class,
+        };
         let name = activity.name.clone();
         let input = activity.input.clone();
         if oversize::is_placeholder(&input) {
@@ -83,7 +114,10 @@ impl Worker {
             return None;
         }
         let Some(entry) = self.registry.find_activity(&name) else {
-            let message = format!("run {run:#}: this build has no activity {name}\n  next: resume it with a build that has it");
+            let message = format!(
+                "run {run:#}: this build has no activity {name}\n  next: resume it with a build \
+                 that has it"
+            );
             self.park(run, ParkReason::Unsupported { message });
             return None;
         };
@@ -101,9 +135,18 @@ impl Worker {
         let run = attempt.run;
         let command = attempt.command;
         let progress = Arc::new(move |text: String, details: Option<Json>| {
-            let _ = sender.send(Message::Progress { run, command, text, details });
+            let _ = sender.send(Message::Progress {
+                run,
+                command,
+                text,
+                details,
+            });
         });
-        AttemptSetting { attempt, clock: self.clock.clone(), progress }
+        AttemptSetting {
+            attempt,
+            clock: self.clock.clone(),
+            progress,
+        }
     }
 
     fn track_attempt(
@@ -116,12 +159,19 @@ impl Worker {
     ) {
         let now = self.now;
         let speed = self.clock.speed();
-        let Some(driven) = self.runs.get_mut(&run) else { return };
+        let Some(driven) = self.runs.get_mut(&run) else {
+            return;
+        };
         let options = driven.options(command, checking_outcome);
         let timeout_at = Some(now.plus(options.timeout.mul_f64(speed)));
-        let heartbeat_at = options.heartbeat.filter(|_| !checking_outcome).map(|limit| now.plus(limit.mul_f64(speed)));
+        let heartbeat_at = options
+            .heartbeat
+            .filter(|_| !checking_outcome)
+            .map(|limit| now.plus(limit.mul_f64(speed)));
         let earlier = driven.attempts.remove(&command);
-        let (lost_reply, check_failures) = earlier.as_ref().map_or((false, 0), |r| (r.lost_reply, r.check_failures));
+        let (lost_reply, check_failures) = earlier
+            .as_ref()
+            .map_or((false, 0), |r| (r.lost_reply, r.check_failures));
         drop(earlier);
         let running = RunningAttempt {
             number,
@@ -144,9 +194,17 @@ impl Worker {
     /// Applies a changed timeout to any attempt in flight, counted from its start.
     pub(super) fn move_timeout(&mut self, run: RunId, command: CommandId) {
         let speed = self.clock.speed();
-        let Some(driven) = self.runs.get_mut(&run) else { return };
+        let Some(driven) = self.runs.get_mut(&run) else {
+            return;
+        };
         let limit = driven.options(command, false).timeout;
-        let Some(running) = driven.attempts.get_mut(&command).filter(|running| !running.checking_outcome) else { return };
+        let Some(running) = driven
+            .attempts
+            .get_mut(&command)
+            .filter(|running| !running.checking_outcome)
+        else {
+            return;
+        };
         let next = running.started_at.plus(limit.mul_f64(speed));
         if let Some(before) = running.timeout_at.replace(next) {
             self.deadlines.remove(before, run, command, Due::Timeout);
@@ -155,9 +213,16 @@ impl Worker {
     }
 
     /// Removes an in-flight attempt and its deadlines.
-    pub(super) fn untrack_attempt(&mut self, run: RunId, command: CommandId) -> Option<RunningAttempt> {
+    pub(super) fn untrack_attempt(
+        &mut self,
+        run: RunId,
+        command: CommandId,
+    ) -> Option<RunningAttempt> {
         let running = self.runs.get_mut(&run)?.attempts.remove(&command)?;
-        for (at, due) in [(running.timeout_at, Due::Timeout), (running.heartbeat_at, Due::Heartbeat)] {
+        for (at, due) in [
+            (running.timeout_at, Due::Timeout),
+            (running.heartbeat_at, Due::Heartbeat),
+        ] {
             if let Some(at) = at {
                 self.deadlines.remove(at, run, command, due);
             }
@@ -167,11 +232,15 @@ impl Worker {
 
     /// Starts a due retry, recording the start before the attempt runs.
     pub(super) fn begin_next_attempt(&mut self, run: RunId, command: CommandId) {
-        let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else { return };
+        let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else {
+            return;
+        };
         if state.is_suspended() {
             return;
         }
-        let Some(attempt) = state.activity(command).map(|activity| activity.attempt + 1) else { return };
+        let Some(attempt) = state.activity(command).map(|activity| activity.attempt + 1) else {
+            return;
+        };
         self.record(run, Event::ActivityStarted { command, attempt });
         self.after.push(PostCommit::Attempt { run, command });
     }
@@ -180,9 +249,15 @@ impl Worker {
     pub(super) fn extend_heartbeat(&mut self, run: RunId, command: CommandId) {
         let now = self.now;
         let speed = self.clock.speed();
-        let Some(driven) = self.runs.get_mut(&run) else { return };
-        let Some(limit) = driven.policy(command).limits.heartbeat else { return };
-        let Some(running) = driven.attempts.get_mut(&command) else { return };
+        let Some(driven) = self.runs.get_mut(&run) else {
+            return;
+        };
+        let Some(limit) = driven.policy(command).limits.heartbeat else {
+            return;
+        };
+        let Some(running) = driven.attempts.get_mut(&command) else {
+            return;
+        };
         let next = now.plus(limit.mul_f64(speed));
         if let Some(before) = running.heartbeat_at.replace(next) {
             self.deadlines.remove(before, run, command, Due::Heartbeat);
@@ -194,12 +269,24 @@ impl Worker {
     pub(super) async fn shut_down(&mut self) -> Result<(), WorkerError> {
         self.stopping = true;
         for driven in self.runs.values_mut() {
-            let state = driven.machine.as_ref().map(|machine| &machine.state).or(driven.bare.as_ref());
-            let changing =
-                |command: &CommandId| state.and_then(|s| s.activity(*command)).is_some_and(|a| a.class != Effect::Observe);
-            driven.attempts.retain(|command, running| !running.checking_outcome && changing(command));
+            let state = driven
+                .machine
+                .as_ref()
+                .map(|machine| &machine.state)
+                .or(driven.bare.as_ref());
+            let changing = |command: &CommandId| {
+                state
+                    .and_then(|s| s.activity(*command))
+                    .is_some_and(|a| a.class != Effect::Observe)
+            };
+            driven
+                .attempts
+                .retain(|command, running| !running.checking_outcome && changing(command));
         }
-        let until = self.clock.now().plus(STOP_GRACE.mul_f64(self.clock.speed()));
+        let until = self
+            .clock
+            .now()
+            .plus(STOP_GRACE.mul_f64(self.clock.speed()));
         while self.runs.values().any(|driven| !driven.attempts.is_empty()) {
             let message = tokio::select! {
                 biased;
@@ -208,7 +295,12 @@ impl Worker {
             };
             self.now = self.clock.now();
             match message {
-                Some(Message::AttemptEnded { run, command, number, result }) => {
+                Some(Message::AttemptEnded {
+                    run,
+                    command,
+                    number,
+                    result,
+                }) => {
                     self.on_attempt_ended(run, command, number, result);
                 }
                 Some(_) => {}
@@ -226,7 +318,9 @@ impl Worker {
 }
 
 /// Runs an attempt or an outcome check.
-async fn guarded<T, F>(make: impl FnOnce() -> Result<F, serde_json::Error>) -> Result<T, ActivityError>
+async fn guarded<T, F>(
+    make: impl FnOnce() -> Result<F, serde_json::Error>,
+) -> Result<T, ActivityError>
 where
     F: Future<Output = Result<T, ActivityError>>,
 {
@@ -234,5 +328,8 @@ where
 }
 
 fn unreadable(error: &serde_json::Error) -> ActivityError {
-    ActivityError::permanent("unreadable-input", format!("the recorded input can't be read by this build: {error}"))
+    ActivityError::permanent(
+        "unreadable-input",
+        format!("the recorded input can't be read by this build: {error}"),
+    )
 }

@@ -40,7 +40,11 @@ impl PollTracker {
         let mut current = self.lock();
         workflow.clone_into(&mut current.workflow);
         current.since = Some((run, started));
-        PollGuard { run, started, _span: tracing::info_span!("run", %run, workflow).entered() }
+        PollGuard {
+            run,
+            started,
+            _span: tracing::info_span!("run", %run, workflow).entered(),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, CurrentPoll> {
@@ -54,10 +58,22 @@ impl Worker {
         let duration = started.elapsed();
         if duration >= LIMIT {
             let workflow = self.busy.lock().workflow.clone();
-            let text = format!("workflow {workflow} (run {run:#}) blocked its thread for {} ms, {ADVICE}", duration.as_millis());
+            let text = format!(
+                "workflow {workflow} (run {run:#}) blocked its thread for {} ms, {ADVICE}",
+                duration.as_millis()
+            );
             tracing::warn!("{text}");
-            self.journal.note(OperationalNote { run, at: self.now, command: None, text });
-            self.measure(Metric::WorkflowBlocked { workflow: &workflow, run, duration });
+            self.journal.note(OperationalNote {
+                run,
+                at: self.now,
+                command: None,
+                text,
+            });
+            self.measure(Metric::WorkflowBlocked {
+                workflow: &workflow,
+                run,
+                duration,
+            });
         }
     }
 
@@ -69,12 +85,23 @@ impl Worker {
             while let Some(busy) = busy.upgrade() {
                 std::thread::sleep(WATCHDOG_INTERVAL);
                 let mut current = busy.lock();
-                if let Some((run, _)) = current.since.take_if(|(_, since)| since.elapsed() >= WATCHDOG_INTERVAL) {
-                    let say = || tracing::error!("workflow {} (run {run:#}) is blocking its thread, {ADVICE}", current.workflow);
+                if let Some((run, _)) = current
+                    .since
+                    .take_if(|(_, since)| since.elapsed() >= WATCHDOG_INTERVAL)
+                {
+                    let say = || {
+                        tracing::error!(
+                            "workflow {} (run {run:#}) is blocking its thread, {ADVICE}",
+                            current.workflow
+                        )
+                    };
                     tracing::dispatcher::with_default(&logs, say);
                 }
             }
         };
-        std::thread::Builder::new().name("windlass-watchdog".to_owned()).spawn(patrol).map(drop)
+        std::thread::Builder::new()
+            .name("windlass-watchdog".to_owned())
+            .spawn(patrol)
+            .map(drop)
     }
 }

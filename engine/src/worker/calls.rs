@@ -1,11 +1,15 @@
-//! The worker's side of a [`Client`](crate::Client). Changes join the turn's commit; all responses follow it.
+//! The worker's side of a [`Client`](crate::Client). Changes join the turn's commit; all responses
+//! follow it.
 
 use std::collections::HashMap;
 
 use tokio::sync::oneshot::Sender;
 
 use crate::control::{Refusal, Request};
-use crate::embed::{CallResult, ClientCall, EngineError, StoredRun, WaitResult, WaitTarget, history, reply, to_start};
+use crate::embed::{
+    CallResult, ClientCall, EngineError, StoredRun, WaitResult, WaitTarget, history, reply,
+    to_start,
+};
 use crate::event::Event;
 use crate::ids::RunId;
 use crate::journal::JournalError;
@@ -27,7 +31,8 @@ impl Callers {
     pub(super) fn notice(&mut self, run: RunId, event: &Event) {
         if event.ends_run() || matches!(event, Event::RunParked { .. } | Event::GateOpened { .. }) {
             let woken = self.waiting.remove(&run).into_iter().flatten();
-            self.reading.extend(woken.map(|(goal, caller)| (ClientCall::Wait { run, goal }, caller)));
+            self.reading
+                .extend(woken.map(|(goal, caller)| (ClientCall::Wait { run, goal }, caller)));
         }
     }
 }
@@ -35,14 +40,18 @@ impl Callers {
 impl Worker {
     pub(super) fn on_call(&mut self, call: ClientCall, caller: Sender<CallResult>) {
         match call {
-            _ if self.stopping => self.callers.decided.push((Err(EngineError::Stopped), caller)),
+            _ if self.stopping => self
+                .callers
+                .decided
+                .push((Err(EngineError::Stopped), caller)),
             ClientCall::Start { .. } | ClientCall::Tell(_) => {
                 let answer = self.answer(call);
                 self.callers.decided.push((answer, caller));
             }
-            ClientCall::Wait { .. } | ClientCall::Query { .. } | ClientCall::Prune(_) | ClientCall::Read(_) => {
-                self.callers.reading.push((call, caller))
-            }
+            ClientCall::Wait { .. }
+            | ClientCall::Query { .. }
+            | ClientCall::Prune(_)
+            | ClientCall::Read(_) => self.callers.reading.push((call, caller)),
         }
     }
 
@@ -70,12 +79,17 @@ impl Worker {
 
     fn answer(&mut self, call: ClientCall) -> CallResult {
         match call {
-            ClientCall::Start { run, new, again } => reply(&self.start(self.lineages.newest(run), new, again)?),
-            ClientCall::Tell(request) => {
-                reply(&self.apply_request(&Request { run: self.lineages.newest(request.run), ..request })??)
+            ClientCall::Start { run, new, again } => {
+                reply(&self.start(self.lineages.newest(run), new, again)?)
             }
+            ClientCall::Tell(request) => reply(&self.apply_request(&Request {
+                run: self.lineages.newest(request.run),
+                ..request
+            })??),
             ClientCall::Wait { run, goal } => {
-                let found = self.find(self.lineages.newest(run))?.ok_or(Refusal::NoSuchRun { run })?;
+                let found = self
+                    .find(self.lineages.newest(run))?
+                    .ok_or(Refusal::NoSuchRun { run })?;
                 reply(&WaitResult::of(&found.state, &goal))
             }
             ClientCall::Query { run, name } => self.query(self.lineages.newest(run), &name),
@@ -87,7 +101,10 @@ impl Worker {
     /// A run's current state, from memory or else from the journal.
     pub(super) fn find(&mut self, run: RunId) -> Result<Option<StoredRun>, JournalError> {
         match self.runs.get(&run) {
-            Some(driven) => Ok(driven.state().map(|state| StoredRun { state: state.clone(), origin: driven.origin.clone() })),
+            Some(driven) => Ok(driven.state().map(|state| StoredRun {
+                state: state.clone(),
+                origin: driven.origin.clone(),
+            })),
             None => StoredRun::read(self.journal.as_mut(), run),
         }
     }
@@ -95,11 +112,18 @@ impl Worker {
     /// Whether the run is new.
     fn start(&mut self, run: RunId, new: NewRun, again: bool) -> Result<bool, EngineError> {
         self.awaits_first_run = false;
-        let Some(run) = to_start(run, self.find(run)?.as_ref(), again) else { return Ok(false) };
-        let Some(entry) = self.registry.find_workflow(&new.workflow, new.revision) else {
-            return Err(Refusal::NoSuchWorkflow { workflow: new.workflow }.into());
+        let Some(run) = to_start(run, self.find(run)?.as_ref(), again) else {
+            return Ok(false);
         };
-        (entry.check_input)(&new.input).map_err(|error| EngineError::Value(format!("the input of {}: {error}", new.workflow)))?;
+        let Some(entry) = self.registry.find_workflow(&new.workflow, new.revision) else {
+            return Err(Refusal::NoSuchWorkflow {
+                workflow: new.workflow,
+            }
+            .into());
+        };
+        (entry.check_input)(&new.input).map_err(|error| {
+            EngineError::Value(format!("the input of {}: {error}", new.workflow))
+        })?;
         let started = new.started(&self.options.build, None);
         self.refuse_too_large(&started)?;
         self.create(run, started);
@@ -108,11 +132,20 @@ impl Worker {
     }
 
     fn query(&mut self, run: RunId, name: &str) -> CallResult {
-        let published = |machine: &ReplayMachine| machine.shared.lock().published.get(name).cloned();
-        let value = if let Some(machine) = self.runs.get(&run).and_then(|driven| driven.machine.as_ref()) {
+        let published =
+            |machine: &ReplayMachine| machine.shared.lock().published.get(name).cloned();
+        let value = if let Some(machine) = self
+            .runs
+            .get(&run)
+            .and_then(|driven| driven.machine.as_ref())
+        {
             published(machine)
         } else {
-            let replayed = ReplayMachine::load(history(self.journal.as_mut(), run)?, &self.registry, DeterminismCheck::Once);
+            let replayed = ReplayMachine::load(
+                history(self.journal.as_mut(), run)?,
+                &self.registry,
+                DeterminismCheck::Once,
+            );
             published(&replayed.map_err(|mismatch| EngineError::Replay(mismatch.message))?)
         };
         reply(&value.transpose().map_err(EngineError::Value)?)

@@ -43,15 +43,27 @@ impl Deadlines {
 
     /// Takes one that is due by `now`.
     pub(super) fn pop_due(&mut self, now: Timestamp) -> Option<(RunId, CommandId, Due)> {
-        let (at, run, command, due) = self.by_time.first().copied().filter(|(at, ..)| *at <= now)?;
+        let (at, run, command, due) = self
+            .by_time
+            .first()
+            .copied()
+            .filter(|(at, ..)| *at <= now)?;
         self.remove(at, run, command, due);
         Some((run, command, due))
     }
 
     /// Removes the deadlines of a run's matching commands.
     pub(super) fn forget(&mut self, run: RunId, gone: impl Fn(CommandId) -> bool) {
-        let first = (run, CommandId(0), Due::Timer, Timestamp::from_micros(i64::MIN));
-        let of_run = self.by_run.range(first..).take_while(|entry| entry.0 == run);
+        let first = (
+            run,
+            CommandId(0),
+            Due::Timer,
+            Timestamp::from_micros(i64::MIN),
+        );
+        let of_run = self
+            .by_run
+            .range(first..)
+            .take_while(|entry| entry.0 == run);
         let forgotten: Vec<_> = of_run.filter(|entry| gone(entry.1)).copied().collect();
         for (run, command, due, at) in forgotten {
             self.remove(at, run, command, due);

@@ -13,7 +13,9 @@ use crate::time::{Clock, Timestamp};
 use crate::worker::barrier;
 use crate::worker::deadlines::Due;
 use crate::worker::family::{SuccessorError, without_children};
-use crate::worker::{Message, Metric, PostCommit, Until, Update, Worker, WorkerError, WorkerReport};
+use crate::worker::{
+    Message, Metric, PostCommit, Until, Update, Worker, WorkerError, WorkerReport,
+};
 use crate::workflow_error::{WorkflowError, WorkflowResult};
 
 /// Maximum messages per commit, so that a turn stays short when many runs are ready at once.
@@ -23,7 +25,8 @@ const TURN_LIMIT: usize = 4096;
 const ENDED_KEPT: usize = 64;
 
 impl Worker {
-    /// Loads the open runs and drives them until [`super::WorkerOptions::until`] is reached or it is stopped.
+    /// Loads the open runs and drives them until [`super::WorkerOptions::until`] is reached or it
+    /// is stopped.
     ///
     /// # Errors
     /// Any journal error, at once: an event that can't be made durable ends the worker.
@@ -41,8 +44,16 @@ impl Worker {
             self.forget_ended();
         }
         self.shut_down().await?;
-        let Self { journal, runs, foreign, .. } = self;
-        let runs = runs.into_values().filter_map(|driven| driven.state().cloned()).collect();
+        let Self {
+            journal,
+            runs,
+            foreign,
+            ..
+        } = self;
+        let runs = runs
+            .into_values()
+            .filter_map(|driven| driven.state().cloned())
+            .collect();
         journal.close()?;
         Ok(WorkerReport { runs, foreign })
     }
@@ -75,7 +86,11 @@ impl Worker {
 
     /// Evicts ended runs; later queries read the journal.
     fn forget_ended(&mut self) {
-        let surplus = if self.options.until == Until::Stopped { self.ended.len().saturating_sub(ENDED_KEPT) } else { 0 };
+        let surplus = if self.options.until == Until::Stopped {
+            self.ended.len().saturating_sub(ENDED_KEPT)
+        } else {
+            0
+        };
         for run in self.ended.drain(..surplus) {
             self.runs.remove(&run);
         }
@@ -83,11 +98,24 @@ impl Worker {
 
     fn on_message(&mut self, message: Message) -> Result<(), WorkerError> {
         match message {
-            Message::AttemptEnded { run, command, number, result } => self.on_attempt_ended(run, command, number, result),
-            Message::OutcomeCheckEnded { run, command, number, result } => {
-                self.on_outcome_check_ended(run, command, number, result)
-            }
-            Message::Progress { run, command, text, details } => self.on_progress(run, command, text, details),
+            Message::AttemptEnded {
+                run,
+                command,
+                number,
+                result,
+            } => self.on_attempt_ended(run, command, number, result),
+            Message::OutcomeCheckEnded {
+                run,
+                command,
+                number,
+                result,
+            } => self.on_outcome_check_ended(run, command, number, result),
+            Message::Progress {
+                run,
+                command,
+                text,
+                details,
+            } => self.on_progress(run, command, text, details),
             Message::Request { request, reply } => self.on_request(&request, reply)?,
             Message::Call { call, reply } => self.on_call(*call, reply),
             Message::Advance(run) => self.advance(run),
@@ -120,7 +148,11 @@ impl Worker {
                 let started = Instant::now();
                 self.journal.append(&self.batch)?;
                 let open_runs = self.runs.len() - self.ended.len();
-                self.measure(Metric::Committed { events: self.batch.len(), duration: started.elapsed(), open_runs });
+                self.measure(Metric::Committed {
+                    events: self.batch.len(),
+                    duration: started.elapsed(),
+                    open_runs,
+                });
                 self.announce();
                 // Disk time must not count against the attempts that start now.
                 self.now = self.clock.now();
@@ -131,7 +163,9 @@ impl Worker {
                     continue;
                 }
                 match after {
-                    PostCommit::Attempt { run, command } if self.is_child(run, command) => self.start_child(run, command)?,
+                    PostCommit::Attempt { run, command } if self.is_child(run, command) => {
+                        self.start_child(run, command)?
+                    }
                     PostCommit::Attempt { run, command } => self.start_attempt(run, command),
                     PostCommit::Probe { run, command } => self.start_outcome_check(run, command),
                     PostCommit::Reply { reply, answer } => {
@@ -150,9 +184,21 @@ impl Worker {
             self.batch.clear();
             return;
         }
-        for NewEvent { run, seq, at, event } in self.batch.drain(..) {
+        for NewEvent {
+            run,
+            seq,
+            at,
+            event,
+        } in self.batch.drain(..)
+        {
             // Only journal readers know the global number.
-            self.updates.send(Update::Recorded(Arc::new(Record { global: 0, run, seq, at, event })));
+            self.updates.send(Update::Recorded(Arc::new(Record {
+                global: 0,
+                run,
+                seq,
+                at,
+                event,
+            })));
         }
     }
 
@@ -160,17 +206,27 @@ impl Worker {
         self.journal.stored_bytes(event) <= MAX_PAYLOAD_BYTES
     }
 
-    /// Adds an event to this turn's batch and applies it. An oversized event affects only its own run.
+    /// Adds an event to this turn's batch and applies it. An oversized event affects only its own
+    /// run.
     pub(super) fn record(&mut self, run: RunId, event: Event) {
         let is_park = matches!(event, Event::RunParked { .. });
-        let event = if self.fits(&event) { Some(event) } else { oversize::substitute(event, |event| self.fits(event)) };
+        let event = if self.fits(&event) {
+            Some(event)
+        } else {
+            oversize::substitute(event, |event| self.fits(event))
+        };
         match event {
             Some(event) => self.record_fitting(run, event),
-            None if is_park => tracing::error!(%run, "the run is stopped, and the journal has no room to record why"),
+            None if is_park => {
+                tracing::error!(%run, "the run is stopped, and the journal has no room to record why")
+            }
             None => {
                 let what = oversize::error("a name or a held value");
                 let resume = self.registry.program.resume(run);
-                let message = format!("run {run:#}: {what}\n  next: fix the workflow, then {resume} with the new build");
+                let message = format!(
+                    "run {run:#}: {what}\n  next: fix the workflow, then {resume} with the new \
+                     build"
+                );
                 self.park_broken(run, Mismatch::unsupported(message));
             }
         }
@@ -179,10 +235,25 @@ impl Worker {
     fn record_fitting(&mut self, run: RunId, event: Event) {
         self.observe(run, &event);
         self.callers.notice(run, &event);
-        let Some(driven) = self.runs.get_mut(&run) else { return };
-        let Some(seq) = driven.state().map(|state| state.next_seq) else { return };
-        let record = Record { global: 0, run, seq, at: self.now, event };
-        self.batch.push(NewEvent { run, seq, at: self.now, event: record.event.clone() });
+        let Some(driven) = self.runs.get_mut(&run) else {
+            return;
+        };
+        let Some(seq) = driven.state().map(|state| state.next_seq) else {
+            return;
+        };
+        let record = Record {
+            global: 0,
+            run,
+            seq,
+            at: self.now,
+            event,
+        };
+        self.batch.push(NewEvent {
+            run,
+            seq,
+            at: self.now,
+            event: record.event.clone(),
+        });
         let result = match (&mut driven.machine, &mut driven.bare) {
             (Some(machine), _) if record.event.asked().is_some() => {
                 machine.recorded(&record);
@@ -207,10 +278,15 @@ impl Worker {
 
     /// Records and schedules the workflow's new commands.
     pub(super) fn advance(&mut self, run: RunId) {
-        // Record nothing new during shutdown: an intent that can't run would be needlessly in doubt.
+        // Record nothing new during shutdown: an intent that can't run would be needlessly in
+        // doubt.
         while !self.stopping {
-            let Some(driven) = self.runs.get_mut(&run) else { return };
-            let Some(machine) = driven.machine.as_mut() else { return };
+            let Some(driven) = self.runs.get_mut(&run) else {
+                return;
+            };
+            let Some(machine) = driven.machine.as_mut() else {
+                return;
+            };
             if let Some(text) = machine.take_status() {
                 self.updates.send(Update::Status { run, text });
             }
@@ -239,15 +315,25 @@ impl Worker {
         if let CommandKind::Activity(asked) = &command.kind
             && asked.class == crate::activity::Effect::Irreversible
         {
-            let approved = |gate: &String| self.runs[&run].state().is_some_and(|state| state.approved.contains(gate));
+            let approved = |gate: &String| {
+                self.runs[&run]
+                    .state()
+                    .is_some_and(|state| state.approved.contains(gate))
+            };
             if !asked.approval.as_ref().is_some_and(approved) {
                 let message = format!(
-                    "run {run:#}: {} is irreversible and has no recorded approval\n  next: fix the workflow so that it \
-                     passes a gate first, then {} with the new build",
+                    "run {run:#}: {} is irreversible and has no recorded approval\n  next: fix \
+                     the workflow so that it passes a gate first, then {} with the new build",
                     asked.summary,
                     self.registry.program.resume(run)
                 );
-                self.park_broken(run, Mismatch { nondeterminism: false, message });
+                self.park_broken(
+                    run,
+                    Mismatch {
+                        nondeterminism: false,
+                        message,
+                    },
+                );
                 return false;
             }
         }
@@ -260,8 +346,13 @@ impl Worker {
             return false;
         }
         match &command.kind {
-            CommandKind::Activity(_) => self.after.push(PostCommit::Attempt { run, command: command.id }),
-            CommandKind::Timer { due_at, .. } => self.deadlines.insert(*due_at, run, command.id, Due::Timer),
+            CommandKind::Activity(_) => self.after.push(PostCommit::Attempt {
+                run,
+                command: command.id,
+            }),
+            CommandKind::Timer { due_at, .. } => {
+                self.deadlines.insert(*due_at, run, command.id, Due::Timer)
+            }
             CommandKind::Cancel { target } => self.give_up(run, *target),
             CommandKind::Signal { .. }
             | CommandKind::Gate { .. }
@@ -274,7 +365,9 @@ impl Worker {
 
     /// Aborts the attempt of a command that was dropped or overridden.
     pub(super) fn give_up(&mut self, run: RunId, target: CommandId) {
-        let Some(driven) = self.runs.get_mut(&run) else { return };
+        let Some(driven) = self.runs.get_mut(&run) else {
+            return;
+        };
         driven.attempts.remove(&target);
         driven.progress.remove(&target);
         self.deadlines.forget(run, |command| command == target);
@@ -283,10 +376,14 @@ impl Worker {
 
     /// Sets the durable timers and retries of a run.
     pub(super) fn arm(&mut self, run: RunId) {
-        let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else { return };
+        let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else {
+            return;
+        };
         for (command, open) in &state.open {
             match open {
-                OpenCommand::Timer { due_at } => self.deadlines.insert(*due_at, run, *command, Due::Timer),
+                OpenCommand::Timer { due_at } => {
+                    self.deadlines.insert(*due_at, run, *command, Due::Timer)
+                }
                 OpenCommand::Activity(activity) => {
                     if let crate::state::Phase::RetryDue { due_at, .. } = activity.phase {
                         self.deadlines.insert(due_at, run, *command, Due::Retry);
@@ -298,18 +395,30 @@ impl Worker {
     }
 
     fn end_run(&mut self, run: RunId, end: WorkflowResult<crate::json::Json>) {
-        let cancelling = self.runs[&run].state().is_some_and(|state| state.cancelling);
+        let cancelling = self.runs[&run]
+            .state()
+            .is_some_and(|state| state.cancelling);
         let event = match end {
             Ok(output) => match self.start_successor(run) {
                 Ok(()) => Event::RunCompleted { output },
                 Err(SuccessorError::TooLarge) => oversize::run_failed(),
-                Err(SuccessorError::Journal(error)) => return self.park_broken(run, Mismatch::unsupported(error.to_string())),
+                Err(SuccessorError::Journal(error)) => {
+                    return self.park_broken(run, Mismatch::unsupported(error.to_string()));
+                }
             },
-            Err(error @ WorkflowError::Cancelled) => Event::RunCancelled { error: error.to_string() },
-            Err(error) if cancelling => Event::RunCancelled { error: error.to_string() },
-            Err(error) => Event::RunFailed { error: error.to_string() },
+            Err(error @ WorkflowError::Cancelled) => Event::RunCancelled {
+                error: error.to_string(),
+            },
+            Err(error) if cancelling => Event::RunCancelled {
+                error: error.to_string(),
+            },
+            Err(error) => Event::RunFailed {
+                error: error.to_string(),
+            },
         };
-        let had_open = self.runs[&run].state().is_some_and(|state| !state.open.is_empty());
+        let had_open = self.runs[&run]
+            .state()
+            .is_some_and(|state| !state.open.is_empty());
         self.record(run, event);
         if had_open {
             self.deadlines.forget(run, |_| true);
@@ -327,8 +436,11 @@ impl Worker {
     /// Parks a run that this binary can't drive; only another binary can.
     pub(super) fn park_broken(&mut self, run: RunId, mismatch: Mismatch) {
         let message = mismatch.message;
-        let why =
-            if mismatch.nondeterminism { ParkReason::Nondeterminism { message } } else { ParkReason::Unsupported { message } };
+        let why = if mismatch.nondeterminism {
+            ParkReason::Nondeterminism { message }
+        } else {
+            ParkReason::Unsupported { message }
+        };
         if let Some(driven) = self.runs.get_mut(&run) {
             if let Some(machine) = driven.machine.take() {
                 driven.bare = Some(machine.state.clone());
@@ -342,7 +454,11 @@ impl Worker {
 
     /// Stops driving a run until a user decides. Attempts in flight may finish and are recorded.
     pub(super) fn park(&mut self, run: RunId, why: ParkReason) {
-        let known = self.runs.get(&run).and_then(|driven| driven.state()).and_then(|state| state.parked.as_ref());
+        let known = self
+            .runs
+            .get(&run)
+            .and_then(|driven| driven.state())
+            .and_then(|state| state.parked.as_ref());
         if known != Some(&why) {
             self.record(run, Event::RunParked { why });
         }
@@ -350,7 +466,10 @@ impl Worker {
 
     /// Whether the run is parked or paused, so that nothing may start.
     pub(super) fn is_suspended(&self, run: RunId) -> bool {
-        self.runs.get(&run).and_then(|driven| driven.state()).is_some_and(crate::state::OpenRun::is_suspended)
+        self.runs
+            .get(&run)
+            .and_then(|driven| driven.state())
+            .is_some_and(crate::state::OpenRun::is_suspended)
     }
 
     fn reached_its_end(&self) -> bool {
@@ -364,7 +483,9 @@ impl Worker {
         let settled = |driven: &super::ActiveRun| {
             driven.attempts.is_empty()
                 && driven.state().is_none_or(|state| {
-                    state.needs_input() || without_children(state).is_some_and(|rest| rest.open.is_empty() || rest.needs_input())
+                    state.needs_input()
+                        || without_children(state)
+                            .is_some_and(|rest| rest.open.is_empty() || rest.needs_input())
                 })
         };
         // A queued message may start or advance a run.

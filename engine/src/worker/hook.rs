@@ -34,7 +34,11 @@ pub trait AttemptHook: Send + Sync + 'static {
     }
 
     /// May replace an attempt's result, for example to simulate a lost reply.
-    fn after(&self, info: &AttemptInfo, result: Result<Json, ActivityError>) -> Result<Json, ActivityError> {
+    fn after(
+        &self,
+        info: &AttemptInfo,
+        result: Result<Json, ActivityError>,
+    ) -> Result<Json, ActivityError> {
         let _ = info;
         result
     }

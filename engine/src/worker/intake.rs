@@ -27,11 +27,18 @@ impl Worker {
     }
 
     /// A run that is not in memory may be in the journal: it has ended, or is another worker's.
-    pub(super) fn apply_request(&mut self, request: &Request) -> Result<Result<(), Refusal>, JournalError> {
+    pub(super) fn apply_request(
+        &mut self,
+        request: &Request,
+    ) -> Result<Result<(), Refusal>, JournalError> {
         let run = request.run;
         let is_start = matches!(request.what, Action::Start { .. });
         self.awaits_first_run &= !is_start;
-        let stored = if self.runs.contains_key(&run) { None } else { StoredRun::read(self.journal.as_mut(), run)? };
+        let stored = if self.runs.contains_key(&run) {
+            None
+        } else {
+            StoredRun::read(self.journal.as_mut(), run)?
+        };
         Ok(match stored {
             Some(_) if is_start => Err(Refusal::RunExists { run }),
             Some(stored) if stored.state.ended.is_some() => Err(Refusal::RunEnded { run }),
@@ -40,7 +47,14 @@ impl Worker {
     }
 
     pub(super) fn refuse_too_large(&self, event: &Event) -> Result<(), Refusal> {
-        if self.fits(event) { Ok(()) } else { Err(Refusal::TooLong { what: "request".to_owned(), limit: MAX_PAYLOAD_BYTES }) }
+        if self.fits(event) {
+            Ok(())
+        } else {
+            Err(Refusal::TooLong {
+                what: "request".to_owned(),
+                limit: MAX_PAYLOAD_BYTES,
+            })
+        }
     }
 
     fn apply_to_active_run(&mut self, request: &Request) -> Result<(), Refusal> {
@@ -51,12 +65,19 @@ impl Worker {
         if let Action::Start { workflow, .. } = &request.what
             && self.registry.revision(workflow).is_none()
         {
-            return Err(Refusal::NoSuchWorkflow { workflow: workflow.clone() });
+            return Err(Refusal::NoSuchWorkflow {
+                workflow: workflow.clone(),
+            });
         }
         let state = self.runs.get(&run).and_then(|driven| driven.state());
-        let grounds = DecisionContext { registry: &self.registry, under_way: &|command| self.under_way(run, command) };
+        let grounds = DecisionContext {
+            registry: &self.registry,
+            under_way: &|command| self.under_way(run, command),
+        };
         let events = decide(state, request, &grounds)?;
-        events.iter().try_for_each(|event| self.refuse_too_large(event))?;
+        events
+            .iter()
+            .try_for_each(|event| self.refuse_too_large(event))?;
         let was_suspended = self.is_suspended(run);
         let step = events.iter().find_map(overridden);
         for event in events {
@@ -92,14 +113,28 @@ impl Worker {
         self.lineages.add(run);
         let origin = Origin::of(&event);
         let at = self.now;
-        self.batch.push(crate::event::NewEvent { run, seq: 1, at, event: event.clone() });
-        let first = Record { global: 0, run, seq: 1, at, event };
-        let bare = OpenRun::begin(&first);
-        let turn = self.busy.enter(run, bare.as_ref().map_or("", |state| &state.workflow));
-        let (machine, broken) = match ReplayMachine::load(vec![first], &self.registry, self.options.scrutiny) {
-            Ok(machine) => (Some(machine), None),
-            Err(mismatch) => (None, Some(mismatch)),
+        self.batch.push(crate::event::NewEvent {
+            run,
+            seq: 1,
+            at,
+            event: event.clone(),
+        });
+        let first = Record {
+            global: 0,
+            run,
+            seq: 1,
+            at,
+            event,
         };
+        let bare = OpenRun::begin(&first);
+        let turn = self
+            .busy
+            .enter(run, bare.as_ref().map_or("", |state| &state.workflow));
+        let (machine, broken) =
+            match ReplayMachine::load(vec![first], &self.registry, self.options.scrutiny) {
+                Ok(machine) => (Some(machine), None),
+                Err(mismatch) => (None, Some(mismatch)),
+            };
         let bare = if machine.is_some() { None } else { bare };
         self.runs.insert(run, ActiveRun::new(machine, bare, origin));
         self.leave(turn);
@@ -117,10 +152,14 @@ impl Worker {
         }
     }
 
-    /// Whether an attempt is in flight or about to start. Outcome checks are read-only and don't count.
+    /// Whether an attempt is in flight or about to start. Outcome checks are read-only and don't
+    /// count.
     fn under_way(&self, run: RunId, command: CommandId) -> bool {
-        let begun =
-            self.runs.get(&run).and_then(|driven| driven.attempts.get(&command)).is_some_and(|running| !running.checking_outcome);
+        let begun = self
+            .runs
+            .get(&run)
+            .and_then(|driven| driven.attempts.get(&command))
+            .is_some_and(|running| !running.checking_outcome);
         begun
             || self
                 .after
@@ -137,11 +176,17 @@ impl Worker {
 
     /// Drops the attempts and deadlines of commands that a cancellation ended.
     pub(super) fn abort_ended_attempts(&mut self, run: RunId, was_suspended: bool) {
-        let Some(driven) = self.runs.get_mut(&run) else { return };
-        let open: Vec<CommandId> = driven.state().map(|state| state.open.keys().copied().collect()).unwrap_or_default();
+        let Some(driven) = self.runs.get_mut(&run) else {
+            return;
+        };
+        let open: Vec<CommandId> = driven
+            .state()
+            .map(|state| state.open.keys().copied().collect())
+            .unwrap_or_default();
         driven.attempts.retain(|command, _| open.contains(command));
         driven.progress.retain(|command, _| open.contains(command));
-        self.deadlines.forget(run, |command| !open.contains(&command));
+        self.deadlines
+            .forget(run, |command| !open.contains(&command));
         if was_suspended {
             return self.resume_open_commands(run);
         }
@@ -153,17 +198,38 @@ impl Worker {
         }
     }
 
-    pub(super) fn on_progress(&mut self, run: RunId, command: CommandId, text: String, details: Option<Json>) {
+    pub(super) fn on_progress(
+        &mut self,
+        run: RunId,
+        command: CommandId,
+        text: String,
+        details: Option<Json>,
+    ) {
         let at = self.now;
-        let Some(driven) = self.runs.get_mut(&run) else { return };
+        let Some(driven) = self.runs.get_mut(&run) else {
+            return;
+        };
         if !driven.attempts.contains_key(&command) {
             return;
         }
-        if let Some((reported, is_noted)) = LastProgress::update(driven.progress.get(&command), &text, details.as_ref(), at) {
+        if let Some((reported, is_noted)) =
+            LastProgress::update(driven.progress.get(&command), &text, details.as_ref(), at)
+        {
             if is_noted {
-                self.journal.note(OperationalNote { run, at, command: Some(command), text: text.clone() });
+                self.journal.note(OperationalNote {
+                    run,
+                    at,
+                    command: Some(command),
+                    text: text.clone(),
+                });
             }
-            self.updates.send(Update::Progress(Progress { run, command, text, at: reported.since, details }));
+            self.updates.send(Update::Progress(Progress {
+                run,
+                command,
+                text,
+                at: reported.since,
+                details,
+            }));
             driven.progress.insert(command, reported);
         }
         self.extend_heartbeat(run, command);
@@ -176,7 +242,13 @@ impl Worker {
                 .map(|(command, reported)| {
                     let text = reported.text.clone();
                     let details = reported.details.clone();
-                    Progress { run: *run, command: *command, text, at: reported.since, details }
+                    Progress {
+                        run: *run,
+                        command: *command,
+                        text,
+                        at: reported.since,
+                        details,
+                    }
                 })
                 .collect()
         };
@@ -186,7 +258,10 @@ impl Worker {
 }
 
 /// The step that an override targets.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the other events do not override a step")]
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the other events do not override a step"
+)]
 fn overridden(event: &Event) -> Option<CommandId> {
     match event {
         Event::RetryRequested { command, .. }

@@ -18,7 +18,8 @@ const LONG_HISTORY: u64 = 1_000;
 /// Records per batch from the reader.
 const PART_RECORDS: usize = 256;
 
-/// Batches the reader may be ahead of the replay. Bounds memory and absorbs brief stalls on either side.
+/// Batches the reader may be ahead of the replay. Bounds memory and absorbs brief stalls on either
+/// side.
 const PARTS_IN_FLIGHT: usize = 4;
 
 impl Worker {
@@ -26,14 +27,21 @@ impl Worker {
         let mut heads = self.journal.runs()?;
         self.lineages = Lineages::of(&heads);
         let options = &self.options;
-        heads
-            .retain(|head| !head.ended && options.only.is_none_or(|only| only == head.run) && !options.leave.contains(&head.run));
+        heads.retain(|head| {
+            !head.ended
+                && options.only.is_none_or(|only| only == head.run)
+                && !options.leave.contains(&head.run)
+        });
         for head in &heads {
             self.load_run(*head)?;
         }
         // Only now, because a run may reach its children and its successor.
         for head in &heads {
-            if self.runs.get(&head.run).is_some_and(|driven| driven.machine.is_some()) {
+            if self
+                .runs
+                .get(&head.run)
+                .is_some_and(|driven| driven.machine.is_some())
+            {
                 self.resume_loaded(head.run);
             }
         }
@@ -47,7 +55,8 @@ impl Worker {
         let mut origin = Origin::default();
         let loaded = self.with_history(head, |history| {
             origin = history.first(|first| Origin::of(&first.event))?;
-            let foreign = history.first(|first| is_foreign(first, options.cluster.as_deref()))??;
+            let foreign =
+                history.first(|first| is_foreign(first, options.cluster.as_deref()))??;
             Some((!foreign).then(|| ReplayMachine::load(history, &registry, options.scrutiny)))
         })?;
         let driven = |machine, bare| ActiveRun::new(machine, bare, origin);
@@ -66,8 +75,13 @@ impl Worker {
         Ok(())
     }
 
-    /// Passes a run's history to its replay. A long one is read and decoded concurrently on its own thread.
-    fn with_history<T>(&mut self, head: RunHead, replay: impl FnOnce(Lookahead) -> T) -> Result<T, WorkerError> {
+    /// Passes a run's history to its replay. A long one is read and decoded concurrently on its own
+    /// thread.
+    fn with_history<T>(
+        &mut self,
+        head: RunHead,
+        replay: impl FnOnce(Lookahead) -> T,
+    ) -> Result<T, WorkerError> {
         if head.last_seq < LONG_HISTORY {
             return Ok(replay(self.history(head)?.into()));
         }
@@ -92,11 +106,25 @@ impl Worker {
 
     /// Records that this worker resumed the run, and continues it.
     fn resume_loaded(&mut self, run: RunId) {
-        let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else { return };
-        let replayable_now = matches!(state.parked, Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. }));
+        let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else {
+            return;
+        };
+        let replayable_now = matches!(
+            state.parked,
+            Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. })
+        );
         if replayable_now {
-            let reason = Some(format!("this version of {} can replay the run", self.registry.program.name()));
-            self.record(run, Event::RunUnparked { by: self.registry.program.name().to_owned(), reason });
+            let reason = Some(format!(
+                "this version of {} can replay the run",
+                self.registry.program.name()
+            ));
+            self.record(
+                run,
+                Event::RunUnparked {
+                    by: self.registry.program.name().to_owned(),
+                    reason,
+                },
+            );
         }
         if self.is_suspended(run) {
             return;
@@ -117,28 +145,48 @@ impl Worker {
 
     /// Restarts timers, retries, and attempts with an unknown outcome.
     pub(super) fn resume_open_commands(&mut self, run: RunId) {
-        let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else { return };
+        let Some(state) = self.runs.get(&run).and_then(|driven| driven.state()) else {
+            return;
+        };
         let open: Vec<(CommandId, Phase, bool, bool, u32)> = state
             .open
             .iter()
             .filter_map(|(command, open)| match open {
                 OpenCommand::Activity(a) => {
                     let observes = a.class == crate::activity::Effect::Observe || a.name == CHILD;
-                    Some((*command, a.phase.clone(), observes, a.class.needs_outcome_check(), a.attempt))
+                    Some((
+                        *command,
+                        a.phase.clone(),
+                        observes,
+                        a.class.needs_outcome_check(),
+                        a.attempt,
+                    ))
                 }
-                OpenCommand::Timer { .. } | OpenCommand::Signal { .. } | OpenCommand::Gate { .. } => None,
+                OpenCommand::Timer { .. }
+                | OpenCommand::Signal { .. }
+                | OpenCommand::Gate { .. } => None,
             })
             .collect();
         self.arm(run);
         for (command, phase, observes, needs_outcome_check, attempt) in open {
-            let in_flight = self.runs.get(&run).is_some_and(|driven| driven.attempts.contains_key(&command))
+            let in_flight = self
+                .runs
+                .get(&run)
+                .is_some_and(|driven| driven.attempts.contains_key(&command))
                 || self.after.iter().any(|after| after.is_of(run, command));
             match phase {
                 _ if in_flight => {}
                 Phase::Began if observes => self.after.push(PostCommit::Attempt { run, command }),
                 Phase::Began if needs_outcome_check => {
                     let reason = "the worker stopped during the attempt".to_owned();
-                    self.record(run, Event::ActivityInDoubt { command, attempt, reason });
+                    self.record(
+                        run,
+                        Event::ActivityInDoubt {
+                            command,
+                            attempt,
+                            reason,
+                        },
+                    );
                     self.after.push(PostCommit::Probe { run, command });
                 }
                 Phase::InDoubt => self.after.push(PostCommit::Probe { run, command }),
@@ -150,14 +198,21 @@ impl Worker {
 }
 
 /// Reads a run's records in batches until the receiver is dropped.
-fn read_parts(journal: &mut dyn Journal, run: RunId, parts: &SyncSender<Vec<Record>>) -> Result<(), JournalError> {
+fn read_parts(
+    journal: &mut dyn Journal,
+    run: RunId,
+    parts: &SyncSender<Vec<Record>>,
+) -> Result<(), JournalError> {
     let mut part = Vec::with_capacity(PART_RECORDS);
     journal.replay(run, &mut |record| {
         part.push(record);
         if part.len() < PART_RECORDS {
             return ControlFlow::Continue(());
         }
-        match parts.send(std::mem::replace(&mut part, Vec::with_capacity(PART_RECORDS))) {
+        match parts.send(std::mem::replace(
+            &mut part,
+            Vec::with_capacity(PART_RECORDS),
+        )) {
             Ok(()) => ControlFlow::Continue(()),
             Err(_) => ControlFlow::Break(()),
         }
@@ -168,10 +223,16 @@ fn read_parts(journal: &mut dyn Journal, run: RunId, parts: &SyncSender<Vec<Reco
 }
 
 /// Whether a run is bound to another cluster; `None` if this is not a run's first record.
-#[expect(clippy::wildcard_enum_match_arm, reason = "only one event starts a run")]
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "only one event starts a run"
+)]
 fn is_foreign(first: &Record, ours: Option<&str>) -> Option<bool> {
     match &first.event {
-        Event::RunStarted { cluster: Some(bound), .. } => Some(ours.is_some_and(|ours| ours != bound)),
+        Event::RunStarted {
+            cluster: Some(bound),
+            ..
+        } => Some(ours.is_some_and(|ours| ours != bound)),
         Event::RunStarted { cluster: None, .. } => Some(false),
         _ => None,
     }

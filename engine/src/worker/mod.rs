@@ -1,6 +1,7 @@
 //! The worker: one event loop that linearises everything which happens to the runs of a journal.
 //!
-//! In each turn it takes what has arrived, turns it into events, commits them with one sync, and only then acts.
+//! In each turn it takes what has arrived, turns it into events, commits them with one sync, and
+//! only then acts.
 
 mod attempts;
 mod barrier;
@@ -100,20 +101,29 @@ impl WorkerHandle {
     /// Sends a request to a run; returns once it is on disk. Spawn [`Worker::run`] first.
     pub async fn send(&self, request: Request) -> Result<Result<(), Refusal>, WorkerGone> {
         let (reply, answer) = oneshot::channel();
-        self.mailbox.send(Message::Request { request, reply }).map_err(|_| WorkerGone)?;
+        self.mailbox
+            .send(Message::Request { request, reply })
+            .map_err(|_| WorkerGone)?;
         answer.await.map_err(|_| WorkerGone)
     }
 
     pub(crate) async fn call(&self, call: ClientCall) -> Result<CallResult, WorkerGone> {
         let (reply, answer) = oneshot::channel();
-        self.mailbox.send(Message::Call { call: Box::new(call), reply }).map_err(|_| WorkerGone)?;
+        self.mailbox
+            .send(Message::Call {
+                call: Box::new(call),
+                reply,
+            })
+            .map_err(|_| WorkerGone)?;
         answer.await.map_err(|_| WorkerGone)
     }
 
     /// The latest progress of in-flight attempts.
     pub async fn progress(&self) -> Result<Vec<Progress>, WorkerGone> {
         let (reply, answer) = oneshot::channel();
-        self.mailbox.send(Message::AskProgress { reply }).map_err(|_| WorkerGone)?;
+        self.mailbox
+            .send(Message::AskProgress { reply })
+            .map_err(|_| WorkerGone)?;
         answer.await.map_err(|_| WorkerGone)
     }
 
@@ -123,7 +133,8 @@ impl WorkerHandle {
         let _ = self.mailbox.send(Message::Stop);
     }
 
-    /// Subscribes to future updates. A slow watcher loses the oldest ones and never delays the worker.
+    /// Subscribes to future updates. A slow watcher loses the oldest ones and never delays the
+    /// worker.
     pub fn watch(&self) -> broadcast::Receiver<Update> {
         self.updates.subscribe()
     }
@@ -161,7 +172,12 @@ pub struct Worker {
 
 impl Worker {
     /// Sets a worker up on an open journal; [`Worker::run`] starts it.
-    pub fn new(journal: Box<dyn Journal>, mut registry: Registry, clock: Arc<dyn Clock>, mut options: WorkerOptions) -> Self {
+    pub fn new(
+        journal: Box<dyn Journal>,
+        mut registry: Registry,
+        clock: Arc<dyn Clock>,
+        mut options: WorkerOptions,
+    ) -> Self {
         if let Err(error) = registry.check() {
             tracing::error!("{error}");
         }
@@ -198,14 +214,18 @@ impl Worker {
 
     /// A handle that talks to this worker.
     pub fn handle(&self) -> WorkerHandle {
-        WorkerHandle { mailbox: self.sender.clone(), updates: self.updates.clone() }
+        WorkerHandle {
+            mailbox: self.sender.clone(),
+            updates: self.updates.clone(),
+        }
     }
 }
 
 /// A worker's final report.
 #[derive(Debug)]
 pub struct WorkerReport {
-    /// The final state of the runs it drove. With [`Until::Stopped`], only the last 64 ended runs are included.
+    /// The final state of the runs it drove. With [`Until::Stopped`], only the last 64 ended runs
+    /// are included.
     pub runs: Vec<OpenRun>,
     /// Open runs that it left alone because they are bound to another cluster.
     pub foreign: Vec<RunId>,
@@ -224,21 +244,36 @@ struct ActiveRun {
 
 impl ActiveRun {
     fn new(machine: Option<ReplayMachine>, bare: Option<OpenRun>, origin: Origin) -> Self {
-        Self { machine, bare, origin, attempts: BTreeMap::new(), progress: BTreeMap::new() }
+        Self {
+            machine,
+            bare,
+            origin,
+            attempts: BTreeMap::new(),
+            progress: BTreeMap::new(),
+        }
     }
 
     fn policy(&self, command: CommandId) -> Policy {
-        self.machine.as_ref().map(|machine| machine.options(command)).unwrap_or_default()
+        self.machine
+            .as_ref()
+            .map(|machine| machine.options(command))
+            .unwrap_or_default()
     }
 
     fn state(&self) -> Option<&OpenRun> {
-        self.machine.as_ref().map(|machine| &machine.state).or(self.bare.as_ref())
+        self.machine
+            .as_ref()
+            .map(|machine| &machine.state)
+            .or(self.bare.as_ref())
     }
 
     /// The workflow's limits. A user's override applies to attempts, but not to outcome checks.
     fn options(&self, command: CommandId, checking_outcome: bool) -> ActivityOptions {
         let mut options = self.policy(command).limits;
-        let set = self.state().and_then(|state| state.activity(command)).and_then(|activity| activity.timeout);
+        let set = self
+            .state()
+            .and_then(|state| state.activity(command))
+            .and_then(|activity| activity.timeout);
         if let (Some(timeout), false) = (set, checking_outcome) {
             options.timeout = timeout;
         }
@@ -268,29 +303,64 @@ impl Drop for RunningAttempt {
 }
 
 enum Message {
-    AttemptEnded { run: RunId, command: CommandId, number: u32, result: Result<Json, crate::activity::ActivityError> },
-    OutcomeCheckEnded { run: RunId, command: CommandId, number: u32, result: outcome::OutcomeCheckResult },
-    Progress { run: RunId, command: CommandId, text: String, details: Option<Json> },
-    Request { request: Request, reply: oneshot::Sender<Result<(), Refusal>> },
-    AskProgress { reply: oneshot::Sender<Vec<Progress>> },
-    Call { call: Box<ClientCall>, reply: oneshot::Sender<CallResult> },
-    // One run moves another through the mailbox, so that a long chain of them neither recurses nor starves the rest.
+    AttemptEnded {
+        run: RunId,
+        command: CommandId,
+        number: u32,
+        result: Result<Json, crate::activity::ActivityError>,
+    },
+    OutcomeCheckEnded {
+        run: RunId,
+        command: CommandId,
+        number: u32,
+        result: outcome::OutcomeCheckResult,
+    },
+    Progress {
+        run: RunId,
+        command: CommandId,
+        text: String,
+        details: Option<Json>,
+    },
+    Request {
+        request: Request,
+        reply: oneshot::Sender<Result<(), Refusal>>,
+    },
+    AskProgress {
+        reply: oneshot::Sender<Vec<Progress>>,
+    },
+    Call {
+        call: Box<ClientCall>,
+        reply: oneshot::Sender<CallResult>,
+    },
+    // One run moves another through the mailbox, so that a long chain of them neither recurses nor
+    // starves the rest.
     Advance(RunId),
     Stop,
 }
 
 /// An action to run once the batch is on disk.
 enum PostCommit {
-    Attempt { run: RunId, command: CommandId },
-    Probe { run: RunId, command: CommandId },
-    Reply { reply: oneshot::Sender<Result<(), Refusal>>, answer: Result<(), Refusal> },
+    Attempt {
+        run: RunId,
+        command: CommandId,
+    },
+    Probe {
+        run: RunId,
+        command: CommandId,
+    },
+    Reply {
+        reply: oneshot::Sender<Result<(), Refusal>>,
+        answer: Result<(), Refusal>,
+    },
 }
 
 impl PostCommit {
     /// Whether it starts an attempt or outcome check for that command.
     fn is_of(&self, run: RunId, command: CommandId) -> bool {
         match self {
-            Self::Attempt { run: r, command: c } | Self::Probe { run: r, command: c } => (*r, *c) == (run, command),
+            Self::Attempt { run: r, command: c } | Self::Probe { run: r, command: c } => {
+                (*r, *c) == (run, command)
+            }
             Self::Reply { .. } => false,
         }
     }

@@ -9,11 +9,13 @@ use crate::replay::DeterminismCheck;
 use crate::replica::Barrier;
 use crate::worker::AttemptHook;
 
-/// Marks a job. Released programs list every options field and may match on [`Until`], so neither can grow.
+/// Marks a job. Released programs list every options field and may match on [`Until`], so neither
+/// can grow.
 const AWAITS_FIRST_RUN: RunId = RunId::from_bytes(*b"awaits first run");
 
-/// How a [`Worker`](crate::Worker) is set up. Start from [`service`](Self::service) or [`job`](Self::job): the default is for a command
-/// with a person in front of it, and returns as soon as every run waits for one.
+/// How a [`Worker`](crate::Worker) is set up. Start from [`service`](Self::service) or
+/// [`job`](Self::job): the default is for a command with a person in front of it, and returns as
+/// soon as every run waits for one.
 ///
 /// ```
 /// # use windlass_engine::WorkerOptions;
@@ -21,7 +23,8 @@ const AWAITS_FIRST_RUN: RunId = RunId::from_bytes(*b"awaits first run");
 /// ```
 #[derive(Clone)]
 pub struct WorkerOptions {
-    /// The build name for the history. `PROGRAM@VERSION` also sets the program name in messages, otherwise `windlass`. Default: the engine's version.
+    /// The build name for the history. `PROGRAM@VERSION` also sets the program name in messages,
+    /// otherwise `windlass`. Default: the engine's version.
     pub build: String,
     /// The machine's name, for the history. Default: `localhost`.
     pub host: String,
@@ -31,7 +34,8 @@ pub struct WorkerOptions {
     pub cluster: Option<String>,
     /// Drives only this run; `None`, the default, drives all.
     pub only: Option<RunId>,
-    /// Runs to skip because another journal adopted them. Default: none. A [`job`](Self::job) keeps a marker here, so extend it rather than replace it.
+    /// Runs to skip because another journal adopted them. Default: none. A [`job`](Self::job) keeps
+    /// a marker here, so extend it rather than replace it.
     pub leave: BTreeSet<RunId>,
     /// The epoch of the cluster's lease that this worker holds, for the history. Default: none.
     pub epoch: Option<u64>,
@@ -64,22 +68,37 @@ impl Default for WorkerOptions {
 impl WorkerOptions {
     /// Runs until it is stopped. Messages name the executable.
     pub fn service() -> Self {
-        Self { until: Until::Stopped, ..Self::default() }.named(&own_name(), "unversioned")
+        Self {
+            until: Until::Stopped,
+            ..Self::default()
+        }
+        .named(&own_name(), "unversioned")
     }
 
-    /// Runs until all runs have ended or are parked, but not before the first was started. Messages name the executable.
+    /// Runs until all runs have ended or are parked, but not before the first was started. Messages
+    /// name the executable.
     pub fn job() -> Self {
-        Self { until: Until::Ended, leave: [AWAITS_FIRST_RUN].into(), ..Self::service() }
+        Self {
+            until: Until::Ended,
+            leave: [AWAITS_FIRST_RUN].into(),
+            ..Self::service()
+        }
     }
 
     /// Sets the program and build names for messages and histories.
     #[must_use]
     pub fn named(self, program: &str, build: &str) -> Self {
-        Self { build: format!("{program}@{build}"), ..self }
+        Self {
+            build: format!("{program}@{build}"),
+            ..self
+        }
     }
 
     pub(crate) fn program(&self) -> Program {
-        self.build.split_once('@').map(|(name, _)| Program::named(name)).unwrap_or_default()
+        self.build
+            .split_once('@')
+            .map(|(name, _)| Program::named(name))
+            .unwrap_or_default()
     }
 
     /// Whether it is a [`job`](Self::job); removes the mark.
@@ -95,7 +114,7 @@ pub enum Until {
     Stopped,
     /// When every run that it drives has ended, is parked or paused.
     Ended,
-    /// When every run that it drives has ended, is parked or paused, or waits at nothing but gates (with their deadlines) and
-    /// signals.
+    /// When every run that it drives has ended, is parked or paused, or waits at nothing but gates
+    /// (with their deadlines) and signals.
     Settled,
 }

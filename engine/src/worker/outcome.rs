@@ -13,20 +13,38 @@ use crate::worker::{PostCommit, RunningAttempt, Worker};
 pub(super) type OutcomeCheckResult = Result<OutcomeCheck<Json>, ActivityError>;
 
 impl Worker {
-    pub(super) fn on_attempt_ended(&mut self, run: RunId, command: CommandId, number: u32, result: Result<Json, ActivityError>) {
+    pub(super) fn on_attempt_ended(
+        &mut self,
+        run: RunId,
+        command: CommandId,
+        number: u32,
+        result: Result<Json, ActivityError>,
+    ) {
         if !self.is_current(run, command, number, false) {
             return;
         }
         self.untrack_attempt(run, command);
         self.forget_progress(run, command);
-        if result.as_ref().is_err_and(|error| error.code == ActivityError::FENCED) {
-            // Another worker took over. Leave the attempt open, as after a crash, for it or the next worker to resolve.
+        if result
+            .as_ref()
+            .is_err_and(|error| error.code == ActivityError::FENCED)
+        {
+            // Another worker took over. Leave the attempt open, as after a crash, for it or the
+            // next worker to resolve.
             self.stopping = true;
             return;
         }
         match result {
             Ok(output) => {
-                self.record(run, Event::ActivityCompleted { command, attempt: number, output, evidence: None });
+                self.record(
+                    run,
+                    Event::ActivityCompleted {
+                        command,
+                        attempt: number,
+                        output,
+                        evidence: None,
+                    },
+                );
                 self.advance(run);
             }
             Err(error) => self.on_failure(run, command, number, error),
@@ -35,13 +53,25 @@ impl Worker {
 
     /// Handles an attempt's timeout or missed heartbeat.
     pub(super) fn on_timeout(&mut self, run: RunId, command: CommandId, silent: bool) {
-        let Some(running) = self.untrack_attempt(run, command) else { return };
-        let limit = self.runs.get(&run).map(|driven| driven.options(command, running.checking_outcome)).unwrap_or_default();
-        let last =
-            self.runs.get(&run).and_then(|d| d.progress.get(&command)).map(|reported| format!("; last seen: {}", reported.text));
+        let Some(running) = self.untrack_attempt(run, command) else {
+            return;
+        };
+        let limit = self
+            .runs
+            .get(&run)
+            .map(|driven| driven.options(command, running.checking_outcome))
+            .unwrap_or_default();
+        let last = self
+            .runs
+            .get(&run)
+            .and_then(|d| d.progress.get(&command))
+            .map(|reported| format!("; last seen: {}", reported.text));
         let last = last.unwrap_or_default();
         let message = if silent {
-            format!("no sign of progress for {}{last}", format_duration(limit.heartbeat.unwrap_or_default()))
+            format!(
+                "no sign of progress for {}{last}",
+                format_duration(limit.heartbeat.unwrap_or_default())
+            )
         } else {
             format!("timed out after {}{last}", format_duration(limit.timeout))
         };
@@ -58,67 +88,154 @@ impl Worker {
         }
         drop(running);
         self.forget_progress(run, command);
-        self.on_failure(run, command, number, ActivityError::unknown("timed-out", message));
+        self.on_failure(
+            run,
+            command,
+            number,
+            ActivityError::unknown("timed-out", message),
+        );
     }
 
     fn on_failure(&mut self, run: RunId, command: CommandId, number: u32, error: ActivityError) {
-        let Some(activity) = self.activity(run, command) else { return };
+        let Some(activity) = self.activity(run, command) else {
+            return;
+        };
         match error.kind {
             FailureKind::Permanent => self.fail(run, command, number, error),
             FailureKind::Unknown if activity.class.needs_outcome_check() => {
-                self.record(run, Event::ActivityInDoubt { command, attempt: number, reason: error.message });
+                self.record(
+                    run,
+                    Event::ActivityInDoubt {
+                        command,
+                        attempt: number,
+                        reason: error.message,
+                    },
+                );
                 self.mark_lost_reply(run, command, number);
                 self.after.push(PostCommit::Probe { run, command });
             }
-            FailureKind::Unknown | FailureKind::Transient => self.try_again(run, command, number, error),
+            FailureKind::Unknown | FailureKind::Transient => {
+                self.try_again(run, command, number, error)
+            }
         }
     }
 
     /// Hands an error to the workflow.
-    pub(super) fn fail(&mut self, run: RunId, command: CommandId, attempt: u32, error: ActivityError) {
-        self.record(run, Event::ActivityFailed { command, attempt, error });
+    pub(super) fn fail(
+        &mut self,
+        run: RunId,
+        command: CommandId,
+        attempt: u32,
+        error: ActivityError,
+    ) {
+        self.record(
+            run,
+            Event::ActivityFailed {
+                command,
+                attempt,
+                error,
+            },
+        );
         self.advance(run);
     }
 
     /// Schedules the next attempt, if one is left.
     fn try_again(&mut self, run: RunId, command: CommandId, number: u32, error: ActivityError) {
-        let Some(activity) = self.activity(run, command) else { return };
+        let Some(activity) = self.activity(run, command) else {
+            return;
+        };
         let failures = activity.failures + 1;
         let summary = activity.summary.clone();
         match self.next_delay(run, command, number, failures, &error) {
             Some(delay) => {
                 let due_at = self.now.plus(delay);
-                self.record(run, Event::ActivityRetryScheduled { command, attempt: number, error, due_at });
+                self.record(
+                    run,
+                    Event::ActivityRetryScheduled {
+                        command,
+                        attempt: number,
+                        error,
+                        due_at,
+                    },
+                );
                 self.deadlines.insert(due_at, run, command, Due::Retry);
             }
-            None if self.runs[&run].policy(command).fails_when_exhausted => self.fail(run, command, number, error),
-            None => self.park(run, ParkReason::RetriesExhausted { command, summary, attempts: failures, error }),
+            None if self.runs[&run].policy(command).fails_when_exhausted => {
+                self.fail(run, command, number, error)
+            }
+            None => self.park(
+                run,
+                ParkReason::RetriesExhausted {
+                    command,
+                    summary,
+                    attempts: failures,
+                    error,
+                },
+            ),
         }
     }
 
-    fn next_delay(&self, run: RunId, command: CommandId, number: u32, failures: u32, error: &ActivityError) -> Option<Duration> {
+    fn next_delay(
+        &self,
+        run: RunId,
+        command: CommandId,
+        number: u32,
+        failures: u32,
+        error: &ActivityError,
+    ) -> Option<Duration> {
         let machine = self.runs.get(&run)?.machine.as_ref()?;
-        let delay = machine.options(command).limits.retry.delay(Attempt { run, command, number }, failures)?;
+        let delay = machine.options(command).limits.retry.delay(
+            Attempt {
+                run,
+                command,
+                number,
+            },
+            failures,
+        )?;
         Some(delay.max(Duration::from_secs(error.retry_after_seconds.unwrap_or(0))))
     }
 
-    pub(super) fn on_outcome_check_ended(&mut self, run: RunId, command: CommandId, number: u32, result: OutcomeCheckResult) {
+    pub(super) fn on_outcome_check_ended(
+        &mut self,
+        run: RunId,
+        command: CommandId,
+        number: u32,
+        result: OutcomeCheckResult,
+    ) {
         if !self.is_current(run, command, number, true) {
             return;
         }
-        let Some(running) = self.untrack_attempt(run, command) else { return };
+        let Some(running) = self.untrack_attempt(run, command) else {
+            return;
+        };
         let lost_reply = running.lost_reply;
         let failures = running.check_failures;
         drop(running);
         match result {
             Ok(OutcomeCheck::Happened { output, evidence }) => {
                 let evidence = Some(evidence);
-                self.record(run, Event::ActivityCompleted { command, attempt: number, output, evidence });
+                self.record(
+                    run,
+                    Event::ActivityCompleted {
+                        command,
+                        attempt: number,
+                        output,
+                        evidence,
+                    },
+                );
                 self.advance(run);
             }
             Ok(OutcomeCheck::DidNotHappen(evidence)) => {
                 let verdict = OutcomeVerdict::DidNotHappen;
-                self.record(run, Event::ActivityProbed { command, attempt: number, verdict, evidence: evidence.clone() });
+                self.record(
+                    run,
+                    Event::ActivityProbed {
+                        command,
+                        attempt: number,
+                        verdict,
+                        evidence: evidence.clone(),
+                    },
+                );
                 if lost_reply {
                     let error = ActivityError::transient("did-not-happen", evidence);
                     self.try_again(run, command, number, error);
@@ -126,20 +243,34 @@ impl Worker {
                     self.begin_next_attempt(run, command);
                 }
             }
-            Ok(OutcomeCheck::CannotTell(evidence)) => self.park_in_doubt(run, command, number, evidence),
+            Ok(OutcomeCheck::CannotTell(evidence)) => {
+                self.park_in_doubt(run, command, number, evidence)
+            }
             Err(error) => self.on_outcome_check_failed(run, command, number, failures, &error),
         }
     }
 
-    fn on_outcome_check_failed(&mut self, run: RunId, command: CommandId, number: u32, failures: u32, error: &ActivityError) {
+    fn on_outcome_check_failed(
+        &mut self,
+        run: RunId,
+        command: CommandId,
+        number: u32,
+        failures: u32,
+        error: &ActivityError,
+    ) {
         let failures = failures + 1;
         match self.next_delay(run, command, number, failures, error) {
             Some(delay) if error.kind != FailureKind::Permanent => {
                 self.mark_lost_reply(run, command, number);
-                if let Some(running) = self.runs.get_mut(&run).and_then(|driven| driven.attempts.get_mut(&command)) {
+                if let Some(running) = self
+                    .runs
+                    .get_mut(&run)
+                    .and_then(|driven| driven.attempts.get_mut(&command))
+                {
                     running.check_failures = failures;
                 }
-                self.deadlines.insert(self.now.plus(delay), run, command, Due::ProbeRetry);
+                self.deadlines
+                    .insert(self.now.plus(delay), run, command, Due::ProbeRetry);
             }
             Some(_) | None => {
                 self.park_in_doubt(
@@ -153,10 +284,30 @@ impl Worker {
     }
 
     fn park_in_doubt(&mut self, run: RunId, command: CommandId, attempt: u32, evidence: String) {
-        let Some(summary) = self.activity(run, command).map(|activity| activity.summary.clone()) else { return };
+        let Some(summary) = self
+            .activity(run, command)
+            .map(|activity| activity.summary.clone())
+        else {
+            return;
+        };
         let verdict = OutcomeVerdict::CannotTell;
-        self.record(run, Event::ActivityProbed { command, attempt, verdict, evidence: evidence.clone() });
-        self.park(run, ParkReason::InDoubt { command, summary, evidence });
+        self.record(
+            run,
+            Event::ActivityProbed {
+                command,
+                attempt,
+                verdict,
+                evidence: evidence.clone(),
+            },
+        );
+        self.park(
+            run,
+            ParkReason::InDoubt {
+                command,
+                summary,
+                evidence,
+            },
+        );
     }
 
     /// Notes that the next outcome check follows a reply that was just lost.
@@ -167,7 +318,12 @@ impl Worker {
     }
 
     /// Keeps a command in flight until its outcome check starts.
-    pub(super) fn await_outcome_check(&mut self, run: RunId, command: CommandId, number: u32) -> Option<&mut RunningAttempt> {
+    pub(super) fn await_outcome_check(
+        &mut self,
+        run: RunId,
+        command: CommandId,
+        number: u32,
+    ) -> Option<&mut RunningAttempt> {
         let waiting = RunningAttempt {
             number,
             checking_outcome: true,
@@ -178,7 +334,13 @@ impl Worker {
             timeout_at: None,
             heartbeat_at: None,
         };
-        Some(self.runs.get_mut(&run)?.attempts.entry(command).or_insert(waiting))
+        Some(
+            self.runs
+                .get_mut(&run)?
+                .attempts
+                .entry(command)
+                .or_insert(waiting),
+        )
     }
 
     fn activity(&self, run: RunId, command: CommandId) -> Option<&OpenActivity> {
@@ -186,11 +348,19 @@ impl Worker {
     }
 
     /// Whether a message is about the current attempt rather than an aborted one.
-    fn is_current(&self, run: RunId, command: CommandId, number: u32, checking_outcome: bool) -> bool {
+    fn is_current(
+        &self,
+        run: RunId,
+        command: CommandId,
+        number: u32,
+        checking_outcome: bool,
+    ) -> bool {
         self.runs
             .get(&run)
             .and_then(|driven| driven.attempts.get(&command))
-            .is_some_and(|running| running.number == number && running.checking_outcome == checking_outcome)
+            .is_some_and(|running| {
+                running.number == number && running.checking_outcome == checking_outcome
+            })
     }
 
     pub(super) fn forget_progress(&mut self, run: RunId, command: CommandId) {

@@ -23,20 +23,39 @@ pub(super) struct LastProgress {
 impl LastProgress {
     /// A first report, which is always noted.
     pub(super) fn new(text: String, details: Option<Json>, at: Timestamp) -> Self {
-        Self { text, details, since: at, noted: at }
+        Self {
+            text,
+            details,
+            since: at,
+            noted: at,
+        }
     }
 
     /// The updated state and whether to write a note; `None` for an identical report.
-    pub(super) fn update(known: Option<&Self>, text: &str, details: Option<&Json>, at: Timestamp) -> Option<(Self, bool)> {
+    pub(super) fn update(
+        known: Option<&Self>,
+        text: &str,
+        details: Option<&Json>,
+        at: Timestamp,
+    ) -> Option<(Self, bool)> {
         let new = Self::new(text.to_owned(), details.cloned(), at);
-        let Some(known) = known.filter(|known| is_alike(&known.text, text)) else { return Some((new, true)) };
+        let Some(known) = known.filter(|known| is_alike(&known.text, text)) else {
+            return Some((new, true));
+        };
         if known.text == text && known.details == new.details {
             return None;
         }
         // Notes hold only text, so changed details don't trigger one.
         let is_due = known.text != text && at.since(known.noted) >= RENOTE_INTERVAL;
         let noted = if is_due { at } else { known.noted };
-        Some((Self { since: known.since, noted, ..new }, is_due))
+        Some((
+            Self {
+                since: known.since,
+                noted,
+                ..new
+            },
+            is_due,
+        ))
     }
 }
 
@@ -46,7 +65,8 @@ fn is_alike(one: &str, other: &str) -> bool {
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split_whitespace().map(|word| if is_number(word) { "" } else { word })
+    text.split_whitespace()
+        .map(|word| if is_number(word) { "" } else { word })
 }
 
 fn is_number(word: &str) -> bool {
@@ -60,11 +80,25 @@ mod tests {
 
     #[test]
     fn only_numbers_may_differ() {
-        let check = |one: &str, other: &str, expect: bool| assert_eq!(is_alike(one, other), expect, "{one:?} and {other:?}");
+        let check = |one: &str, other: &str, expect: bool| {
+            assert_eq!(is_alike(one, other), expect, "{one:?} and {other:?}")
+        };
         check("12 of 40 pods are new", "13 of 40 pods are new", true);
-        check("last heard 12000 ms ago (term 4), 3 entries", "last heard 14000 ms ago (term 11), 20 entries", true);
-        check("node worker-0 does not drain", "node worker-1 does not drain", false);
-        check("172.18.0.3 seeks a leader", "172.18.0.4 seeks a leader", false);
+        check(
+            "last heard 12000 ms ago (term 4), 3 entries",
+            "last heard 14000 ms ago (term 11), 20 entries",
+            true,
+        );
+        check(
+            "node worker-0 does not drain",
+            "node worker-1 does not drain",
+            false,
+        );
+        check(
+            "172.18.0.3 seeks a leader",
+            "172.18.0.4 seeks a leader",
+            false,
+        );
         check("1 pod", "1 pod is new", false);
         check("0 pods", "none pods", false);
     }
@@ -76,16 +110,27 @@ mod tests {
         let mut known: Option<LastProgress> = None;
         let mut noted = Vec::new();
         for second in (0..=130).step_by(2) {
-            let (reported, is_noted) =
-                LastProgress::update(known.as_ref(), &format!("waited {second} s"), None, at(second)).unwrap();
+            let (reported, is_noted) = LastProgress::update(
+                known.as_ref(),
+                &format!("waited {second} s"),
+                None,
+                at(second),
+            )
+            .unwrap();
             assert_eq!(reported.since, at(0));
             noted.extend(is_noted.then_some(second));
             known = Some(reported);
         }
         assert_eq!(noted, [0, 60, 120]);
-        assert_eq!(LastProgress::update(known.as_ref(), "waited 130 s", None, at(132)), None);
+        assert_eq!(
+            LastProgress::update(known.as_ref(), "waited 130 s", None, at(132)),
+            None
+        );
         let done = LastProgress::new("done".to_owned(), None, at(132));
-        assert_eq!(LastProgress::update(known.as_ref(), "done", None, at(132)), Some((done, true)));
+        assert_eq!(
+            LastProgress::update(known.as_ref(), "done", None, at(132)),
+            Some((done, true))
+        );
     }
 
     #[test]
@@ -93,9 +138,14 @@ mod tests {
         let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
         let details = |node: &str| Json::of(node).unwrap();
         let known = LastProgress::new("rolling".to_owned(), Some(details("a")), at(0));
-        let update = |node: &str| LastProgress::update(Some(&known), "rolling", Some(&details(node)), at(300));
+        let update = |node: &str| {
+            LastProgress::update(Some(&known), "rolling", Some(&details(node)), at(300))
+        };
         assert_eq!(update("a"), None);
         let (reported, is_noted) = update("b").unwrap();
-        assert_eq!((reported.since, reported.details, is_noted), (at(0), Some(details("b")), false));
+        assert_eq!(
+            (reported.since, reported.details, is_noted),
+            (at(0), Some(details("b")), false)
+        );
     }
 }

@@ -10,8 +10,9 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, ready};
 use serde::{Deserialize, Serialize};
 use windlass_engine::{
-    self as engine, Activity, ActivityContext, ActivityError, ActivityName, Attempt, CommandId, Effect, Json, Probe, Record,
-    Registry, RunId, StepDef, SystemClock, Timestamp, WorkflowContext, control, dry_run, foresee, mirror, remote, replica,
+    self as engine, Activity, ActivityContext, ActivityError, ActivityName, Attempt, CommandId,
+    Effect, Json, Probe, Record, Registry, RunId, StepDef, SystemClock, Timestamp, WorkflowContext,
+    control, dry_run, foresee, mirror, remote, replica,
 };
 
 macro_rules! assert_same_types {
@@ -62,17 +63,34 @@ fn variants_and_functions_import_by_former_paths() {
     use windlass_engine::Scrutiny::Twice;
     use windlass_engine::control::What::Approve;
     use windlass_engine::foresee::{Deed::Sleep, Unforeseeable::Endless};
-    use windlass_engine::mirror::{Demand::Holds, MirrorError::Trouble, adoptable, events, grow, read_directory};
+    use windlass_engine::mirror::{
+        Demand::Holds, MirrorError::Trouble, adoptable, events, grow, read_directory,
+    };
     use windlass_engine::remote::Heard::Missed;
 }
 
 #[test]
 fn former_methods_exist() {
     const CHARGE: StepDef<(), ()> = StepDef::new("charge", Effect::Once);
-    let _ = (engine::WorkerHandle::tell, engine::RunHandle::<()>::tell, remote::Remote::tell);
-    let _ = (engine::OpenRun::stands_still, engine::OpenRun::waits_for_people);
-    let _ = (Registry::foresee, Registry::look, engine::journal::Repair::carry_out);
-    let _ = |registry: Registry| registry.probe(&CHARGE, &Arc::new(()), async |_, ()| Ok(Probe::CannotTell(String::new())));
+    let _ = (
+        engine::WorkerHandle::tell,
+        engine::RunHandle::<()>::tell,
+        remote::Remote::tell,
+    );
+    let _ = (
+        engine::OpenRun::stands_still,
+        engine::OpenRun::waits_for_people,
+    );
+    let _ = (
+        Registry::foresee,
+        Registry::look,
+        engine::journal::Repair::carry_out,
+    );
+    let _ = |registry: Registry| {
+        registry.probe(&CHARGE, &Arc::new(()), async |_, ()| {
+            Ok(Probe::CannotTell(String::new()))
+        })
+    };
     assert!(Effect::Once.needs_probe());
 }
 
@@ -100,9 +118,16 @@ impl Activity for Reboot {
 
 #[tokio::test]
 async fn check_outcome_calls_an_implemented_probe() {
-    let attempt = Attempt { run: RunId::from_bytes([1; 16]), command: CommandId(0), number: 1 };
+    let attempt = Attempt {
+        run: RunId::from_bytes([1; 16]),
+        command: CommandId(0),
+        number: 1,
+    };
     let cx = ActivityContext::new(Arc::new(()), attempt, Arc::new(SystemClock), Arc::new(drop));
-    assert_eq!(Reboot.check_outcome(cx).await, Ok(Probe::DidNotHappen("same boot id".to_owned())));
+    assert_eq!(
+        Reboot.check_outcome(cx).await,
+        Ok(Probe::DidNotHappen("same boot id".to_owned()))
+    );
 }
 
 struct NullTarget;
@@ -116,7 +141,10 @@ impl mirror::MirrorTarget for NullTarget {
         ready(Ok(mirror::Held::default())).boxed()
     }
 
-    fn let_go(&mut self, ended: BTreeSet<RunId>) -> BoxFuture<'_, Result<BTreeSet<RunId>, mirror::MirrorError>> {
+    fn let_go(
+        &mut self,
+        ended: BTreeSet<RunId>,
+    ) -> BoxFuture<'_, Result<BTreeSet<RunId>, mirror::MirrorError>> {
         ready(Ok(ended)).boxed()
     }
 
@@ -132,7 +160,10 @@ impl mirror::MirrorTarget for NullTarget {
 #[tokio::test]
 async fn release_ended_calls_an_implemented_let_go() {
     let ended = BTreeSet::from([RunId::from_bytes([1; 16])]);
-    assert_eq!(replica::ReplicaTarget::release_ended(&mut NullTarget, ended.clone()).await, Ok(ended));
+    assert_eq!(
+        replica::ReplicaTarget::release_ended(&mut NullTarget, ended.clone()).await,
+        Ok(ended)
+    );
 }
 
 struct NullOracle;
@@ -152,6 +183,19 @@ async fn foresee_reports_what_give_back_records() {
         ctx.give_back("pool");
         Ok(())
     });
-    let planned = foresee::foresee(&registry, "flow", &Json::null(), Timestamp::default(), &mut NullOracle).await.unwrap();
-    assert_eq!(planned.deeds[1].what, foresee::Deed::GiveBack { key: "pool".to_owned() });
+    let planned = foresee::foresee(
+        &registry,
+        "flow",
+        &Json::null(),
+        Timestamp::default(),
+        &mut NullOracle,
+    )
+    .await
+    .unwrap();
+    assert_eq!(
+        planned.deeds[1].what,
+        foresee::Deed::GiveBack {
+            key: "pool".to_owned()
+        }
+    );
 }

@@ -4,7 +4,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use windlass_engine::journal::MemoryJournal;
-use windlass_engine::{Effect, Engine, EngineBuilder, Registry, StepDef, Timestamp, TokioClock, WorkflowDef};
+use windlass_engine::{
+    Effect, Engine, EngineBuilder, Registry, StepDef, Timestamp, TokioClock, WorkflowDef,
+};
 
 pub const HOUR: Duration = Duration::from_secs(3600);
 
@@ -19,7 +21,10 @@ pub struct Lines(Mutex<Vec<String>>);
 
 impl Lines {
     pub fn push(&self, line: impl Into<String>) {
-        self.0.lock().expect("no test panics with the lock").push(line.into());
+        self.0
+            .lock()
+            .expect("no test panics with the lock")
+            .push(line.into());
     }
 
     pub fn all(&self) -> Vec<String> {
@@ -35,7 +40,11 @@ pub struct EngineHarness {
 
 impl EngineHarness {
     pub fn new() -> Self {
-        Self { journal: MemoryJournal::new(), clock: TokioClock::starting_at(Timestamp::default()), echoed: Arc::default() }
+        Self {
+            journal: MemoryJournal::new(),
+            clock: TokioClock::starting_at(Timestamp::default()),
+            echoed: Arc::default(),
+        }
     }
 
     pub fn builder(&self, registry: Registry) -> EngineBuilder {
@@ -43,11 +52,16 @@ impl EngineHarness {
             cx.world().push(text);
             Ok(())
         });
-        Engine::builder(registry).named("shop", "1.2").clock(self.clock.clone())
+        Engine::builder(registry)
+            .named("shop", "1.2")
+            .clock(self.clock.clone())
     }
 
     pub async fn open(&self, registry: Registry) -> Engine {
-        self.builder(registry).open_with(self.journal.reopen()).await.expect("the engine opens")
+        self.builder(registry)
+            .open_with(self.journal.reopen())
+            .await
+            .expect("the engine opens")
     }
 
     /// Shuts an engine down once it is idle, and opens the next.

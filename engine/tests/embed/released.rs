@@ -7,8 +7,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use windlass_engine::control::{Refusal, Request, What, record_offline};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, Clock as _, Effect, Gate, Json, Registry, RunEnd, RunId, Until,
-    Worker, WorkerOptions, WorkflowContext, WorkflowResult,
+    Activity, ActivityContext, ActivityError, ActivityName, Clock as _, Effect, Gate, Json,
+    Registry, RunEnd, RunId, Until, Worker, WorkerOptions, WorkflowContext, WorkflowResult,
 };
 
 use crate::harness::{EngineHarness, FLOW, HOUR, Lines, idle};
@@ -40,13 +40,27 @@ async fn parcel(ctx: WorkflowContext, number: u32) -> WorkflowResult<u32> {
 }
 
 fn worker(harness: &EngineHarness, options: WorkerOptions) -> Worker {
-    let registry = Registry::new().workflow("flow", 1, parcel).activity::<Post>(&harness.echoed);
-    let registry = registry.workflow("parent", 1, |ctx: WorkflowContext, number| ctx.child(&FLOW, "child", number));
-    Worker::new(Box::new(harness.journal.reopen()), registry, Arc::new(harness.clock.clone()), options)
+    let registry = Registry::new()
+        .workflow("flow", 1, parcel)
+        .activity::<Post>(&harness.echoed);
+    let registry = registry.workflow("parent", 1, |ctx: WorkflowContext, number| {
+        ctx.child(&FLOW, "child", number)
+    });
+    Worker::new(
+        Box::new(harness.journal.reopen()),
+        registry,
+        Arc::new(harness.clock.clone()),
+        options,
+    )
 }
 
 fn request(what: What) -> Request {
-    Request { run: RunId::from_bytes([7; 16]), by: "me".into(), reason: None, what }
+    Request {
+        run: RunId::from_bytes([7; 16]),
+        by: "me".into(),
+        reason: None,
+        what,
+    }
 }
 
 fn start(workflow: &str, approvals: Vec<String>) -> Request {
@@ -65,11 +79,42 @@ fn start(workflow: &str, approvals: Vec<String>) -> Request {
 #[tokio::test(start_paused = true)]
 async fn a_default_worker_returns_at_a_gate_and_reports_the_result_later() {
     let mut harness = EngineHarness::new();
-    assert!(worker(&harness, WorkerOptions { until: Until::Ended, ..Default::default() }).run().await.unwrap().runs.is_empty());
-    let approve = request(What::Approve { gate: "send".into(), in_advance: false, seen: None, plan: None });
-    for (request, end) in [(start("flow", Vec::new()), None), (approve, Some(RunEnd::Completed(Json::of(&3).unwrap())))] {
-        record_offline(&mut harness.journal, &request, harness.clock.now()).unwrap().unwrap();
-        assert_eq!(worker(&harness, WorkerOptions::default()).run().await.unwrap().runs[0].ended, end);
+    assert!(
+        worker(
+            &harness,
+            WorkerOptions {
+                until: Until::Ended,
+                ..Default::default()
+            }
+        )
+        .run()
+        .await
+        .unwrap()
+        .runs
+        .is_empty()
+    );
+    let approve = request(What::Approve {
+        gate: "send".into(),
+        in_advance: false,
+        seen: None,
+        plan: None,
+    });
+    for (request, end) in [
+        (start("flow", Vec::new()), None),
+        (approve, Some(RunEnd::Completed(Json::of(&3).unwrap()))),
+    ] {
+        record_offline(&mut harness.journal, &request, harness.clock.now())
+            .unwrap()
+            .unwrap();
+        assert_eq!(
+            worker(&harness, WorkerOptions::default())
+                .run()
+                .await
+                .unwrap()
+                .runs[0]
+                .ended,
+            end
+        );
     }
     assert_eq!(harness.echoed.all(), ["packed", "sent"]);
 }
@@ -77,9 +122,25 @@ async fn a_default_worker_returns_at_a_gate_and_reports_the_result_later() {
 #[tokio::test(start_paused = true)]
 async fn a_default_worker_returns_at_the_gate_of_a_child() {
     let mut harness = EngineHarness::new();
-    record_offline(&mut harness.journal, &start("parent", Vec::new()), harness.clock.now()).unwrap().unwrap();
-    let report = tokio::time::timeout(HOUR, worker(&harness, WorkerOptions::default()).run()).await.unwrap().unwrap();
-    assert_eq!(report.runs.iter().flat_map(windlass_engine::OpenRun::open_gates).collect::<Vec<_>>(), ["send"]);
+    record_offline(
+        &mut harness.journal,
+        &start("parent", Vec::new()),
+        harness.clock.now(),
+    )
+    .unwrap()
+    .unwrap();
+    let report = tokio::time::timeout(HOUR, worker(&harness, WorkerOptions::default()).run())
+        .await
+        .unwrap()
+        .unwrap();
+    assert_eq!(
+        report
+            .runs
+            .iter()
+            .flat_map(windlass_engine::OpenRun::open_gates)
+            .collect::<Vec<_>>(),
+        ["send"]
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -100,8 +161,30 @@ async fn a_job_waits_for_its_start_and_a_repeated_one_is_refused_after_a_restart
 /// Neither the options nor `Until` can grow without breaking this.
 #[test]
 fn every_field_of_the_options_can_be_written_out() {
-    let WorkerOptions { build, host, until, cluster, only, leave, epoch, scrutiny, barrier, hook } = WorkerOptions::default();
-    let options = WorkerOptions { build, host, until, cluster, only, leave, epoch, scrutiny, barrier, hook };
+    let WorkerOptions {
+        build,
+        host,
+        until,
+        cluster,
+        only,
+        leave,
+        epoch,
+        scrutiny,
+        barrier,
+        hook,
+    } = WorkerOptions::default();
+    let options = WorkerOptions {
+        build,
+        host,
+        until,
+        cluster,
+        only,
+        leave,
+        epoch,
+        scrutiny,
+        barrier,
+        hook,
+    };
     assert!(match options.until {
         Until::Settled => options.leave.is_empty(),
         Until::Stopped | Until::Ended => false,

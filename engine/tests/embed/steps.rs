@@ -6,8 +6,8 @@ use std::time::Duration;
 use windlass_engine::control::Refusal;
 use windlass_engine::journal::MAX_PAYLOAD_BYTES;
 use windlass_engine::{
-    ActivityError, Clock as _, Effect, EngineError, Gate, OutcomeCheck, ParkReason, Registry, RetryPolicy, RunError, StepDef,
-    WorkflowDef, WorkflowError,
+    ActivityError, Clock as _, Effect, EngineError, Gate, OutcomeCheck, ParkReason, Registry,
+    RetryPolicy, RunError, StepDef, WorkflowDef, WorkflowError,
 };
 
 use crate::harness::{ECHO_STEP, EngineHarness, FLOW, HOUR, idle};
@@ -22,15 +22,23 @@ fn large() -> String {
 #[tokio::test(start_paused = true)]
 async fn a_large_value_fails_its_step_and_the_run_replays() {
     let registry = Registry::new()
-        .step(
-            &STEP,
-            &Arc::new(()),
-            async |_, case| if case == 0 { Ok(large()) } else { Err(ActivityError::permanent("wordy", large())) },
-        )
+        .step(&STEP, &Arc::new(()), async |_, case| {
+            if case == 0 {
+                Ok(large())
+            } else {
+                Err(ActivityError::permanent("wordy", large()))
+            }
+        })
         .define(&FLOW, async |ctx, case| {
-            let result = if case == 2 { ctx.call(&ECHO_STEP, large()).await } else { ctx.call(&STEP, case).await.map(drop) };
+            let result = if case == 2 {
+                ctx.call(&ECHO_STEP, large()).await
+            } else {
+                ctx.call(&STEP, case).await.map(drop)
+            };
             ctx.sleep(HOUR).await?;
-            let Err(WorkflowError::Activity { error, .. }) = result else { return Ok(0) };
+            let Err(WorkflowError::Activity { error, .. }) = result else {
+                return Ok(0);
+            };
             Err(WorkflowError::Failed(error.code))
         });
     for (case, code) in (0..).zip(["too-large", "wordy", "too-large"]) {
@@ -38,7 +46,10 @@ async fn a_large_value_fails_its_step_and_the_run_replays() {
         let engine = harness.open(registry.clone()).await;
         engine.start(&FLOW, "a", case).await.unwrap();
         let engine = harness.restart(engine, registry.clone()).await;
-        assert_eq!(engine.start(&FLOW, "a", case).await.unwrap().result().await, Err(RunError::Failed(code.to_owned())));
+        assert_eq!(
+            engine.start(&FLOW, "a", case).await.unwrap().result().await,
+            Err(RunError::Failed(code.to_owned()))
+        );
         assert!(harness.echoed.all().is_empty());
     }
 }
@@ -55,39 +66,88 @@ async fn no_other_large_value_stops_the_worker() {
     });
     let engine = EngineHarness::new().open(registry).await;
     for case in ["result", "hold", "child", "continue"] {
-        let error = engine.start(&TEXT, case, case.to_owned()).await.unwrap().result().await.unwrap_err();
-        assert!(error.to_string().contains("does not fit an event of 4 MiB"), "{case}: {error}");
+        let error = engine
+            .start(&TEXT, case, case.to_owned())
+            .await
+            .unwrap()
+            .result()
+            .await
+            .unwrap_err();
+        assert!(
+            error.to_string().contains("does not fit an event of 4 MiB"),
+            "{case}: {error}"
+        );
     }
     let run = engine.start(&TEXT, "gate", String::new()).await.unwrap();
-    assert!(run.wait_for_gate("go").await.unwrap().ends_with("(shortened)"));
-    for refused in [run.signal("s", &large()).await, engine.start(&TEXT, "input", large()).await.map(drop)] {
-        assert!(matches!(refused, Err(EngineError::Refused(Refusal::TooLong { .. }))), "{refused:?}");
+    assert!(
+        run.wait_for_gate("go")
+            .await
+            .unwrap()
+            .ends_with("(shortened)")
+    );
+    for refused in [
+        run.signal("s", &large()).await,
+        engine.start(&TEXT, "input", large()).await.map(drop),
+    ] {
+        assert!(
+            matches!(refused, Err(EngineError::Refused(Refusal::TooLong { .. }))),
+            "{refused:?}"
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn used_up_attempts_park_unless_the_workflow_wants_the_error() {
     let registry = Registry::new()
-        .step(&STEP, &Arc::new(()), async |cx, case| match (case, cx.attempt().number) {
-            (0, 3) => Ok(String::new()),
-            (1, _) => std::future::pending().await,
-            _ => panic!("the shelf is empty"),
+        .step(&STEP, &Arc::new(()), async |cx, case| {
+            match (case, cx.attempt().number) {
+                (0, 3) => Ok(String::new()),
+                (1, _) => std::future::pending().await,
+                _ => panic!("the shelf is empty"),
+            }
         })
         .define(&FLOW, async |ctx, case| {
-            let step = ctx.call(&STEP, case).retry(RetryPolicy { attempts: 2, ..RetryPolicy::default() });
-            if case == 0 { step } else { step.fail_when_exhausted() }.await.map(|_| case)
+            let step = ctx.call(&STEP, case).retry(RetryPolicy {
+                attempts: 2,
+                ..RetryPolicy::default()
+            });
+            if case == 0 {
+                step
+            } else {
+                step.fail_when_exhausted()
+            }
+            .await
+            .map(|_| case)
         });
     let engine = EngineHarness::new().open(registry).await;
     let run = engine.start(&FLOW, "0", 0).await.unwrap();
-    assert!(matches!(run.result().await, Err(RunError::Parked(ParkReason::RetriesExhausted { attempts: 2, .. }))));
+    assert!(matches!(
+        run.result().await,
+        Err(RunError::Parked(ParkReason::RetriesExhausted {
+            attempts: 2,
+            ..
+        }))
+    ));
     run.unpark("me").await.unwrap();
     assert_eq!(run.result().await, Ok(0));
-    for (case, error) in [(1, "step: timed out after 2 min"), (2, "step: the activity panicked: the shelf is empty")] {
-        assert_eq!(engine.start(&FLOW, error, case).await.unwrap().result().await, Err(RunError::Failed(error.to_owned())));
+    for (case, error) in [
+        (1, "step: timed out after 2 min"),
+        (2, "step: the activity panicked: the shelf is empty"),
+    ] {
+        assert_eq!(
+            engine
+                .start(&FLOW, error, case)
+                .await
+                .unwrap()
+                .result()
+                .await,
+            Err(RunError::Failed(error.to_owned()))
+        );
     }
 }
 
-/// A bank that books a charge `takes` after the request, even if the sender dies, and never responds.
+/// A bank that books a charge `takes` after the request, even if the sender dies, and never
+/// responds.
 fn slow_bank(harness: &EngineHarness, takes: Duration) -> Registry {
     let ledger = Arc::new(harness.echoed.clone());
     Registry::new()
@@ -101,7 +161,10 @@ fn slow_bank(harness: &EngineHarness, takes: Duration) -> Registry {
         .outcome_check(&CHARGE, &ledger, async |cx, ()| {
             let is_booked = cx.world().all().contains(&cx.idempotency_key());
             Ok(if is_booked {
-                OutcomeCheck::Happened { output: 1, evidence: "booked".into() }
+                OutcomeCheck::Happened {
+                    output: 1,
+                    evidence: "booked".into(),
+                }
             } else {
                 OutcomeCheck::DidNotHappen("none".into())
             })
@@ -112,9 +175,15 @@ fn slow_bank(harness: &EngineHarness, takes: Duration) -> Registry {
 async fn a_charge_that_lands_just_after_its_timeout_is_not_repeated() {
     let harness = EngineHarness::new();
     let bank = slow_bank(&harness, Duration::from_secs(3));
-    let engine =
-        harness.open(bank.define(&FLOW, async |ctx, _| ctx.call(&CHARGE, ()).timeout(Duration::from_secs(2)).await)).await;
-    assert_eq!(engine.start(&FLOW, "a", 0).await.unwrap().result().await, Ok(1));
+    let engine = harness
+        .open(bank.define(&FLOW, async |ctx, _| {
+            ctx.call(&CHARGE, ()).timeout(Duration::from_secs(2)).await
+        }))
+        .await;
+    assert_eq!(
+        engine.start(&FLOW, "a", 0).await.unwrap().result().await,
+        Ok(1)
+    );
     tokio::time::sleep(HOUR).await;
     assert_eq!(harness.echoed.all().len(), 1);
 }
@@ -122,7 +191,9 @@ async fn a_charge_that_lands_just_after_its_timeout_is_not_repeated() {
 #[tokio::test(start_paused = true)]
 async fn restarts_neither_shorten_nor_prolong_the_time_to_settle() {
     let harness = EngineHarness::new();
-    let registry = slow_bank(&harness, 5 * HOUR).define(&FLOW, async |ctx, _| ctx.call(&CHARGE, ()).settle(6 * HOUR).await);
+    let registry = slow_bank(&harness, 5 * HOUR).define(&FLOW, async |ctx, _| {
+        ctx.call(&CHARGE, ()).settle(6 * HOUR).await
+    });
     let mut engine = harness.open(registry.clone()).await;
     let started = harness.clock.now();
     engine.start(&FLOW, "a", 0).await.unwrap();
@@ -130,7 +201,10 @@ async fn restarts_neither_shorten_nor_prolong_the_time_to_settle() {
         engine = harness.restart(engine, registry.clone()).await;
         tokio::time::sleep(HOUR).await;
     }
-    assert_eq!(engine.start(&FLOW, "a", 0).await.unwrap().result().await, Ok(1));
+    assert_eq!(
+        engine.start(&FLOW, "a", 0).await.unwrap().result().await,
+        Ok(1)
+    );
     assert_eq!(harness.clock.now().since(started).as_secs() / 60, 360);
     tokio::time::sleep(10 * HOUR).await;
     assert_eq!(harness.echoed.all().len(), 1);
@@ -139,14 +213,29 @@ async fn restarts_neither_shorten_nor_prolong_the_time_to_settle() {
 #[tokio::test(start_paused = true)]
 async fn a_step_in_doubt_parks_even_if_the_workflow_wants_errors() {
     let without_check = Registry::new()
-        .step(&CHARGE, &Arc::new(()), async |_, ()| Err(ActivityError::unknown("lost", "no reply")))
-        .define(&FLOW, async |ctx, _| ctx.call(&CHARGE, ()).fail_when_exhausted().await);
-    let hanging_check = without_check.clone().outcome_check(&CHARGE, &Arc::new(()), |_, ()| std::future::pending());
+        .step(&CHARGE, &Arc::new(()), async |_, ()| {
+            Err(ActivityError::unknown("lost", "no reply"))
+        })
+        .define(&FLOW, async |ctx, _| {
+            ctx.call(&CHARGE, ()).fail_when_exhausted().await
+        });
+    let hanging_check = without_check
+        .clone()
+        .outcome_check(&CHARGE, &Arc::new(()), |_, ()| std::future::pending());
     for registry in [without_check, hanging_check] {
-        let run = EngineHarness::new().open(registry).await.start(&FLOW, "a", 0).await.unwrap();
+        let run = EngineHarness::new()
+            .open(registry)
+            .await
+            .start(&FLOW, "a", 0)
+            .await
+            .unwrap();
         let result = tokio::time::timeout(2 * HOUR, run.result()).await.unwrap();
-        let Err(RunError::Parked(ParkReason::InDoubt { command, .. })) = result else { panic!("{result:?}") };
-        run.mark_done(command, &7, "me", "it is on the statement").await.unwrap();
+        let Err(RunError::Parked(ParkReason::InDoubt { command, .. })) = result else {
+            panic!("{result:?}")
+        };
+        run.mark_done(command, &7, "me", "it is on the statement")
+            .await
+            .unwrap();
         assert_eq!(run.result().await, Ok(7));
     }
 }
@@ -154,7 +243,12 @@ async fn a_step_in_doubt_parks_even_if_the_workflow_wants_errors() {
 #[tokio::test(start_paused = true)]
 async fn waits_of_different_types_are_joined_and_bounded() {
     let registry = Registry::new().define(&FLOW, async |ctx, _| {
-        let (number, echoed) = ctx.join(ctx.timeout(HOUR, ctx.signal("number")), ctx.call(&ECHO_STEP, "both".to_owned())).await;
+        let (number, echoed) = ctx
+            .join(
+                ctx.timeout(HOUR, ctx.signal("number")),
+                ctx.call(&ECHO_STEP, "both".to_owned()),
+            )
+            .await;
         echoed.and(number).map(Option::unwrap_or_default)
     });
     let engine = EngineHarness::new().open(registry).await;
@@ -164,8 +258,14 @@ async fn waits_of_different_types_are_joined_and_bounded() {
     let cancelled = start("cancelled").await;
     reported.signal("number", &4).await.unwrap();
     cancelled.cancel("me").await.unwrap();
-    assert_eq!((reported.result().await, late.result().await), (Ok(4), Ok(0)));
-    assert!(matches!(cancelled.result().await, Err(RunError::Cancelled(_))));
+    assert_eq!(
+        (reported.result().await, late.result().await),
+        (Ok(4), Ok(0))
+    );
+    assert!(matches!(
+        cancelled.result().await,
+        Err(RunError::Cancelled(_))
+    ));
 }
 
 #[tokio::test(start_paused = true)]
@@ -177,29 +277,72 @@ async fn deadline_passes_on_cancellation_without_aborting_a_change() {
         })
         .define(&FLOW, async |ctx, _| {
             let charged = ctx.timeout(HOUR, ctx.call(&CHARGE, ())).await;
-            Err(WorkflowError::Failed(format!("{charged:?} {:?}", ctx.sleep(HOUR).await)))
+            Err(WorkflowError::Failed(format!(
+                "{charged:?} {:?}",
+                ctx.sleep(HOUR).await
+            )))
         });
-    let run = EngineHarness::new().open(registry).await.start(&FLOW, "a", 0).await.unwrap();
+    let run = EngineHarness::new()
+        .open(registry)
+        .await
+        .start(&FLOW, "a", 0)
+        .await
+        .unwrap();
     idle().await;
     run.cancel("me").await.unwrap();
-    assert_eq!(run.result().await, Err(RunError::Cancelled("Ok(Some(3)) Err(Cancelled)".to_owned())));
+    assert_eq!(
+        run.result().await,
+        Err(RunError::Cancelled("Ok(Some(3)) Err(Cancelled)".to_owned()))
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_deadline_does_not_abandon_a_charge_in_doubt() {
     let harness = EngineHarness::new();
-    let registry = slow_bank(&harness, 2 * HOUR)
-        .define(&FLOW, async |ctx, _| Ok(ctx.timeout(HOUR, ctx.call(&CHARGE, ()).settle(3 * HOUR)).await?.unwrap_or(0)));
-    assert_eq!(harness.open(registry).await.start(&FLOW, "a", 0).await.unwrap().result().await, Ok(1));
+    let registry = slow_bank(&harness, 2 * HOUR).define(&FLOW, async |ctx, _| {
+        Ok(ctx
+            .timeout(HOUR, ctx.call(&CHARGE, ()).settle(3 * HOUR))
+            .await?
+            .unwrap_or(0))
+    });
+    assert_eq!(
+        harness
+            .open(registry)
+            .await
+            .start(&FLOW, "a", 0)
+            .await
+            .unwrap()
+            .result()
+            .await,
+        Ok(1)
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_panic_is_scrubbed_like_any_error() {
     let registry = Registry::new()
-        .step(&STEP, &Arc::new(()), async |_, _| panic!("https://me:hunter2hunter2@bank.example is down"))
+        .step(&STEP, &Arc::new(()), async |_, _| {
+            panic!("https://me:hunter2hunter2@bank.example is down")
+        })
         .scrubbing()
-        .define(&FLOW, async |ctx, case| ctx.call(&STEP, case).retry(RetryPolicy::NEVER).await.map(|_| case));
-    let error =
-        EngineHarness::new().open(registry).await.start(&FLOW, "a", 0).await.unwrap().result().await.unwrap_err().to_string();
-    assert!(error.contains("is down") && !error.contains("hunter2"), "{error}");
+        .define(&FLOW, async |ctx, case| {
+            ctx.call(&STEP, case)
+                .retry(RetryPolicy::NEVER)
+                .await
+                .map(|_| case)
+        });
+    let error = EngineHarness::new()
+        .open(registry)
+        .await
+        .start(&FLOW, "a", 0)
+        .await
+        .unwrap()
+        .result()
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.contains("is down") && !error.contains("hunter2"),
+        "{error}"
+    );
 }

@@ -14,10 +14,18 @@ const SHOP: &str = "WINDLASS_TEST_SHOP";
 
 fn open_shop(dir: &Path) -> Child {
     let mut command = Command::new(std::env::current_exe().expect("this test"));
-    command.args(["every_card_is_charged_once", "--nocapture"]).env(SHOP, dir).stdout(Stdio::piped());
+    command
+        .args(["every_card_is_charged_once", "--nocapture"])
+        .env(SHOP, dir)
+        .stdout(Stdio::piped());
     let mut shop = command.spawn().expect("it starts");
-    let mut lines = BufReader::new(shop.stdout.as_mut().expect("it is piped")).lines().map_while(Result::ok);
-    assert!(lines.any(|line| line.contains("waiting for approvals")), "the shop did not open");
+    let mut lines = BufReader::new(shop.stdout.as_mut().expect("it is piped"))
+        .lines()
+        .map_while(Result::ok);
+    assert!(
+        lines.any(|line| line.contains("waiting for approvals")),
+        "the shop did not open"
+    );
     shop
 }
 
@@ -48,19 +56,31 @@ async fn every_card_is_charged_once_through_sixty_kills() {
     let read = |name: &str| std::fs::read_to_string(dir.path().join(name)).unwrap();
     let ledger = read("bank");
     for id in 1..=10 {
-        let booked: Vec<_> =
-            ledger.lines().filter_map(|line| line.strip_prefix(&format!("order-{id} "))?.split(' ').next()).collect();
+        let booked: Vec<_> = ledger
+            .lines()
+            .filter_map(|line| {
+                line.strip_prefix(&format!("order-{id} "))?
+                    .split(' ')
+                    .next()
+            })
+            .collect();
         let expected = match id {
             7 => (vec![], "free"),
             9 => (vec!["1000", "-1000"], "free"),
             _ => (vec!["1000"], "shipped"),
         };
-        assert_eq!((booked, read(&format!("stock-{id}")).as_str()), expected, "order {id}");
+        assert_eq!(
+            (booked, read(&format!("stock-{id}")).as_str()),
+            expected,
+            "order {id}"
+        );
     }
 }
 
 #[test]
 fn the_front_page_has_the_hello_example() {
-    let (_, code) = include_str!("../../examples/hello.rs").split_once("\n\n").unwrap();
+    let (_, code) = include_str!("../../examples/hello.rs")
+        .split_once("\n\n")
+        .unwrap();
     assert!(include_str!("../../README.md").contains(code));
 }

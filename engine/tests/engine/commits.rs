@@ -1,4 +1,5 @@
-//! The I/O cost of durability: one write and one sync per step, shared by runs that are ready together.
+//! The I/O cost of durability: one write and one sync per step, shared by runs that are ready
+//! together.
 
 use std::sync::Arc;
 
@@ -6,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::{DiskJournal, JournalOptions};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, Clock, Effect, Json, Registry, RunId, SystemClock, Timestamp, Until,
-    Worker, WorkerOptions, WorkflowContext, WorkflowResult,
+    Activity, ActivityContext, ActivityError, ActivityName, Clock, Effect, Json, Registry, RunId,
+    SystemClock, Timestamp, Until, Worker, WorkerOptions, WorkflowContext, WorkflowResult,
 };
 
 use crate::support::counting::Counting;
@@ -41,12 +42,20 @@ async fn steps(ctx: WorkflowContext, count: u32) -> WorkflowResult<()> {
 async fn cost(runs: u16, each: u32) -> (u64, u64) {
     let dir = tempfile::tempdir().unwrap();
     let media = Counting::default();
-    let options = JournalOptions { media: Arc::new(media.clone()), ..JournalOptions::default() };
+    let options = JournalOptions {
+        media: Arc::new(media.clone()),
+        ..JournalOptions::default()
+    };
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let journal = DiskJournal::open(dir.path(), &clock, options).unwrap();
     let opened = media.so_far();
-    let registry = Registry::new().workflow("steps", 1, steps).activity::<Step>(&Arc::new(()));
-    let options = WorkerOptions { until: Until::Ended, ..WorkerOptions::default() };
+    let registry = Registry::new()
+        .workflow("steps", 1, steps)
+        .activity::<Step>(&Arc::new(()));
+    let options = WorkerOptions {
+        until: Until::Ended,
+        ..WorkerOptions::default()
+    };
     let worker = Worker::new(Box::new(journal), registry, clock, options);
     let handle = worker.handle();
     let starts = futures::future::join_all((0..runs).map(|run| handle.send(start(run, each))));
@@ -70,8 +79,16 @@ fn start(run: u16, each: u32) -> Request {
         approvals: Vec::new(),
         plan: None,
     };
-    let run = RunId::new(Timestamp::from_micros(1), [0, 0, 0, 0, 0, 0, 0, 0, high, low]);
-    Request { run, by: "test".to_owned(), reason: None, what }
+    let run = RunId::new(
+        Timestamp::from_micros(1),
+        [0, 0, 0, 0, 0, 0, 0, 0, high, low],
+    );
+    Request {
+        run,
+        by: "test".to_owned(),
+        reason: None,
+        what,
+    }
 }
 
 // Catches: a second sync per append.
@@ -79,7 +96,11 @@ fn start(run: u16, each: u32) -> Request {
 async fn a_sequential_step_is_one_write_and_one_sync() {
     for count in [1, 2, 100] {
         let commits = u64::from(count) + 1;
-        assert_eq!(cost(1, count).await, (commits, commits), "{count} steps, and the start");
+        assert_eq!(
+            cost(1, count).await,
+            (commits, commits),
+            "{count} steps, and the start"
+        );
     }
 }
 
@@ -90,8 +111,13 @@ async fn concurrent_runs_share_a_sync() {
         let each = 20;
         let (writes, syncs) = cost(runs, each).await;
         assert_eq!(writes, syncs);
-        // Runs move in lockstep. A round is one commit, or two if the runtime polls the worker midway.
-        assert!(syncs <= 2 * (u64::from(each) + 2), "{syncs} syncs for {} steps", u32::from(runs) * each);
+        // Runs move in lockstep. A round is one commit, or two if the runtime polls the worker
+        // midway.
+        assert!(
+            syncs <= 2 * (u64::from(each) + 2),
+            "{syncs} syncs for {} steps",
+            u32::from(runs) * each
+        );
     }
 }
 
@@ -99,14 +125,28 @@ async fn concurrent_runs_share_a_sync() {
 async fn a_request_that_waits_shares_the_sync_of_the_resume() {
     let dir = tempfile::tempdir().unwrap();
     let media = Counting::default();
-    let signal = Request { what: Action::Signal { signal: "go".to_owned(), payload: Json::null() }, ..start(0, 0) };
+    let signal = Request {
+        what: Action::Signal {
+            signal: "go".to_owned(),
+            payload: Json::null(),
+        },
+        ..start(0, 0)
+    };
     for (request, ends) in [(start(0, 0), false), (signal, true)] {
-        let options = JournalOptions { media: Arc::new(media.clone()), ..JournalOptions::default() };
+        let options = JournalOptions {
+            media: Arc::new(media.clone()),
+            ..JournalOptions::default()
+        };
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let journal = DiskJournal::open(dir.path(), &clock, options).unwrap();
         let (_, opened) = media.so_far();
         let waits = |ctx: WorkflowContext, _: u32| async move { ctx.signal::<()>("go").await };
-        let worker = Worker::new(Box::new(journal), Registry::new().workflow("steps", 1, waits), clock, WorkerOptions::default());
+        let worker = Worker::new(
+            Box::new(journal),
+            Registry::new().workflow("steps", 1, waits),
+            clock,
+            WorkerOptions::default(),
+        );
         let handle = worker.handle();
         let (answer, report) = futures::future::join(handle.send(request), worker.run()).await;
         answer.unwrap().unwrap();

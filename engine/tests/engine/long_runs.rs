@@ -1,14 +1,18 @@
-//! A long run is replayed while it is read: in bounded memory, with the same results, and never past a read error.
+//! A long run is replayed while it is read: in bounded memory, with the same results, and never
+//! past a read error.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::journal::{Journal, JournalError, MemoryJournal, OperationalNote, RecoveryNote, RunHead};
+use windlass_engine::journal::{
+    Journal, JournalError, MemoryJournal, OperationalNote, RecoveryNote, RunHead,
+};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, Effect, Event, Json, NewEvent, ParkReason, Record, Registry, RunId,
-    Timestamp, TokioClock, Until, Worker, WorkerError, WorkerOptions, WorkerReport, WorkflowContext, WorkflowResult,
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, Event, Json, NewEvent,
+    ParkReason, Record, Registry, RunId, Timestamp, TokioClock, Until, Worker, WorkerError,
+    WorkerOptions, WorkerReport, WorkflowContext, WorkflowResult,
 };
 
 const STEPS: u32 = 10_000;
@@ -44,7 +48,11 @@ struct Watched {
 }
 
 impl Journal for Watched {
-    fn replay(&mut self, run: RunId, each: &mut dyn FnMut(Record) -> ControlFlow<()>) -> Result<(), JournalError> {
+    fn replay(
+        &mut self,
+        run: RunId,
+        each: &mut dyn FnMut(Record) -> ControlFlow<()>,
+    ) -> Result<(), JournalError> {
         let replayed = &self.replayed;
         let most = &self.most_ahead;
         let unreadable = self.unreadable;
@@ -54,10 +62,18 @@ impl Journal for Watched {
                 stopped = Some(record.seq);
                 return ControlFlow::Break(());
             }
-            most.fetch_max(record.seq.saturating_sub(replayed.load(Ordering::Relaxed)), Ordering::Relaxed);
+            most.fetch_max(
+                record.seq.saturating_sub(replayed.load(Ordering::Relaxed)),
+                Ordering::Relaxed,
+            );
             each(record)
         })?;
-        let corrupt = |record| JournalError::Corrupt { record, segment: String::new(), offset: 0, detail: String::new() };
+        let corrupt = |record| JournalError::Corrupt {
+            record,
+            segment: String::new(),
+            offset: 0,
+            detail: String::new(),
+        };
         stopped.map_or(Ok(()), |record| Err(corrupt(record)))
     }
 
@@ -103,7 +119,15 @@ fn recorded(workflow: &str, events: impl IntoIterator<Item = Event>) -> MemoryJo
     };
     let events = std::iter::once(started).chain(events);
     let at = Timestamp::from_micros(1);
-    let events: Vec<NewEvent> = (1..).zip(events).map(|(seq, event)| NewEvent { run, seq, at, event }).collect();
+    let events: Vec<NewEvent> = (1..)
+        .zip(events)
+        .map(|(seq, event)| NewEvent {
+            run,
+            seq,
+            at,
+            event,
+        })
+        .collect();
     let mut journal = MemoryJournal::new();
     journal.append(&events).unwrap();
     journal
@@ -123,7 +147,12 @@ fn asked(command: u32, look: u32) -> Event {
 
 fn answered(command: u32, look: u32) -> Event {
     let output = Json::of(&look).unwrap();
-    Event::ActivityCompleted { command: windlass_engine::CommandId(command), attempt: 1, output, evidence: None }
+    Event::ActivityCompleted {
+        command: windlass_engine::CommandId(command),
+        attempt: 1,
+        output,
+        evidence: None,
+    }
 }
 
 /// All steps but the last are finished.
@@ -148,12 +177,29 @@ async fn resume(journal: &MemoryJournal, unreadable: Option<u64>) -> Outcome {
         let progress = progress.clone();
         async move { steps(&ctx, &progress).await }
     };
-    let registry = Registry::new().workflow("long", 1, long).workflow("wide", 1, wide).activity::<Observe>(&looks);
-    let watched = Watched { journal: journal.reopen(), replayed, most_ahead: most_ahead.clone(), unreadable };
+    let registry = Registry::new()
+        .workflow("long", 1, long)
+        .workflow("wide", 1, wide)
+        .activity::<Observe>(&looks);
+    let watched = Watched {
+        journal: journal.reopen(),
+        replayed,
+        most_ahead: most_ahead.clone(),
+        unreadable,
+    };
     let clock = Arc::new(TokioClock::starting_at(Timestamp::from_micros(1)));
-    let options = WorkerOptions { until: Until::Settled, ..WorkerOptions::default() };
-    let report = Worker::new(Box::new(watched), registry, clock, options).run().await;
-    Outcome { report, looks: looks.load(Ordering::Relaxed), most_ahead: most_ahead.load(Ordering::Relaxed) }
+    let options = WorkerOptions {
+        until: Until::Settled,
+        ..WorkerOptions::default()
+    };
+    let report = Worker::new(Box::new(watched), registry, clock, options)
+        .run()
+        .await;
+    Outcome {
+        report,
+        looks: looks.load(Ordering::Relaxed),
+        most_ahead: most_ahead.load(Ordering::Relaxed),
+    }
 }
 
 async fn steps(ctx: &WorkflowContext, progress: &AtomicU64) -> WorkflowResult<u32> {
@@ -172,7 +218,11 @@ async fn wide(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
     let looks = (0..WIDTH).map(|i| {
         let ctx = ctx.clone();
         async move {
-            let shift = if i == WIDTH - 1 && ctx.patched("later") { 1_000 } else { 0 };
+            let shift = if i == WIDTH - 1 && ctx.patched("later") {
+                1_000
+            } else {
+                0
+            };
             ctx.run(Observe(i + shift)).await
         }
     });
@@ -198,7 +248,11 @@ async fn a_long_run_is_replayed_as_it_is_read() {
     let outcome = resume(&one_step_left(), None).await;
     assert_eq!(end(&outcome), format!("Completed({STEPS})"));
     assert_eq!(outcome.looks, 1, "only the step that was open is made");
-    assert!(outcome.most_ahead <= MAX_AHEAD, "{} records were read ahead of the replay", outcome.most_ahead);
+    assert!(
+        outcome.most_ahead <= MAX_AHEAD,
+        "{} records were read ahead of the replay",
+        outcome.most_ahead
+    );
 }
 
 // Catches: the read error is ignored, so the run continues from where reading stopped.
@@ -208,17 +262,31 @@ async fn a_run_that_cannot_be_read_to_its_end_is_not_driven() {
     for unreadable in [2, 300, 2 * u64::from(STEPS)] {
         let before = journal.appends();
         let outcome = resume(&journal, Some(unreadable)).await;
-        let failed = outcome.report.expect_err("the journal's damage ends the worker");
-        assert!(matches!(failed, WorkerError::Journal(JournalError::Corrupt { record, .. }) if record == unreadable), "{failed}");
-        assert_eq!((outcome.looks, journal.appends()), (0, before), "unreadable at {unreadable}");
+        let failed = outcome
+            .report
+            .expect_err("the journal's damage ends the worker");
+        assert!(
+            matches!(failed, WorkerError::Journal(JournalError::Corrupt { record, .. }) if record == unreadable),
+            "{failed}"
+        );
+        assert_eq!(
+            (outcome.looks, journal.appends()),
+            (0, before),
+            "unreadable at {unreadable}"
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_long_run_of_other_code_is_parked_before_it_is_read_to_its_end() {
-    let events = [asked(0, 5)].into_iter().chain((1..STEPS).flat_map(|i| [asked(i, i), answered(i, i)]));
+    let events = [asked(0, 5)]
+        .into_iter()
+        .chain((1..STEPS).flat_map(|i| [asked(i, i), answered(i, i)]));
     let outcome = resume(&recorded("long", events), None).await;
-    assert_eq!((end(&outcome).as_str(), outcome.looks), ("another course", 0));
+    assert_eq!(
+        (end(&outcome).as_str(), outcome.looks),
+        ("another course", 0)
+    );
 }
 
 // Catches: the lookahead stops at the 256 buffered records and misses the 600th command.
@@ -233,12 +301,23 @@ async fn patch_lookup_scans_the_whole_remaining_history() {
     let (asks, answers) = looks(WIDTH - 1, |i| i);
     let before = resume(&recorded("wide", asks.chain(answers)), None).await;
     let sum: u32 = (0..WIDTH).sum();
-    assert_eq!(end(&before), format!("Completed({sum})"), "recorded before the change");
+    assert_eq!(
+        end(&before),
+        format!("Completed({sum})"),
+        "recorded before the change"
+    );
 
     let (asks, answers) = looks(WIDTH + 999, |i| if i == WIDTH - 1 { WIDTH } else { i });
-    let marker = Event::PatchMarked { command: windlass_engine::CommandId(WIDTH - 1), patch: "later".to_owned() };
+    let marker = Event::PatchMarked {
+        command: windlass_engine::CommandId(WIDTH - 1),
+        patch: "later".to_owned(),
+    };
     let mut events: Vec<Event> = asks.collect();
     events.insert(events.len() - 1, marker);
     let after = resume(&recorded("wide", events.into_iter().chain(answers)), None).await;
-    assert_eq!(end(&after), format!("Completed({})", sum + 1_000), "recorded after it");
+    assert_eq!(
+        end(&after),
+        format!("Completed({})", sum + 1_000),
+        "recorded after it"
+    );
 }

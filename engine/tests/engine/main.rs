@@ -1,8 +1,12 @@
 //! The engine's integration tests.
 //!
-//! Three need their own process: `embed` installs a global subscriber, `parked` measures memory, and the children of `limits` would inherit other tests' file locks.
+//! Three need their own process: `embed` installs a global subscriber, `parked` measures memory,
+//! and the children of `limits` would inherit other tests' file locks.
 #![cfg(test)]
-#![expect(clippy::wildcard_enum_match_arm, reason = "a test matches only the cases that it is about")]
+#![expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "a test matches only the cases that it is about"
+)]
 
 mod archive;
 mod commits;

@@ -35,10 +35,22 @@ impl ImportMarker {
         let path = dir.join(FILE);
         if let Some(mark) = read(dir)? {
             // One import at a time: never overwrite another's marker.
-            return if mark.run == run { Ok(Self { path, is_resumed: true }) } else { Err(unfinished(&mark)) };
+            return if mark.run == run {
+                Ok(Self {
+                    path,
+                    is_resumed: true,
+                })
+            } else {
+                Err(unfinished(&mark))
+            };
         }
-        let text = serde_json::to_vec(&PendingImport { run, finish })
-            .map_err(|e| Failure::new(FailureClass::Failed, format!("the import can't be recorded: {e}"), "retry"))?;
+        let text = serde_json::to_vec(&PendingImport { run, finish }).map_err(|e| {
+            Failure::new(
+                FailureClass::Failed,
+                format!("the import can't be recorded: {e}"),
+                "retry",
+            )
+        })?;
         let write = || {
             let mut file = private::create(&path)?;
             file.write_all(&text)?;
@@ -46,10 +58,14 @@ impl ImportMarker {
             fs::File::open(dir)?.sync_all()
         };
         write().map_err(|e| Failure::io("writing", &path, &e))?;
-        Ok(Self { path, is_resumed: false })
+        Ok(Self {
+            path,
+            is_resumed: false,
+        })
     }
 
-    /// Imports a history and returns how many events were new. The marker stays until [`Self::end`].
+    /// Imports a history and returns how many events were new. The marker stays until
+    /// [`Self::end`].
     pub(crate) fn import(
         &self,
         journal: &mut DiskJournal,
@@ -97,6 +113,9 @@ fn read(dir: &Path) -> Result<Option<PendingImport>, Failure> {
 }
 
 fn unfinished(mark: &PendingImport) -> Failure {
-    let message = format!("the import of run {:#} was interrupted, so its history may be incomplete", mark.run);
+    let message = format!(
+        "the import of run {:#} was interrupted, so its history may be incomplete",
+        mark.run
+    );
     Failure::new(FailureClass::NeedsPerson, message, mark.finish.clone())
 }

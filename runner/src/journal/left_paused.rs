@@ -10,11 +10,15 @@ use super::view::JournalView;
 /// The pools that runs of this journal left paused and that no later run took over.
 pub(crate) fn left_paused(dir: &Path, cluster: &ClusterId) -> Vec<PoolName> {
     // No journal means no leftovers. Damage is reported when it is opened for writing.
-    let Ok(journal) = JournalView::open(dir) else { return Vec::new() };
+    let Ok(journal) = JournalView::open(dir) else {
+        return Vec::new();
+    };
     let runs = journal.runs().runs;
     let cluster = cluster.to_string();
     let has_left = |run: &&windlass_engine::OpenRun| {
-        run.ended.is_some() && run.cluster.as_ref() == Some(&cluster) && run.held.keys().any(|key| paused_pool(key).is_some())
+        run.ended.is_some()
+            && run.cluster.as_ref() == Some(&cluster)
+            && run.held.keys().any(|key| paused_pool(key).is_some())
     };
     let leaving: Vec<_> = runs.iter().filter(has_left).collect();
     if leaving.is_empty() {
@@ -23,8 +27,15 @@ pub(crate) fn left_paused(dir: &Path, cluster: &ClusterId) -> Vec<PoolName> {
     let holders = journal.last_holders(&runs);
     let mut pools = Vec::new();
     for run in leaving {
-        let is_last = |key: &&String| holders.get(&(Some(cluster.clone()), (*key).clone())) == Some(&run.run);
-        pools.extend(run.held.keys().filter(is_last).filter_map(|key| paused_pool(key)).map(PoolName::new));
+        let is_last =
+            |key: &&String| holders.get(&(Some(cluster.clone()), (*key).clone())) == Some(&run.run);
+        pools.extend(
+            run.held
+                .keys()
+                .filter(is_last)
+                .filter_map(|key| paused_pool(key))
+                .map(PoolName::new),
+        );
     }
     pools
 }

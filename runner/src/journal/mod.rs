@@ -10,5 +10,6 @@ pub(crate) use left_paused::left_paused;
 pub(crate) use open::open_for_writing;
 pub(crate) use view::matches_id;
 pub use view::{
-    JournalView, LATEST, PLAN_SIGNAL, ReadRun, ReadRuns, find_worker, is_interrupted, no_such_run, plan_in, short_ids,
+    JournalView, LATEST, PLAN_SIGNAL, ReadRun, ReadRuns, find_worker, is_interrupted, no_such_run,
+    plan_in, short_ids,
 };

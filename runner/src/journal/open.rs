@@ -7,6 +7,9 @@ use windlass_engine::Clock;
 use windlass_engine::journal::{DiskJournal, JournalError, JournalOptions};
 
 /// Opens the journal for writing, with the lock.
-pub(crate) fn open_for_writing(dir: &Path, clock: &Arc<dyn Clock>) -> Result<DiskJournal, JournalError> {
+pub(crate) fn open_for_writing(
+    dir: &Path,
+    clock: &Arc<dyn Clock>,
+) -> Result<DiskJournal, JournalError> {
     DiskJournal::open(dir, clock, JournalOptions::default())
 }

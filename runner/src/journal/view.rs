@@ -1,4 +1,5 @@
-//! Read-only journal access for commands: lock-free, alongside a running worker, and as far as it is readable.
+//! Read-only journal access for commands: lock-free, alongside a running worker, and as far as it
+//! is readable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -38,7 +39,10 @@ const SHORTEST_PART: usize = 4;
 impl JournalView {
     /// Opens the journal in a directory.
     pub fn open(dir: &Path) -> Result<Self, Failure> {
-        Ok(Self { dir: dir.to_owned(), reader: JournalReader::open(dir)? })
+        Ok(Self {
+            dir: dir.to_owned(),
+            reader: JournalReader::open(dir)?,
+        })
     }
 
     /// All runs, each reduced to its outstanding state.
@@ -56,13 +60,20 @@ impl JournalView {
         ReadRuns { runs, damage }
     }
 
-    /// The last run to own each temporary change, by cluster and key. A later run may take over an earlier one's.
+    /// The last run to own each temporary change, by cluster and key. A later run may take over an
+    /// earlier one's.
     pub fn last_holders(&self, runs: &[OpenRun]) -> BTreeMap<(Option<String>, String), RunId> {
-        let clusters: BTreeMap<RunId, Option<String>> = runs.iter().map(|run| (run.run, run.cluster.clone())).collect();
+        let clusters: BTreeMap<RunId, Option<String>> = runs
+            .iter()
+            .map(|run| (run.run, run.cluster.clone()))
+            .collect();
         let mut holders = BTreeMap::new();
         for record in self.reader.records().map_while(Result::ok) {
             if let Event::ChangeHeld { key, .. } = record.event {
-                holders.insert((clusters.get(&record.run).cloned().flatten(), key), record.run);
+                holders.insert(
+                    (clusters.get(&record.run).cloned().flatten(), key),
+                    record.run,
+                );
             }
         }
         holders
@@ -86,18 +97,39 @@ impl JournalView {
         }
     }
 
-    /// The count and first timestamp of readable records after `global`. With a cluster, counts only its runs and unbound ones.
+    /// The count and first timestamp of readable records after `global`. With a cluster, counts
+    /// only its runs and unbound ones.
     pub(crate) fn records_after(&self, global: u64, of: Option<&str>) -> (u64, Option<Timestamp>) {
-        let last: u64 = self.reader.runs().runs.iter().map(|head| head.last_seq).sum();
+        let last: u64 = self
+            .reader
+            .runs()
+            .runs
+            .iter()
+            .map(|head| head.last_seq)
+            .sum();
         if last <= global {
             return (0, None);
         }
-        let is_other = |run: &OpenRun| run.cluster.as_deref().is_some_and(|bound| Some(bound) != of);
+        let is_other = |run: &OpenRun| {
+            run.cluster
+                .as_deref()
+                .is_some_and(|bound| Some(bound) != of)
+        };
         let others: BTreeSet<RunId> = match of {
-            Some(_) => self.runs().runs.iter().filter(|run| is_other(run)).map(|run| run.run).collect(),
+            Some(_) => self
+                .runs()
+                .runs
+                .iter()
+                .filter(|run| is_other(run))
+                .map(|run| run.run)
+                .collect(),
             None => BTreeSet::new(),
         };
-        let records_after = self.reader.records().map_while(Result::ok).filter(|record| record.global > global);
+        let records_after = self
+            .reader
+            .records()
+            .map_while(Result::ok)
+            .filter(|record| record.global > global);
         let mut count = 0;
         let mut since = None;
         for record in records_after.filter(|record| !others.contains(&record.run)) {
@@ -114,20 +146,38 @@ impl JournalView {
 
     /// The plan last sent to the run.
     pub fn plan_of(&self, run: RunId) -> Option<Plan> {
-        self.records_of(run).map_while(Result::ok).filter_map(|record| plan_in(&record.event)).last()
+        self.records_of(run)
+            .map_while(Result::ok)
+            .filter_map(|record| plan_in(&record.event))
+            .last()
     }
 
     /// The default run: the only open one.
     pub fn only_open(&self) -> Result<RunId, Failure> {
         let readable = self.reader.runs();
-        let open: Vec<RunId> = readable.runs.iter().filter(|head| !head.ended).map(|head| head.run).collect();
+        let open: Vec<RunId> = readable
+            .runs
+            .iter()
+            .filter(|head| !head.ended)
+            .map(|head| head.run)
+            .collect();
         match (open.as_slice(), readable.damage) {
             (_, Some(damage)) => Err(damage.into()),
             ([run], None) => Ok(*run),
-            ([], None) => Err(Failure::not_found("no run is open", "`windlass list` shows all runs")),
+            ([], None) => Err(Failure::not_found(
+                "no run is open",
+                "`windlass list` shows all runs",
+            )),
             (several, None) => {
-                let message = format!("{} runs are open: {}", several.len(), short_ids(several).join(", "));
-                Err(Failure::usage(message, "name the one you mean; `windlass list --open` shows what each is doing"))
+                let message = format!(
+                    "{} runs are open: {}",
+                    several.len(),
+                    short_ids(several).join(", ")
+                );
+                Err(Failure::usage(
+                    message,
+                    "name the one you mean; `windlass list --open` shows what each is doing",
+                ))
             }
         }
     }
@@ -140,12 +190,21 @@ impl JournalView {
     /// Resolves a full run ID, or a unique prefix or suffix.
     pub fn resolve(&self, text: &str) -> Result<RunId, Failure> {
         // Accept text copied from our output: `run …708192a3`.
-        let text = text.trim().trim_start_matches("run").trim_start_matches([' ', '/', '…', '.']);
+        let text = text
+            .trim()
+            .trim_start_matches("run")
+            .trim_start_matches([' ', '/', '…', '.']);
         if let Ok(run) = text.parse::<RunId>() {
             return Ok(run);
         }
         if text == LATEST {
-            return self.reader.runs().runs.last().map(|head| head.run).ok_or_else(no_run_yet);
+            return self
+                .reader
+                .runs()
+                .runs
+                .last()
+                .map(|head| head.run)
+                .ok_or_else(no_run_yet);
         }
         let part = text.to_ascii_lowercase();
         if part.len() < SHORTEST_PART || !part.chars().all(|c| c.is_ascii_hexdigit() || c == '-') {
@@ -159,7 +218,11 @@ impl JournalView {
             ([], Some(damage)) => Err(damage.into()),
             ([], None) => Err(no_such_run(text)),
             (several, _) => {
-                let message = format!("{text} matches {} runs: {}", several.len(), short_ids(several).join(", "));
+                let message = format!(
+                    "{text} matches {} runs: {}",
+                    several.len(),
+                    short_ids(several).join(", ")
+                );
                 Err(Failure::usage(message, "use one of these ids"))
             }
         }
@@ -191,7 +254,10 @@ pub fn short_ids(runs: &[RunId]) -> Vec<String> {
     let name = |(run, id): (&RunId, &String)| {
         let short = format!("{run:#}");
         let shared = |end: &str| ids.iter().filter(|other| other.ends_with(end)).count() > 1;
-        let mut ends = (0..=id.len() - short.len()).rev().map(|from| &id[from..]).filter(|end| !end.starts_with('-'));
+        let mut ends = (0..=id.len() - short.len())
+            .rev()
+            .map(|from| &id[from..])
+            .filter(|end| !end.starts_with('-'));
         ends.find(|end| !shared(end)).unwrap_or(id).to_owned()
     };
     runs.iter().zip(&ids).map(name).collect()
@@ -200,7 +266,9 @@ pub fn short_ids(runs: &[RunId]) -> Vec<String> {
 /// Whether an active run has no worker, after a stop, crash or reboot.
 pub fn is_interrupted(run: &OpenRun, worker: Option<&LockOwner>) -> bool {
     // A worker records picking up a run; without that record, it is serving another run.
-    worker.is_none_or(|worker| run.last_at < worker.since) && run.ended.is_none() && !run.needs_input()
+    worker.is_none_or(|worker| run.last_at < worker.since)
+        && run.ended.is_none()
+        && !run.needs_input()
 }
 
 /// The signal that delivers the approved plan to a run.
@@ -208,8 +276,17 @@ pub const PLAN_SIGNAL: &str = "plan";
 
 /// The plan that an event carries, if any.
 pub fn plan_in(event: &Event) -> Option<Plan> {
-    let Event::SignalReceived { signal, payload, .. } = event else { return None };
-    if signal == PLAN_SIGNAL { payload.to().ok() } else { None }
+    let Event::SignalReceived {
+        signal, payload, ..
+    } = event
+    else {
+        return None;
+    };
+    if signal == PLAN_SIGNAL {
+        payload.to().ok()
+    } else {
+        None
+    }
 }
 
 fn fold_into(runs: &mut BTreeMap<RunId, OpenRun>, record: &Record) {
@@ -220,12 +297,18 @@ fn fold_into(runs: &mut BTreeMap<RunId, OpenRun>, record: &Record) {
 }
 
 fn no_run_yet() -> Failure {
-    Failure::not_found("there is no run in this journal yet", "`windlass start` creates one")
+    Failure::not_found(
+        "there is no run in this journal yet",
+        "`windlass start` creates one",
+    )
 }
 
 /// The error for an unknown run.
 pub fn no_such_run(text: &str) -> Failure {
-    Failure::not_found(format!("there is no run {text} in this journal"), "`windlass list` shows the runs")
+    Failure::not_found(
+        format!("there is no run {text} in this journal"),
+        "`windlass list` shows the runs",
+    )
 }
 
 #[cfg(test)]
@@ -242,8 +325,18 @@ mod tests {
             id("018f2b6c-1d2e-7a3b-8c40-1e6f00000001"),
             id("018f2b6c-1d2e-7a3b-8c41-1e6f00000001"),
         ];
-        let expect = ["f708192a3", "0708192a3", "00000000", "0-1e6f00000001", "1-1e6f00000001"];
+        let expect = [
+            "f708192a3",
+            "0708192a3",
+            "00000000",
+            "0-1e6f00000001",
+            "1-1e6f00000001",
+        ];
         assert_eq!(short_ids(&runs), expect);
-        assert!(runs.iter().zip(&expect).all(|(run, name)| matches_id(*run, name)));
+        assert!(
+            runs.iter()
+                .zip(&expect)
+                .all(|(run, name)| matches_id(*run, name))
+        );
     }
 }

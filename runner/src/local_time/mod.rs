@@ -42,17 +42,27 @@ pub fn moment(at: Timestamp) -> String {
 
 /// Formats `at`, omitting the date if it is the same as for `near`.
 pub fn moment_near(at: Timestamp, near: Timestamp) -> String {
-    if day(at) == day(near) { clock(at) } else { moment(at) }
+    if day(at) == day(near) {
+        clock(at)
+    } else {
+        moment(at)
+    }
 }
 
-/// A recorded text with its times in the local zone. They are recorded in UTC: `2026-12-22 22:06:05Z`,
-/// `2026-12-22 22:06 UTC`, or in RFC 3339.
+/// A recorded text with its times in the local zone. They are recorded in UTC:
+/// `2026-12-22 22:06:05Z`, `2026-12-22 22:06 UTC`, or in RFC 3339.
 pub fn local_times(text: &str) -> Cow<'_, str> {
-    static UTC: LazyLock<Option<Regex>> =
-        LazyLock::new(|| Regex::new(r"\b(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::\d\d(?:\.\d+)?)?(?:Z| UTC)\b").ok());
-    let Some(utc) = UTC.as_ref() else { return Cow::Borrowed(text) };
+    static UTC: LazyLock<Option<Regex>> = LazyLock::new(|| {
+        Regex::new(r"\b(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::\d\d(?:\.\d+)?)?(?:Z| UTC)\b").ok()
+    });
+    let Some(utc) = UTC.as_ref() else {
+        return Cow::Borrowed(text);
+    };
     utc.replace_all(text, |found: &Captures| {
-        let at = NaiveDateTime::parse_from_str(&format!("{} {}", &found[1], &found[2]), "%Y-%m-%d %H:%M");
+        let at = NaiveDateTime::parse_from_str(
+            &format!("{} {}", &found[1], &found[2]),
+            "%Y-%m-%d %H:%M",
+        );
         at.map_or_else(|_| found[0].to_owned(), |at| moment(at.and_utc().into()))
     })
 }
@@ -65,10 +75,19 @@ mod tests {
     fn recorded_times_are_shown_in_the_local_zone() {
         let at = Timestamp::from(NaiveDateTime::default().and_utc());
         let check = |text: &str, expect: &str| assert_eq!(local_times(text), expect);
-        check("away since 1970-01-01 00:00:59Z, with 2 nodes", &format!("away since {}, with 2 nodes", moment(at)));
+        check(
+            "away since 1970-01-01 00:00:59Z, with 2 nodes",
+            &format!("away since {}, with 2 nodes", moment(at)),
+        );
         check("(1970-01-01 00:00Z)", &format!("({})", moment(at)));
-        check("ends at 1970-01-01 00:00 UTC", &format!("ends at {}", moment(at)));
-        check("at 1970-01-01T00:00:00.123Z.", &format!("at {}.", moment(at)));
+        check(
+            "ends at 1970-01-01 00:00 UTC",
+            &format!("ends at {}", moment(at)),
+        );
+        check(
+            "at 1970-01-01T00:00:00.123Z.",
+            &format!("at {}.", moment(at)),
+        );
         check("1970-13-01 00:00Z", "1970-13-01 00:00Z");
         check("2026-12-22 is a day", "2026-12-22 is a day");
         check("release 4.18.5, 22:06Z", "release 4.18.5, 22:06Z");

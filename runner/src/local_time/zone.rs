@@ -14,7 +14,10 @@ static ZONE: LazyLock<Option<Tz>> = LazyLock::new(|| match std::env::var("TZ") {
 /// `Europe/Berlin`, `:Europe/Berlin`, or the path of its file.
 fn named(name: &str) -> Option<Tz> {
     let name = name.trim_start_matches(':');
-    name.rsplit_once("zoneinfo/").map_or(name, |(_, name)| name).parse().ok()
+    name.rsplit_once("zoneinfo/")
+        .map_or(name, |(_, name)| name)
+        .parse()
+        .ok()
 }
 
 /// Its name in the IANA database; `UTC` if it has none.
@@ -30,8 +33,13 @@ pub(crate) fn abbreviation(at: &DateTime<Local>) -> String {
 fn abbreviation_in(zone: Option<Tz>, at: &DateTime<Local>) -> String {
     let offset = at.offset().fix();
     // Trust the system's offset over a zone name that contradicts it.
-    let known = zone.map(|zone| zone.offset_from_utc_datetime(&at.naive_utc())).filter(|known| known.fix() == offset);
-    let name = known.as_ref().and_then(|known| known.abbreviation()).filter(|name| name.starts_with(char::is_alphabetic));
+    let known = zone
+        .map(|zone| zone.offset_from_utc_datetime(&at.naive_utc()))
+        .filter(|known| known.fix() == offset);
+    let name = known
+        .as_ref()
+        .and_then(|known| known.abbreviation())
+        .filter(|name| name.starts_with(char::is_alphabetic));
     match (name, offset.local_minus_utc()) {
         (Some(name), _) => name.to_owned(),
         (None, 0) => "UTC".to_owned(),
@@ -48,7 +56,10 @@ mod tests {
         let check = |name: &str, expect: Option<Tz>| assert_eq!(named(name), expect, "{name}");
         check("Europe/Berlin", Some(Tz::Europe__Berlin));
         check(":Europe/Berlin", Some(Tz::Europe__Berlin));
-        check("/usr/share/zoneinfo/Europe/Berlin", Some(Tz::Europe__Berlin));
+        check(
+            "/usr/share/zoneinfo/Europe/Berlin",
+            Some(Tz::Europe__Berlin),
+        );
         check("UTC", Some(Tz::UTC));
         check("CET-1CEST,M3.5.0,M10.5.0/3", None);
         check("", None);
@@ -60,7 +71,8 @@ mod tests {
         let right = abbreviation_in(None, &at);
         assert!(right.starts_with("UTC"), "{right}");
         // These zones are so far apart that no local offset matches both.
-        let far = [Tz::Pacific__Kiritimati, Tz::Pacific__Pago_Pago].map(|zone| abbreviation_in(Some(zone), &at));
+        let far = [Tz::Pacific__Kiritimati, Tz::Pacific__Pago_Pago]
+            .map(|zone| abbreviation_in(Some(zone), &at));
         assert!(far.contains(&right), "{far:?}");
     }
 }

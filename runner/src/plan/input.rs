@@ -18,8 +18,8 @@ use windlass_workflows::network_migration::NetworkMigration;
 use windlass_workflows::ovn_central::{OvnCentralAdd, OvnCentralRemove, OvnCentralReplace, Pins};
 use windlass_workflows::roles::Purpose;
 use windlass_workflows::{
-    CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE, OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN,
-    Terms,
+    CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE,
+    OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN, Terms,
 };
 
 use crate::failure::{Failure, FailureClass};
@@ -39,7 +39,10 @@ pub enum WorkflowInput {
 impl WorkflowInput {
     pub fn read(workflow: &str, json: &Json) -> Result<Self, Failure> {
         let unreadable = |e: serde_json::Error| {
-            Failure::usage(format!("the input of {workflow} can't be read: {e}"), "plan again with this build")
+            Failure::usage(
+                format!("the input of {workflow} can't be read: {e}"),
+                "plan again with this build",
+            )
         };
         let input = match workflow {
             EUS_UPDATE => json.to().map(Self::Eus).map_err(unreadable),
@@ -50,12 +53,18 @@ impl WorkflowInput {
             SDN_TO_OVN => json.to().map(Self::ToOvn).map_err(unreadable),
             OVN_TO_SDN => json.to().map(Self::ToSdn).map_err(unreadable),
             KURYR_TO_OVN => json.to().map(Self::FromKuryr).map_err(unreadable),
-            other => Err(Failure::usage(format!("there is no workflow {other}"), "plan again with this build")),
+            other => Err(Failure::usage(
+                format!("there is no workflow {other}"),
+                "plan again with this build",
+            )),
         }?;
         if let Some(terms) = input.terms() {
             // A plan may have been made on another machine.
             refuse_missing_programs(&terms.probes)?;
-            terms.canary.as_ref().map_or(Ok(()), |spec| refuse_missing_programs(&spec.probes))?;
+            terms
+                .canary
+                .as_ref()
+                .map_or(Ok(()), |spec| refuse_missing_programs(&spec.probes))?;
         }
         Ok(input)
     }
@@ -85,7 +94,13 @@ impl WorkflowInput {
             Self::ToOvn(input) | Self::ToSdn(input) => Json::of(input),
             Self::FromKuryr(input) => Json::of(input),
         };
-        written.map_err(|e| Failure::new(FailureClass::Failed, format!("the input can't be written as JSON: {e}"), "plan again"))
+        written.map_err(|e| {
+            Failure::new(
+                FailureClass::Failed,
+                format!("the input can't be written as JSON: {e}"),
+                "plan again",
+            )
+        })
     }
 
     /// The role that its options need and that planning does not use.
@@ -96,8 +111,12 @@ impl WorkflowInput {
             }
             Self::Remove(OvnCentralRemove { terms, .. })
             | Self::Add(OvnCentralAdd { terms, .. })
-            | Self::Replace(OvnCentralReplace { terms, .. }) => terms.access.is_none().then_some(Purpose::Hosts),
-            Self::ToOvn(migration) | Self::ToSdn(migration) | Self::FromKuryr(KuryrMigration { migration, .. }) => {
+            | Self::Replace(OvnCentralReplace { terms, .. }) => {
+                terms.access.is_none().then_some(Purpose::Hosts)
+            }
+            Self::ToOvn(migration)
+            | Self::ToSdn(migration)
+            | Self::FromKuryr(KuryrMigration { migration, .. }) => {
                 (migration.reboot_by.is_daemon() && !migration.live).then_some(Purpose::Hosts)
             }
         }
@@ -110,10 +129,21 @@ impl WorkflowInput {
 
     /// Input is recorded verbatim and would not work with its secrets redacted.
     pub fn refuse_secrets(&self) -> Result<(), Failure> {
-        let Some(line) = self.local_use()?.lines().into_iter().find(|line| scrub(line) != *line) else { return Ok(()) };
+        let Some(line) = self
+            .local_use()?
+            .lines()
+            .into_iter()
+            .find(|line| scrub(line) != *line)
+        else {
+            return Ok(());
+        };
         Err(Failure::usage(
-            format!("this would put a secret into the plan and the journal: {}", scrub(&line)),
-            "leave it out; a probe can read it from url_file or token_file, a command from a file or its environment",
+            format!(
+                "this would put a secret into the plan and the journal: {}",
+                scrub(&line)
+            ),
+            "leave it out; a probe can read it from url_file or token_file, a command from a file \
+             or its environment",
         ))
     }
 
@@ -122,14 +152,21 @@ impl WorkflowInput {
         match self {
             Self::Eus(input) => Some(&input.terms),
             Self::Cluster(input) => Some(&input.terms),
-            Self::Remove(_) | Self::Add(_) | Self::Replace(_) | Self::ToOvn(_) | Self::ToSdn(_) | Self::FromKuryr(_) => None,
+            Self::Remove(_)
+            | Self::Add(_)
+            | Self::Replace(_)
+            | Self::ToOvn(_)
+            | Self::ToSdn(_)
+            | Self::FromKuryr(_) => None,
         }
     }
 
     /// When disruptive steps may start; `None` means any time.
     pub(crate) fn calendar(&self) -> Option<&Calendar> {
         match self {
-            Self::Eus(EusUpdate { terms, .. }) | Self::Cluster(ClusterUpdate { terms, .. }) => terms.windows.as_ref(),
+            Self::Eus(EusUpdate { terms, .. }) | Self::Cluster(ClusterUpdate { terms, .. }) => {
+                terms.windows.as_ref()
+            }
             Self::Remove(OvnCentralRemove { terms, .. })
             | Self::Add(OvnCentralAdd { terms, .. })
             | Self::Replace(OvnCentralReplace { terms, .. }) => terms.windows.as_ref(),
@@ -142,16 +179,31 @@ impl WorkflowInput {
         match self {
             Self::Eus(input) => Some(&mut input.terms),
             Self::Cluster(input) => Some(&mut input.terms),
-            Self::Remove(_) | Self::Add(_) | Self::Replace(_) | Self::ToOvn(_) | Self::ToSdn(_) | Self::FromKuryr(_) => None,
+            Self::Remove(_)
+            | Self::Add(_)
+            | Self::Replace(_)
+            | Self::ToOvn(_)
+            | Self::ToSdn(_)
+            | Self::FromKuryr(_) => None,
         }
     }
 
     /// Fills unspecified settings with values from the cluster.
-    pub(crate) fn fill_defaults(&mut self, now: Timestamp, estimates: Estimates, layered: Option<Vec<String>>) {
-        let Some(terms) = self.terms_mut() else { return };
+    pub(crate) fn fill_defaults(
+        &mut self,
+        now: Timestamp,
+        estimates: Estimates,
+        layered: Option<Vec<String>>,
+    ) {
+        let Some(terms) = self.terms_mut() else {
+            return;
+        };
         terms.deadlines = true;
         terms.credentials.get_or_insert_default();
-        terms.longest_window_seconds = terms.windows.as_ref().map(|calendar| calendar.longest(now).as_secs());
+        terms.longest_window_seconds = terms
+            .windows
+            .as_ref()
+            .map(|calendar| calendar.longest(now).as_secs());
         let given = terms.estimates.take();
         terms.estimates = Some(merged(estimates, given));
         if let Some(layered) = layered {
@@ -183,7 +235,13 @@ impl WorkflowInput {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other results pin nothing")]
     pub(crate) fn pinned(mut self, foresight: &DryRun) -> Self {
         for deed in &foresight.deeds {
-            let DryRunStep::Activity { asked, result: Ok(output) } = &deed.what else { continue };
+            let DryRunStep::Activity {
+                asked,
+                result: Ok(output),
+            } = &deed.what
+            else {
+                continue;
+            };
             let is = |name: ActivityName| asked.activity == name.as_str();
             match &mut self {
                 Self::Eus(input) if is(ResolvePath::NAME) => input.planned = output.to().ok(),
@@ -204,9 +262,13 @@ impl WorkflowInput {
 
 /// Probe commands run locally, and a missing one would stop the run mid-maintenance.
 pub fn refuse_missing_programs(probes: &HealthProbes) -> Result<(), Failure> {
-    probes
-        .check_programs()
-        .map_err(|error| Failure::with_advice(FailureClass::Usage, &error, "correct the probes, then plan again"))
+    probes.check_programs().map_err(|error| {
+        Failure::with_advice(
+            FailureClass::Usage,
+            &error,
+            "correct the probes, then plan again",
+        )
+    })
 }
 
 /// The cluster's estimates, overridden by the user's.
@@ -214,13 +276,19 @@ fn merged(mut found: Estimates, given: Option<Estimates>) -> Estimates {
     let Some(given) = given else { return found };
     if given.hop.p90_seconds > 0 {
         found.hop = given.hop;
-        found.source.retain(|source| !source.starts_with("control plane"));
-        found.source.push("control plane: as given with --expect-hop".to_owned());
+        found
+            .source
+            .retain(|source| !source.starts_with("control plane"));
+        found
+            .source
+            .push("control plane: as given with --expect-hop".to_owned());
     }
     if given.node.p90_seconds > 0 {
         found.node = given.node;
         found.source.retain(|source| !source.starts_with("node"));
-        found.source.push("node: as given with --expect-node".to_owned());
+        found
+            .source
+            .push("node: as given with --expect-node".to_owned());
     }
     found
 }

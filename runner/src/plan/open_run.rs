@@ -1,4 +1,5 @@
-//! A cluster's open run takes precedence: no other run can start, and a new plan's checks would only flag its changes.
+//! A cluster's open run takes precedence: no other run can start, and a new plan's checks would
+//! only flag its changes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,8 +28,17 @@ pub struct BlockingRun {
 }
 
 /// The checks that fail because a run is in progress.
-const CHECKS_AFFECTED_BY_RUN: [&str; 9] =
-    ["acknowledgements", "cordons", "health-checks", "leftovers", "nodes", "operators", "pools", "upgradeable", "version"];
+const CHECKS_AFFECTED_BY_RUN: [&str; 9] = [
+    "acknowledgements",
+    "cordons",
+    "health-checks",
+    "leftovers",
+    "nodes",
+    "operators",
+    "pools",
+    "upgradeable",
+    "version",
+];
 
 impl Runner {
     /// If the cluster can't be reached, reports the journal's open runs before it fails.
@@ -39,7 +49,10 @@ impl Runner {
         let mut open = open_runs(self);
         let cluster = self.connect(access).await.inspect_err(|_| {
             for run in &open {
-                self.report(RunnerEvent::OpenRunUnreachable { run, title: &title(run) });
+                self.report(RunnerEvent::OpenRunUnreachable {
+                    run,
+                    title: &title(run),
+                });
             }
         })?;
         open.retain(|run| run.cluster.as_deref() == Some(cluster.id().as_str()));
@@ -49,7 +62,9 @@ impl Runner {
         let dir = self.journal_dir()?;
         let elsewhere = match ownership::existing_holder(dir)? {
             // If the lease is unreadable, trust the journal.
-            Some(holder) => lease::adopted_by_others(&cluster, &holder).await.unwrap_or_default(),
+            Some(holder) => lease::adopted_by_others(&cluster, &holder)
+                .await
+                .unwrap_or_default(),
             None => BTreeSet::new(),
         };
         let blocking = match open.iter().rfind(|run| !elsewhere.contains(&run.run)) {
@@ -60,18 +75,28 @@ impl Runner {
     }
 }
 
-/// The open runs, oldest first. An unreadable journal is left for the commands that need it to report.
+/// The open runs, oldest first. An unreadable journal is left for the commands that need it to
+/// report.
 fn open_runs(runner: &Runner) -> Vec<OpenRun> {
-    let runs = runner.view().map(|journal| journal.runs().runs).unwrap_or_default();
+    let runs = runner
+        .view()
+        .map(|journal| journal.runs().runs)
+        .unwrap_or_default();
     runs.into_iter().filter(|run| run.ended.is_none()).collect()
 }
 
 /// `run 8a91c0de (eus-update to 4.18)`
 fn title(run: &OpenRun) -> String {
     let input = run.input.to_value();
-    let targets = [&input["target"], &input["planned"]["release"]["version"], &input["wanted"]["version"]];
+    let targets = [
+        &input["target"],
+        &input["planned"]["release"]["version"],
+        &input["wanted"]["version"],
+    ];
     let target = targets.into_iter().find_map(|target| target.as_str());
-    let target = target.map(|target| format!(" to {target}")).unwrap_or_default();
+    let target = target
+        .map(|target| format!(" to {target}"))
+        .unwrap_or_default();
     format!("run {:#} ({}{target})", run.run, run.workflow)
 }
 
@@ -83,23 +108,46 @@ impl BlockingRun {
         let (kind, summary, next) = match (worker, &run.paused) {
             (Some(owner), None) if run.parked.is_none() => {
                 let since = local_time::moment(owner.since);
-                let summary = format!("{title} is running on this cluster: pid {} on {}, since {since}", owner.pid, owner.host);
-                (FailureClass::Busy, summary, format!("windlass status {id:#} --watch"))
+                let summary = format!(
+                    "{title} is running on this cluster: pid {} on {}, since {since}",
+                    owner.pid, owner.host
+                );
+                (
+                    FailureClass::Busy,
+                    summary,
+                    format!("windlass status {id:#} --watch"),
+                )
             }
             (_, Some(pause)) => {
-                let summary = format!("{title} is open on this cluster, paused by {}: {}", pause.by, pause.reason);
-                (FailureClass::NeedsPerson, summary, format!("windlass unpause {id:#} && windlass resume {id:#}"))
+                let summary = format!(
+                    "{title} is open on this cluster, paused by {}: {}",
+                    pause.by, pause.reason
+                );
+                (
+                    FailureClass::NeedsPerson,
+                    summary,
+                    format!("windlass unpause {id:#} && windlass resume {id:#}"),
+                )
             }
-            (Some(_), None) => {
-                (FailureClass::NeedsPerson, format!("{title} is parked on this cluster"), format!("windlass explain {id:#}"))
-            }
+            (Some(_), None) => (
+                FailureClass::NeedsPerson,
+                format!("{title} is parked on this cluster"),
+                format!("windlass explain {id:#}"),
+            ),
             (None, None) => (
                 FailureClass::NeedsPerson,
-                format!("{title} is open on this cluster and not running, last active {last_active}"),
+                format!(
+                    "{title} is open on this cluster and not running, last active {last_active}"
+                ),
                 format!("windlass resume {id:#}"),
             ),
         };
-        Self { run: id, summary, next, kind }
+        Self {
+            run: id,
+            summary,
+            next,
+            kind,
+        }
     }
 
     /// The error for starting a second run.
@@ -113,20 +161,33 @@ impl BlockingRun {
 
     /// The open run causes most failures, so its next command replaces the check's advice.
     pub fn with_next_step(&self, failure: Failure) -> Failure {
-        Failure { next: self.next.clone(), ..failure }
+        Failure {
+            next: self.next.clone(),
+            ..failure
+        }
     }
 
     /// Why a plan that was just shown can't be carried out now.
     pub fn blocks(&self, workflow: &str) -> Failure {
-        Failure::new(FailureClass::Failed, format!("{workflow} can't start while run {:#} is open", self.run), self.next.clone())
+        Failure::new(
+            FailureClass::Failed,
+            format!("{workflow} can't start while run {:#} is open", self.run),
+            self.next.clone(),
+        )
     }
 
-    /// The same for the checks of a preflight: a pool that the run has paused must not be unpaused by hand.
+    /// The same for the checks of a preflight: a pool that the run has paused must not be unpaused
+    /// by hand.
     pub fn annotate_checks(&self, report: &mut PreflightReport) {
-        let is_of_run =
-            |check: &&mut Check| check.verdict == CheckVerdict::Block && CHECKS_AFFECTED_BY_RUN.contains(&check.id.as_str());
+        let is_of_run = |check: &&mut Check| {
+            check.verdict == CheckVerdict::Block
+                && CHECKS_AFFECTED_BY_RUN.contains(&check.id.as_str())
+        };
         for check in report.checks.iter_mut().filter(is_of_run) {
-            check.remedy = Some(format!("run {:#} is open, and may be the cause: {}", self.run, self.next));
+            check.remedy = Some(format!(
+                "run {:#} is open, and may be the cause: {}",
+                self.run, self.next
+            ));
         }
     }
 }
@@ -147,7 +208,13 @@ mod tests {
             cluster: Some("c1".to_owned()),
             by: "ana@bastion".to_owned(),
         };
-        let record = Record { global: 1, run: RunId::from_bytes([0x8a; 16]), seq: 1, at: Timestamp::from_micros(0), event };
+        let record = Record {
+            global: 1,
+            run: RunId::from_bytes([0x8a; 16]),
+            seq: 1,
+            at: Timestamp::from_micros(0),
+            event,
+        };
         RunView::begin(&record).expect("a run begins so").state
     }
 
@@ -155,10 +222,17 @@ mod tests {
     fn run_title_includes_the_target() {
         let check = |workflow: &str, input: &str, expect: &str| {
             let input = serde_json::from_str(input).expect("it is JSON");
-            assert_eq!(title(&run(workflow, &input)), format!("run 8a8a8a8a ({expect})"));
+            assert_eq!(
+                title(&run(workflow, &input)),
+                format!("run 8a8a8a8a ({expect})")
+            );
         };
         check("eus-update", r#"{"target": "4.18"}"#, "eus-update to 4.18");
-        check("cluster-update", r#"{"wanted": {"version": "4.16.30"}}"#, "cluster-update to 4.16.30");
+        check(
+            "cluster-update",
+            r#"{"wanted": {"version": "4.16.30"}}"#,
+            "cluster-update to 4.16.30",
+        );
         check(
             "cluster-update",
             r#"{"wanted": "newest", "planned": {"release": {"version": "4.16.31"}}}"#,
@@ -169,13 +243,29 @@ mod tests {
 
     #[test]
     fn suggests_one_command_to_continue() {
-        let owner = LockOwner { pid: 4242, host: "bastion".to_owned(), since: Timestamp::from_micros(0) };
+        let owner = LockOwner {
+            pid: 4242,
+            host: "bastion".to_owned(),
+            since: Timestamp::from_micros(0),
+        };
         let run = run("eus-update", &serde_json::json!({"target": "4.18"}));
         let idle = BlockingRun::of(&run, None).refusal();
-        assert_eq!((idle.kind, idle.next.as_str()), (FailureClass::NeedsPerson, "windlass resume 8a8a8a8a"));
-        assert!(idle.message.starts_with("run 8a8a8a8a (eus-update to 4.18) is open on this cluster and not running"));
+        assert_eq!(
+            (idle.kind, idle.next.as_str()),
+            (FailureClass::NeedsPerson, "windlass resume 8a8a8a8a")
+        );
+        assert!(idle.message.starts_with(
+            "run 8a8a8a8a (eus-update to 4.18) is open on this cluster and not running"
+        ));
         let driven = BlockingRun::of(&run, Some(&owner)).refusal();
-        assert_eq!((driven.kind, driven.next.as_str()), (FailureClass::Busy, "windlass status 8a8a8a8a --watch"));
-        assert!(driven.message.contains("pid 4242 on bastion"), "{}", driven.message);
+        assert_eq!(
+            (driven.kind, driven.next.as_str()),
+            (FailureClass::Busy, "windlass status 8a8a8a8a --watch")
+        );
+        assert!(
+            driven.message.contains("pid 4242 on bastion"),
+            "{}",
+            driven.message
+        );
     }
 }

@@ -28,10 +28,19 @@ pub struct Planner {
 
 impl Runner {
     /// Connects for planning. Also returns the open run that would keep a plan from starting.
-    pub fn planner<'a>(&'a self, access: &'a ClusterAccess) -> RunnerFuture<'a, (Planner, Option<BlockingRun>)> {
+    pub fn planner<'a>(
+        &'a self,
+        access: &'a ClusterAccess,
+    ) -> RunnerFuture<'a, (Planner, Option<BlockingRun>)> {
         Box::pin(async move {
             let (cluster, blocking) = self.connect_and_find_open_run(access).await?;
-            Ok((Planner { cluster, clock: access.settings.clock.clone() }, blocking))
+            Ok((
+                Planner {
+                    cluster,
+                    clock: access.settings.clock.clone(),
+                },
+                blocking,
+            ))
         })
     }
 }
@@ -47,7 +56,11 @@ impl Planner {
 
     /// Reads the cluster and resolves every fact; changes nothing.
     /// With `detect_layered`, the layered products found on the cluster replace those of the input.
-    pub fn plan(&self, mut input: WorkflowInput, detect_layered: bool) -> RunnerFuture<'_, PreparedRun> {
+    pub fn plan(
+        &self,
+        mut input: WorkflowInput,
+        detect_layered: bool,
+    ) -> RunnerFuture<'_, PreparedRun> {
         Box::pin(async move {
             let Self { cluster, clock } = self;
             if input.terms().is_some() {
@@ -56,9 +69,9 @@ impl Planner {
             refuse_bad_upstream(&input)?;
             if let Some(calendar) = input.calendar() {
                 // Report this once, not for each step that could never start.
-                calendar
-                    .first_from(clock.now())
-                    .map_err(|e| Failure::with_advice(FailureClass::Usage, &e.to_string(), "correct the windows"))?;
+                calendar.first_from(clock.now()).map_err(|e| {
+                    Failure::with_advice(FailureClass::Usage, &e.to_string(), "correct the windows")
+                })?;
             }
             if input.terms().is_none() {
                 return self.replan(input).await;
@@ -97,11 +110,15 @@ async fn plan_for(
     let estimates = match asked.terms() {
         Some(terms) => terms.estimates.clone().unwrap_or_default(),
         // A migration of the network takes as long as the machines need to reboot.
-        None if cluster.check_openshift().is_ok() => Survey { cluster, clock }.read(ReadEstimates {}).await?,
+        None if cluster.check_openshift().is_ok() => {
+            Survey { cluster, clock }.read(ReadEstimates {}).await?
+        }
         None => Estimates::default(),
     };
     let draft = draft(cluster, clock, workflow, &asked.json()?, &estimates).await;
-    let draft = draft.map_err(|error| upstream_failure(&asked, &error).unwrap_or_else(|| draft_failure(error)))?;
+    let draft = draft.map_err(|error| {
+        upstream_failure(&asked, &error).unwrap_or_else(|| draft_failure(error))
+    })?;
     let input = asked.clone().pinned(&draft.dry_run).json()?;
     let registry = windlass_workflows::register(Registry::new(), cluster);
     let id = cluster.id().to_string();
@@ -124,32 +141,57 @@ async fn plan_for(
     };
     let mut plan = plan(&found);
     if let Some(role) = asked.extra_role() {
-        let kube_ovn = draft.central.as_ref().map(CentralReport::namespace).unwrap_or_default();
+        let kube_ovn = draft
+            .central
+            .as_ref()
+            .map(CentralReport::namespace)
+            .unwrap_or_default();
         match roles::missing(cluster, workflow, role, &kube_ovn).await {
             Ok(blocker) => plan.blockers.extend(blocker),
-            Err(error) => plan.warnings.push(format!("permissions: not checked: {error}")),
+            Err(error) => plan
+                .warnings
+                .push(format!("permissions: not checked: {error}")),
         }
         plan.digest = plan.digest_of_content();
     }
-    let outline = Outline { cluster_name: cluster_name(cluster).await, ..outline(&found, &plan) };
-    Ok(PreparedRun { plan, outline, input, revision: registry.revision(workflow).unwrap_or(1) })
+    let outline = Outline {
+        cluster_name: cluster_name(cluster).await,
+        ..outline(&found, &plan)
+    };
+    Ok(PreparedRun {
+        plan,
+        outline,
+        input,
+        revision: registry.revision(workflow).unwrap_or(1),
+    })
 }
 
 /// An address that the cluster would refuse only once the run has started.
 pub(super) fn refuse_bad_upstream(input: &WorkflowInput) -> Result<(), Failure> {
     let url = input.terms().and_then(|terms| terms.upstream.as_deref());
     url.map_or(Ok(()), check_address).map_err(|error| {
-        Failure::with_advice(FailureClass::Usage, &error.message, "write it as in: --upstream https://HOST/PATH")
+        Failure::with_advice(
+            FailureClass::Usage,
+            &error.message,
+            "write it as in: --upstream https://HOST/PATH",
+        )
     })
 }
 
 /// The error for an unreachable user-specified update service. Changing the channel would not help.
 fn upstream_failure(input: &WorkflowInput, error: &DryRunError<ActivityError>) -> Option<Failure> {
     let named = input.terms()?.upstream.as_ref()?;
-    let DryRunError::Oracle(error) = error else { return None };
+    let DryRunError::Oracle(error) = error else {
+        return None;
+    };
     let unread = ["no-graph", "no-list"].contains(&error.code.as_str());
     let message = error.message.split("; ").next().unwrap_or_default();
     unread.then(|| {
-        Failure::usage(message, format!("check --upstream {named}, or leave it out to use the cluster's own update service"))
+        Failure::usage(
+            message,
+            format!(
+                "check --upstream {named}, or leave it out to use the cluster's own update service"
+            ),
+        )
     })
 }

@@ -19,11 +19,25 @@ impl Planner {
             let Self { cluster, clock } = self;
             if input.terms().is_none() {
                 let no_estimates = Estimates::default();
-                let draft =
-                    draft(cluster, clock, input.workflow(), &input.json()?, &no_estimates).await.map_err(draft_failure)?;
-                let mut checks = draft.central.as_ref().map(central_checks).unwrap_or_default();
+                let draft = draft(
+                    cluster,
+                    clock,
+                    input.workflow(),
+                    &input.json()?,
+                    &no_estimates,
+                )
+                .await
+                .map_err(draft_failure)?;
+                let mut checks = draft
+                    .central
+                    .as_ref()
+                    .map(central_checks)
+                    .unwrap_or_default();
                 checks.extend(draft.migration.iter().flat_map(migration_checks));
-                return Ok(PreflightReport { checks, drains: Vec::new() });
+                return Ok(PreflightReport {
+                    checks,
+                    drains: Vec::new(),
+                });
             }
             cluster.check_openshift()?;
             refuse_bad_upstream(&input)?;
@@ -32,8 +46,13 @@ impl Planner {
             input.fill_defaults(clock.now(), estimates.clone(), None);
             input.inherit_paused_pools(cluster.left_paused());
             match &input {
-                // Check before resolving the update path: the cause of an unreachable update service is a finding too.
-                WorkflowInput::Eus(eus) => survey.read(eus.terms.preflight(eus.target, eus.pause_days, clock.now())).await,
+                // Check before resolving the update path: the cause of an unreachable update
+                // service is a finding too.
+                WorkflowInput::Eus(eus) => {
+                    survey
+                        .read(eus.terms.preflight(eus.target, eus.pause_days, clock.now()))
+                        .await
+                }
                 WorkflowInput::Cluster(_)
                 | WorkflowInput::Remove(_)
                 | WorkflowInput::Add(_)
@@ -41,10 +60,15 @@ impl Planner {
                 | WorkflowInput::ToOvn(_)
                 | WorkflowInput::ToSdn(_)
                 | WorkflowInput::FromKuryr(_) => {
-                    let draft =
-                        draft(cluster, clock, input.workflow(), &input.json()?, &estimates).await.map_err(draft_failure)?;
+                    let draft = draft(cluster, clock, input.workflow(), &input.json()?, &estimates)
+                        .await
+                        .map_err(draft_failure)?;
                     draft.preflight.ok_or_else(|| {
-                        Failure::new(FailureClass::Failed, "this workflow has no preflight checks", "run `windlass plan` instead")
+                        Failure::new(
+                            FailureClass::Failed,
+                            "this workflow has no preflight checks",
+                            "run `windlass plan` instead",
+                        )
                     })
                 }
             }
@@ -54,19 +78,43 @@ impl Planner {
 
 /// Converts the ovn-central report to checks.
 fn central_checks(report: &CentralReport) -> Vec<Check> {
-    let members = report.central.node_ips.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let members = report
+        .central
+        .node_ips
+        .iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(", ");
     let passed = format!("both databases are healthy, with the members {members}");
-    checks("ovn-central", "ovn-central and both of its databases", (&report.blockers, &report.warnings), passed)
+    checks(
+        "ovn-central",
+        "ovn-central and both of its databases",
+        (&report.blockers, &report.warnings),
+        passed,
+    )
 }
 
 /// Converts the network report to checks.
 fn migration_checks(report: &MigrationReport) -> Vec<Check> {
     let nodes: u32 = report.pools.iter().map(|pool| pool.nodes).sum();
-    let passed = format!("the network can be migrated on {nodes} nodes in {} pools", report.pools.len());
-    checks("network", "the network, the pools and the nodes", (&report.blockers, &report.warnings), passed)
+    let passed = format!(
+        "the network can be migrated on {nodes} nodes in {} pools",
+        report.pools.len()
+    );
+    checks(
+        "network",
+        "the network, the pools and the nodes",
+        (&report.blockers, &report.warnings),
+        passed,
+    )
 }
 
-fn checks(id: &str, title: &str, (blockers, warnings): (&[String], &[String]), passed: String) -> Vec<Check> {
+fn checks(
+    id: &str,
+    title: &str,
+    (blockers, warnings): (&[String], &[String]),
+    passed: String,
+) -> Vec<Check> {
     let check = |verdict, evidence: String| Check {
         number: String::new(),
         id: id.to_owned(),
@@ -76,8 +124,14 @@ fn checks(id: &str, title: &str, (blockers, warnings): (&[String], &[String]), p
         remedy: None,
         accepted: None,
     };
-    let blocking = blockers.iter().map(|line| check(CheckVerdict::Block, line.clone()));
-    let warning = warnings.iter().map(|line| check(CheckVerdict::Warn, line.clone()));
-    let well = blockers.is_empty().then(|| check(CheckVerdict::Pass, passed));
+    let blocking = blockers
+        .iter()
+        .map(|line| check(CheckVerdict::Block, line.clone()));
+    let warning = warnings
+        .iter()
+        .map(|line| check(CheckVerdict::Warn, line.clone()));
+    let well = blockers
+        .is_empty()
+        .then(|| check(CheckVerdict::Pass, passed));
     well.into_iter().chain(blocking).chain(warning).collect()
 }

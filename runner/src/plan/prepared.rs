@@ -20,7 +20,11 @@ impl PreparedRun {
         match self.plan.blockers.as_slice() {
             [] => Ok(()),
             blockers => {
-                let message = format!("{} can't start on this cluster: {}", self.plan.workflow, join_blockers(blockers));
+                let message = format!(
+                    "{} can't start on this cluster: {}",
+                    self.plan.workflow,
+                    join_blockers(blockers)
+                );
                 Err(Failure::new(FailureClass::Failed, message, RESOLVE))
             }
         }
@@ -32,9 +36,15 @@ impl PreparedRun {
         let message = match self.plan.blockers.len() {
             0 => return Ok(()),
             1 => format!("{workflow} can't start on this cluster: 1 blocker, printed above"),
-            blockers => format!("{workflow} can't start on this cluster: {blockers} blockers, printed above"),
+            blockers => format!(
+                "{workflow} can't start on this cluster: {blockers} blockers, printed above"
+            ),
         };
-        let is_left = self.plan.warnings.iter().any(|warning| warning.starts_with("lock: "));
+        let is_left = self
+            .plan
+            .warnings
+            .iter()
+            .any(|warning| warning.starts_with("lock: "));
         let next = if is_left { LEFT_BEHIND } else { RESOLVE };
         Err(Failure::new(FailureClass::Failed, message, next))
     }
@@ -43,9 +53,15 @@ impl PreparedRun {
     pub fn approvals(&self, yes: bool, named: &[String]) -> Result<Vec<String>, Failure> {
         let gates = self.plan.gates();
         if let Some(unknown) = named.iter().find(|name| !gates.contains(name)) {
-            let next =
-                if gates.is_empty() { "leave --approve out".to_owned() } else { format!("its gates are: {}", gates.join(", ")) };
-            return Err(Failure::usage(format!("the plan has no gate {unknown}"), next));
+            let next = if gates.is_empty() {
+                "leave --approve out".to_owned()
+            } else {
+                format!("its gates are: {}", gates.join(", "))
+            };
+            return Err(Failure::usage(
+                format!("the plan has no gate {unknown}"),
+                next,
+            ));
         }
         Ok(if yes { gates } else { named.to_vec() })
     }
@@ -53,7 +69,11 @@ impl PreparedRun {
 
 /// The blockers, on one line if they fit.
 fn join_blockers(blockers: &[String]) -> String {
-    let between = if blockers.iter().any(|blocker| blocker.contains('\n')) { "\n" } else { " | " };
+    let between = if blockers.iter().any(|blocker| blocker.contains('\n')) {
+        "\n"
+    } else {
+        " | "
+    };
     blockers.join(between)
 }
 
@@ -61,5 +81,5 @@ fn join_blockers(blockers: &[String]) -> String {
 const RESOLVE: &str = "resolve the blockers, then plan again";
 
 /// Advice when another worker left its run unfinished.
-const LEFT_BEHIND: &str = "another windlass may have left its run unfinished: `windlass resume` on its machine, or `windlass adopt` here; \
-                           else resolve the blockers, then plan again";
+const LEFT_BEHIND: &str = "another windlass may have left its run unfinished: `windlass resume` \
+     on its machine, or `windlass adopt` here; else resolve the blockers, then plan again";

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use windlass_cluster::Cluster;
 use windlass_engine::dry_run::DryRunError;
-use windlass_engine::{Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, RunId,
+};
 
 use crate::failure::{Failure, FailureClass};
 
@@ -22,31 +24,46 @@ pub(super) struct Survey<'a> {
 }
 
 impl Survey<'_> {
-    pub(super) async fn read<A: Activity<World = Cluster>>(&self, activity: A) -> Result<A::Output, Failure> {
-        let attempt = Attempt { run: RunId::from_bytes([0; 16]), command: CommandId(0), number: 1 };
+    pub(super) async fn read<A: Activity<World = Cluster>>(
+        &self,
+        activity: A,
+    ) -> Result<A::Output, Failure> {
+        let attempt = Attempt {
+            run: RunId::from_bytes([0; 16]),
+            command: CommandId(0),
+            number: 1,
+        };
         let quiet = Arc::new(|_: String| {});
         let cx = ActivityContext::new(self.cluster.clone(), attempt, self.clock.clone(), quiet);
         for attempt in 1..READ_ATTEMPTS {
             match activity.clone().run(cx.clone()).await {
-                Err(error) if error.kind == FailureKind::Transient && error.code != "unauthorized" => {
+                Err(error)
+                    if error.kind == FailureKind::Transient && error.code != "unauthorized" =>
+                {
                     let retry_after = Duration::from_secs(error.retry_after_seconds.unwrap_or(0));
-                    cx.sleep(retry_after.clamp(Duration::from_secs(1), MAX_RETRY_AFTER) * attempt).await;
+                    cx.sleep(retry_after.clamp(Duration::from_secs(1), MAX_RETRY_AFTER) * attempt)
+                        .await;
                 }
                 outcome => return outcome.map_err(|error| survey_failure(&error)),
             }
         }
-        activity.run(cx).await.map_err(|error| survey_failure(&error))
+        activity
+            .run(cx)
+            .await
+            .map_err(|error| survey_failure(&error))
     }
 }
 
 pub(super) fn draft_failure(error: DryRunError<ActivityError>) -> Failure {
     match error {
         DryRunError::Oracle(error) => survey_failure(&error),
-        other @ (DryRunError::Broken(_) | DryRunError::Signal(_) | DryRunError::Endless(_)) => Failure::new(
-            FailureClass::Failed,
-            format!("can't make a plan: {other}"),
-            "this is a bug in windlass, please report it",
-        ),
+        other @ (DryRunError::Broken(_) | DryRunError::Signal(_) | DryRunError::Endless(_)) => {
+            Failure::new(
+                FailureClass::Failed,
+                format!("can't make a plan: {other}"),
+                "this is a bug in windlass, please report it",
+            )
+        }
     }
 }
 
@@ -55,7 +72,9 @@ fn survey_failure(error: &ActivityError) -> Failure {
     let kind = match error.kind {
         // The request is impossible on this cluster.
         FailureKind::Permanent if !other.contains(&error.code.as_str()) => FailureClass::Usage,
-        FailureKind::Permanent | FailureKind::Transient | FailureKind::Unknown => FailureClass::Failed,
+        FailureKind::Permanent | FailureKind::Transient | FailureKind::Unknown => {
+            FailureClass::Failed
+        }
     };
     let otherwise = match error.code.as_str() {
         "forbidden" => "`windlass rbac WORKFLOW` prints the permissions to ask for",

@@ -32,7 +32,8 @@ pub(crate) struct AttachedReplica {
 
 /// Whether applying the replica settings writes to a cluster, and so needs its lease.
 pub(crate) fn needs_lease(dir: &Path, options: &ReplicaOptions) -> Result<bool, Failure> {
-    let known = SavedReplica::read(dir)?.is_some_and(|known| known.cluster.is_some() || !known.elsewhere.is_empty());
+    let known = SavedReplica::read(dir)?
+        .is_some_and(|known| known.cluster.is_some() || !known.elsewhere.is_empty());
     Ok(known || options.target.as_deref() == Some(IN_CLUSTER))
 }
 
@@ -46,25 +47,55 @@ pub(crate) async fn attach(
     clock: &Arc<dyn Clock>,
 ) -> Result<Option<AttachedReplica>, Failure> {
     let id = journal.id().to_string();
-    let setup = ReplicaSetup { dir, id: &id, cluster, clock };
-    let Some(saved) = setup.configure(options).await? else { return Ok(None) };
+    let setup = ReplicaSetup {
+        dir,
+        id: &id,
+        cluster,
+        clock,
+    };
+    let Some(saved) = setup.configure(options).await? else {
+        return Ok(None);
+    };
     let target = setup.open(&saved.target);
     let selection = match &saved.cluster {
         Some(cluster) => Selection::OfCluster(cluster.clone()),
         None => Selection::All,
     };
-    let follower = Follower::new(journal.tail(), target, selection, &saved.state, clock.clone());
+    let follower = Follower::new(
+        journal.tail(),
+        target,
+        selection,
+        &saved.state,
+        clock.clone(),
+    );
     let follower = follower.required(saved.required);
     let watch = follower.watch();
     let following = tokio::spawn(follower.run());
-    let saving = tokio::spawn(keep_saving(dir.to_owned(), saved.clone(), watch.clone(), clock.clone()));
-    let replica = AttachedReplica { dir: dir.to_owned(), saved, watch, following, saving, clock: clock.clone() };
+    let saving = tokio::spawn(keep_saving(
+        dir.to_owned(),
+        saved.clone(),
+        watch.clone(),
+        clock.clone(),
+    ));
+    let replica = AttachedReplica {
+        dir: dir.to_owned(),
+        saved,
+        watch,
+        following,
+        saving,
+        clock: clock.clone(),
+    };
     replica.await_attached(runner, options).await?;
     Ok(Some(replica))
 }
 
 /// Saves the replica's state so that it can be read without a worker.
-async fn keep_saving(dir: PathBuf, saved: SavedReplica, mut watch: ReplicaWatch, clock: Arc<dyn Clock>) {
+async fn keep_saving(
+    dir: PathBuf,
+    saved: SavedReplica,
+    mut watch: ReplicaWatch,
+    clock: Arc<dyn Clock>,
+) {
     while watch.changed().await {
         save_state(&dir, &saved, &watch).await;
         sleep_real_time(&clock, SAVED_EVERY).await;
@@ -74,7 +105,11 @@ async fn keep_saving(dir: PathBuf, saved: SavedReplica, mut watch: ReplicaWatch,
 
 async fn save_state(dir: &Path, saved: &SavedReplica, watch: &ReplicaWatch) {
     let vouches = saved.required || (saved.vouches && !watch.is_attached());
-    let now = SavedReplica { state: watch.state(), vouches, ..saved.clone() };
+    let now = SavedReplica {
+        state: watch.state(),
+        vouches,
+        ..saved.clone()
+    };
     let dir = dir.to_owned();
     let written = tokio::task::spawn_blocking(move || now.save(&dir)).await;
     // This state is for display only; decisions query the replica itself.
@@ -93,10 +128,17 @@ impl AttachedReplica {
         Some(self.watch.barrier(demand))
     }
 
-    /// A newly specified replica must work. A saved one may be unreachable for now, but must not refuse.
-    async fn await_attached(&self, runner: &Runner, options: &ReplicaOptions) -> Result<(), Failure> {
+    /// A newly specified replica must work. A saved one may be unreachable for now, but must not
+    /// refuse.
+    async fn await_attached(
+        &self,
+        runner: &Runner,
+        options: &ReplicaOptions,
+    ) -> Result<(), Failure> {
         let mut watch = self.watch.clone();
-        let answered = async { while !watch.is_attached() && watch.state().error.is_none() && watch.changed().await {} };
+        let answered = async {
+            while !watch.is_attached() && watch.state().error.is_none() && watch.changed().await {}
+        };
         tokio::select! {
             () = answered => {}
             () = sleep_real_time(&self.clock, RESPONSE_TIMEOUT) => {}
@@ -106,12 +148,17 @@ impl AttachedReplica {
         }
         let state = self.watch.state();
         let target = &self.saved.target;
-        let why = state.error.unwrap_or_else(|| "it does not answer".to_owned());
+        let why = state
+            .error
+            .unwrap_or_else(|| "it does not answer".to_owned());
         let message = format!("mirror {target}: {why}");
         if state.refused {
             self.stop();
-            let next =
-                format!("take over its runs with `windlass adopt --from {}`, or use another mirror with --mirror", quote(target));
+            let next = format!(
+                "take over its runs with `windlass adopt --from {}`, or use another mirror with \
+                 --mirror",
+                quote(target)
+            );
             return Err(Failure::new(FailureClass::Failed, message, next));
         }
         if options.target.is_some() {
@@ -119,7 +166,11 @@ impl AttachedReplica {
             let next = format!("make {target} available, or use another mirror with --mirror");
             return Err(Failure::with_advice(FailureClass::Failed, &message, &next));
         }
-        runner.report(RunnerEvent::ReplicaUnavailable { replica: target, cause: &why, required: self.saved.required });
+        runner.report(RunnerEvent::ReplicaUnavailable {
+            replica: target,
+            cause: &why,
+            required: self.saved.required,
+        });
         Ok(())
     }
 
@@ -130,7 +181,14 @@ impl AttachedReplica {
 
     /// Flushes the last records to the replica, with a timeout. The journal is already closed.
     pub(crate) async fn finish(self, runner: &Runner) {
-        let Self { dir, saved, watch, mut following, saving, clock } = self;
+        let Self {
+            dir,
+            saved,
+            watch,
+            mut following,
+            saving,
+            clock,
+        } = self;
         tokio::select! {
             _ = &mut following => {}
             () = sleep_real_time(&clock, RESPONSE_TIMEOUT) => {

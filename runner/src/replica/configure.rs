@@ -27,15 +27,29 @@ impl ReplicaSetup<'_> {
         if target == IN_CLUSTER {
             return Box::new(ClusterReplica::new(self.cluster, self.id));
         }
-        Box::new(Directory::new(Path::new(target), self.id, self.clock.clone()))
+        Box::new(Directory::new(
+            Path::new(target),
+            self.id,
+            self.clock.clone(),
+        ))
     }
 
     /// Saves the effective settings before they are used.
-    pub(super) async fn configure(&self, options: &ReplicaOptions) -> Result<Option<SavedReplica>, Failure> {
+    pub(super) async fn configure(
+        &self,
+        options: &ReplicaOptions,
+    ) -> Result<Option<SavedReplica>, Failure> {
         let known = SavedReplica::read(self.dir)?;
         let named = options.target.as_deref().map(absolute).transpose()?;
-        let Some(target) = named.clone().or_else(|| known.as_ref().map(|known| known.target.clone())) else {
-            return if options.required { Err(nothing_to_require()) } else { Ok(None) };
+        let Some(target) = named
+            .clone()
+            .or_else(|| known.as_ref().map(|known| known.target.clone()))
+        else {
+            return if options.required {
+                Err(nothing_to_require())
+            } else {
+                Ok(None)
+            };
         };
         if target == NONE && options.required {
             return Err(nothing_to_require());
@@ -51,20 +65,38 @@ impl ReplicaSetup<'_> {
         let required = options.required || (named.is_none() && was_required);
         let vouches = required || same.as_ref().is_some_and(|last_known| last_known.vouches);
         // A replica specified again may start over; a saved one must still have its records.
-        let state = same.filter(|_| named.is_none()).map(|last_known| last_known.state).unwrap_or_default();
+        let state = same
+            .filter(|_| named.is_none())
+            .map(|last_known| last_known.state)
+            .unwrap_or_default();
         let cluster = (target == IN_CLUSTER).then(|| self.cluster.id().to_string());
-        let now = SavedReplica { target, required, vouches, state, cluster, elsewhere };
+        let now = SavedReplica {
+            target,
+            required,
+            vouches,
+            state,
+            cluster,
+            elsewhere,
+        };
         now.persist(self.dir)?;
         Ok(Some(now).filter(|now| now.target != NONE))
     }
 
-    /// Switches to `target`. Returns its last known state and the replicas in other clusters. An old replica still marked as required for this cluster is unmarked first.
+    /// Switches to `target`. Returns its last known state and the replicas in other clusters. An
+    /// old replica still marked as required for this cluster is unmarked first.
     async fn switch_to(
         &self,
         known: SavedReplica,
         target: &str,
     ) -> Result<(Option<LastKnownReplica>, BTreeMap<String, LastKnownReplica>), Failure> {
-        let SavedReplica { target: was, vouches, state, cluster, mut elsewhere, .. } = known;
+        let SavedReplica {
+            target: was,
+            vouches,
+            state,
+            cluster,
+            mut elsewhere,
+            ..
+        } = known;
         let last_known = LastKnownReplica { vouches, state };
         let here = self.cluster.id().as_str();
         let mut same = None;
@@ -94,20 +126,30 @@ impl ReplicaSetup<'_> {
             },
             () = sleep_real_time(self.clock, RESPONSE_TIMEOUT) => "it does not answer".to_owned(),
         };
-        let message = format!("the mirror {from} is still marked as required, and that can't be changed: {why}");
-        Err(Failure::new(FailureClass::Failed, message, format!("make {from} reachable, then retry")))
+        let message = format!(
+            "the mirror {from} is still marked as required, and that can't be changed: {why}"
+        );
+        Err(Failure::new(
+            FailureClass::Failed,
+            message,
+            format!("make {from} reachable, then retry"),
+        ))
     }
 }
 
 fn nothing_to_require() -> Failure {
-    Failure::usage("--mirror-required needs a mirror", "name one with --mirror DIR, or --mirror cluster")
+    Failure::usage(
+        "--mirror-required needs a mirror",
+        "name one with --mirror DIR, or --mirror cluster",
+    )
 }
 
 fn absolute(named: &str) -> Result<String, Failure> {
     if named == NONE || named == IN_CLUSTER {
         return Ok(named.to_owned());
     }
-    let path = std::path::absolute(named).map_err(|error| Failure::io("finding", Path::new(named), &error))?;
+    let path = std::path::absolute(named)
+        .map_err(|error| Failure::io("finding", Path::new(named), &error))?;
     Ok(path.display().to_string())
 }
 
@@ -115,5 +157,7 @@ fn absolute(named: &str) -> Result<String, Failure> {
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) async fn sleep_real_time(clock: &Arc<dyn Clock>, pause: Duration) {
-    clock.sleep_until(clock.now().plus(pause.mul_f64(clock.speed()))).await;
+    clock
+        .sleep_until(clock.now().plus(pause.mul_f64(clock.speed())))
+        .await;
 }

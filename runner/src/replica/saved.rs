@@ -50,8 +50,15 @@ impl SavedReplica {
             Err(error) => return Err(Failure::io("reading", &path, &error)),
         };
         serde_json::from_slice(&text).map(Some).map_err(|error| {
-            let next = format!("remove {} and name the mirror again with --mirror", path.display());
-            Failure::new(FailureClass::Failed, format!("can't parse {}: {error}", path.display()), next)
+            let next = format!(
+                "remove {} and name the mirror again with --mirror",
+                path.display()
+            );
+            Failure::new(
+                FailureClass::Failed,
+                format!("can't parse {}: {error}", path.display()),
+                next,
+            )
         })
     }
 
@@ -62,19 +69,30 @@ impl SavedReplica {
 
     /// The last known state of a cluster's replica. A directory holds the runs of all clusters.
     pub(crate) fn last_known(&self, cluster: Option<&str>) -> LastKnownReplica {
-        let other = cluster.filter(|cluster| self.target == IN_CLUSTER && self.cluster.as_deref() != Some(cluster));
-        let here = || LastKnownReplica { vouches: self.vouches, state: self.state.clone() };
-        other.map_or_else(here, |other| self.elsewhere.get(other).cloned().unwrap_or_default())
+        let other = cluster.filter(|cluster| {
+            self.target == IN_CLUSTER && self.cluster.as_deref() != Some(cluster)
+        });
+        let here = || LastKnownReplica {
+            vouches: self.vouches,
+            state: self.state.clone(),
+        };
+        other.map_or_else(here, |other| {
+            self.elsewhere.get(other).cloned().unwrap_or_default()
+        })
     }
 
     /// Saves durably, or removes the file if there is nothing to save.
     pub(super) fn persist(&self, dir: &Path) -> Result<(), Failure> {
         let path = dir.join(FILE);
         if self.target != NONE || !self.elsewhere.is_empty() {
-            return self.save(dir).map_err(|error| Failure::io("writing", &path, &error));
+            return self
+                .save(dir)
+                .map_err(|error| Failure::io("writing", &path, &error));
         }
         match fs::remove_file(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(Failure::io("removing", &path, &error)),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(Failure::io("removing", &path, &error))
+            }
             Ok(()) | Err(_) => Ok(()),
         }
     }

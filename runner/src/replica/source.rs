@@ -22,7 +22,10 @@ impl ReplicaSource {
     /// A name independent of the working directory.
     pub(crate) fn name(&self) -> String {
         match self {
-            Self::Directory(path) => std::path::absolute(path).unwrap_or_else(|_| path.clone()).display().to_string(),
+            Self::Directory(path) => std::path::absolute(path)
+                .unwrap_or_else(|_| path.clone())
+                .display()
+                .to_string(),
             Self::Cluster(_) => IN_CLUSTER.to_owned(),
         }
     }
@@ -34,10 +37,18 @@ impl ReplicaSource {
             Self::Directory(path) => {
                 let path = path.clone();
                 let read = tokio::task::spawn_blocking(move || read_directory(&path)).await;
-                read.map_err(|error| Failure::new(FailureClass::Failed, format!("reading the mirror crashed: {error}"), "retry"))?
+                read.map_err(|error| {
+                    Failure::new(
+                        FailureClass::Failed,
+                        format!("reading the mirror crashed: {error}"),
+                        "retry",
+                    )
+                })?
             }
         };
-        copies.and_then(|copies| adoptable(&copies)).map_err(|error| self.unusable(&error))
+        copies
+            .and_then(|copies| adoptable(&copies))
+            .map_err(|error| self.unusable(&error))
     }
 
     fn unusable(&self, error: &ReplicaError) -> Failure {
@@ -51,15 +62,21 @@ impl ReplicaSource {
             (Self::Directory(_), ReplicaError::Refused(why)) => Failure::new(
                 FailureClass::Damaged,
                 format!("mirror {name}: {why}"),
-                format!("`windlass --journal {name}/JOURNAL verify` shows the damage; or adopt from another copy"),
+                format!(
+                    "`windlass --journal {name}/JOURNAL verify` shows the damage; or adopt from \
+                     another copy"
+                ),
             ),
-            (Self::Cluster(_), ReplicaError::Trouble(why)) => {
-                Failure::with_advice(FailureClass::Failed, &format!("mirror {name}: {why}"), "fix this, then retry")
-            }
+            (Self::Cluster(_), ReplicaError::Trouble(why)) => Failure::with_advice(
+                FailureClass::Failed,
+                &format!("mirror {name}: {why}"),
+                "fix this, then retry",
+            ),
             (Self::Cluster(_), ReplicaError::Refused(why)) => Failure::new(
                 FailureClass::Damaged,
                 format!("mirror {name}: {why}"),
-                "`oc get secret -n windlass -l windlass.dev/journal` shows what is there; restore it, or adopt from another copy",
+                "`oc get secret -n windlass -l windlass.dev/journal` shows what is there; restore \
+                 it, or adopt from another copy",
             ),
         }
     }
@@ -69,7 +86,8 @@ impl ReplicaSource {
         let next = match self {
             Self::Directory(_) => "use the directory that was given to --mirror",
             Self::Cluster(_) => {
-                "choose the cluster with --context or --kubeconfig; or use the directory that was given to --mirror"
+                "choose the cluster with --context or --kubeconfig; or use the directory that was \
+                 given to --mirror"
             }
         };
         Failure::not_found(format!("mirror {} has no open run", self.name()), next)

@@ -22,11 +22,22 @@ pub struct ReplicaStatus {
 impl ReplicaStatus {
     /// Compares the replica's last known position with the journal records that it should hold.
     pub fn read(journal: &JournalView, run_of: Option<&str>) -> Result<Option<Self>, Failure> {
-        let Some(saved) = SavedReplica::current(&journal.dir)? else { return Ok(None) };
+        let Some(saved) = SavedReplica::current(&journal.dir)? else {
+            return Ok(None);
+        };
         let state = saved.last_known(run_of).state;
-        let (behind, since) = journal.records_after(state.held_to, run_of.filter(|_| saved.target == IN_CLUSTER));
-        let SavedReplica { target, required, .. } = saved;
-        Ok(Some(Self { target, required, state, behind, since }))
+        let (behind, since) =
+            journal.records_after(state.held_to, run_of.filter(|_| saved.target == IN_CLUSTER));
+        let SavedReplica {
+            target, required, ..
+        } = saved;
+        Ok(Some(Self {
+            target,
+            required,
+            state,
+            behind,
+            since,
+        }))
     }
 }
 

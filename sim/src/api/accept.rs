@@ -30,7 +30,13 @@ impl Accept {
         header
             .split(',')
             .find_map(|media| Self::of_media(media, query))
-            .ok_or_else(|| ApiError::new(406, "NotAcceptable", "only the following media types are accepted: application/json"))
+            .ok_or_else(|| {
+                ApiError::new(
+                    406,
+                    "NotAcceptable",
+                    "only the following media types are accepted: application/json",
+                )
+            })
     }
 
     fn of_media(media: &str, query: &QueryParams) -> Option<Self> {
@@ -49,12 +55,16 @@ impl Accept {
         }
         match shape {
             None => Some(Self::Object),
-            Some("Table") if version == "v1" => Some(Self::Table(match query.get("includeObject") {
-                Some("None") => RowObject::None,
-                Some("Object") => RowObject::Whole,
-                _ => RowObject::Metadata,
-            })),
-            Some("PartialObjectMetadata" | "PartialObjectMetadataList") if version == "v1" => Some(Self::Metadata),
+            Some("Table") if version == "v1" => {
+                Some(Self::Table(match query.get("includeObject") {
+                    Some("None") => RowObject::None,
+                    Some("Object") => RowObject::Whole,
+                    _ => RowObject::Metadata,
+                }))
+            }
+            Some("PartialObjectMetadata" | "PartialObjectMetadataList") if version == "v1" => {
+                Some(Self::Metadata)
+            }
             Some(_) => None,
         }
     }
@@ -65,20 +75,39 @@ mod tests {
     use super::*;
 
     fn check(header: &str, query: &str, expect: Option<Accept>) {
-        assert_eq!(Accept::parse(header, &QueryParams::parse(Some(query))).ok(), expect, "{header}");
+        assert_eq!(
+            Accept::parse(header, &QueryParams::parse(Some(query))).ok(),
+            expect,
+            "{header}"
+        );
     }
 
     #[test]
     fn first_supported_rendering_wins() {
-        let kubectl =
-            "application/json;as=Table;v=v1;g=meta.k8s.io,application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json";
+        let kubectl = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json";
         check("", "", Some(Accept::Object));
         check("*/*", "", Some(Accept::Object));
         check(kubectl, "", Some(Accept::Table(RowObject::Metadata)));
-        check(kubectl, "includeObject=Object", Some(Accept::Table(RowObject::Whole)));
-        check("application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json", "", Some(Accept::Object));
-        check("application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1", "", Some(Accept::Metadata));
-        check("application/vnd.kubernetes.protobuf,application/json", "", Some(Accept::Object));
+        check(
+            kubectl,
+            "includeObject=Object",
+            Some(Accept::Table(RowObject::Whole)),
+        );
+        check(
+            "application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json",
+            "",
+            Some(Accept::Object),
+        );
+        check(
+            "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1",
+            "",
+            Some(Accept::Metadata),
+        );
+        check(
+            "application/vnd.kubernetes.protobuf,application/json",
+            "",
+            Some(Accept::Object),
+        );
         check("application/vnd.kubernetes.protobuf", "", None);
     }
 }

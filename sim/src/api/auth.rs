@@ -22,20 +22,28 @@ struct AcceptedToken {
 impl Authenticator {
     /// Requires this token from now on; a new one in `file` replaces it.
     pub(crate) fn require(&self, token: String, file: PathBuf) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(AcceptedToken { current: token, file });
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(AcceptedToken {
+            current: token,
+            file,
+        });
     }
 
-    /// Refuses a request without a valid token. When the login has `expired`, only a token that was written since is valid.
+    /// Refuses a request without a valid token. When the login has `expired`, only a token that was
+    /// written since is valid.
     pub(crate) fn check(&self, headers: &HeaderMap, expired: bool) -> Result<(), ApiError> {
         let auth = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(token) = auth.as_ref() else { return if expired { Err(unauthorized()) } else { Ok(()) } };
+        let Some(token) = auth.as_ref() else {
+            return if expired { Err(unauthorized()) } else { Ok(()) };
+        };
         let given = header_text(headers, header::AUTHORIZATION);
         let given = given.strip_prefix("Bearer ").unwrap_or_default();
         if given == token.current && !expired {
             return Ok(());
         }
         let written = std::fs::read_to_string(&token.file).unwrap_or_default();
-        let renewed = !written.trim().is_empty() && written.trim() != token.current && given == written.trim();
+        let renewed = !written.trim().is_empty()
+            && written.trim() != token.current
+            && given == written.trim();
         if renewed { Ok(()) } else { Err(unauthorized()) }
     }
 }

@@ -18,7 +18,9 @@ enum BodyKind {
 impl SimBody {
     /// A body that is complete.
     pub fn whole(bytes: impl Into<Bytes>) -> Self {
-        Self(BodyKind::Whole(Some(bytes.into()).filter(|b| !b.is_empty())))
+        Self(BodyKind::Whole(
+            Some(bytes.into()).filter(|b| !b.is_empty()),
+        ))
     }
 
     /// A streaming body; an error in it breaks the connection.
@@ -31,7 +33,10 @@ impl Body for SimBody {
     type Data = Bytes;
     type Error = io::Error;
 
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
         match &mut self.0 {
             BodyKind::Whole(bytes) => Poll::Ready(bytes.take().map(|b| Ok(Frame::data(b)))),
             BodyKind::Stream(stream) => stream.as_mut().poll_next(cx).map_ok(Frame::data),
@@ -40,7 +45,9 @@ impl Body for SimBody {
 
     fn size_hint(&self) -> SizeHint {
         match &self.0 {
-            BodyKind::Whole(bytes) => SizeHint::with_exact(bytes.as_ref().map_or(0, |b| b.len() as u64)),
+            BodyKind::Whole(bytes) => {
+                SizeHint::with_exact(bytes.as_ref().map_or(0, |b| b.len() as u64))
+            }
             BodyKind::Stream(_) => SizeHint::default(),
         }
     }

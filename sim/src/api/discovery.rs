@@ -11,22 +11,52 @@ use crate::store::{ResourceType, resources};
 
 /// Groups that only serve reviews and store no objects: group, version, resource, kind.
 pub(super) const REVIEWS: &[(&str, &str, &str, &str)] = &[
-    ("authentication.k8s.io", "v1", "selfsubjectreviews", "SelfSubjectReview"),
-    ("authorization.k8s.io", "v1", "selfsubjectaccessreviews", "SelfSubjectAccessReview"),
-    ("authorization.k8s.io", "v1", "selfsubjectrulesreviews", "SelfSubjectRulesReview"),
+    (
+        "authentication.k8s.io",
+        "v1",
+        "selfsubjectreviews",
+        "SelfSubjectReview",
+    ),
+    (
+        "authorization.k8s.io",
+        "v1",
+        "selfsubjectaccessreviews",
+        "SelfSubjectAccessReview",
+    ),
+    (
+        "authorization.k8s.io",
+        "v1",
+        "selfsubjectrulesreviews",
+        "SelfSubjectRulesReview",
+    ),
 ];
 
-const OBJECT_VERBS: &[&str] = &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
+const OBJECT_VERBS: &[&str] = &[
+    "create",
+    "delete",
+    "deletecollection",
+    "get",
+    "list",
+    "patch",
+    "update",
+    "watch",
+];
 const PART_VERBS: &[&str] = &["get", "patch", "update"];
 
 /// Serves a discovery path; `None` for other paths.
 pub(super) fn answer(path: &str, accept: &str) -> Option<Reply> {
     let parts: Vec<&str> = path.split('/').filter(|p| !p.is_empty()).collect();
     match parts.as_slice() {
-        ["api"] => Some(aggregated(accept, true).unwrap_or_else(|| reply::json(200, &core_versions()))),
-        ["apis"] => Some(aggregated(accept, false).unwrap_or_else(|| reply::json(200, &group_list()))),
+        ["api"] => {
+            Some(aggregated(accept, true).unwrap_or_else(|| reply::json(200, &core_versions())))
+        }
+        ["apis"] => {
+            Some(aggregated(accept, false).unwrap_or_else(|| reply::json(200, &group_list())))
+        }
         ["api", "v1"] => resource_list("", "v1"),
-        ["apis", group] => groups().contains_key(*group).then(|| reply::json(200, &api_group(group))),
+        ["apis", group] => groups()
+            .contains_key(*group)
+            .then(|| reply::json(200, &api_group(group))),
         ["apis", group, version] => resource_list(group, version),
         _ => None,
     }
@@ -34,9 +64,16 @@ pub(super) fn answer(path: &str, accept: &str) -> Option<Reply> {
 
 /// Named groups with their versions, the preferred one first.
 pub(super) fn groups() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
-    let stored = resources::ALL.iter().filter(|r| !r.group.is_empty()).map(|r| (r.group, r.version));
+    let stored = resources::ALL
+        .iter()
+        .filter(|r| !r.group.is_empty())
+        .map(|r| (r.group, r.version));
     let mut groups: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-    for (group, version) in stored.chain(REVIEWS.iter().map(|(group, version, ..)| (*group, *version))) {
+    for (group, version) in stored.chain(
+        REVIEWS
+            .iter()
+            .map(|(group, version, ..)| (*group, *version)),
+    ) {
         groups.entry(group).or_default().insert(version);
     }
     groups
@@ -44,7 +81,10 @@ pub(super) fn groups() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
 
 /// The stored resources of a group's version.
 pub(super) fn of_group(group: &str, version: &str) -> impl Iterator<Item = &'static ResourceType> {
-    resources::ALL.iter().copied().filter(move |r| r.group == group && r.version == version)
+    resources::ALL
+        .iter()
+        .copied()
+        .filter(move |r| r.group == group && r.version == version)
 }
 
 fn core_versions() -> Value {
@@ -58,8 +98,17 @@ fn group_list() -> Value {
 
 fn api_group(group: &str) -> Value {
     let versions = groups().remove(group).unwrap_or_default();
-    let versions: Vec<Value> = versions.iter().map(|v| json!({ "groupVersion": format!("{group}/{v}"), "version": v })).collect();
-    json!({ "kind": "APIGroup", "apiVersion": "v1", "name": group, "versions": versions, "preferredVersion": versions.first() })
+    let versions: Vec<Value> = versions
+        .iter()
+        .map(|v| json!({ "groupVersion": format!("{group}/{v}"), "version": v }))
+        .collect();
+    json!({
+        "kind": "APIGroup",
+        "apiVersion": "v1",
+        "name": group,
+        "versions": versions,
+        "preferredVersion": versions.first(),
+    })
 }
 
 /// The group, version and kind that a subresource accepts and returns.
@@ -88,13 +137,21 @@ fn resource_list(group: &str, version: &str) -> Option<Reply> {
     let mut list = Vec::new();
     for r in of_group(group, version) {
         list.push(json!({
-            "name": r.plural, "singularName": r.singular, "namespaced": r.namespaced, "kind": r.kind,
-            "verbs": OBJECT_VERBS, "shortNames": r.short_names, "categories": categories(r),
+            "name": r.plural,
+            "singularName": r.singular,
+            "namespaced": r.namespaced,
+            "kind": r.kind,
+            "verbs": OBJECT_VERBS,
+            "shortNames": r.short_names,
+            "categories": categories(r),
         }));
         for part in subresources(r) {
             let (group, version, kind) = part_kind(r, part);
             let mut entry = json!({
-                "name": format!("{}/{part}", r.plural), "singularName": "", "namespaced": r.namespaced, "kind": kind,
+                "name": format!("{}/{part}", r.plural),
+                "singularName": "",
+                "namespaced": r.namespaced,
+                "kind": kind,
                 "verbs": part_verbs(part),
             });
             if (group, version) != (r.group, r.version) {
@@ -104,11 +161,29 @@ fn resource_list(group: &str, version: &str) -> Option<Reply> {
             list.push(entry);
         }
     }
-    for (_, _, plural, kind) in REVIEWS.iter().filter(|(g, v, ..)| *g == group && *v == version) {
-        list.push(json!({ "name": plural, "singularName": "", "namespaced": false, "kind": kind, "verbs": ["create"] }));
+    for (_, _, plural, kind) in REVIEWS
+        .iter()
+        .filter(|(g, v, ..)| *g == group && *v == version)
+    {
+        list.push(json!({
+            "name": plural,
+            "singularName": "",
+            "namespaced": false,
+            "kind": kind,
+            "verbs": ["create"],
+        }));
     }
-    let gv = if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") };
-    let list = json!({ "kind": "APIResourceList", "apiVersion": "v1", "groupVersion": gv, "resources": list });
+    let gv = if group.is_empty() {
+        version.to_owned()
+    } else {
+        format!("{group}/{version}")
+    };
+    let list = json!({
+        "kind": "APIResourceList",
+        "apiVersion": "v1",
+        "groupVersion": gv,
+        "resources": list,
+    });
     (list["resources"] != json!([])).then(|| reply::json(200, &list))
 }
 
@@ -116,18 +191,34 @@ fn resource_list(group: &str, version: &str) -> Option<Reply> {
 fn aggregated(accept: &str, core: bool) -> Option<Reply> {
     let version = accept.split(',').find_map(|media| {
         let has = |part: &str| media.split(';').any(|p| p.trim() == part);
-        let wanted = has("application/json") && has("g=apidiscovery.k8s.io") && has("as=APIGroupDiscoveryList");
-        ["v2", "v2beta1"].into_iter().find(|v| wanted && has(&format!("v={v}")))
+        let wanted = has("application/json")
+            && has("g=apidiscovery.k8s.io")
+            && has("as=APIGroupDiscoveryList");
+        ["v2", "v2beta1"]
+            .into_iter()
+            .find(|v| wanted && has(&format!("v={v}")))
     })?;
     let items: Vec<Value> = if core {
         vec![discovery_group("", &BTreeSet::from(["v1"]))]
     } else {
-        groups().iter().map(|(group, versions)| discovery_group(group, versions)).collect()
+        groups()
+            .iter()
+            .map(|(group, versions)| discovery_group(group, versions))
+            .collect()
     };
     let kind = "APIGroupDiscoveryList";
-    let list = json!({ "kind": kind, "apiVersion": format!("apidiscovery.k8s.io/{version}"), "metadata": {}, "items": items });
+    let list = json!({
+        "kind": kind,
+        "apiVersion": format!("apidiscovery.k8s.io/{version}"),
+        "metadata": {},
+        "items": items,
+    });
     let media = format!("application/json;g=apidiscovery.k8s.io;v={version};as={kind}");
-    Some(reply::typed_json(200, &list, HeaderValue::from_str(&media).ok()?))
+    Some(reply::typed_json(
+        200,
+        &list,
+        HeaderValue::from_str(&media).ok()?,
+    ))
 }
 
 fn discovery_group(group: &str, versions: &BTreeSet<&str>) -> Value {
@@ -135,28 +226,52 @@ fn discovery_group(group: &str, versions: &BTreeSet<&str>) -> Value {
     if !group.is_empty() {
         metadata["name"] = json!(group);
     }
-    let versions: Vec<Value> = versions.iter().map(|version| discovery_version(group, version)).collect();
+    let versions: Vec<Value> = versions
+        .iter()
+        .map(|version| discovery_version(group, version))
+        .collect();
     json!({ "metadata": metadata, "versions": versions })
 }
 
 fn discovery_version(group: &str, version: &str) -> Value {
-    let gvk = |(group, version, kind): (&str, &str, &str)| json!({ "group": group, "version": version, "kind": kind });
+    let gvk = |(group, version, kind): (&str, &str, &str)| {
+        json!({
+            "group": group,
+            "version": version,
+            "kind": kind,
+        })
+    };
     let mut list: Vec<Value> = of_group(group, version)
         .map(|r| {
             let part = |part: &&str| {
                 let verbs = part_verbs(part);
-                json!({ "subresource": part, "responseKind": gvk(part_kind(r, part)), "verbs": verbs })
+                json!({
+                    "subresource": part,
+                    "responseKind": gvk(part_kind(r, part)),
+                    "verbs": verbs,
+                })
             };
             json!({
-                "resource": r.plural, "responseKind": gvk((r.group, r.version, r.kind)), "scope": scope(r.namespaced),
-                "singularResource": r.singular, "verbs": OBJECT_VERBS, "shortNames": r.short_names,
-                "categories": categories(r), "subresources": subresources(r).iter().map(part).collect::<Vec<_>>(),
+                "resource": r.plural,
+                "responseKind": gvk((r.group, r.version, r.kind)),
+                "scope": scope(r.namespaced),
+                "singularResource": r.singular,
+                "verbs": OBJECT_VERBS,
+                "shortNames": r.short_names,
+                "categories": categories(r),
+                "subresources": subresources(r).iter().map(part).collect::<Vec<_>>(),
             })
         })
         .collect();
-    for (_, _, plural, kind) in REVIEWS.iter().filter(|(g, v, ..)| *g == group && *v == version) {
+    for (_, _, plural, kind) in REVIEWS
+        .iter()
+        .filter(|(g, v, ..)| *g == group && *v == version)
+    {
         list.push(json!({
-            "resource": plural, "responseKind": gvk((group, version, kind)), "scope": "Cluster", "singularResource": "",
+            "resource": plural,
+            "responseKind": gvk((group, version, kind)),
+            "scope": "Cluster",
+            "singularResource": "",
             "verbs": ["create"],
         }));
     }

@@ -27,7 +27,11 @@ pub struct BudgetAllowance {
 impl BudgetAllowance {
     /// Pods that may be evicted now.
     pub fn allowed(self) -> i64 {
-        if self.expected == 0 { 0 } else { (self.healthy - self.desired).max(0) }
+        if self.expected == 0 {
+            0
+        } else {
+            (self.healthy - self.desired).max(0)
+        }
     }
 
     /// Computes a budget from the existing pods and their owners' replica counts.
@@ -35,22 +39,38 @@ impl BudgetAllowance {
         let ns = pdb["metadata"]["namespace"].as_str();
         let selector = Selector::of_object(&pdb["spec"]["selector"])?;
         let (_, pods) = store.snapshot(&resources::PODS, ns, None)?;
-        let pods: Vec<Arc<Value>> = pods.into_iter().filter(|p| selector.matches(p) && !is_over(p)).collect();
-        let healthy = pods.iter().filter(|p| is_ready(p) && !is_terminating(p)).count();
+        let pods: Vec<Arc<Value>> = pods
+            .into_iter()
+            .filter(|p| selector.matches(p) && !is_over(p))
+            .collect();
+        let healthy = pods
+            .iter()
+            .filter(|p| is_ready(p) && !is_terminating(p))
+            .count();
         let expected = expected(store, ns, &pods);
-        let desired = match (pdb["spec"].get("minAvailable"), pdb["spec"].get("maxUnavailable")) {
+        let desired = match (
+            pdb["spec"].get("minAvailable"),
+            pdb["spec"].get("maxUnavailable"),
+        ) {
             (_, Some(max)) => (expected - share(max, expected)).max(0),
             (Some(least), None) => share(least, expected),
             (None, None) => 0,
         };
-        Ok(Self { expected, healthy: count(healthy), desired })
+        Ok(Self {
+            expected,
+            healthy: count(healthy),
+            desired,
+        })
     }
 
     /// The budget's `status`, as the disruption controller writes it.
     pub fn status(self, pdb: &Value) -> Value {
         json!({
-            "currentHealthy": self.healthy, "desiredHealthy": self.desired, "disruptionsAllowed": self.allowed(),
-            "expectedPods": self.expected, "observedGeneration": pdb["metadata"]["generation"],
+            "currentHealthy": self.healthy,
+            "desiredHealthy": self.desired,
+            "disruptionsAllowed": self.allowed(),
+            "expectedPods": self.expected,
+            "observedGeneration": pdb["metadata"]["generation"],
             "conditions": pdb["status"].get("conditions").cloned().unwrap_or_else(|| json!([])),
         })
     }
@@ -62,8 +82,13 @@ fn count(n: usize) -> i64 {
 
 /// A number, or a percentage of `whole` rounded up.
 fn share(value: &Value, whole: i64) -> i64 {
-    let percent = value.as_str().and_then(|s| s.trim_end_matches('%').parse::<i64>().ok());
-    value.as_i64().or(percent.map(|p| (p * whole + 99) / 100)).unwrap_or(0)
+    let percent = value
+        .as_str()
+        .and_then(|s| s.trim_end_matches('%').parse::<i64>().ok());
+    value
+        .as_i64()
+        .or(percent.map(|p| (p * whole + 99) / 100))
+        .unwrap_or(0)
 }
 
 /// The total replicas of these pods' owners; an unowned pod counts as one.
@@ -71,7 +96,9 @@ fn expected(store: &Store, ns: Option<&str>, pods: &[Arc<Value>]) -> i64 {
     let mut owners = std::collections::BTreeMap::new();
     let mut alone = 0;
     for pod in pods {
-        match controller(pod).and_then(|owner| replicas(store, ns, owner).map(|n| (owner["uid"].to_string(), n))) {
+        match controller(pod)
+            .and_then(|owner| replicas(store, ns, owner).map(|n| (owner["uid"].to_string(), n)))
+        {
             Some((uid, n)) => _ = owners.insert(uid, n),
             None => alone += 1,
         }
@@ -80,22 +107,36 @@ fn expected(store: &Store, ns: Option<&str>, pods: &[Arc<Value>]) -> i64 {
 }
 
 fn controller(object: &Value) -> Option<&Value> {
-    object["metadata"]["ownerReferences"].as_array()?.iter().find(|o| o["controller"] == true)
+    object["metadata"]["ownerReferences"]
+        .as_array()?
+        .iter()
+        .find(|o| o["controller"] == true)
 }
 
 fn replicas(store: &Store, ns: Option<&str>, owner: &Value) -> Option<i64> {
-    let sets: &[&ResourceType] = &[&resources::REPLICASETS, &resources::STATEFULSETS, &resources::DEPLOYMENTS];
+    let sets: &[&ResourceType] = &[
+        &resources::REPLICASETS,
+        &resources::STATEFULSETS,
+        &resources::DEPLOYMENTS,
+    ];
     let r = sets.iter().find(|r| owner["kind"] == r.kind)?;
     let set = store.get(r, ns, owner["name"].as_str()?)?;
     if let Some(deployment) = controller(&set).filter(|o| o["kind"] == "Deployment") {
         return replicas(store, ns, deployment);
     }
-    Some(set.pointer("/spec/replicas").and_then(Value::as_i64).unwrap_or(1))
+    Some(
+        set.pointer("/spec/replicas")
+            .and_then(Value::as_i64)
+            .unwrap_or(1),
+    )
 }
 
 fn is_ready(pod: &Value) -> bool {
     let conditions = pod["status"]["conditions"].as_array();
-    conditions.into_iter().flatten().any(|c| c["type"] == "Ready" && c["status"] == "True")
+    conditions
+        .into_iter()
+        .flatten()
+        .any(|c| c["type"] == "Ready" && c["status"] == "True")
 }
 
 fn is_terminating(pod: &Value) -> bool {
@@ -103,13 +144,17 @@ fn is_terminating(pod: &Value) -> bool {
 }
 
 fn is_over(pod: &Value) -> bool {
-    matches!(pod["status"]["phase"].as_str(), Some("Succeeded" | "Failed"))
+    matches!(
+        pod["status"]["phase"].as_str(),
+        Some("Succeeded" | "Failed")
+    )
 }
 
 /// The webhook with which KubeVirt intercepts evictions.
 const INTERCEPTOR: &str = "virt-launcher-eviction-interceptor.kubevirt.io";
 
-/// Evicts the pod that the path names, if its budget allows. The caller lets one eviction run at a time.
+/// Evicts the pod that the path names, if its budget allows. The caller lets one eviction run at a
+/// time.
 pub(super) fn evict(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError> {
     let ns = request.target.ns();
     let name = request.target.name()?;
@@ -117,14 +162,26 @@ pub(super) fn evict(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErr
     // The path implies the kind, so the body may omit it.
     let kind = eviction["kind"].as_str().unwrap_or("Eviction");
     let version = eviction["apiVersion"].as_str().unwrap_or("policy/v1");
-    if !eviction.is_object() || kind != "Eviction" || !matches!(version, "policy/v1" | "policy/v1beta1") {
-        return Err(ApiError::bad_request("the body of an eviction must be a policy/v1 Eviction"));
+    if !eviction.is_object()
+        || kind != "Eviction"
+        || !matches!(version, "policy/v1" | "policy/v1beta1")
+    {
+        return Err(ApiError::bad_request(
+            "the body of an eviction must be a policy/v1 Eviction",
+        ));
     }
-    if eviction["metadata"]["name"].as_str().is_some_and(|given| given != name) {
-        return Err(ApiError::bad_request("name in URL does not match name in Eviction object"));
+    if eviction["metadata"]["name"]
+        .as_str()
+        .is_some_and(|given| given != name)
+    {
+        return Err(ApiError::bad_request(
+            "name in URL does not match name in Eviction object",
+        ));
     }
     let how = removal(request, eviction.get("deleteOptions"))?;
-    let pod = store.get(&resources::PODS, ns, name).ok_or_else(|| ApiError::not_found(&resources::PODS, name))?;
+    let pod = store
+        .get(&resources::PODS, ns, name)
+        .ok_or_else(|| ApiError::not_found(&resources::PODS, name))?;
     how.preconditions.check(&resources::PODS, name, &pod)?;
     if let Some(why) = refuse_eviction(store, &pod, how.dry_run) {
         let message = format!("admission webhook \"{INTERCEPTOR}\" denied the request: {why}");
@@ -138,7 +195,9 @@ pub(super) fn evict(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErr
     if let Some(pdb) = pdb.filter(|_| !how.dry_run) {
         let budget = BudgetAllowance::of(store, &pdb)?;
         let name = pdb["metadata"]["name"].as_str().unwrap_or_default();
-        store.modify(&resources::PDBS, ns, name, |pdb| pdb["status"] = budget.status(pdb))?;
+        store.modify(&resources::PDBS, ns, name, |pdb| {
+            pdb["status"] = budget.status(pdb)
+        })?;
     }
     Ok(reply::success(201, &json!({})))
 }
@@ -155,7 +214,8 @@ fn guarding(store: &Store, ns: Option<&str>, pod: &Value) -> Result<Option<Arc<V
         }
     }
     if guards.len() > 1 {
-        let message = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.";
+        let message = "This pod has more than one PodDisruptionBudget, which the eviction \
+             subresource does not support.";
         return Err(ApiError::new(500, "InternalError", message));
     }
     Ok(guards.pop())
@@ -165,10 +225,14 @@ fn check(store: &Store, pdb: &Value, pod: &Value) -> Result<(), ApiError> {
     let violation = "Cannot evict pod as it would violate the pod's disruption budget.";
     let refusal = ApiError::new(429, "TooManyRequests", violation);
     let name = pdb["metadata"]["name"].as_str().unwrap_or_default();
-    if let Some(failed) = condition(pdb, "DisruptionAllowed").filter(|condition| condition["reason"] == SYNC_FAILED) {
+    if let Some(failed) =
+        condition(pdb, "DisruptionAllowed").filter(|condition| condition["reason"] == SYNC_FAILED)
+    {
         let why = failed["message"].as_str().unwrap_or_default();
-        let message =
-            format!("The disruption budget {name} does not allow evicting pods currently because it failed sync: {why}");
+        let message = format!(
+            "The disruption budget {name} does not allow evicting pods currently because it \
+             failed sync: {why}"
+        );
         return Err(refusal.because(&[StatusCause::new("DisruptionBudget", "", message)]));
     }
     let budget = BudgetAllowance::of(store, pdb)?;
@@ -182,7 +246,11 @@ fn check(store: &Store, pdb: &Value, pod: &Value) -> Result<(), ApiError> {
     if budget.allowed() > 0 {
         return Ok(());
     }
-    let BudgetAllowance { desired, healthy, .. } = budget;
-    let message = format!("The disruption budget {name} needs {desired} healthy pods and has {healthy} currently");
+    let BudgetAllowance {
+        desired, healthy, ..
+    } = budget;
+    let message = format!(
+        "The disruption budget {name} needs {desired} healthy pods and has {healthy} currently"
+    );
     Err(refusal.because(&[StatusCause::new("DisruptionBudget", "", message)]))
 }

@@ -1,4 +1,5 @@
-//! `pods/exec` over a WebSocket, in the channel protocols `v5.channel.k8s.io` and `v4.channel.k8s.io`.
+//! `pods/exec` over a WebSocket, in the channel protocols `v5.channel.k8s.io` and
+//! `v4.channel.k8s.io`.
 
 use std::sync::Arc;
 
@@ -48,14 +49,23 @@ pub(super) fn is_upgrade(parts: &Parts) -> bool {
 
 /// The command and its arguments.
 pub(super) fn words(parts: &Parts) -> Vec<String> {
-    QueryParams::parse(parts.uri.query()).all("command").map(str::to_owned).collect()
+    QueryParams::parse(parts.uri.query())
+        .all("command")
+        .map(str::to_owned)
+        .collect()
 }
 
 impl ExecSession {
     /// Parses the request, rejecting what a kubelet would.
-    pub(super) fn parse(parts: &Parts, target: &RequestedResource, store: &Store) -> Result<Self, ApiError> {
+    pub(super) fn parse(
+        parts: &Parts,
+        target: &RequestedResource,
+        store: &Store,
+    ) -> Result<Self, ApiError> {
         let name = target.name()?;
-        let pod = store.get(&PODS, target.ns(), name).ok_or_else(|| ApiError::not_found(&PODS, name))?;
+        let pod = store
+            .get(&PODS, target.ns(), name)
+            .ok_or_else(|| ApiError::not_found(&PODS, name))?;
         let query = QueryParams::parse(parts.uri.query());
         let bad = |message: &str| ApiError::new(400, "BadRequest", message);
         if !is_upgrade(parts) {
@@ -63,19 +73,40 @@ impl ExecSession {
         }
         let offered = header_text(&parts.headers, header::SEC_WEBSOCKET_PROTOCOL);
         let is_offered = |known: &&&str| offered.split(',').any(|one| one.trim() == **known);
-        let protocol = PROTOCOLS.iter().find(is_offered).copied().ok_or_else(|| bad("no subprotocol that both sides support"))?;
+        let protocol = PROTOCOLS
+            .iter()
+            .find(is_offered)
+            .copied()
+            .ok_or_else(|| bad("no subprotocol that both sides support"))?;
         let words = words(parts);
         if words.is_empty() {
             return Err(bad("you must specify at least 1 command for the container"));
         }
-        let containers = pod["spec"]["containers"].as_array().cloned().unwrap_or_default();
-        let named = |wanted: &str| containers.iter().any(|container| container["name"] == wanted);
+        let containers = pod["spec"]["containers"]
+            .as_array()
+            .cloned()
+            .unwrap_or_default();
+        let named = |wanted: &str| {
+            containers
+                .iter()
+                .any(|container| container["name"] == wanted)
+        };
         let container = match query.get("container") {
             Some(wanted) if named(wanted) => wanted.to_owned(),
-            Some(wanted) => return Err(bad(&format!("container {wanted} is not valid for pod {name}"))),
-            None => containers.first().and_then(|first| first["name"].as_str()).unwrap_or_default().to_owned(),
+            Some(wanted) => {
+                return Err(bad(&format!(
+                    "container {wanted} is not valid for pod {name}"
+                )));
+            }
+            None => containers
+                .first()
+                .and_then(|first| first["name"].as_str())
+                .unwrap_or_default()
+                .to_owned(),
         };
-        if pod["status"]["phase"] != "Running" || pod["spec"]["nodeName"].as_str().is_none_or(str::is_empty) {
+        if pod["status"]["phase"] != "Running"
+            || pod["spec"]["nodeName"].as_str().is_none_or(str::is_empty)
+        {
             return Err(ApiError::new(
                 500,
                 "InternalError",
@@ -83,12 +114,25 @@ impl ExecSession {
             ));
         }
         let node = text(&pod, "/spec/nodeName");
-        if let Some(silent) = store.get(&NODES, None, node).filter(|node| !node_ready(node)) {
-            let dialled = format!("error dialing backend: dial tcp {}:10250: connect: no route to host", address_of(&silent));
+        if let Some(silent) = store
+            .get(&NODES, None, node)
+            .filter(|node| !node_ready(node))
+        {
+            let dialled = format!(
+                "error dialing backend: dial tcp {}:10250: connect: no route to host",
+                address_of(&silent)
+            );
             return Err(ApiError::new(500, "InternalError", dialled));
         }
-        let accept_key = derive_accept_key(header_text(&parts.headers, header::SEC_WEBSOCKET_KEY).as_bytes());
-        Ok(Self { pod, container, words, protocol, accept_key })
+        let accept_key =
+            derive_accept_key(header_text(&parts.headers, header::SEC_WEBSOCKET_KEY).as_bytes());
+        Ok(Self {
+            pod,
+            container,
+            words,
+            protocol,
+            accept_key,
+        })
     }
 
     /// Runs it and discards the response.
@@ -105,18 +149,33 @@ impl ExecSession {
         let headers = reply.headers_mut();
         headers.insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));
         headers.insert(header::UPGRADE, HeaderValue::from_static("websocket"));
-        headers.insert(header::SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(self.protocol));
+        headers.insert(
+            header::SEC_WEBSOCKET_PROTOCOL,
+            HeaderValue::from_static(self.protocol),
+        );
         if let Ok(key) = HeaderValue::from_str(&self.accept_key) {
             headers.insert(header::SEC_WEBSOCKET_ACCEPT, key);
         }
         tokio::spawn(async move {
-            let output = tokio::spawn(containers.exec(self.pod, self.container.clone(), self.words));
+            let output =
+                tokio::spawn(containers.exec(self.pod, self.container.clone(), self.words));
             match upgrade.await {
                 Ok(upgraded) => {
-                    let mut socket = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
+                    let mut socket = WebSocketStream::from_raw_socket(
+                        TokioIo::new(upgraded),
+                        Role::Server,
+                        None,
+                    )
+                    .await;
                     let output = output.await.ok().flatten();
                     let output = output.unwrap_or_else(|| {
-                        Output::failed(126, format!("the simulated container {} does not support this command\n", self.container))
+                        Output::failed(
+                            126,
+                            format!(
+                                "the simulated container {} does not support this command\n",
+                                self.container
+                            ),
+                        )
                     });
                     if let Err(error) = send_output(&mut socket, &output).await {
                         tracing::debug!(%error, "failed to send the result of a command");
@@ -129,7 +188,10 @@ impl ExecSession {
     }
 }
 
-async fn send_output<S>(socket: &mut WebSocketStream<S>, output: &Output) -> Result<(), tokio_tungstenite::tungstenite::Error>
+async fn send_output<S>(
+    socket: &mut WebSocketStream<S>,
+    output: &Output,
+) -> Result<(), tokio_tungstenite::tungstenite::Error>
 where
     S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Unpin,
 {
@@ -138,7 +200,9 @@ where
             socket.feed(message(channel, piece)).await?;
         }
     }
-    socket.feed(message(STATUS, status(output.code).to_string().as_bytes())).await?;
+    socket
+        .feed(message(STATUS, status(output.code).to_string().as_bytes()))
+        .await?;
     socket.close(None).await?;
     // Discard messages until the peer closes too.
     while let Some(Ok(_)) = socket.next().await {}

@@ -22,20 +22,33 @@ enum HostCall {
 
 impl ApiService {
     /// Serves a host request. A read-only command does not count as a write.
-    pub(super) fn host(&self, parts: &Parts, body: &Bytes, mut incoming: IncomingRequest) -> Result<Reply, ConnectionLost> {
-        let Some((address, asked)) = read(&incoming.path, body) else { return Ok(reply::error(&ApiError::no_such_path())) };
+    pub(super) fn host(
+        &self,
+        parts: &Parts,
+        body: &Bytes,
+        mut incoming: IncomingRequest,
+    ) -> Result<Reply, ConnectionLost> {
+        let Some((address, asked)) = read(&incoming.path, body) else {
+            return Ok(reply::error(&ApiError::no_such_path()));
+        };
         if let Err(error) = self.auth().check(&parts.headers, false) {
             return Ok(reply::error(&error));
         }
         let act = match &asked {
             HostCall::Port(_) => false,
-            HostCall::Command(words) => self.containers().is_some_and(|containers| containers.is_act(words)),
+            HostCall::Command(words) => self
+                .containers()
+                .is_some_and(|containers| containers.is_act(words)),
         };
         incoming.verb = if act { Verb::Create } else { Verb::Get };
         let verdict = self.faults().evaluate(&incoming.subject());
         let unheard = match &verdict.effect {
             Some(FaultEffect::ResetBefore) => return Err(ConnectionLost::Reset),
-            Some(FaultEffect::Status { code, retry_after_seconds, applied: false }) => {
+            Some(FaultEffect::Status {
+                code,
+                retry_after_seconds,
+                applied: false,
+            }) => {
                 return Ok(reply::error(&scripted(*code, *retry_after_seconds)));
             }
             Some(FaultEffect::ResetAfter | FaultEffect::Status { .. }) => true,
@@ -48,10 +61,20 @@ impl ApiService {
     }
 
     fn call_host(&self, address: &str, asked: &HostCall) -> Reply {
-        let away = |port| ApiError::new(504, "Timeout", format!("connect to host {address} port {port}: Connection timed out"));
-        let Some(containers) = self.containers() else { return reply::error(&away(0)) };
+        let away = |port| {
+            ApiError::new(
+                504,
+                "Timeout",
+                format!("connect to host {address} port {port}: Connection timed out"),
+            )
+        };
+        let Some(containers) = self.containers() else {
+            return reply::error(&away(0));
+        };
         match asked {
-            HostCall::Port(port) if containers.answers(address, *port) => reply::json(200, &json!({ "answers": true })),
+            HostCall::Port(port) if containers.answers(address, *port) => {
+                reply::json(200, &json!({ "answers": true }))
+            }
             HostCall::Port(port) => reply::error(&away(*port)),
             HostCall::Command(words) => match containers.on_host(address, words) {
                 Some(output) => reply::json(200, &output_json(&output)),
@@ -63,12 +86,23 @@ impl ApiService {
     fn record_host(&self, incoming: &IncomingRequest, body: &Bytes, act: bool, code: u16) {
         if !act {
             let verb = incoming.verb.to_string();
-            return self.audit().read(ReadKey { verb, resource: HOSTS.to_owned(), unpaged: false });
+            return self.audit().read(ReadKey {
+                verb,
+                resource: HOSTS.to_owned(),
+                unpaged: false,
+            });
         }
         let body = serde_json::from_slice(body).unwrap_or(Value::Null);
         let at = self.store().clock().now();
         let who = format!("{} {}", review::USER, incoming.agent);
-        self.audit().wrote(AuditRecord { at, who, verb: incoming.verb.to_string(), path: incoming.path.clone(), body, code });
+        self.audit().wrote(AuditRecord {
+            at,
+            who,
+            verb: incoming.verb.to_string(),
+            path: incoming.path.clone(),
+            body,
+            code,
+        });
     }
 }
 
@@ -91,7 +125,11 @@ fn output_json(output: &Output) -> Value {
 
 fn lost(verdict: &FaultDecision) -> Result<Reply, ConnectionLost> {
     match &verdict.effect {
-        Some(FaultEffect::Status { code, retry_after_seconds, .. }) => Ok(reply::error(&scripted(*code, *retry_after_seconds))),
+        Some(FaultEffect::Status {
+            code,
+            retry_after_seconds,
+            ..
+        }) => Ok(reply::error(&scripted(*code, *retry_after_seconds))),
         Some(_) | None => Err(ConnectionLost::Reset),
     }
 }

@@ -18,7 +18,11 @@ pub(super) fn answer(path: &str, accept: &str) -> Option<Reply> {
     }
     let (group, version) = match rest.split('/').collect::<Vec<_>>().as_slice() {
         ["api", "v1"] => ("", "v1"),
-        ["apis", group, version] if groups().get(group).is_some_and(|all| all.contains(version)) => (*group, *version),
+        ["apis", group, version]
+            if groups().get(group).is_some_and(|all| all.contains(version)) =>
+        {
+            (*group, *version)
+        }
         _ => return None,
     };
     Some(reply::json(200, &document(group, version)))
@@ -28,10 +32,14 @@ pub(super) fn answer(path: &str, accept: &str) -> Option<Reply> {
 fn v2(accept: &str) -> Reply {
     if accept.contains("protobuf") {
         // Zero bytes encode an empty message.
-        let media = HeaderValue::from_static("application/com.github.proto-openapi.spec.v2.v1.0+protobuf");
+        let media =
+            HeaderValue::from_static("application/com.github.proto-openapi.spec.v2.v1.0+protobuf");
         return reply::raw(200, Vec::new(), media);
     }
-    reply::json(200, &json!({ "swagger": "2.0", "info": info(), "paths": {}, "definitions": {} }))
+    reply::json(
+        200,
+        &json!({ "swagger": "2.0", "info": info(), "paths": {}, "definitions": {} }),
+    )
 }
 
 fn info() -> Value {
@@ -39,7 +47,9 @@ fn info() -> Value {
 }
 
 fn index() -> Value {
-    let named = groups().into_iter().flat_map(|(group, versions)| versions.into_iter().map(move |version| (group, version)));
+    let named = groups()
+        .into_iter()
+        .flat_map(|(group, versions)| versions.into_iter().map(move |version| (group, version)));
     let paths = named.map(|(group, version)| format!("apis/{group}/{version}"));
     let paths: Map<String, Value> = std::iter::once("api/v1".to_owned())
         .chain(paths)
@@ -55,12 +65,28 @@ fn document(group: &str, version: &str) -> Value {
     let mut paths = Map::new();
     let mut schemas = Map::new();
     for r in of_group(group, version) {
-        let root = if group.is_empty() { "/api/v1".to_owned() } else { format!("/apis/{group}/{}", r.version) };
-        let ns = if r.namespaced { "/namespaces/{namespace}" } else { "" };
-        paths.insert(format!("{root}{ns}/{}/{{name}}", r.plural), json!({ "patch": patch_operation(r) }));
+        let root = if group.is_empty() {
+            "/api/v1".to_owned()
+        } else {
+            format!("/apis/{group}/{}", r.version)
+        };
+        let ns = if r.namespaced {
+            "/namespaces/{namespace}"
+        } else {
+            ""
+        };
+        paths.insert(
+            format!("{root}{ns}/{}/{{name}}", r.plural),
+            json!({ "patch": patch_operation(r) }),
+        );
         schemas.insert(schema_name(r), schema(r));
     }
-    json!({ "openapi": "3.0.0", "info": info(), "paths": paths, "components": { "schemas": schemas } })
+    json!({
+        "openapi": "3.0.0",
+        "info": info(),
+        "paths": paths,
+        "components": { "schemas": schemas },
+    })
 }
 
 fn gvk(r: &ResourceType) -> Value {
@@ -68,7 +94,11 @@ fn gvk(r: &ResourceType) -> Value {
 }
 
 fn schema_name(r: &ResourceType) -> String {
-    let group: Vec<&str> = if r.group.is_empty() { vec!["api", "core"] } else { r.group.split('.').rev().collect() };
+    let group: Vec<&str> = if r.group.is_empty() {
+        vec!["api", "core"]
+    } else {
+        r.group.split('.').rev().collect()
+    };
     format!("io.k8s.{}.{}.{}", group.join("."), r.version, r.kind)
 }
 
@@ -77,24 +107,39 @@ fn schema(r: &ResourceType) -> Value {
     json!({
         "type": "object",
         "properties": {
-            "apiVersion": { "type": "string" }, "kind": { "type": "string" }, "metadata": open, "spec": open, "status": open,
+            "apiVersion": { "type": "string" },
+            "kind": { "type": "string" },
+            "metadata": open,
+            "spec": open,
+            "status": open,
         },
         "x-kubernetes-preserve-unknown-fields": true,
         "x-kubernetes-group-version-kind": [gvk(r)],
     })
 }
 
-/// The parameters are what kubectl looks for; strategic merge is left out so that it merges by the types it was built with.
+/// The parameters are what kubectl looks for; strategic merge is left out so that it merges by the
+/// types it was built with.
 fn patch_operation(r: &ResourceType) -> Value {
-    let parameter = |name: &str| json!({ "name": name, "in": "query", "schema": { "type": "string", "uniqueItems": true } });
+    let parameter = |name: &str| {
+        json!({
+            "name": name,
+            "in": "query",
+            "schema": { "type": "string", "uniqueItems": true },
+        })
+    };
     let parameters = ["dryRun", "fieldManager", "fieldValidation", "force"].map(parameter);
     let body = json!({ "schema": { "type": "object" } });
     json!({
         "operationId": format!("patch{}", r.kind),
         "parameters": parameters,
-        "requestBody": { "content": {
-            "application/apply-patch+yaml": body, "application/json-patch+json": body, "application/merge-patch+json": body,
-        } },
+        "requestBody": {
+            "content": {
+                "application/apply-patch+yaml": body,
+                "application/json-patch+json": body,
+                "application/merge-patch+json": body,
+            },
+        },
         "responses": { "200": { "description": "OK" } },
         "x-kubernetes-action": "patch",
         "x-kubernetes-group-version-kind": gvk(r),

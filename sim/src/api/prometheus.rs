@@ -37,7 +37,11 @@ impl Monitoring {
         alerts: impl Fn() -> Vec<Value> + Send + Sync + 'static,
         risk: impl Fn(&str) -> Option<bool> + Send + Sync + 'static,
     ) -> Self {
-        Self { alerts: Box::new(alerts), risk: Box::new(risk), token: Mutex::new(None) }
+        Self {
+            alerts: Box::new(alerts),
+            risk: Box::new(risk),
+            token: Mutex::new(None),
+        }
     }
 
     /// Requires this bearer token from now on.
@@ -46,9 +50,17 @@ impl Monitoring {
     }
 
     /// Serves a request under [`PROMETHEUS_PATH`].
-    pub(super) fn answer(&self, path: &str, parts: &Parts, body: &Bytes, now: DateTime<Utc>) -> Result<Reply, ApiError> {
+    pub(super) fn answer(
+        &self,
+        path: &str,
+        parts: &Parts,
+        body: &Bytes,
+        now: DateTime<Utc>,
+    ) -> Result<Reply, ApiError> {
         self.admit(parts)?;
-        let path = path.trim_start_matches(PROMETHEUS_PATH).trim_end_matches('/');
+        let path = path
+            .trim_start_matches(PROMETHEUS_PATH)
+            .trim_end_matches('/');
         match path {
             "/-/healthy" | "/-/ready" => Ok(reply::text("ok")),
             "/api/v1/alerts" => Ok(success(&json!({ "alerts": (self.alerts)() }))),
@@ -60,24 +72,38 @@ impl Monitoring {
     fn admit(&self, parts: &Parts) -> Result<(), ApiError> {
         let token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
         let given = header_text(&parts.headers, header::AUTHORIZATION);
-        if token.as_ref().is_none_or(|token| given.strip_prefix("Bearer ") == Some(token)) {
+        if token
+            .as_ref()
+            .is_none_or(|token| given.strip_prefix("Bearer ") == Some(token))
+        {
             return Ok(());
         }
         Err(ApiError::new(401, "Unauthorized", "Unauthorized"))
     }
 
     fn query(&self, parts: &Parts, body: &Bytes, now: DateTime<Utc>) -> Reply {
-        let form = if parts.method == Method::POST { body.as_ref() } else { parts.uri.query().unwrap_or_default().as_bytes() };
-        let query = form_urlencoded::parse(form).find(|(key, _)| key == "query").map(|(_, value)| value.into_owned());
+        let form = if parts.method == Method::POST {
+            body.as_ref()
+        } else {
+            parts.uri.query().unwrap_or_default().as_bytes()
+        };
+        let query = form_urlencoded::parse(form)
+            .find(|(key, _)| key == "query")
+            .map(|(_, value)| value.into_owned());
         let Some(query) = query.filter(|q| !q.trim().is_empty()) else {
-            return failure("invalid parameter \"query\": unknown position: parse error: no expression found in input");
+            return failure(
+                "invalid parameter \"query\": unknown position: parse error: no expression found \
+                 in input",
+            );
         };
         match MetricSelector::parse(&query) {
             Ok(selector) => {
                 let series = self.select(&selector, now);
                 success(&json!({ "resultType": "vector", "result": series }))
             }
-            Err(error) => failure(&format!("invalid parameter \"query\": 1:1: parse error: {error}")),
+            Err(error) => failure(&format!(
+                "invalid parameter \"query\": 1:1: parse error: {error}"
+            )),
         }
     }
 
@@ -91,13 +117,23 @@ impl Monitoring {
                     labels["alertstate"] = alert["state"].clone();
                     labels
                 });
-                series.filter(|l| selector.selects(l)).map(|labels| json!({ "metric": labels, "value": at("1") })).collect()
+                series
+                    .filter(|l| selector.selects(l))
+                    .map(|labels| json!({ "metric": labels, "value": at("1") }))
+                    .collect()
             }
             // An unknown risk has no series, which leaves its verdict open.
             "windlass_sim_risk" => {
-                let named = selector.matchers.iter().find(|m| m.label == "name").map_or("", |m| m.value.as_str());
+                let named = selector
+                    .matchers
+                    .iter()
+                    .find(|m| m.label == "name")
+                    .map_or("", |m| m.value.as_str());
                 let value = (self.risk)(named).map(|applies| if applies { "1" } else { "0" });
-                value.map(|value| json!({ "metric": {}, "value": at(value) })).into_iter().collect()
+                value
+                    .map(|value| json!({ "metric": {}, "value": at(value) }))
+                    .into_iter()
+                    .collect()
             }
             _ => vec![],
         }
@@ -109,7 +145,10 @@ fn success(data: &Value) -> Reply {
 }
 
 fn failure(error: &str) -> Reply {
-    reply::json(400, &json!({ "status": "error", "errorType": "bad_data", "error": error }))
+    reply::json(
+        400,
+        &json!({ "status": "error", "errorType": "bad_data", "error": error }),
+    )
 }
 
 /// The only supported query: a metric with label matchers, plain or inside one `group(…)`.
@@ -137,20 +176,36 @@ enum MatchOperator {
 impl MetricSelector {
     fn parse(query: &str) -> Result<Self, String> {
         let query = query.trim();
-        let inner = query.strip_prefix("group(").and_then(|rest| rest.strip_suffix(')')).unwrap_or(query).trim();
+        let inner = query
+            .strip_prefix("group(")
+            .and_then(|rest| rest.strip_suffix(')'))
+            .unwrap_or(query)
+            .trim();
         let (metric, matchers) = match inner.split_once('{') {
             None => (inner, ""),
-            Some((metric, rest)) => (metric.trim(), rest.strip_suffix('}').ok_or("unclosed left brace")?),
+            Some((metric, rest)) => (
+                metric.trim(),
+                rest.strip_suffix('}').ok_or("unclosed left brace")?,
+            ),
         };
-        let named = metric.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | ':'));
+        let named = metric
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | ':'));
         if metric.is_empty() || !named {
-            return Err(format!("the simulated Prometheus does not support the expression {query:?}"));
+            return Err(format!(
+                "the simulated Prometheus does not support the expression {query:?}"
+            ));
         }
-        Ok(Self { metric: metric.to_owned(), matchers: matchers_of(matchers)? })
+        Ok(Self {
+            metric: metric.to_owned(),
+            matchers: matchers_of(matchers)?,
+        })
     }
 
     fn selects(&self, labels: &Value) -> bool {
-        self.matchers.iter().all(|m| m.holds(labels[&m.label].as_str().unwrap_or_default()))
+        self.matchers
+            .iter()
+            .all(|m| m.holds(labels[&m.label].as_str().unwrap_or_default()))
     }
 }
 
@@ -158,7 +213,9 @@ fn matchers_of(text: &str) -> Result<Vec<Matcher>, String> {
     let mut rest = text.trim();
     let mut found = vec![];
     while !rest.is_empty() {
-        let end = rest.find(|c: char| !(c.is_ascii_alphanumeric() || c == '_')).ok_or("a label without a value")?;
+        let end = rest
+            .find(|c: char| !(c.is_ascii_alphanumeric() || c == '_'))
+            .ok_or("a label without a value")?;
         let (label, after) = rest.split_at(end);
         let operators = [
             ("=~", MatchOperator::IsOneOf),
@@ -167,11 +224,20 @@ fn matchers_of(text: &str) -> Result<Vec<Matcher>, String> {
             ("=", MatchOperator::Is),
         ];
         let after = after.trim_start();
-        let (sign, operator) =
-            operators.into_iter().find(|(sign, _)| after.starts_with(sign)).ok_or("no operator after a label")?;
-        let quoted = after[sign.len()..].trim_start().strip_prefix('"').ok_or("a value without quotes")?;
+        let (sign, operator) = operators
+            .into_iter()
+            .find(|(sign, _)| after.starts_with(sign))
+            .ok_or("no operator after a label")?;
+        let quoted = after[sign.len()..]
+            .trim_start()
+            .strip_prefix('"')
+            .ok_or("a value without quotes")?;
         let (value, after) = quoted.split_once('"').ok_or("an unterminated value")?;
-        found.push(Matcher { label: label.to_owned(), operator, value: value.to_owned() });
+        found.push(Matcher {
+            label: label.to_owned(),
+            operator,
+            value: value.to_owned(),
+        });
         rest = after.trim_start().trim_start_matches(',').trim_start();
     }
     Ok(found)
@@ -180,7 +246,11 @@ fn matchers_of(text: &str) -> Result<Vec<Matcher>, String> {
 impl Matcher {
     fn holds(&self, value: &str) -> bool {
         // Supported regex syntax: alternatives, with `.*` or `.+` at their ends.
-        let one_of = || self.value.split('|').any(|pattern| alternative(pattern, value));
+        let one_of = || {
+            self.value
+                .split('|')
+                .any(|pattern| alternative(pattern, value))
+        };
         match self.operator {
             MatchOperator::Is => self.value == value,
             MatchOperator::IsNot => self.value != value,
@@ -215,16 +285,29 @@ mod tests {
 
     #[test]
     fn label_matchers_select() {
-        let labels = json!({ "alertname": "KubeNodeNotReady", "severity": "warning", "node": "worker-0" });
+        let labels =
+            json!({ "alertname": "KubeNodeNotReady", "severity": "warning", "node": "worker-0" });
         check("ALERTS", &labels, Ok(true));
         check("ALERTS{severity=\"warning\"}", &labels, Ok(true));
         check("ALERTS{ severity = \"critical\" }", &labels, Ok(false));
-        check("ALERTS{severity!=\"critical\", node=~\"worker-.*\"}", &labels, Ok(true));
+        check(
+            "ALERTS{severity!=\"critical\", node=~\"worker-.*\"}",
+            &labels,
+            Ok(true),
+        );
         check("ALERTS{severity=~\"critical|warning\"}", &labels, Ok(true));
-        check("ALERTS{alertname!~\"Watchdog|KubeNode.+\"}", &labels, Ok(false));
+        check(
+            "ALERTS{alertname!~\"Watchdog|KubeNode.+\"}",
+            &labels,
+            Ok(false),
+        );
         check("group(ALERTS{namespace=\"\"})", &labels, Ok(true));
         check("ALERTS{severity=\"warning\"", &labels, Err("unclosed"));
         check("ALERTS{severity=warning}", &labels, Err("quotes"));
-        check("sum(rate(up[5m]))", &labels, Err("does not support the expression"));
+        check(
+            "sum(rate(up[5m]))",
+            &labels,
+            Err("does not support the expression"),
+        );
     }
 }

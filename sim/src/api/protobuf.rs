@@ -1,4 +1,5 @@
-//! Kubernetes' protobuf bodies, which kubectl from 1.32 on sends for a few built-in kinds. Replies are always JSON.
+//! Kubernetes' protobuf bodies, which kubectl from 1.32 on sends for a few built-in kinds. Replies
+//! are always JSON.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -9,7 +10,8 @@ use crate::store::ApiError;
 /// The prefix of a protobuf body.
 pub(super) const MAGIC: &[u8] = b"k8s\0";
 
-/// A field of a message: number, JSON name, type. Numbers are those of the generated.proto files of k8s.io/api.
+/// A field of a message: number, JSON name, type. Numbers are those of the generated.proto files of
+/// k8s.io/api.
 struct ProtoField(u64, &'static str, ProtoType);
 
 #[derive(Clone, Copy)]
@@ -35,7 +37,10 @@ const METADATA: &[ProtoField] = &[
     ProtoField(12, "annotations", ProtoType::Map),
     ProtoField(14, "finalizers", ProtoType::Texts),
 ];
-const PRECONDITIONS: &[ProtoField] = &[ProtoField(1, "uid", ProtoType::Text), ProtoField(2, "resourceVersion", ProtoType::Text)];
+const PRECONDITIONS: &[ProtoField] = &[
+    ProtoField(1, "uid", ProtoType::Text),
+    ProtoField(2, "resourceVersion", ProtoType::Text),
+];
 const DELETE_OPTIONS: &[ProtoField] = &[
     ProtoField(1, "gracePeriodSeconds", ProtoType::Int),
     ProtoField(2, "preconditions", ProtoType::Message(PRECONDITIONS)),
@@ -55,9 +60,15 @@ const RESOURCE_ATTRIBUTES: &[ProtoField] = &[
     ProtoField(6, "subresource", ProtoType::Text),
     ProtoField(7, "name", ProtoType::Text),
 ];
-const ACCESS_SPEC: &[ProtoField] = &[ProtoField(1, "resourceAttributes", ProtoType::Message(RESOURCE_ATTRIBUTES))];
-const ACCESS_REVIEW: &[ProtoField] =
-    &[ProtoField(1, "metadata", ProtoType::Message(METADATA)), ProtoField(2, "spec", ProtoType::Message(ACCESS_SPEC))];
+const ACCESS_SPEC: &[ProtoField] = &[ProtoField(
+    1,
+    "resourceAttributes",
+    ProtoType::Message(RESOURCE_ATTRIBUTES),
+)];
+const ACCESS_REVIEW: &[ProtoField] = &[
+    ProtoField(1, "metadata", ProtoType::Message(METADATA)),
+    ProtoField(2, "spec", ProtoType::Message(ACCESS_SPEC)),
+];
 const BARE: &[ProtoField] = &[ProtoField(1, "metadata", ProtoType::Message(METADATA))];
 const CONFIG_MAP: &[ProtoField] = &[
     ProtoField(1, "metadata", ProtoType::Message(METADATA)),
@@ -94,8 +105,14 @@ pub(super) fn decode(body: &[u8]) -> Result<Value, ApiError> {
     for (number, value) in wire(envelope).ok_or_else(broken)? {
         match (number, value) {
             (1, WireValue::Bytes(meta)) => {
-                let meta = message(&[ProtoField(1, "apiVersion", ProtoType::Text), ProtoField(2, "kind", ProtoType::Text)], meta)
-                    .ok_or_else(broken)?;
+                let meta = message(
+                    &[
+                        ProtoField(1, "apiVersion", ProtoType::Text),
+                        ProtoField(2, "kind", ProtoType::Text),
+                    ],
+                    meta,
+                )
+                .ok_or_else(broken)?;
                 let text = |key: &str| meta[key].as_str().unwrap_or_default().to_owned();
                 (version, kind) = (text("apiVersion"), text("kind"));
             }
@@ -104,7 +121,10 @@ pub(super) fn decode(body: &[u8]) -> Result<Value, ApiError> {
         }
     }
     let Some((_, fields)) = KINDS.iter().find(|(name, _)| *name == kind) else {
-        let message = format!("the simulated server does not accept {kind} as protobuf; send JSON, e.g. with kubectl apply");
+        let message = format!(
+            "the simulated server does not accept {kind} as protobuf; send JSON, e.g. with \
+             kubectl apply"
+        );
         return Err(ApiError::new(415, "UnsupportedMediaType", message));
     };
     let mut object = message(fields, raw).ok_or_else(broken)?;
@@ -119,7 +139,8 @@ enum WireValue<'a> {
     Bytes(&'a [u8]),
 }
 
-/// A message's fields in order; `None` if it is truncated or uses wire types that Kubernetes does not.
+/// A message's fields in order; `None` if it is truncated or uses wire types that Kubernetes does
+/// not.
 fn wire(mut bytes: &[u8]) -> Option<Vec<(u64, WireValue<'_>)>> {
     let mut fields = Vec::new();
     while !bytes.is_empty() {
@@ -155,19 +176,27 @@ fn varint(bytes: &mut &[u8]) -> Option<u64> {
 fn message(fields: &[ProtoField], bytes: &[u8]) -> Option<Value> {
     let mut object = json!({});
     for (number, value) in wire(bytes)? {
-        let Some(ProtoField(_, name, kind)) = fields.iter().find(|f| f.0 == number) else { continue };
+        let Some(ProtoField(_, name, kind)) = fields.iter().find(|f| f.0 == number) else {
+            continue;
+        };
         match (kind, value) {
             // Absent text and empty text are the same on the wire.
             (ProtoType::Text, WireValue::Bytes(text)) if !text.is_empty() => {
                 object[name] = json!(std::str::from_utf8(text).ok()?)
             }
-            (ProtoType::Texts, WireValue::Bytes(text)) => push(&mut object[name], json!(std::str::from_utf8(text).ok()?)),
+            (ProtoType::Texts, WireValue::Bytes(text)) => {
+                push(&mut object[name], json!(std::str::from_utf8(text).ok()?))
+            }
             (ProtoType::Int, WireValue::Number(n)) => object[name] = json!(n.cast_signed()),
             (ProtoType::Bool, WireValue::Number(n)) => object[name] = json!(n != 0),
             (ProtoType::Map | ProtoType::BytesMap, WireValue::Bytes(entry)) => {
                 let (key, value) = map_entry(entry)?;
                 let as_text = matches!(kind, ProtoType::Map);
-                object[name][key] = if as_text { json!(std::str::from_utf8(value).ok()?) } else { json!(BASE64.encode(value)) };
+                object[name][key] = if as_text {
+                    json!(std::str::from_utf8(value).ok()?)
+                } else {
+                    json!(BASE64.encode(value))
+                };
             }
             (ProtoType::Message(fields), WireValue::Bytes(inner)) => {
                 let inner = message(fields, inner)?;
@@ -177,7 +206,11 @@ fn message(fields: &[ProtoField], bytes: &[u8]) -> Option<Value> {
             }
             (ProtoType::Text, WireValue::Bytes(_)) => {}
             (
-                ProtoType::Text | ProtoType::Texts | ProtoType::Map | ProtoType::BytesMap | ProtoType::Message(_),
+                ProtoType::Text
+                | ProtoType::Texts
+                | ProtoType::Map
+                | ProtoType::BytesMap
+                | ProtoType::Message(_),
                 WireValue::Number(_),
             )
             | (ProtoType::Int | ProtoType::Bool, WireValue::Bytes(_)) => return None,
@@ -189,7 +222,9 @@ fn message(fields: &[ProtoField], bytes: &[u8]) -> Option<Value> {
 fn push(list: &mut Value, item: Value) {
     match list {
         Value::Array(items) => items.push(item),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Object(_) => *list = json!([item]),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Object(_) => {
+            *list = json!([item])
+        }
     }
 }
 
@@ -211,12 +246,26 @@ mod tests {
     use super::*;
 
     fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
-        [&[number << 3 | 2, u8::try_from(bytes.len()).unwrap_or_default()], bytes].concat()
+        [
+            &[
+                number << 3 | 2,
+                u8::try_from(bytes.len()).unwrap_or_default(),
+            ],
+            bytes,
+        ]
+        .concat()
     }
 
     fn body(kind: &str, raw: &[u8]) -> Vec<u8> {
         let meta = [field(1, b"v1"), field(2, kind.as_bytes())].concat();
-        [MAGIC, &field(1, &meta), &field(2, raw), &field(3, b""), &field(4, b"")].concat()
+        [
+            MAGIC,
+            &field(1, &meta),
+            &field(2, raw),
+            &field(3, b""),
+            &field(4, b""),
+        ]
+        .concat()
     }
 
     fn check(kind: &str, raw: &[u8], expect: &Result<Value, u16>) {
@@ -225,21 +274,58 @@ mod tests {
             object["apiVersion"] = json!("v1");
             object["kind"] = json!(kind);
         }
-        assert_eq!(decode(&body(kind, raw)).map_err(|e| e.code), expect, "{kind}");
+        assert_eq!(
+            decode(&body(kind, raw)).map_err(|e| e.code),
+            expect,
+            "{kind}"
+        );
     }
 
     #[test]
     fn bodies_become_json() {
         let entry = |key: &[u8], value: &[u8]| [field(1, key), field(2, value)].concat();
-        let metadata = [field(1, b"m"), field(3, b""), field(11, &entry(b"a", b"")), field(14, b"x"), field(14, b"y")].concat();
-        let map = [field(1, &metadata), field(2, &entry(b"k", b"v")), field(2, &entry(b"l", b"w"))].concat();
+        let metadata = [
+            field(1, b"m"),
+            field(3, b""),
+            field(11, &entry(b"a", b"")),
+            field(14, b"x"),
+            field(14, b"y"),
+        ]
+        .concat();
+        let map = [
+            field(1, &metadata),
+            field(2, &entry(b"k", b"v")),
+            field(2, &entry(b"l", b"w")),
+        ]
+        .concat();
         let meta = json!({ "name": "m", "labels": { "a": "" }, "finalizers": ["x", "y"] });
-        check("ConfigMap", &map, &Ok(json!({ "metadata": meta, "data": { "k": "v", "l": "w" } })));
-        check("Secret", &field(2, &entry(b"k", &[0xff])), &Ok(json!({ "data": { "k": "/w==" } })));
-        let options = [vec![8, 0x90, 0x03], field(2, &field(1, b"u")), field(5, b"All")].concat();
-        let reported = json!({ "gracePeriodSeconds": 400, "preconditions": { "uid": "u" }, "dryRun": ["All"] });
+        check(
+            "ConfigMap",
+            &map,
+            &Ok(json!({ "metadata": meta, "data": { "k": "v", "l": "w" } })),
+        );
+        check(
+            "Secret",
+            &field(2, &entry(b"k", &[0xff])),
+            &Ok(json!({ "data": { "k": "/w==" } })),
+        );
+        let options = [
+            vec![8, 0x90, 0x03],
+            field(2, &field(1, b"u")),
+            field(5, b"All"),
+        ]
+        .concat();
+        let reported = json!({
+            "gracePeriodSeconds": 400,
+            "preconditions": { "uid": "u" },
+            "dryRun": ["All"],
+        });
         check("DeleteOptions", &options, &Ok(reported.clone()));
-        check("Eviction", &field(2, &options), &Ok(json!({ "deleteOptions": reported })));
+        check(
+            "Eviction",
+            &field(2, &options),
+            &Ok(json!({ "deleteOptions": reported })),
+        );
         check("Deployment", &[], &Err(415));
         check("ConfigMap", &[0x0a, 9, 1], &Err(400));
         check("ConfigMap", &[0x80; 12], &Err(400));

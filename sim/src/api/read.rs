@@ -16,9 +16,14 @@ pub(super) fn get(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError
     let target = &request.target;
     let r = request.target.resource;
     let name = target.name()?;
-    let object = store.get(r, target.ns(), name).ok_or_else(|| ApiError::not_found(r, name))?;
+    let object = store
+        .get(r, target.ns(), name)
+        .ok_or_else(|| ApiError::not_found(r, name))?;
     match target.subresource.as_deref() {
-        None | Some("status" | "approval") => Ok(reply::json(200, &*render_one(r, request.accept, &object, store.clock().now()))),
+        None | Some("status" | "approval") => Ok(reply::json(
+            200,
+            &*render_one(r, request.accept, &object, store.clock().now()),
+        )),
         Some("scale") => Ok(reply::json(200, &scale::of(r, &object))),
         Some(other) => Err(not_simulated(other)),
     }
@@ -29,7 +34,9 @@ pub(super) fn not_simulated(subresource: &str) -> ApiError {
     ApiError::new(
         501,
         "NotImplemented",
-        format!("the simulated cluster does not serve pods/{subresource}: its containers do not run"),
+        format!(
+            "the simulated cluster does not serve pods/{subresource}: its containers do not run"
+        ),
     )
 }
 
@@ -43,8 +50,17 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
         (None, Some(which)) => store.among(r, which),
         (at, _) => store.snapshot(r, target.ns(), at)?,
     };
-    let past_start = |o: &&Arc<Value>| page.after.as_ref().is_none_or(|after| position(o) > (&after.0, &after.1));
-    let mut selected: Vec<Arc<Value>> = objects.iter().filter(past_start).filter(|o| selector.matches(o)).cloned().collect();
+    let past_start = |o: &&Arc<Value>| {
+        page.after
+            .as_ref()
+            .is_none_or(|after| position(o) > (&after.0, &after.1))
+    };
+    let mut selected: Vec<Arc<Value>> = objects
+        .iter()
+        .filter(past_start)
+        .filter(|o| selector.matches(o))
+        .cloned()
+        .collect();
     let mut meta = json!({ "resourceVersion": revision.to_string() });
     if let Some(limit) = page.limit.filter(|limit| selected.len() > *limit) {
         if selector.is_empty() {
@@ -63,12 +79,19 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
             let items: Vec<Value> = selected.iter().map(|o| metadata_only(o)).collect();
             let kind = "PartialObjectMetadataList";
             let version = "meta.k8s.io/v1";
-            reply::json(200, &json!({ "kind": kind, "apiVersion": version, "metadata": meta, "items": items }))
+            reply::json(
+                200,
+                &json!({ "kind": kind, "apiVersion": version, "metadata": meta, "items": items }),
+            )
         }
         // Shared objects are written out as they are, never copied.
         Accept::Object => {
-            let list =
-                ListBody { kind: format!("{}List", r.kind), api_version: r.api_version(), metadata: meta, items: &selected };
+            let list = ListBody {
+                kind: format!("{}List", r.kind),
+                api_version: r.api_version(),
+                metadata: meta,
+                items: &selected,
+            };
             reply::json(200, &list)
         }
     })
@@ -85,19 +108,30 @@ struct ListBody<'a> {
 
 /// The selectors of a request for a collection; a name in the path selects too.
 pub(super) fn selector(request: &ApiRequest) -> Result<Selector, ApiError> {
-    let by_name = request.target.name.as_ref().map(|name| format!("metadata.name={name}"));
+    let by_name = request
+        .target
+        .name
+        .as_ref()
+        .map(|name| format!("metadata.name={name}"));
     let fields = request.query.get("fieldSelector");
     let fields = match (by_name, fields) {
         (Some(name), Some(fields)) => Some(format!("{name},{fields}")),
         (Some(name), None) => Some(name),
         (None, fields) => fields.map(str::to_owned),
     };
-    Selector::parse(request.target.resource, request.query.get("labelSelector"), fields.as_deref())
+    Selector::parse(
+        request.target.resource,
+        request.query.get("labelSelector"),
+        fields.as_deref(),
+    )
 }
 
 fn position(object: &Value) -> (&str, &str) {
     let meta = &object["metadata"];
-    (meta["namespace"].as_str().unwrap_or_default(), meta["name"].as_str().unwrap_or_default())
+    (
+        meta["namespace"].as_str().unwrap_or_default(),
+        meta["name"].as_str().unwrap_or_default(),
+    )
 }
 
 /// A page of a collection at a given revision.
@@ -111,25 +145,45 @@ struct PageCursor {
 impl PageCursor {
     fn parse(request: &ApiRequest) -> Result<Self, ApiError> {
         let query = &request.query;
-        let limit = query.number("limit")?.filter(|n| *n > 0).map(|n| usize::try_from(n).unwrap_or(usize::MAX));
+        let limit = query
+            .number("limit")?
+            .filter(|n| *n > 0)
+            .map(|n| usize::try_from(n).unwrap_or(usize::MAX));
         if let Some(token) = query.get("continue") {
             let mut parts = token.splitn(3, '~');
-            let (Some(Ok(at)), Some(ns), Some(name)) = (parts.next().map(str::parse), parts.next(), parts.next()) else {
+            let (Some(Ok(at)), Some(ns), Some(name)) =
+                (parts.next().map(str::parse), parts.next(), parts.next())
+            else {
                 return Err(ApiError::bad_request("continue key is not valid"));
             };
-            return Ok(Self { limit, at: Some(at), at_least: None, after: Some((ns.to_owned(), name.to_owned())) });
+            return Ok(Self {
+                limit,
+                at: Some(at),
+                at_least: None,
+                after: Some((ns.to_owned(), name.to_owned())),
+            });
         }
         let version = revision(request)?;
         let exact = query.get("resourceVersionMatch") == Some("Exact");
-        Ok(Self { limit, at: version.filter(|_| exact), at_least: version, after: None })
+        Ok(Self {
+            limit,
+            at: version.filter(|_| exact),
+            at_least: version,
+            after: None,
+        })
     }
 }
 
 /// The resourceVersion of the query; none when any will do.
 pub(super) fn revision(request: &ApiRequest) -> Result<Option<u64>, ApiError> {
-    let Some(text) = request.query.get("resourceVersion") else { return Ok(None) };
-    let invalid =
-        |_| ApiError::bad_request(format!("resourceVersion: Invalid value: {text:?}: strconv.ParseUint: invalid syntax"));
+    let Some(text) = request.query.get("resourceVersion") else {
+        return Ok(None);
+    };
+    let invalid = |_| {
+        ApiError::bad_request(format!(
+            "resourceVersion: Invalid value: {text:?}: strconv.ParseUint: invalid syntax"
+        ))
+    };
     Ok(Some(text.parse::<u64>().map_err(invalid)?).filter(|v| *v > 0))
 }
 
@@ -138,8 +192,14 @@ fn refuse_the_future(store: &Store, at_least: Option<u64>) -> Result<(), ApiErro
     match at_least {
         Some(asked) if asked > newest => {
             let message = format!("Too large resource version: {asked}, current: {newest}");
-            let cause = crate::store::StatusCause::new("ResourceVersionTooLarge", "", "Too large resource version");
-            Err(ApiError::new(504, "Timeout", message).because(&[cause]).retry_after(1))
+            let cause = crate::store::StatusCause::new(
+                "ResourceVersionTooLarge",
+                "",
+                "Too large resource version",
+            );
+            Err(ApiError::new(504, "Timeout", message)
+                .because(&[cause])
+                .retry_after(1))
         }
         Some(_) | None => Ok(()),
     }

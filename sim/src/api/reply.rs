@@ -16,12 +16,20 @@ pub(super) fn json<T: Serialize + ?Sized>(code: u16, value: &T) -> Reply {
 pub(super) fn typed_json<T: Serialize + ?Sized>(code: u16, value: &T, media: HeaderValue) -> Reply {
     match serde_json::to_vec(value) {
         Ok(bytes) => raw(code, bytes, media),
-        Err(error) => raw(500, error.to_string().into_bytes(), HeaderValue::from_static("text/plain")),
+        Err(error) => raw(
+            500,
+            error.to_string().into_bytes(),
+            HeaderValue::from_static("text/plain"),
+        ),
     }
 }
 
 pub(super) fn text(text: &'static str) -> Reply {
-    raw(200, text.as_bytes().to_vec(), HeaderValue::from_static("text/plain; charset=utf-8"))
+    raw(
+        200,
+        text.as_bytes().to_vec(),
+        HeaderValue::from_static("text/plain; charset=utf-8"),
+    )
 }
 
 pub(super) fn raw(code: u16, bytes: Vec<u8>, media: HeaderValue) -> Reply {
@@ -38,11 +46,17 @@ pub(super) fn with_body(code: u16, body: SimBody, media: HeaderValue) -> Reply {
 pub(super) fn error(error: &ApiError) -> Reply {
     if error.is_no_such_path() {
         let text = format!("{}\n", error.message).into_bytes();
-        return raw(error.code, text, HeaderValue::from_static("text/plain; charset=utf-8"));
+        return raw(
+            error.code,
+            text,
+            HeaderValue::from_static("text/plain; charset=utf-8"),
+        );
     }
     let mut reply = json(error.code, &error.to_status());
     if let Some(seconds) = error.retry_after {
-        reply.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
+        reply
+            .headers_mut()
+            .insert(header::RETRY_AFTER, HeaderValue::from(seconds));
     }
     reply
 }
@@ -50,7 +64,12 @@ pub(super) fn error(error: &ApiError) -> Reply {
 /// A successful `metav1.Status`.
 pub(super) fn success(code: u16, details: &Value) -> Reply {
     let status = serde_json::json!({
-        "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": code, "details": details,
+        "kind": "Status",
+        "apiVersion": "v1",
+        "metadata": {},
+        "status": "Success",
+        "code": code,
+        "details": details,
     });
     json(code, &status)
 }

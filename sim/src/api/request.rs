@@ -85,7 +85,9 @@ impl RequestedResource {
 
     /// The object's name, where the verb needs one.
     pub(super) fn name(&self) -> Result<&str, ApiError> {
-        self.name.as_deref().ok_or_else(|| ApiError::bad_request("a name must be provided"))
+        self.name
+            .as_deref()
+            .ok_or_else(|| ApiError::bad_request("a name must be provided"))
     }
 
     /// Parses a path under `/api/v1` or `/apis/GROUP/VERSION`; `None` if nothing is served there.
@@ -110,7 +112,12 @@ impl RequestedResource {
         }
         let resource = resources::find(group, version, parts.first()?)?;
         let owned = |at: usize| parts.get(at).map(|p| (*p).to_owned());
-        let target = Self { resource, namespace, name: owned(1), subresource: owned(2) };
+        let target = Self {
+            resource,
+            namespace,
+            name: owned(1),
+            subresource: owned(2),
+        };
         (parts.len() <= 3 && target.is_served()).then_some(target)
     }
 
@@ -121,7 +128,11 @@ impl RequestedResource {
             (None, true) => self.name.is_none(),
             (None, false) => true,
         };
-        placed && self.subresource.as_deref().is_none_or(|sub| subresources(r).contains(&sub))
+        placed
+            && self
+                .subresource
+                .as_deref()
+                .is_none_or(|sub| subresources(r).contains(&sub))
     }
 }
 
@@ -134,7 +145,14 @@ pub(super) fn subresources(r: &ResourceType) -> Vec<&'static str> {
         subs.push("scale");
     }
     if *r == resources::PODS {
-        subs.extend(["attach", "binding", "eviction", "exec", "log", "portforward"]);
+        subs.extend([
+            "attach",
+            "binding",
+            "eviction",
+            "exec",
+            "log",
+            "portforward",
+        ]);
     } else if *r == resources::CERTIFICATESIGNINGREQUESTS {
         subs.push("approval");
     } else if *r == resources::NAMESPACES {
@@ -144,18 +162,40 @@ pub(super) fn subresources(r: &ResourceType) -> Vec<&'static str> {
 }
 
 impl ApiRequest {
-    pub(super) fn parse(parts: &Parts, target: RequestedResource, body: Bytes) -> Result<Self, ApiError> {
+    pub(super) fn parse(
+        parts: &Parts,
+        target: RequestedResource,
+        body: Bytes,
+    ) -> Result<Self, ApiError> {
         let query = QueryParams::parse(parts.uri.query());
         let verb = verb(&parts.method, &target, &query)?;
         let text = |name| header_text(&parts.headers, name);
-        let content_type = text(header::CONTENT_TYPE).split(';').next().unwrap_or_default().trim().to_owned();
+        let content_type = text(header::CONTENT_TYPE)
+            .split(';')
+            .next()
+            .unwrap_or_default()
+            .trim()
+            .to_owned();
         let accept = Accept::parse(&text(header::ACCEPT), &query)?;
-        Ok(Self { verb, target, query, accept, content_type, user_agent: text(header::USER_AGENT), body })
+        Ok(Self {
+            verb,
+            target,
+            query,
+            accept,
+            content_type,
+            user_agent: text(header::USER_AGENT),
+            body,
+        })
     }
 
     /// The name for managedFields: the given field manager, or the user agent's program.
     pub(super) fn manager(&self) -> String {
-        let program = self.user_agent.split(['/', ' ']).next().filter(|p| !p.is_empty()).unwrap_or("unknown");
+        let program = self
+            .user_agent
+            .split(['/', ' '])
+            .next()
+            .filter(|p| !p.is_empty())
+            .unwrap_or("unknown");
         self.query.get("fieldManager").unwrap_or(program).to_owned()
     }
 
@@ -166,14 +206,24 @@ impl ApiRequest {
 
     /// The body as JSON, where an empty body means none.
     pub(super) fn optional_json(&self) -> Result<Option<Value>, ApiError> {
-        if self.body.is_empty() { Ok(None) } else { self.json().map(Some) }
+        if self.body.is_empty() {
+            Ok(None)
+        } else {
+            self.json().map(Some)
+        }
     }
 }
 
-pub(super) fn verb(method: &Method, target: &RequestedResource, query: &QueryParams) -> Result<Verb, ApiError> {
+pub(super) fn verb(
+    method: &Method,
+    target: &RequestedResource,
+    query: &QueryParams,
+) -> Result<Verb, ApiError> {
     let named = target.name.is_some();
     match (method.as_str(), named) {
-        ("GET" | "HEAD", _) if query.is_true("watch") && target.subresource.is_none() => Ok(Verb::Watch),
+        ("GET" | "HEAD", _) if query.is_true("watch") && target.subresource.is_none() => {
+            Ok(Verb::Watch)
+        }
         ("GET" | "HEAD", true) => Ok(Verb::Get),
         ("GET" | "HEAD", false) => Ok(Verb::List),
         ("POST", named) if named == target.subresource.is_some() => Ok(Verb::Create),
@@ -181,12 +231,18 @@ pub(super) fn verb(method: &Method, target: &RequestedResource, query: &QueryPar
         ("PATCH", true) => Ok(Verb::Patch),
         ("DELETE", true) => Ok(Verb::Delete),
         ("DELETE", false) => Ok(Verb::DeleteCollection),
-        _ => Err(ApiError::method_not_allowed("the server does not allow this method on the requested resource")),
+        _ => Err(ApiError::method_not_allowed(
+            "the server does not allow this method on the requested resource",
+        )),
     }
 }
 
 pub(super) fn header_text(headers: &HeaderMap, name: header::HeaderName) -> String {
-    let values: Vec<&str> = headers.get_all(name).iter().filter_map(|v| v.to_str().ok()).collect();
+    let values: Vec<&str> = headers
+        .get_all(name)
+        .iter()
+        .filter_map(|v| v.to_str().ok())
+        .collect();
     values.join(",")
 }
 
@@ -199,11 +255,15 @@ pub(super) fn parse_body(body: &[u8]) -> Result<Value, ApiError> {
         Ok(value) => return Ok(value),
         Err(error) => error,
     };
-    let text = std::str::from_utf8(body).map_err(|e| ApiError::bad_request(format!("the body is not UTF-8: {e}")))?;
+    let text = std::str::from_utf8(body)
+        .map_err(|e| ApiError::bad_request(format!("the body is not UTF-8: {e}")))?;
     if text.trim_start().starts_with(['{', '[']) {
-        return Err(ApiError::bad_request(format!("couldn't get version/kind; json parse error: {json_error}")));
+        return Err(ApiError::bad_request(format!(
+            "couldn't get version/kind; json parse error: {json_error}"
+        )));
     }
-    serde_saphyr::from_str(text).map_err(|e| ApiError::bad_request(format!("error decoding YAML: {e}")))
+    serde_saphyr::from_str(text)
+        .map_err(|e| ApiError::bad_request(format!("error decoding YAML: {e}")))
 }
 
 #[cfg(test)]
@@ -214,21 +274,46 @@ mod tests {
 
     fn check(path: &str, expect: Option<Named<'_>>) {
         let target = RequestedResource::parse(path);
-        let got = target.as_ref().map(|t| (t.resource.kind, t.ns(), t.name.as_deref(), t.subresource.as_deref()));
+        let got = target.as_ref().map(|t| {
+            (
+                t.resource.kind,
+                t.ns(),
+                t.name.as_deref(),
+                t.subresource.as_deref(),
+            )
+        });
         assert_eq!(got, expect, "{path}");
     }
 
     #[test]
     fn paths_name_collections_objects_and_their_parts() {
         check("/api/v1/nodes", Some(("Node", None, None, None)));
-        check("/api/v1/nodes/a/status", Some(("Node", None, Some("a"), Some("status"))));
+        check(
+            "/api/v1/nodes/a/status",
+            Some(("Node", None, Some("a"), Some("status"))),
+        );
         check("/api/v1/namespaces", Some(("Namespace", None, None, None)));
-        check("/api/v1/namespaces/x", Some(("Namespace", None, Some("x"), None)));
-        check("/api/v1/namespaces/x/status", Some(("Namespace", None, Some("x"), Some("status"))));
-        check("/api/v1/namespaces/x/pods", Some(("Pod", Some("x"), None, None)));
-        check("/api/v1/namespaces/x/pods/p/eviction", Some(("Pod", Some("x"), Some("p"), Some("eviction"))));
+        check(
+            "/api/v1/namespaces/x",
+            Some(("Namespace", None, Some("x"), None)),
+        );
+        check(
+            "/api/v1/namespaces/x/status",
+            Some(("Namespace", None, Some("x"), Some("status"))),
+        );
+        check(
+            "/api/v1/namespaces/x/pods",
+            Some(("Pod", Some("x"), None, None)),
+        );
+        check(
+            "/api/v1/namespaces/x/pods/p/eviction",
+            Some(("Pod", Some("x"), Some("p"), Some("eviction"))),
+        );
         check("/api/v1/pods", Some(("Pod", None, None, None)));
-        check("/apis/config.openshift.io/v1/clusterversions/version", Some(("ClusterVersion", None, Some("version"), None)));
+        check(
+            "/apis/config.openshift.io/v1/clusterversions/version",
+            Some(("ClusterVersion", None, Some("version"), None)),
+        );
         check("/api/v1/pods/p", None);
         check("/api/v1/namespaces/x/nodes", None);
         check("/api/v1/nodes/a/scale", None);

@@ -21,21 +21,32 @@ pub(super) fn answer(
     agent: &str,
 ) -> Option<Result<Reply, ApiError>> {
     let path = path.strip_prefix("/apis/")?;
-    let (_, _, plural, kind) =
-        REVIEWS.iter().find(|(group, version, plural, _)| path == format!("{group}/{version}/{plural}"))?;
+    let (_, _, plural, kind) = REVIEWS
+        .iter()
+        .find(|(group, version, plural, _)| path == format!("{group}/{version}/{plural}"))?;
     Some(parse_body(body).map(|mut review| {
         review["kind"] = json!(kind);
         review["metadata"]["creationTimestamp"] = json!(rfc3339(store.clock().now()));
         review["status"] = match *plural {
             "selfsubjectreviews" => {
-                json!({ "userInfo": { "username": USER, "groups": ["system:cluster-admins", "system:authenticated"] } })
+                json!({
+                    "userInfo": {
+                        "username": USER,
+                        "groups": ["system:cluster-admins", "system:authenticated"],
+                    },
+                })
             }
             "selfsubjectaccessreviews" => access(&review["spec"], faults, agent),
             // Rules can't express "everything but".
-            _ if faults.forbids_any() => json!({ "resourceRules": [], "nonResourceRules": [], "incomplete": true }),
+            _ if faults.forbids_any() => json!({
+                "resourceRules": [],
+                "nonResourceRules": [],
+                "incomplete": true,
+            }),
             _ => json!({
                 "resourceRules": [{ "verbs": ["*"], "apiGroups": ["*"], "resources": ["*"] }],
-                "nonResourceRules": [{ "verbs": ["*"], "nonResourceURLs": ["*"] }], "incomplete": false,
+                "nonResourceRules": [{ "verbs": ["*"], "nonResourceURLs": ["*"] }],
+                "incomplete": false,
             }),
         };
         reply::json(201, &review)
@@ -48,13 +59,26 @@ fn access(spec: &Value, faults: &FaultInjector, agent: &str) -> Value {
     let plural = text("resource");
     let group = text("group");
     let sub = text("subresource");
-    let mut resource = if group.is_empty() { plural.to_owned() } else { format!("{plural}.{group}") };
+    let mut resource = if group.is_empty() {
+        plural.to_owned()
+    } else {
+        format!("{plural}.{group}")
+    };
     if !sub.is_empty() {
         resource = format!("{resource}/{sub}");
     }
     let verbs: Option<Verb> = serde_json::from_value(asked["verb"].clone()).ok();
     let denied = verbs.is_some_and(|verb| {
-        faults.forbids(&Subject { verb, resource: &resource, namespace: text("namespace"), name: text("name"), agent })
+        faults.forbids(&Subject {
+            verb,
+            resource: &resource,
+            namespace: text("namespace"),
+            name: text("name"),
+            agent,
+        })
     });
-    json!({ "allowed": !denied, "reason": if denied { "denied by a rule of the simulation" } else { "" } })
+    json!({
+        "allowed": !denied,
+        "reason": if denied { "denied by a rule of the simulation" } else { "" },
+    })
 }

@@ -34,42 +34,79 @@ struct FieldTerm {
 
 impl Selector {
     /// Parses the query form of both selectors.
-    pub fn parse(r: &ResourceType, labels: Option<&str>, fields: Option<&str>) -> Result<Self, ApiError> {
-        Ok(Self { labels: parse_labels(labels.unwrap_or_default())?, fields: parse_fields(r, fields.unwrap_or_default())? })
+    pub fn parse(
+        r: &ResourceType,
+        labels: Option<&str>,
+        fields: Option<&str>,
+    ) -> Result<Self, ApiError> {
+        Ok(Self {
+            labels: parse_labels(labels.unwrap_or_default())?,
+            fields: parse_fields(r, fields.unwrap_or_default())?,
+        })
     }
 
     /// Parses `matchLabels` and `matchExpressions`. An empty selector matches everything.
     pub fn of_object(selector: &Value) -> Result<Self, ApiError> {
         let mut labels = Vec::new();
         for (key, value) in selector["matchLabels"].as_object().into_iter().flatten() {
-            labels.push(LabelTerm { key: key.clone(), operator: LabelOperator::In(vec![text(value)]) });
+            labels.push(LabelTerm {
+                key: key.clone(),
+                operator: LabelOperator::In(vec![text(value)]),
+            });
         }
-        for expression in selector["matchExpressions"].as_array().into_iter().flatten() {
-            let values = expression["values"].as_array().into_iter().flatten().map(text).collect();
+        for expression in selector["matchExpressions"]
+            .as_array()
+            .into_iter()
+            .flatten()
+        {
+            let values = expression["values"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .map(text)
+                .collect();
             let operator = match expression["operator"].as_str().unwrap_or_default() {
                 "In" => LabelOperator::In(values),
                 "NotIn" => LabelOperator::NotIn(values),
                 "Exists" => LabelOperator::Exists,
                 "DoesNotExist" => LabelOperator::DoesNotExist,
-                other => return Err(ApiError::bad_request(format!("{other:?} is not a valid label selector operator"))),
+                other => {
+                    return Err(ApiError::bad_request(format!(
+                        "{other:?} is not a valid label selector operator"
+                    )));
+                }
             };
-            labels.push(LabelTerm { key: text(&expression["key"]), operator });
+            labels.push(LabelTerm {
+                key: text(&expression["key"]),
+                operator,
+            });
         }
-        Ok(Self { labels, fields: Vec::new() })
+        Ok(Self {
+            labels,
+            fields: Vec::new(),
+        })
     }
 
     pub fn matches(&self, object: &Value) -> bool {
         let labels = &object["metadata"]["labels"];
-        self.labels.iter().all(|r| r.matches(labels.get(&r.key).and_then(Value::as_str)))
+        self.labels
+            .iter()
+            .all(|r| r.matches(labels.get(&r.key).and_then(Value::as_str)))
             && self.fields.iter().all(|t| t.matches(object))
     }
 
     /// The candidate objects, if an index can narrow them down.
     pub fn narrows<'a>(&'a self, r: &ResourceType, ns: Option<&'a str>) -> Option<IndexFilter<'a>> {
-        let exact = |pointer: &str| self.fields.iter().find(|t| t.equal && t.pointer == pointer).map(|t| t.value.as_str());
+        let exact = |pointer: &str| {
+            self.fields
+                .iter()
+                .find(|t| t.equal && t.pointer == pointer)
+                .map(|t| t.value.as_str())
+        };
         let name = exact("/metadata/name").filter(|_| ns.is_some() || !r.namespaced);
         let node = exact("/spec/nodeName").filter(|_| *r == resources::PODS);
-        name.map(|name| IndexFilter::Named(ns, name)).or_else(|| node.map(|node| IndexFilter::OnNode(ns, node)))
+        name.map(|name| IndexFilter::Named(ns, name))
+            .or_else(|| node.map(|node| IndexFilter::OnNode(ns, node)))
     }
 
     /// Whether everything is selected.
@@ -99,7 +136,16 @@ impl FieldTerm {
 }
 
 fn text(value: &Value) -> String {
-    value.as_str().map_or_else(|| if value.is_null() { String::new() } else { value.to_string() }, str::to_owned)
+    value.as_str().map_or_else(
+        || {
+            if value.is_null() {
+                String::new()
+            } else {
+                value.to_string()
+            }
+        },
+        str::to_owned,
+    )
 }
 
 /// Splits at commas that are not inside parentheses.
@@ -116,15 +162,28 @@ fn terms(text: &str) -> impl Iterator<Item = &str> {
 fn parse_labels(text: &str) -> Result<Vec<LabelTerm>, ApiError> {
     terms(text)
         .map(|term| {
-            parse_label(term).ok_or_else(|| ApiError::bad_request(format!("unable to parse requirement: {term:?} is not valid")))
+            parse_label(term).ok_or_else(|| {
+                ApiError::bad_request(format!(
+                    "unable to parse requirement: {term:?} is not valid"
+                ))
+            })
         })
         .collect()
 }
 
 fn parse_label(term: &str) -> Option<LabelTerm> {
-    let is_key =
-        |key: &str| !key.is_empty() && key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/'));
-    let make = |key: &str, operator| is_key(key.trim()).then(|| LabelTerm { key: key.trim().to_owned(), operator });
+    let is_key = |key: &str| {
+        !key.is_empty()
+            && key
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/'))
+    };
+    let make = |key: &str, operator| {
+        is_key(key.trim()).then(|| LabelTerm {
+            key: key.trim().to_owned(),
+            operator,
+        })
+    };
     if let Some(key) = term.strip_prefix('!') {
         return make(key, LabelOperator::DoesNotExist);
     }
@@ -150,7 +209,14 @@ fn parse_label(term: &str) -> Option<LabelTerm> {
 /// Fields that can be selected on, beyond name and namespace.
 fn selectable(r: &ResourceType) -> &'static [&'static str] {
     if *r == resources::PODS {
-        &["spec.nodeName", "spec.restartPolicy", "spec.schedulerName", "spec.serviceAccountName", "status.phase", "status.podIP"]
+        &[
+            "spec.nodeName",
+            "spec.restartPolicy",
+            "spec.schedulerName",
+            "spec.serviceAccountName",
+            "status.phase",
+            "status.podIP",
+        ]
     } else if *r == resources::NODES {
         &["spec.unschedulable"]
     } else if *r == resources::NAMESPACES {
@@ -158,7 +224,14 @@ fn selectable(r: &ResourceType) -> &'static [&'static str] {
     } else if *r == resources::SECRETS {
         &["type"]
     } else if *r == resources::EVENTS {
-        &["involvedObject.kind", "involvedObject.name", "involvedObject.namespace", "involvedObject.uid", "reason", "type"]
+        &[
+            "involvedObject.kind",
+            "involvedObject.name",
+            "involvedObject.namespace",
+            "involvedObject.uid",
+            "reason",
+            "type",
+        ]
     } else if *r == resources::CERTIFICATESIGNINGREQUESTS {
         &["spec.signerName"]
     } else {
@@ -176,16 +249,23 @@ fn parse_field(r: &ResourceType, term: &str) -> Result<FieldTerm, ApiError> {
     } else if let Some((path, value)) = term.split_once("==").or_else(|| term.split_once('=')) {
         (path, value, true)
     } else {
-        return Err(ApiError::bad_request(format!("invalid selector: {term:?}; can't understand it")));
+        return Err(ApiError::bad_request(format!(
+            "invalid selector: {term:?}; can't understand it"
+        )));
     };
     let path = path.trim();
     if !matches!(path, "metadata.name" | "metadata.namespace") && !selectable(r).contains(&path) {
         return Err(ApiError::bad_request(format!(
-            "Unable to find {:?} that match label selector \"\", field selector {term:?}: field label not supported: {path}",
+            "Unable to find {:?} that match label selector \"\", field selector {term:?}: field \
+             label not supported: {path}",
             r.qualified()
         )));
     }
-    Ok(FieldTerm { pointer: format!("/{}", path.replace('.', "/")), value: value.trim().to_owned(), equal })
+    Ok(FieldTerm {
+        pointer: format!("/{}", path.replace('.', "/")),
+        value: value.trim().to_owned(),
+        equal,
+    })
 }
 
 #[cfg(test)]
@@ -196,11 +276,20 @@ mod tests {
 
     fn check(labels: &str, fields: &str, expect: Option<bool>) {
         let pod = json!({
-            "metadata": { "name": "p", "namespace": "x", "labels": { "app": "web", "tier": "front", "a/b": "" } },
-            "spec": { "nodeName": "n1" }, "status": { "phase": "Running" },
+            "metadata": {
+                "name": "p",
+                "namespace": "x",
+                "labels": { "app": "web", "tier": "front", "a/b": "" },
+            },
+            "spec": { "nodeName": "n1" },
+            "status": { "phase": "Running" },
         });
         let selector = Selector::parse(&resources::PODS, Some(labels), Some(fields)).ok();
-        assert_eq!(selector.map(|s| s.matches(&pod)), expect, "labels {labels:?} fields {fields:?}");
+        assert_eq!(
+            selector.map(|s| s.matches(&pod)),
+            expect,
+            "labels {labels:?} fields {fields:?}"
+        );
     }
 
     #[test]
@@ -235,11 +324,22 @@ mod tests {
     fn object_selectors() {
         let selector = json!({
             "matchLabels": { "app": "web" },
-            "matchExpressions": [{ "key": "tier", "operator": "In", "values": ["front"] }, { "key": "x", "operator": "DoesNotExist" }],
+            "matchExpressions": [
+                { "key": "tier", "operator": "In", "values": ["front"] },
+                { "key": "x", "operator": "DoesNotExist" },
+            ],
         });
         let selector = Selector::of_object(&selector).expect("a valid selector");
-        assert!(selector.matches(&json!({ "metadata": { "labels": { "app": "web", "tier": "front" } } })));
+        assert!(
+            selector
+                .matches(&json!({ "metadata": { "labels": { "app": "web", "tier": "front" } } }))
+        );
         assert!(!selector.matches(&json!({ "metadata": { "labels": { "app": "web" } } })));
-        assert!(Selector::of_object(&json!({ "matchExpressions": [{ "key": "x", "operator": "Near" }] })).is_err());
+        assert!(
+            Selector::of_object(
+                &json!({ "matchExpressions": [{ "key": "x", "operator": "Near" }] })
+            )
+            .is_err()
+        );
     }
 }

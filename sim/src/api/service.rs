@@ -115,7 +115,9 @@ impl ApiService {
             openstack: OnceLock::new(),
             containers: RwLock::default(),
         };
-        Self { inner: Arc::new(inner) }
+        Self {
+            inner: Arc::new(inner),
+        }
     }
 
     pub fn store(&self) -> &Store {
@@ -134,17 +136,34 @@ impl ApiService {
 
     /// Sets the version that `/version` reports, e.g. `v1.29.6`.
     pub fn set_version(&self, git_version: &str) {
-        git_version.clone_into(&mut self.inner.version.write().unwrap_or_else(PoisonError::into_inner));
+        git_version.clone_into(
+            &mut self
+                .inner
+                .version
+                .write()
+                .unwrap_or_else(PoisonError::into_inner),
+        );
     }
 
-    /// Also serves the update graph at [`UPDATE_SERVICE_PATH`], since a rehearsal has no separate server. `document` takes a channel and an architecture; `None` makes the service unreachable.
-    pub fn serve_updates(&self, document: impl Fn(&str, &str) -> Option<Value> + Send + Sync + 'static) {
-        self.inner.updates.get_or_init(|| UpdateService(Box::new(document)));
+    /// Also serves the update graph at [`UPDATE_SERVICE_PATH`], since a rehearsal has no separate
+    /// server. `document` takes a channel and an architecture; `None` makes the service
+    /// unreachable.
+    pub fn serve_updates(
+        &self,
+        document: impl Fn(&str, &str) -> Option<Value> + Send + Sync + 'static,
+    ) {
+        self.inner
+            .updates
+            .get_or_init(|| UpdateService(Box::new(document)));
     }
 
     /// Sets or replaces the backend for `pods/exec`, which is not served without one.
     pub fn run_containers(&self, containers: Arc<dyn Containers>) {
-        *self.inner.containers.write().unwrap_or_else(PoisonError::into_inner) = Some(ContainerRuntime(containers));
+        *self
+            .inner
+            .containers
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = Some(ContainerRuntime(containers));
     }
 
     /// Serves the monitoring API too, under [`PROMETHEUS_PATH`].
@@ -164,9 +183,12 @@ impl ApiService {
         }
     }
 
-    /// Stops or starts the server. Stopping breaks watches and refuses connections. After a start, every request gets 403 for a few seconds.
+    /// Stops or starts the server. Stopping breaks watches and refuses connections. After a start,
+    /// every request gets 403 for a few seconds.
     pub fn set_reachable(&self, reachable: bool) {
-        self.inner.uptime.run(reachable, self.inner.store.clock().now());
+        self.inner
+            .uptime
+            .run(reachable, self.inner.store.clock().now());
     }
 
     /// Stops the server and starts it again at once, as an update does.
@@ -177,7 +199,10 @@ impl ApiService {
 
     /// Delays each response on the client's clock, to simulate network latency.
     pub fn set_latency(&self, latency: Duration) {
-        self.inner.latency_micros.store(u64::try_from(latency.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.inner.latency_micros.store(
+            u64::try_from(latency.as_micros()).unwrap_or(u64::MAX),
+            Ordering::Relaxed,
+        );
     }
 
     /// Starts or ends a network partition from the server, its hosts and their cloud.
@@ -209,11 +234,20 @@ impl ApiService {
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
         let (parts, body) = request.into_parts();
-        // The cloud and the hosts are separate machines, so they respond regardless of the cluster's state.
-        let openstack = self.inner.openstack.get().filter(|_| openstack::serves(parts.uri.path()));
+        // The cloud and the hosts are separate machines, so they respond regardless of the
+        // cluster's state.
+        let openstack = self
+            .inner
+            .openstack
+            .get()
+            .filter(|_| openstack::serves(parts.uri.path()));
         let is_host = is_host(parts.uri.path());
         let uptime = &self.inner.uptime;
-        let way = if is_host || openstack.is_some() { !uptime.is_cut_off() } else { uptime.is_reachable() };
+        let way = if is_host || openstack.is_some() {
+            !uptime.is_cut_off()
+        } else {
+            uptime.is_reachable()
+        };
         if !way {
             return Err(ConnectionLost::Refused);
         }
@@ -221,19 +255,30 @@ impl ApiService {
             Ok(body) => body.to_bytes(),
             Err(error) if error.is::<http_body_util::LengthLimitError>() => {
                 let message = format!("Request entity too large: limit is {MAX_BODY_BYTES}");
-                return Ok(self.stamped(reply::error(&ApiError::new(413, "RequestEntityTooLarge", message))));
+                return Ok(self.stamped(reply::error(&ApiError::new(
+                    413,
+                    "RequestEntityTooLarge",
+                    message,
+                ))));
             }
             Err(_) => return Err(ConnectionLost::Reset),
         };
         if let Some(openstack) = openstack {
-            return openstack.answer(&parts, &body).map(|reply| self.stamped(reply));
+            return openstack
+                .answer(&parts, &body)
+                .map(|reply| self.stamped(reply));
         }
         let mut incoming = IncomingRequest::of(&parts);
         if is_host {
-            return self.host(&parts, &body, incoming).map(|reply| self.stamped(reply));
+            return self
+                .host(&parts, &body, incoming)
+                .map(|reply| self.stamped(reply));
         }
         let running = self.containers().filter(|_| incoming.is_exec());
-        if running.as_ref().is_some_and(|containers| !containers.is_act(&exec::words(&parts))) {
+        if running
+            .as_ref()
+            .is_some_and(|containers| !containers.is_act(&exec::words(&parts)))
+        {
             incoming.verb = Verb::Get;
         }
         let verdict = self.inner.faults.evaluate(&incoming.subject());
@@ -249,7 +294,12 @@ impl ApiService {
 
     /// The exec backend, if any.
     pub fn containers(&self) -> Option<Arc<dyn Containers>> {
-        self.inner.containers.read().unwrap_or_else(PoisonError::into_inner).as_ref().map(|running| Arc::clone(&running.0))
+        self.inner
+            .containers
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .as_ref()
+            .map(|running| Arc::clone(&running.0))
     }
 
     /// Handles an exec request.
@@ -279,23 +329,38 @@ impl ApiService {
         }
         command.run_detached(containers.as_ref()).await;
         match &verdict.effect {
-            Some(FaultEffect::Status { code, retry_after_seconds, .. }) => {
-                Ok(reply::error(&scripted(*code, *retry_after_seconds)))
-            }
+            Some(FaultEffect::Status {
+                code,
+                retry_after_seconds,
+                ..
+            }) => Ok(reply::error(&scripted(*code, *retry_after_seconds))),
             Some(_) | None => Err(ConnectionLost::Reset),
         }
     }
 
     /// Checks whether the request is allowed now.
-    fn admit(&self, parts: &Parts, incoming: &IncomingRequest, expired: bool) -> Result<(), ApiError> {
+    fn admit(
+        &self,
+        parts: &Parts,
+        incoming: &IncomingRequest,
+        expired: bool,
+    ) -> Result<(), ApiError> {
         // Prometheus has its own authentication.
         if incoming.path.starts_with(PROMETHEUS_PATH) {
             return Ok(());
         }
         self.inner.auth.check(&parts.headers, expired)?;
         // The update service is another server.
-        let starting = incoming.path != UPDATE_SERVICE_PATH && self.inner.uptime.is_starting(self.inner.store.clock().now());
-        if starting { Err(forbidden(incoming)) } else { Ok(()) }
+        let starting = incoming.path != UPDATE_SERVICE_PATH
+            && self
+                .inner
+                .uptime
+                .is_starting(self.inner.store.clock().now());
+        if starting {
+            Err(forbidden(incoming))
+        } else {
+            Ok(())
+        }
     }
 
     fn decide(
@@ -305,7 +370,11 @@ impl ApiService {
         incoming: &IncomingRequest,
         verdict: &FaultDecision,
     ) -> Result<Reply, ConnectionLost> {
-        if let Err(error) = self.admit(parts, incoming, verdict.effect == Some(FaultEffect::ExpiredToken)) {
+        if let Err(error) = self.admit(
+            parts,
+            incoming,
+            verdict.effect == Some(FaultEffect::ExpiredToken),
+        ) {
             return Ok(self.refused(parts, body, incoming, &error));
         }
         match &verdict.effect {
@@ -315,7 +384,11 @@ impl ApiService {
                 drop(self.execute(parts, body, incoming, None));
                 Err(ConnectionLost::Reset)
             }
-            Some(FaultEffect::Status { code, retry_after_seconds, applied }) => {
+            Some(FaultEffect::Status {
+                code,
+                retry_after_seconds,
+                applied,
+            }) => {
                 let error = scripted(*code, *retry_after_seconds);
                 if !applied {
                     return Ok(self.refused(parts, body, incoming, &error));
@@ -323,22 +396,41 @@ impl ApiService {
                 drop(self.execute(parts, body, incoming, None));
                 Ok(reply::error(&error))
             }
-            Some(FaultEffect::Forbidden) => Ok(self.refused(parts, body, incoming, &forbidden(incoming))),
+            Some(FaultEffect::Forbidden) => {
+                Ok(self.refused(parts, body, incoming, &forbidden(incoming)))
+            }
             effect @ (Some(
-                FaultEffect::DropWatch { .. } | FaultEffect::ExpireWatch | FaultEffect::ExpiredToken | FaultEffect::Delay { .. },
+                FaultEffect::DropWatch { .. }
+                | FaultEffect::ExpireWatch
+                | FaultEffect::ExpiredToken
+                | FaultEffect::Delay { .. },
             )
             | None) => Ok(self.execute(parts, body, incoming, effect.as_ref())),
         }
     }
 
     /// Carries a request out and records it.
-    fn execute(&self, parts: &Parts, body: &Bytes, incoming: &IncomingRequest, effect: Option<&FaultEffect>) -> Reply {
-        let reply = self.answer(parts, body.clone(), incoming, effect).unwrap_or_else(|error| reply::error(&error));
+    fn execute(
+        &self,
+        parts: &Parts,
+        body: &Bytes,
+        incoming: &IncomingRequest,
+        effect: Option<&FaultEffect>,
+    ) -> Reply {
+        let reply = self
+            .answer(parts, body.clone(), incoming, effect)
+            .unwrap_or_else(|error| reply::error(&error));
         self.record(parts, body, incoming, reply.status().as_u16());
         reply
     }
 
-    fn refused(&self, parts: &Parts, body: &Bytes, incoming: &IncomingRequest, error: &ApiError) -> Reply {
+    fn refused(
+        &self,
+        parts: &Parts,
+        body: &Bytes,
+        incoming: &IncomingRequest,
+        error: &ApiError,
+    ) -> Reply {
         self.record(parts, body, incoming, error.code);
         reply::error(error)
     }
@@ -355,15 +447,38 @@ impl ApiService {
             });
         }
         if incoming.target.is_some() && incoming.verb.writes() {
-            let path = parts.uri.path_and_query().map_or_else(|| incoming.path.clone(), ToString::to_string);
-            let body = if body.is_empty() { Value::Null } else { super::request::parse_body(body).unwrap_or(Value::Null) };
+            let path = parts
+                .uri
+                .path_and_query()
+                .map_or_else(|| incoming.path.clone(), ToString::to_string);
+            let body = if body.is_empty() {
+                Value::Null
+            } else {
+                super::request::parse_body(body).unwrap_or(Value::Null)
+            };
             let who = format!("{} {}", review::USER, incoming.agent);
             let at = self.inner.store.clock().now();
-            self.inner.audit.wrote(AuditRecord { at, who, verb: incoming.verb.to_string(), path, body, code });
+            self.inner.audit.wrote(AuditRecord {
+                at,
+                who,
+                verb: incoming.verb.to_string(),
+                path,
+                body,
+                code,
+            });
         } else {
-            let resource = if incoming.target.is_some() { incoming.label.clone() } else { incoming.path.clone() };
-            let unpaged = incoming.target.is_some() && incoming.verb == Verb::List && !incoming.paged;
-            self.inner.audit.read(ReadKey { verb: incoming.verb.to_string(), resource, unpaged });
+            let resource = if incoming.target.is_some() {
+                incoming.label.clone()
+            } else {
+                incoming.path.clone()
+            };
+            let unpaged =
+                incoming.target.is_some() && incoming.verb == Verb::List && !incoming.paged;
+            self.inner.audit.read(ReadKey {
+                verb: incoming.verb.to_string(),
+                resource,
+                unpaged,
+            });
         }
     }
 
@@ -375,17 +490,27 @@ impl ApiService {
         effect: Option<&FaultEffect>,
     ) -> Result<Reply, ApiError> {
         let store = &self.inner.store;
-        let Some(target) = incoming.target.clone() else { return self.answer_beside(parts, &body, incoming) };
+        let Some(target) = incoming.target.clone() else {
+            return self.answer_beside(parts, &body, incoming);
+        };
         let request = ApiRequest::parse(parts, target, body)?;
         let part = request.target.subresource.as_deref();
         match (request.verb, part) {
             (Verb::Create, Some("eviction")) => {
-                let _one_at_a_time = self.inner.evictions.lock().unwrap_or_else(PoisonError::into_inner);
+                let _one_at_a_time = self
+                    .inner
+                    .evictions
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner);
                 eviction::evict(store, &request)
             }
-            (_, Some(part @ ("exec" | "attach" | "portforward" | "log" | "binding"))) => Err(read::not_simulated(part)),
+            (_, Some(part @ ("exec" | "attach" | "portforward" | "log" | "binding"))) => {
+                Err(read::not_simulated(part))
+            }
             (Verb::Delete | Verb::Create | Verb::DeleteCollection, Some(_)) => {
-                Err(ApiError::method_not_allowed("the server does not allow this method on the requested resource"))
+                Err(ApiError::method_not_allowed(
+                    "the server does not allow this method on the requested resource",
+                ))
             }
             (Verb::Get, _) => read::get(store, &request),
             (Verb::List, _) => read::list(store, &request),
@@ -409,13 +534,27 @@ impl ApiService {
             connection: self.inner.uptime.connect(),
             expired: effect == Some(&FaultEffect::ExpireWatch),
         };
-        let watch = WatchStream::open(&self.inner.store, request, limits, self.inner.audit.watching())?;
+        let watch = WatchStream::open(
+            &self.inner.store,
+            request,
+            limits,
+            self.inner.audit.watching(),
+        )?;
         let media = HeaderValue::from_static("application/json");
-        Ok(reply::with_body(200, SimBody::stream(watch.into_stream()), media))
+        Ok(reply::with_body(
+            200,
+            SimBody::stream(watch.into_stream()),
+            media,
+        ))
     }
 
     /// Handles non-resource requests.
-    fn answer_beside(&self, parts: &Parts, body: &Bytes, incoming: &IncomingRequest) -> Result<Reply, ApiError> {
+    fn answer_beside(
+        &self,
+        parts: &Parts,
+        body: &Bytes,
+        incoming: &IncomingRequest,
+    ) -> Result<Reply, ApiError> {
         let accept = header_text(&parts.headers, header::ACCEPT);
         let path = incoming.path.as_str();
         match path.trim_end_matches('/') {
@@ -424,36 +563,84 @@ impl ApiService {
             UPDATE_SERVICE_PATH => return self.update_graph(parts.uri.query().unwrap_or_default()),
             _ => {}
         }
-        if let Some(monitoring) = self.inner.monitoring.get().filter(|_| path.starts_with(PROMETHEUS_PATH)) {
+        if let Some(monitoring) = self
+            .inner
+            .monitoring
+            .get()
+            .filter(|_| path.starts_with(PROMETHEUS_PATH))
+        {
             return monitoring.answer(path, parts, body, self.inner.store.clock().now());
         }
-        if let Some(answer) = discovery::answer(path, &accept).or_else(|| openapi::answer(path, &accept)) {
+        if let Some(answer) =
+            discovery::answer(path, &accept).or_else(|| openapi::answer(path, &accept))
+        {
             return Ok(answer);
         }
-        review::answer(path, body, &self.inner.store, &self.inner.faults, &incoming.agent)
-            .unwrap_or_else(|| Err(ApiError::no_such_path()))
+        review::answer(
+            path,
+            body,
+            &self.inner.store,
+            &self.inner.faults,
+            &incoming.agent,
+        )
+        .unwrap_or_else(|| Err(ApiError::no_such_path()))
     }
 
     fn update_graph(&self, query: &str) -> Result<Reply, ApiError> {
-        let parameter = |key| query.split('&').find_map(|pair| pair.strip_prefix(key)).unwrap_or_default();
-        let updates = self.inner.updates.get().ok_or_else(ApiError::no_such_path)?;
-        let unreachable = || ApiError::new(503, "ServiceUnavailable", "no update service can be reached from this cluster");
-        Ok(reply::json(200, &updates.0(parameter("channel="), parameter("arch=")).ok_or_else(unreachable)?))
+        let parameter = |key| {
+            query
+                .split('&')
+                .find_map(|pair| pair.strip_prefix(key))
+                .unwrap_or_default()
+        };
+        let updates = self
+            .inner
+            .updates
+            .get()
+            .ok_or_else(ApiError::no_such_path)?;
+        let unreachable = || {
+            ApiError::new(
+                503,
+                "ServiceUnavailable",
+                "no update service can be reached from this cluster",
+            )
+        };
+        Ok(reply::json(
+            200,
+            &updates.0(parameter("channel="), parameter("arch=")).ok_or_else(unreachable)?,
+        ))
     }
 
     fn version(&self) -> Value {
-        let version = self.inner.version.read().unwrap_or_else(PoisonError::into_inner);
+        let version = self
+            .inner
+            .version
+            .read()
+            .unwrap_or_else(PoisonError::into_inner);
         let mut numbers = version.trim_start_matches('v').split('.');
         let major = numbers.next().unwrap_or("1");
         let minor = numbers.next().unwrap_or("29");
         json!({
-            "major": major, "minor": minor, "gitVersion": *version, "gitCommit": "", "gitTreeState": "clean",
-            "buildDate": "1970-01-01T00:00:00Z", "goVersion": "", "compiler": "", "platform": "linux/amd64",
+            "major": major,
+            "minor": minor,
+            "gitVersion": *version,
+            "gitCommit": "",
+            "gitTreeState": "clean",
+            "buildDate": "1970-01-01T00:00:00Z",
+            "goVersion": "",
+            "compiler": "",
+            "platform": "linux/amd64",
         })
     }
 
     fn stamped(&self, mut reply: Reply) -> Reply {
-        let date = self.inner.store.clock().now().format("%a, %d %b %Y %H:%M:%S GMT").to_string();
+        let date = self
+            .inner
+            .store
+            .clock()
+            .now()
+            .format("%a, %d %b %Y %H:%M:%S GMT")
+            .to_string();
         if let Ok(date) = HeaderValue::from_str(&date) {
             reply.headers_mut().insert(header::DATE, date);
         }
@@ -488,12 +675,22 @@ where
 
 pub(super) fn scripted(code: u16, retry_after_seconds: Option<u32>) -> ApiError {
     let (reason, message) = match code {
-        429 => ("TooManyRequests", "the server has received too many requests and has asked us to try again later"),
-        500 => ("InternalError", "Internal error occurred: etcdserver: leader changed"),
-        503 => ("ServiceUnavailable", "the server is currently unable to handle the request"),
+        429 => (
+            "TooManyRequests",
+            "the server has received too many requests and has asked us to try again later",
+        ),
+        500 => (
+            "InternalError",
+            "Internal error occurred: etcdserver: leader changed",
+        ),
+        503 => (
+            "ServiceUnavailable",
+            "the server is currently unable to handle the request",
+        ),
         504 => (
             "Timeout",
-            "the server was unable to return a response in the time allotted, but may still be processing the request",
+            "the server was unable to return a response in the time allotted, but may still be \
+             processing the request",
         ),
         _ => ("", "this response was injected by the simulation"),
     };
@@ -510,19 +707,32 @@ fn forbidden(incoming: &IncomingRequest) -> ApiError {
         return ApiError::new(
             403,
             "Forbidden",
-            format!("forbidden: User \"{}\" cannot {} path \"{}\"", review::USER, subject.verb, incoming.path),
+            format!(
+                "forbidden: User \"{}\" cannot {} path \"{}\"",
+                review::USER,
+                subject.verb,
+                incoming.path
+            ),
         );
     };
     let r = target.resource;
     let name = subject.name;
-    let plural = target.subresource.as_ref().map_or_else(|| r.plural.to_owned(), |s| format!("{}/{s}", r.plural));
+    let plural = target
+        .subresource
+        .as_ref()
+        .map_or_else(|| r.plural.to_owned(), |s| format!("{}/{s}", r.plural));
     let scope = match target.ns() {
         Some(ns) => format!("in the namespace \"{ns}\""),
         None => "at the cluster scope".to_owned(),
     };
-    let named = if name.is_empty() { r.qualified() } else { format!("{} \"{name}\"", r.qualified()) };
+    let named = if name.is_empty() {
+        r.qualified()
+    } else {
+        format!("{} \"{name}\"", r.qualified())
+    };
     let message = format!(
-        "{named} is forbidden: User \"{}\" cannot {} resource \"{plural}\" in API group \"{}\" {scope}",
+        "{named} is forbidden: User \"{}\" cannot {} resource \"{plural}\" in API group \"{}\" \
+         {scope}",
         review::USER,
         subject.verb,
         r.group
@@ -531,7 +741,10 @@ fn forbidden(incoming: &IncomingRequest) -> ApiError {
 }
 
 /// Sends a request over an in-memory connection, because only a connection can be upgraded.
-async fn serve_in_memory<B>(service: ApiService, request: Request<B>) -> Result<Reply, ConnectionLost>
+async fn serve_in_memory<B>(
+    service: ApiService,
+    request: Request<B>,
+) -> Result<Reply, ConnectionLost>
 where
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
@@ -541,7 +754,9 @@ where
         let service = service.clone();
         async move { service.handle(request).await }
     });
-    let server = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(theirs), handler).with_upgrades();
+    let server = hyper::server::conn::http1::Builder::new()
+        .serve_connection(TokioIo::new(theirs), handler)
+        .with_upgrades();
     tokio::spawn(async move {
         if let Err(error) = server.await {
             tracing::debug!(%error, "an in-memory connection failed");
@@ -549,16 +764,27 @@ where
     });
     let (parts, _) = request.into_parts();
     let request = Request::from_parts(parts, Empty::<Bytes>::new());
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(ours)).await.map_err(|_| ConnectionLost::Reset)?;
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(ours))
+        .await
+        .map_err(|_| ConnectionLost::Reset)?;
     tokio::spawn(async move {
         if let Err(error) = connection.with_upgrades().await {
             tracing::debug!(%error, "an in-memory connection failed");
         }
     });
-    let reply = sender.send_request(request).await.map_err(|_| ConnectionLost::Reset)?;
+    let reply = sender
+        .send_request(request)
+        .await
+        .map_err(|_| ConnectionLost::Reset)?;
     let (parts, body) = reply.into_parts();
     let switched = parts.status == http::StatusCode::SWITCHING_PROTOCOLS;
-    let body = if switched { Bytes::new() } else { body.collect().await.map_err(|_| ConnectionLost::Reset)?.to_bytes() };
+    let body = if switched {
+        Bytes::new()
+    } else {
+        body.collect()
+            .await
+            .map_err(|_| ConnectionLost::Reset)?
+            .to_bytes()
+    };
     Ok(Response::from_parts(parts, SimBody::whole(body)))
 }

@@ -3,7 +3,8 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use tokio::sync::watch;
 
-/// A new server responds before it has loaded its roles. Until then all but `system:masters` get 403.
+/// A new server responds before it has loaded its roles. Until then all but `system:masters`
+/// get 403.
 const READS_ROLES: TimeDelta = TimeDelta::seconds(3);
 
 /// The state of the server's process, and of the network in front of it.
@@ -59,7 +60,10 @@ impl Uptime {
 
     /// Whether the server has not read its roles yet.
     pub(super) fn is_starting(&self, now: DateTime<Utc>) -> bool {
-        self.0.borrow().started.is_some_and(|started| now - started < READS_ROLES)
+        self.0
+            .borrow()
+            .started
+            .is_some_and(|started| now - started < READS_ROLES)
     }
 
     /// Opens a connection.

@@ -67,17 +67,32 @@ enum WatchPhase {
 }
 
 impl WatchStream {
-    pub(super) fn open(store: &Store, request: &ApiRequest, limits: WatchLimits, open: WatchGuard) -> Result<Self, ApiError> {
+    pub(super) fn open(
+        store: &Store,
+        request: &ApiRequest,
+        limits: WatchLimits,
+        open: WatchGuard,
+    ) -> Result<Self, ApiError> {
         let query = &request.query;
         let initial = query.get("sendInitialEvents").map(|v| v == "true");
         if initial.is_some() && query.get("resourceVersionMatch") != Some("NotOlderThan") {
             let message = "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan";
-            let cause = StatusCause::new("FieldValueForbidden", "resourceVersionMatch", format!("Forbidden: {message}"));
-            return Err(
-                ApiError::new(422, "Invalid", format!("ListOptions.meta.k8s.io \"\" is invalid: {message}")).because(&[cause])
+            let cause = StatusCause::new(
+                "FieldValueForbidden",
+                "resourceVersionMatch",
+                format!("Forbidden: {message}"),
             );
+            return Err(ApiError::new(
+                422,
+                "Invalid",
+                format!("ListOptions.meta.k8s.io \"\" is invalid: {message}"),
+            )
+            .because(&[cause]));
         }
-        let timeout = query.number("timeoutSeconds")?.filter(|s| *s > 0).map_or(DEFAULT_TIMEOUT, Duration::from_secs);
+        let timeout = query
+            .number("timeoutSeconds")?
+            .filter(|s| *s > 0)
+            .map_or(DEFAULT_TIMEOUT, Duration::from_secs);
         let bookmarks = query.is_true("allowWatchBookmarks");
         let revision = read::revision(request)?;
         let mut watch = Self {
@@ -99,7 +114,10 @@ impl WatchStream {
         };
         if watch.limits.expired {
             let asked = watch.cursor;
-            watch.fail(&ApiError::expired(format!("too old resource version: {asked} ({})", store.revision())));
+            watch.fail(&ApiError::expired(format!(
+                "too old resource version: {asked} ({})",
+                store.revision()
+            )));
         } else if initial.unwrap_or(revision.is_none()) {
             watch.start_with_everything(bookmarks && initial == Some(true))?;
         } else if revision.is_none() {
@@ -130,7 +148,13 @@ impl WatchStream {
                     self.queue.clear();
                     self.limits.drop_after = None;
                     self.state = WatchPhase::Closing;
-                    return Some((Err(io::Error::new(io::ErrorKind::ConnectionReset, "the watch was cut off")), self));
+                    return Some((
+                        Err(io::Error::new(
+                            io::ErrorKind::ConnectionReset,
+                            "the watch was cut off",
+                        )),
+                        self,
+                    ));
                 }
                 WatchPhase::Closing => return None,
                 WatchPhase::Open => {}
@@ -161,18 +185,27 @@ impl WatchStream {
     }
 
     fn pass_on(&mut self, change: &StoreChange) {
-        let here = self.namespace.as_deref().is_none_or(|ns| change.object["metadata"]["namespace"] == ns);
+        let here = self
+            .namespace
+            .as_deref()
+            .is_none_or(|ns| change.object["metadata"]["namespace"] == ns);
         if !here {
             return;
         }
-        let was = change.previous.as_ref().is_some_and(|o| self.selector.matches(o));
+        let was = change
+            .previous
+            .as_ref()
+            .is_some_and(|o| self.selector.matches(o));
         let is = change.kind != ChangeKind::Deleted && self.selector.matches(&change.object);
         match (was, is) {
             (false, true) => self.send("ADDED", &change.object),
             (true, true) => self.send("MODIFIED", &change.object),
-            (true, false) if change.kind == ChangeKind::Deleted => self.send("DELETED", &change.object),
+            (true, false) if change.kind == ChangeKind::Deleted => {
+                self.send("DELETED", &change.object)
+            }
             (true, false) => {
-                // The object still exists but no longer matches, so the watcher sees its last known state deleted.
+                // The object still exists but no longer matches, so the watcher sees its last known
+                // state deleted.
                 let mut known = change.previous.as_deref().cloned().unwrap_or_default();
                 known["metadata"]["resourceVersion"] = json!(change.revision.to_string());
                 self.send("DELETED", &Arc::new(known));
@@ -195,7 +228,9 @@ impl WatchStream {
             }
         };
         // A redundant bookmark would only keep virtual time busy.
-        let bookmark_at = self.bookmark_at.filter(|_| self.cursor > self.sent_revision);
+        let bookmark_at = self
+            .bookmark_at
+            .filter(|_| self.cursor > self.sent_revision);
         let state = tokio::select! {
             alive = self.revisions.changed() => if alive.is_err() { WatchPhase::Closing } else { WatchPhase::Open },
             () = until(bookmark_at) => WatchPhase::Open,
@@ -210,10 +245,17 @@ impl WatchStream {
     }
 
     fn start_with_everything(&mut self, announce_end: bool) -> Result<(), ApiError> {
-        let (revision, objects) = self.store.snapshot(self.resource, self.namespace.as_deref(), None)?;
+        let (revision, objects) =
+            self.store
+                .snapshot(self.resource, self.namespace.as_deref(), None)?;
         self.cursor = revision;
         self.sent_revision = revision;
-        for object in objects.iter().filter(|o| self.selector.matches(o)).cloned().collect::<Vec<_>>() {
+        for object in objects
+            .iter()
+            .filter(|o| self.selector.matches(o))
+            .cloned()
+            .collect::<Vec<_>>()
+        {
             self.send("ADDED", &object);
         }
         if announce_end {
@@ -223,11 +265,16 @@ impl WatchStream {
     }
 
     fn bookmark(&mut self, initial_events_end: bool) {
-        let mut meta = json!({ "resourceVersion": self.cursor.to_string(), "creationTimestamp": null });
+        let mut meta =
+            json!({ "resourceVersion": self.cursor.to_string(), "creationTimestamp": null });
         if initial_events_end {
             meta["annotations"] = json!({ "k8s.io/initial-events-end": "true" });
         }
-        let object = json!({ "kind": self.resource.kind, "apiVersion": self.resource.api_version(), "metadata": meta });
+        let object = json!({
+            "kind": self.resource.kind,
+            "apiVersion": self.resource.api_version(),
+            "metadata": meta,
+        });
         self.send("BOOKMARK", &Arc::new(object));
         self.sent_revision = self.cursor;
         self.bookmark_at = Some(self.store.clock().now() + BOOKMARK_EVERY);
@@ -246,18 +293,31 @@ impl WatchStream {
                 let mut rendered = self.row(rows, object, now);
                 // Columns are sent once; clients keep them.
                 if std::mem::replace(&mut self.headed, true) {
-                    rendered.as_object_mut().map(|t| t.remove("columnDefinitions"));
+                    rendered
+                        .as_object_mut()
+                        .map(|t| t.remove("columnDefinitions"));
                 }
                 Arc::new(rendered)
             }
-            Accept::Object | Accept::Metadata => render_one(self.resource, self.accept, object, now),
+            Accept::Object | Accept::Metadata => {
+                render_one(self.resource, self.accept, object, now)
+            }
         };
-        self.queue.push_back(line(&WatchLine { kind, object: &rendered }));
+        self.queue.push_back(line(&WatchLine {
+            kind,
+            object: &rendered,
+        }));
     }
 
     fn row(&self, rows: RowObject, object: &Arc<Value>, now: DateTime<Utc>) -> Value {
         let meta = json!({ "resourceVersion": object["metadata"]["resourceVersion"] });
-        table(self.resource, rows, std::slice::from_ref(object), &meta, now)
+        table(
+            self.resource,
+            rows,
+            std::slice::from_ref(object),
+            &meta,
+            now,
+        )
     }
 }
 

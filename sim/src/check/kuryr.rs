@@ -20,16 +20,34 @@ impl CloudBaseline {
     /// Captures the current cloud state.
     pub fn of(cloud: &OpenStack) -> Self {
         let lost = cloud.lock().lost.len();
-        Self { lost, objects: cloud.objects().into_iter().map(|object| (object.id.clone(), object)).collect() }
+        Self {
+            lost,
+            objects: cloud
+                .objects()
+                .into_iter()
+                .map(|object| (object.id.clone(), object))
+                .collect(),
+        }
     }
 
-    /// Checks that objects not owned by this cluster's Kuryr are unchanged. The cluster's trunks may lose only Kuryr's sub-ports. A floating IP may be detached from a Kuryr port. Objects the cloud controller has created since must not have been deleted.
+    /// Checks that objects not owned by this cluster's Kuryr are unchanged. The cluster's trunks
+    /// may lose only Kuryr's sub-ports. A floating IP may be detached from a Kuryr port. Objects
+    /// the cloud controller has created since must not have been deleted.
     pub fn check_others(&self, cloud: &OpenStack) -> Vec<Violation> {
         let now = Self::of(cloud);
-        let others = self.objects.values().filter(|object| object.owner != Some(CloudOwner::Kuryr));
-        let mut broken: Vec<String> = others.filter_map(|then| self.differs(then, now.objects.get(&then.id))).collect();
+        let others = self
+            .objects
+            .values()
+            .filter(|object| object.owner != Some(CloudOwner::Kuryr));
+        let mut broken: Vec<String> = others
+            .filter_map(|then| self.differs(then, now.objects.get(&then.id)))
+            .collect();
         let state = cloud.lock();
-        let later = state.lost.iter().skip(self.lost).filter(|lost| self.is_new_or_kuryrs(&lost.id));
+        let later = state
+            .lost
+            .iter()
+            .skip(self.lost)
+            .filter(|lost| self.is_new_or_kuryrs(&lost.id));
         broken.extend(later.filter_map(|lost| self.differs(lost, None)));
         broken.into_iter().map(Violation).collect()
     }
@@ -38,13 +56,19 @@ impl CloudBaseline {
     ///
     /// Floating IPs and rules in the machines' security groups may remain, and are not listed.
     pub fn left_of_kuryr(cloud: &OpenStack) -> Vec<String> {
-        let kuryrs = cloud
+        let kuryrs = cloud.objects().into_iter().filter(|object| {
+            object.owner == Some(CloudOwner::Kuryr) && object.kind != CloudKind::FloatingIp
+        });
+        let mut left: Vec<String> = kuryrs.map(|object| described(&object)).collect();
+        let trunks = cloud
             .objects()
             .into_iter()
-            .filter(|object| object.owner == Some(CloudOwner::Kuryr) && object.kind != CloudKind::FloatingIp);
-        let mut left: Vec<String> = kuryrs.map(|object| described(&object)).collect();
-        let trunks = cloud.objects().into_iter().filter(|o| o.kind == CloudKind::Trunk && o.owner == Some(CloudOwner::Cluster));
-        let with_subs = trunks.filter(|trunk| trunk.object["sub_ports"].as_array().is_some_and(|subs| !subs.is_empty()));
+            .filter(|o| o.kind == CloudKind::Trunk && o.owner == Some(CloudOwner::Cluster));
+        let with_subs = trunks.filter(|trunk| {
+            trunk.object["sub_ports"]
+                .as_array()
+                .is_some_and(|subs| !subs.is_empty())
+        });
         left.extend(with_subs.map(|trunk| format!("sub-ports of {}", described(&trunk))));
         left
     }
@@ -54,7 +78,8 @@ impl CloudBaseline {
             return Some(format!("{} of {:?} is gone", described(then), then.owner));
         };
         // The cluster's own servers record their last reboot.
-        let is_own_server = then.kind == CloudKind::Server && then.owner == Some(CloudOwner::Cluster);
+        let is_own_server =
+            then.kind == CloudKind::Server && then.owner == Some(CloudOwner::Cluster);
         if is_own_server
             || now.object == then.object
             || self.left_kuryrs_port_only(then, now)
@@ -62,15 +87,28 @@ impl CloudBaseline {
         {
             return None;
         }
-        Some(format!("{} of {:?} changed: {} became {}", described(then), then.owner, then.object, now.object))
+        Some(format!(
+            "{} of {:?} changed: {} became {}",
+            described(then),
+            then.owner,
+            then.object,
+            now.object
+        ))
     }
 
     fn is_new_or_kuryrs(&self, id: &str) -> bool {
-        self.objects.get(id).is_none_or(|object| object.owner == Some(CloudOwner::Kuryr))
+        self.objects
+            .get(id)
+            .is_none_or(|object| object.owner == Some(CloudOwner::Kuryr))
     }
 
     fn left_kuryrs_port_only(&self, then: &CloudObject, now: &CloudObject) -> bool {
-        let rest = |floating| without(floating, &["port_id", "router_id", "fixed_ip_address", "status"]);
+        let rest = |floating| {
+            without(
+                floating,
+                &["port_id", "router_id", "fixed_ip_address", "status"],
+            )
+        };
         then.kind == CloudKind::FloatingIp
             && self.is_new_or_kuryrs(text(&then.object, "/port_id"))
             && rest(&then.object) == rest(&now.object)
@@ -80,15 +118,25 @@ impl CloudBaseline {
         if then.kind != CloudKind::Trunk {
             return false;
         }
-        let rest = |trunk| without(trunk, &["sub_ports", "updated_at", "revision_number", "status"]);
+        let rest = |trunk| {
+            without(
+                trunk,
+                &["sub_ports", "updated_at", "revision_number", "status"],
+            )
+        };
         let subs = |trunk: &Value| trunk["sub_ports"].as_array().cloned().unwrap_or_default();
         let before = subs(&then.object);
         let after = subs(&now.object);
         let is_kuryrs = |sub: &Value| self.is_new_or_kuryrs(text(sub, "/port_id"));
-        let lost_only_kuryrs = before.iter().filter(|sub| !after.contains(sub)).all(is_kuryrs);
+        let lost_only_kuryrs = before
+            .iter()
+            .filter(|sub| !after.contains(sub))
+            .all(is_kuryrs);
         rest(&then.object) == rest(&now.object)
             && lost_only_kuryrs
-            && after.iter().all(|sub| is_kuryrs(sub) || before.contains(sub))
+            && after
+                .iter()
+                .all(|sub| is_kuryrs(sub) || before.contains(sub))
     }
 }
 
@@ -101,6 +149,15 @@ fn without(object: &Value, keys: &[&str]) -> Value {
 }
 
 fn described(object: &CloudObject) -> String {
-    let name = if object.kind == CloudKind::FloatingIp { "/floating_ip_address" } else { "/name" };
-    format!("{} {:?} ({})", object.kind.one(), text(&object.object, name), object.id)
+    let name = if object.kind == CloudKind::FloatingIp {
+        "/floating_ip_address"
+    } else {
+        "/name"
+    };
+    format!(
+        "{} {:?} ({})",
+        object.kind.one(),
+        text(&object.object, name),
+        object.id
+    )
 }

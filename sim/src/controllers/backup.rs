@@ -23,8 +23,8 @@ const TAKES: (f64, f64) = (2.0, 0.3);
 
 /// The condition before any backup is requested.
 pub(crate) fn not_asked_yet() -> ConditionValue {
-    let message =
-        "The etcd backup controller is starting, and will decide if recent backups are available or if a backup is required";
+    let message = "The etcd backup controller is starting, and will decide if recent backups are \
+         available or if a backup is required";
     ConditionValue::new("Unknown", "ControllerStarted", message)
 }
 
@@ -41,12 +41,19 @@ impl BackupController {
 
     /// Starts the backup pod.
     fn begin(&mut self, cx: &ReconcileContext<'_>, version: &str) -> Option<ConditionValue> {
-        let is_master = |node: &Value| !node["metadata"]["labels"]["node-role.kubernetes.io/master"].is_null();
+        let is_master =
+            |node: &Value| !node["metadata"]["labels"]["node-role.kubernetes.io/master"].is_null();
         let node = cx.informer.nodes.values().find(|node| is_master(node))?;
         cx.create(&PODS, pod(name(node), version, cx.now));
-        self.done_at = Some(cx.now + minutes(self.rng.lognormal(TAKES.0, TAKES.1)).max(TimeDelta::seconds(20)));
+        self.done_at = Some(
+            cx.now + minutes(self.rng.lognormal(TAKES.0, TAKES.1)).max(TimeDelta::seconds(20)),
+        );
         let message = format!("Upgrade backup pod created on node {}", name(node));
-        Some(ConditionValue::new("Unknown", "UpgradeBackupInProgress", message))
+        Some(ConditionValue::new(
+            "Unknown",
+            "UpgradeBackupInProgress",
+            message,
+        ))
     }
 }
 
@@ -73,29 +80,48 @@ impl Controller for BackupController {
             Some(pod) => finish(cx, &pod),
             None => self.begin(cx, text(&version, "/status/desired/version"))?,
         };
-        cx.modify(&CLUSTEROPERATORS, None, "etcd", |o| set_condition(o, CONDITION, &reported, cx.now));
+        cx.modify(&CLUSTEROPERATORS, None, "etcd", |o| {
+            set_condition(o, CONDITION, &reported, cx.now)
+        });
         self.done_at.filter(|at| *at > cx.now)
     }
 }
 
 fn pod(node: &str, version: &str, now: DateTime<Utc>) -> Value {
-    let directory = format!("{DIRECTORY}/upgrade-backup-{version}-{}", now.format("%Y-%m-%d_%H%M%S"));
-    let container = json!({ "name": POD, "env": [{ "name": "CLUSTER_BACKUP_PATH", "value": directory }] });
+    let directory = format!(
+        "{DIRECTORY}/upgrade-backup-{version}-{}",
+        now.format("%Y-%m-%d_%H%M%S")
+    );
+    let container =
+        json!({ "name": POD, "env": [{ "name": "CLUSTER_BACKUP_PATH", "value": directory }] });
     json!({
         "metadata": { "name": POD, "namespace": NAMESPACE, "labels": { "app": POD } },
-        "spec": { "nodeName": node, "hostNetwork": true, "restartPolicy": "Never", "priorityClassName": "system-node-critical",
-            "tolerations": [{ "operator": "Exists" }], "containers": [container] },
+        "spec": {
+            "nodeName": node,
+            "hostNetwork": true,
+            "restartPolicy": "Never",
+            "priorityClassName": "system-node-critical",
+            "tolerations": [{ "operator": "Exists" }],
+            "containers": [container],
+        },
         "status": { "phase": "Running" },
     })
 }
 
 /// Completes the pod, which remains, and reports the backup's location.
 fn finish(cx: &ReconcileContext<'_>, pod: &Value) -> ConditionValue {
-    cx.modify(&PODS, Some(NAMESPACE), POD, |p| p["status"]["phase"] = json!("Succeeded"));
+    cx.modify(&PODS, Some(NAMESPACE), POD, |p| {
+        p["status"]["phase"] = json!("Succeeded")
+    });
     let node = text(pod, "/spec/nodeName");
     let directory = text(pod, "/spec/containers/0/env/0/value");
-    let version =
-        directory.trim_start_matches(DIRECTORY).trim_start_matches("/upgrade-backup-").split('-').next().unwrap_or_default();
-    let message = format!("UpgradeBackup for {version} is located at path {directory} on node {node:?}");
+    let version = directory
+        .trim_start_matches(DIRECTORY)
+        .trim_start_matches("/upgrade-backup-")
+        .split('-')
+        .next()
+        .unwrap_or_default();
+    let message =
+        format!("UpgradeBackup for {version} is located at path {directory} on node {node:?}");
     ConditionValue::new("True", "UpgradeBackupSuccessful", message)
 }

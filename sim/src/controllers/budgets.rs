@@ -31,10 +31,22 @@ impl Controller for BudgetController {
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
-        let sets = cx.change_set.keys(&PDBS).chain(cx.change_set.keys(&REPLICASETS));
-        let touched: BTreeSet<&str> = cx.change_set.pods.iter().chain(sets).map(|(ns, _)| ns.as_str()).collect();
+        let sets = cx
+            .change_set
+            .keys(&PDBS)
+            .chain(cx.change_set.keys(&REPLICASETS));
+        let touched: BTreeSet<&str> = cx
+            .change_set
+            .pods
+            .iter()
+            .chain(sets)
+            .map(|(ns, _)| ns.as_str())
+            .collect();
         let budgets: Vec<Arc<Value>> = if std::mem::replace(&mut self.has_looked, true) {
-            touched.into_iter().flat_map(|ns| cx.store.list_in(&PDBS, ns)).collect()
+            touched
+                .into_iter()
+                .flat_map(|ns| cx.store.list_in(&PDBS, ns))
+                .collect()
         } else {
             cx.store.list(&PDBS)
         };
@@ -61,8 +73,14 @@ impl Controller for BudgetController {
 
 /// The expected number of pods, or why it is unknown.
 ///
-/// An integer `minAvailable` uses the existing pods. Anything else uses the scale of their controllers and ignores pods without one.
-fn expected(cx: &ReconcileContext<'_>, ns: &str, spec: &Value, pods: &[&CachedPod]) -> Result<usize, String> {
+/// An integer `minAvailable` uses the existing pods. Anything else uses the scale of their
+/// controllers and ignores pods without one.
+fn expected(
+    cx: &ReconcileContext<'_>,
+    ns: &str,
+    spec: &Value,
+    pods: &[&CachedPod],
+) -> Result<usize, String> {
     if spec["maxUnavailable"].is_null() && !spec["minAvailable"].is_string() {
         return Ok(pods.len());
     }
@@ -81,30 +99,65 @@ fn scale(cx: &ReconcileContext<'_>, ns: &str, kind: &str, owner: &str) -> Result
         "ReplicaSet" => (&REPLICASETS, "/spec/replicas"),
         "StatefulSet" => (&STATEFULSETS, "/spec/replicas"),
         "Cluster" => (&POSTGRESQLCLUSTERS, "/spec/instances"),
-        _ => return Err(format!("{}s does not implement the scale subresource", kind.to_lowercase())),
+        _ => {
+            return Err(format!(
+                "{}s does not implement the scale subresource",
+                kind.to_lowercase()
+            ));
+        }
     };
     let object = cx.store.get(resource, Some(ns), owner);
-    Ok(object.and_then(|o| o.pointer(replicas)?.as_u64()).and_then(|n| usize::try_from(n).ok()).unwrap_or(0))
+    Ok(object
+        .and_then(|o| o.pointer(replicas)?.as_u64())
+        .and_then(|n| usize::try_from(n).ok())
+        .unwrap_or(0))
 }
 
 /// Reports that the pods can't be counted, which blocks all evictions.
 fn fail(budget: &mut Value, why: &str, now: DateTime<Utc>) {
     budget["status"]["disruptionsAllowed"] = json!(0);
-    set_condition(budget, "DisruptionAllowed", &ConditionValue::new("False", SYNC_FAILED, why), now);
+    set_condition(
+        budget,
+        "DisruptionAllowed",
+        &ConditionValue::new("False", SYNC_FAILED, why),
+        now,
+    );
 }
 
 /// Writes a budget's status from the `expected` and `healthy` pod counts.
 pub(crate) fn apply(budget: &mut Value, expected: usize, healthy: usize, now: DateTime<Utc>) {
     let desired = desired_healthy(&budget["spec"], expected);
-    let allowed = if expected > 0 { healthy.saturating_sub(desired) } else { 0 };
+    let allowed = if expected > 0 {
+        healthy.saturating_sub(desired)
+    } else {
+        0
+    };
     let generation = budget["metadata"]["generation"].as_u64().unwrap_or(1);
     let status = &mut budget["status"];
     // This count accounts for evictions that were just granted.
-    *status = json!({ "conditions": status["conditions"], "currentHealthy": healthy, "desiredHealthy": desired,
-        "disruptionsAllowed": allowed, "expectedPods": expected, "observedGeneration": generation });
-    let (word, reason) = if allowed > 0 { ("True", "SufficientPods") } else { ("False", "InsufficientPods") };
-    set_condition(budget, "DisruptionAllowed", &ConditionValue::new(word, reason, ""), now);
-    if let Some(condition) = budget["status"]["conditions"].as_array_mut().and_then(|c| c.first_mut()) {
+    *status = json!({
+        "conditions": status["conditions"],
+        "currentHealthy": healthy,
+        "desiredHealthy": desired,
+        "disruptionsAllowed": allowed,
+        "expectedPods": expected,
+        "observedGeneration": generation,
+    });
+    let (word, reason) = if allowed > 0 {
+        ("True", "SufficientPods")
+    } else {
+        ("False", "InsufficientPods")
+    };
+    set_condition(
+        budget,
+        "DisruptionAllowed",
+        &ConditionValue::new(word, reason, ""),
+        now,
+    );
+    if let Some(condition) = budget["status"]["conditions"]
+        .as_array_mut()
+        .and_then(|c| c.first_mut())
+    {
         condition["message"] = json!("");
     }
 }
@@ -122,7 +175,10 @@ fn scaled(value: &Value, of: usize) -> usize {
     if let Some(n) = value.as_u64() {
         return usize::try_from(n).unwrap_or(usize::MAX);
     }
-    let percent = value.as_str().and_then(|s| s.trim_end_matches('%').parse::<usize>().ok()).unwrap_or(0);
+    let percent = value
+        .as_str()
+        .and_then(|s| s.trim_end_matches('%').parse::<usize>().ok())
+        .unwrap_or(0);
     (of * percent).div_ceil(100)
 }
 
@@ -134,8 +190,15 @@ mod tests {
         let mut budget = json!({ "metadata": { "generation": 2 }, "spec": spec });
         apply(&mut budget, expected, healthy, DateTime::UNIX_EPOCH);
         let status = &budget["status"];
-        let seen = (status["desiredHealthy"].as_u64(), status["disruptionsAllowed"].as_u64());
-        assert_eq!(seen, (Some(desired), Some(allowed)), "{spec} {expected} {healthy}");
+        let seen = (
+            status["desiredHealthy"].as_u64(),
+            status["disruptionsAllowed"].as_u64(),
+        );
+        assert_eq!(
+            seen,
+            (Some(desired), Some(allowed)),
+            "{spec} {expected} {healthy}"
+        );
     }
 
     #[test]

@@ -54,7 +54,15 @@ struct CentralContainer {
 
 impl CentralContainer {
     fn new(member: Member, ready: bool) -> Self {
-        Self { member, restarts: 0, back_at: None, suspended: false, ready, failing: None, is_off: false }
+        Self {
+            member,
+            restarts: 0,
+            back_at: None,
+            suspended: false,
+            ready,
+            failing: None,
+            is_off: false,
+        }
     }
 }
 
@@ -87,19 +95,37 @@ impl CentralController {
         let wanted: BTreeSet<PodKey> = cx
             .informer
             .pods_in(&self.namespace)
-            .filter(|(_, pod)| is_central(&pod.object) && !pod.terminating && pod.object["status"]["phase"] == "Running")
+            .filter(|(_, pod)| {
+                is_central(&pod.object)
+                    && !pod.terminating
+                    && pod.object["status"]["phase"] == "Running"
+            })
             .map(|(key, _)| key.clone())
             .collect();
-        let gone: Vec<PodKey> = self.containers.keys().filter(|key| !wanted.contains(*key)).cloned().collect();
+        let gone: Vec<PodKey> = self
+            .containers
+            .keys()
+            .filter(|key| !wanted.contains(*key))
+            .cloned()
+            .collect();
         for key in gone {
             self.containers.remove(&key);
             self.backend.stop(&key.1);
         }
-        for key in wanted.into_iter().filter(|key| !self.containers.contains_key(key)).collect::<Vec<_>>() {
-            let Some(pod) = cx.informer.pod(&key) else { continue };
-            let (Some(member), ready) = (self.member(cx, &key, pod), pod.ready) else { continue };
+        for key in wanted
+            .into_iter()
+            .filter(|key| !self.containers.contains_key(key))
+            .collect::<Vec<_>>()
+        {
+            let Some(pod) = cx.informer.pod(&key) else {
+                continue;
+            };
+            let (Some(member), ready) = (self.member(cx, &key, pod), pod.ready) else {
+                continue;
+            };
             self.backend.start(member.clone());
-            self.containers.insert(key, CentralContainer::new(member, ready));
+            self.containers
+                .insert(key, CentralContainer::new(member, ready));
         }
     }
 
@@ -144,13 +170,29 @@ impl CentralController {
         match self.backend.health(&key.1) {
             Health::Ready => {
                 (container.ready, container.failing) = (true, None);
-                show(cx, key, &ContainerReport { ready: true, restarts: container.restarts, ended: None });
+                show(
+                    cx,
+                    key,
+                    &ContainerReport {
+                        ready: true,
+                        restarts: container.restarts,
+                        ended: None,
+                    },
+                );
                 Some(cx.now + PROBE_INTERVAL)
             }
             Health::Starting | Health::Unready(_) => {
                 let since = *container.failing.get_or_insert(cx.now);
                 container.ready &= cx.now - since < FAILS_FOR;
-                show(cx, key, &ContainerReport { ready: container.ready, restarts: container.restarts, ended: None });
+                show(
+                    cx,
+                    key,
+                    &ContainerReport {
+                        ready: container.ready,
+                        restarts: container.restarts,
+                        ended: None,
+                    },
+                );
                 Some(cx.now + POLL_INTERVAL)
             }
             Health::Ended(reported) => {
@@ -158,7 +200,15 @@ impl CentralController {
                 let wait = (FIRST_BACK_OFF * doubled).min(MAX_BACK_OFF);
                 container.back_at = Some(cx.now + wait);
                 (container.ready, container.failing) = (false, None);
-                show(cx, key, &ContainerReport { ready: false, restarts: container.restarts, ended: Some((reported, wait)) });
+                show(
+                    cx,
+                    key,
+                    &ContainerReport {
+                        ready: false,
+                        restarts: container.restarts,
+                        ended: Some((reported, wait)),
+                    },
+                );
                 container.back_at
             }
         }
@@ -171,7 +221,10 @@ impl Controller for CentralController {
     }
 
     fn concerns(&self, change_set: &ChangeSet) -> bool {
-        change_set.pods.iter().any(|(ns, name)| *ns == self.namespace && name.starts_with(CENTRAL))
+        change_set
+            .pods
+            .iter()
+            .any(|(ns, name)| *ns == self.namespace && name.starts_with(CENTRAL))
             || !change_set.nodes.is_empty()
     }
 
@@ -179,7 +232,8 @@ impl Controller for CentralController {
         self.follow_pods(cx);
         self.follow_hosts(cx);
         let keys: Vec<PodKey> = self.containers.keys().cloned().collect();
-        keys.iter().fold(None, |due, key| earlier(due, self.probe(cx, key)))
+        keys.iter()
+            .fold(None, |due, key| earlier(due, self.probe(cx, key)))
     }
 }
 
@@ -190,15 +244,25 @@ pub(super) fn is_central(pod: &Value) -> bool {
 
 /// Whether an ovn-central pod's start script would not find the node's address in `NODE_IPS`.
 pub(super) fn crashes_on(pod: &Value, node: &Value) -> bool {
-    !address_of(node).parse().is_ok_and(|address| node_ips(pod).contains(&address))
+    !address_of(node)
+        .parse()
+        .is_ok_and(|address| node_ips(pod).contains(&address))
 }
 
 /// `NODE_IPS` of a pod's container.
 fn node_ips(pod: &Value) -> Vec<Ipv4Addr> {
     let containers = pod["spec"]["containers"].as_array().into_iter().flatten();
-    let env = containers.filter(|c| c["name"] == CENTRAL).flat_map(|c| c["env"].as_array().into_iter().flatten());
-    let value = env.filter(|e| e["name"] == "NODE_IPS").find_map(|e| e["value"].as_str()).unwrap_or_default();
-    value.split(',').filter_map(|ip| ip.trim().parse().ok()).collect()
+    let env = containers
+        .filter(|c| c["name"] == CENTRAL)
+        .flat_map(|c| c["env"].as_array().into_iter().flatten());
+    let value = env
+        .filter(|e| e["name"] == "NODE_IPS")
+        .find_map(|e| e["value"].as_str())
+        .unwrap_or_default();
+    value
+        .split(',')
+        .filter_map(|ip| ip.trim().parse().ok())
+        .collect()
 }
 
 /// The container state reported in a pod's status.
@@ -210,11 +274,17 @@ struct ContainerReport {
 }
 
 fn show(cx: &ReconcileContext<'_>, (ns, name): &PodKey, shown: &ContainerReport) {
-    let uid = cx.informer.pod(&(ns.clone(), name.clone())).map(|pod| text(&pod.object, "/metadata/uid").to_owned());
+    let uid = cx
+        .informer
+        .pod(&(ns.clone(), name.clone()))
+        .map(|pod| text(&pod.object, "/metadata/uid").to_owned());
     cx.modify(&PODS, Some(ns), name, |pod| {
         mark_ready(pod, shown.ready, cx.now);
-        let shows_log = pod["spec"]["containers"][0]["terminationMessagePolicy"] == "FallbackToLogsOnError";
-        let Some(status) = pod["status"]["containerStatuses"].get_mut(0) else { return };
+        let shows_log =
+            pod["spec"]["containers"][0]["terminationMessagePolicy"] == "FallbackToLogsOnError";
+        let Some(status) = pod["status"]["containerStatuses"].get_mut(0) else {
+            return;
+        };
         let fresh = status["restartCount"] != shown.restarts;
         status["restartCount"] = json!(shown.restarts);
         match &shown.ended {
@@ -230,9 +300,16 @@ fn show(cx: &ReconcileContext<'_>, (ns, name): &PodKey, shown: &ContainerReport)
                     uid.unwrap_or_default()
                 );
                 status["started"] = json!(false);
-                status["state"] = json!({ "waiting": { "reason": "CrashLoopBackOff", "message": held } });
-                status["lastState"] =
-                    json!({ "terminated": { "exitCode": 1, "reason": "Error", "finishedAt": rfc3339(cx.now) } });
+                status["state"] = json!({
+                    "waiting": { "reason": "CrashLoopBackOff", "message": held },
+                });
+                status["lastState"] = json!({
+                    "terminated": {
+                        "exitCode": 1,
+                        "reason": "Error",
+                        "finishedAt": rfc3339(cx.now),
+                    },
+                });
                 if shows_log {
                     status["lastState"]["terminated"]["message"] = json!(reported);
                 }

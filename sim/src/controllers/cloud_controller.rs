@@ -1,4 +1,5 @@
-//! OpenStack's cloud controller: load balancers for services of that type, unless Kuryr is the plugin.
+//! OpenStack's cloud controller: load balancers for services of that type, unless Kuryr is the
+//! plugin.
 
 use std::net::Ipv4Addr;
 
@@ -33,30 +34,56 @@ pub(super) struct CloudController {
 
 impl CloudController {
     pub(super) fn new(openstack: OpenStack) -> Self {
-        Self { openstack, enabled_at: None, created: 0 }
+        Self {
+            openstack,
+            enabled_at: None,
+            created: 0,
+        }
     }
 
-    /// Gives a service a balancer and returns its external address; `None` while the requested address is unavailable.
+    /// Gives a service a balancer and returns its external address; `None` while the requested
+    /// address is unavailable.
     fn ensure(&mut self, service: &Value, at: DateTime<Utc>) -> Option<String> {
         let mut state = self.openstack.lock();
         let called = balancer_name(service);
-        let mut tenant =
-            Tenant { state: &mut state, infra: String::new(), owner: CloudOwner::Cluster, tags: vec![called.clone()], at };
-        let port = if let Some(balancer) = find(tenant.state, CloudKind::LoadBalancer, "name", &called) {
-            text(&balancer, "/vip_port_id").to_owned()
-        } else {
-            let of_machines = |subnet: &&Value| tenant.state.owner(text(subnet, "/id")) == Some(&CloudOwner::Cluster);
-            let subnet = tenant.state.all(CloudKind::Subnet).find(of_machines)?.clone();
-            let address = Ipv4Addr::from(u32::from(FIRST_ADDRESS) + self.created).to_string();
-            self.created += 1;
-            tenant.balancer(&called, (text(&subnet, "/network_id"), text(&subnet, "/id"), &address)).1
+        let mut tenant = Tenant {
+            state: &mut state,
+            infra: String::new(),
+            owner: CloudOwner::Cluster,
+            tags: vec![called.clone()],
+            at,
         };
+        let port =
+            if let Some(balancer) = find(tenant.state, CloudKind::LoadBalancer, "name", &called) {
+                text(&balancer, "/vip_port_id").to_owned()
+            } else {
+                let of_machines = |subnet: &&Value| {
+                    tenant.state.owner(text(subnet, "/id")) == Some(&CloudOwner::Cluster)
+                };
+                let subnet = tenant
+                    .state
+                    .all(CloudKind::Subnet)
+                    .find(of_machines)?
+                    .clone();
+                let address = Ipv4Addr::from(u32::from(FIRST_ADDRESS) + self.created).to_string();
+                self.created += 1;
+                tenant
+                    .balancer(
+                        &called,
+                        (text(&subnet, "/network_id"), text(&subnet, "/id"), &address),
+                    )
+                    .1
+            };
         if let Some(attached) = find(tenant.state, CloudKind::FloatingIp, "port_id", &port) {
             return Some(text(&attached, "/floating_ip_address").to_owned());
         }
         let wanted = text(service, "/spec/loadBalancerIP");
         if wanted.is_empty() {
-            let description = format!("{DESCRIPTION} {}/{} from cluster kubernetes", namespace(service), name(service));
+            let description = format!(
+                "{DESCRIPTION} {}/{} from cluster kubernetes",
+                namespace(service),
+                name(service)
+            );
             return Some(tenant.untagged().floating_ip(&description, &port).1);
         }
         let free = find(&state, CloudKind::FloatingIp, "floating_ip_address", wanted)
@@ -72,10 +99,19 @@ impl CloudController {
 
     fn delete_balancer(&self, service: &Value) {
         let mut state = self.openstack.lock();
-        let Some(balancer) = find(&state, CloudKind::LoadBalancer, "name", &balancer_name(service)) else { return };
+        let Some(balancer) = find(
+            &state,
+            CloudKind::LoadBalancer,
+            "name",
+            &balancer_name(service),
+        ) else {
+            return;
+        };
         let port = text(&balancer, "/vip_port_id");
         let floating = find(&state, CloudKind::FloatingIp, "port_id", port);
-        if let Some(own) = floating.filter(|floating| text(floating, "/description").starts_with(DESCRIPTION)) {
+        if let Some(own) =
+            floating.filter(|floating| text(floating, "/description").starts_with(DESCRIPTION))
+        {
             state.release(CloudKind::FloatingIp, text(&own, "/id"));
         }
         state.release(CloudKind::Port, port);
@@ -102,12 +138,17 @@ impl Controller for CloudController {
         }
         let mut waiting = false;
         for service in cx.store.list(&SERVICES) {
-            let wanted = service["spec"]["type"] == "LoadBalancer" && service["metadata"]["deletionTimestamp"].is_null();
-            let mut finalizers = service["metadata"]["finalizers"].as_array().cloned().unwrap_or_default();
+            let wanted = service["spec"]["type"] == "LoadBalancer"
+                && service["metadata"]["deletionTimestamp"].is_null();
+            let mut finalizers = service["metadata"]["finalizers"]
+                .as_array()
+                .cloned()
+                .unwrap_or_default();
             let held = finalizers.iter().any(|finalizer| finalizer == FINALIZER);
             let status = if wanted {
                 finalizers.extend((!held).then(|| json!(FINALIZER)));
-                self.ensure(&service, cx.now).map(|address| json!({ "ingress": [{ "ip": address }] }))
+                self.ensure(&service, cx.now)
+                    .map(|address| json!({ "ingress": [{ "ip": address }] }))
             } else if held {
                 self.delete_balancer(&service);
                 finalizers.retain(|finalizer| finalizer != FINALIZER);
@@ -116,23 +157,35 @@ impl Controller for CloudController {
                 continue;
             };
             waiting |= status.is_none();
-            cx.modify(&SERVICES, Some(namespace(&service)), name(&service), |service| {
-                if wanted != held {
-                    service["metadata"]["finalizers"] = json!(finalizers);
-                }
-                if let Some(status) = status {
-                    service["status"]["loadBalancer"] = status;
-                }
-            });
+            cx.modify(
+                &SERVICES,
+                Some(namespace(&service)),
+                name(&service),
+                |service| {
+                    if wanted != held {
+                        service["metadata"]["finalizers"] = json!(finalizers);
+                    }
+                    if let Some(status) = status {
+                        service["status"]["loadBalancer"] = status;
+                    }
+                },
+            );
         }
         waiting.then(|| cx.now + RETRY)
     }
 }
 
 fn balancer_name(service: &Value) -> String {
-    format!("kube_service_kubernetes_{}_{}", namespace(service), name(service))
+    format!(
+        "kube_service_kubernetes_{}_{}",
+        namespace(service),
+        name(service)
+    )
 }
 
 fn find(state: &CloudState, kind: CloudKind, attribute: &str, value: &str) -> Option<Value> {
-    state.all(kind).find(|object| object[attribute] == value).cloned()
+    state
+        .all(kind)
+        .find(|object| object[attribute] == value)
+        .cloned()
 }

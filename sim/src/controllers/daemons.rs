@@ -64,13 +64,16 @@ impl Controller for DaemonSetController {
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let sets = cx.store.list(&DAEMONSETS);
-        self.asleep &= sets.iter().all(|set| set["metadata"]["generation"] == set["status"]["observedGeneration"]);
+        self.asleep &= sets
+            .iter()
+            .all(|set| set["metadata"]["generation"] == set["status"]["observedGeneration"]);
         if self.asleep {
             return None;
         }
         for set in sets {
             let key = (namespace(&set).to_owned(), name(&set).to_owned());
-            let touched = cx.change_set.owners.contains(&key) || cx.change_set.keys(&DAEMONSETS).any(|k| *k == key);
+            let touched = cx.change_set.owners.contains(&key)
+                || cx.change_set.keys(&DAEMONSETS).any(|k| *k == key);
             if touched || !cx.change_set.nodes.is_empty() {
                 self.follow(cx, &set, &key);
             }
@@ -96,7 +99,9 @@ impl DaemonSetController {
                 None if !pod.terminating => strays.push(pod_key.clone()),
                 None => {}
                 Some(here) if pod.terminating => here.ending += 1,
-                Some(here) if label(&pod.object, REVISION_HASH) == Some(&hash) => here.new.push((pod_key, pod)),
+                Some(here) if label(&pod.object, REVISION_HASH) == Some(&hash) => {
+                    here.new.push((pod_key, pod))
+                }
                 Some(here) => here.old.push((pod_key, pod)),
             }
         }
@@ -104,7 +109,11 @@ impl DaemonSetController {
             delete(cx, pod);
         }
         report(cx, set, &nodes);
-        let missing: Vec<&str> = nodes.iter().filter(|(_, here)| here.is_empty()).map(|(node, _)| *node).collect();
+        let missing: Vec<&str> = nodes
+            .iter()
+            .filter(|(_, here)| here.is_empty())
+            .map(|(node, _)| *node)
+            .collect();
         for node in &missing {
             self.create(cx, set, &hash, node);
         }
@@ -114,15 +123,30 @@ impl DaemonSetController {
     }
 
     /// Replaces old pods, as many at a time as the strategy allows.
-    fn roll(&mut self, cx: &ReconcileContext<'_>, set: &Value, hash: &str, nodes: &BTreeMap<&str, NodePods<'_>>) {
+    fn roll(
+        &mut self,
+        cx: &ReconcileContext<'_>,
+        set: &Value,
+        hash: &str,
+        nodes: &BTreeMap<&str, NodePods<'_>>,
+    ) {
         let strategy = &set["spec"]["updateStrategy"]["rollingUpdate"];
         let set_to = |field: &str, unset: usize| {
             let value = &strategy[field];
-            if value.is_null() { unset } else { share(value, nodes.len(), true) }
+            if value.is_null() {
+                unset
+            } else {
+                share(value, nodes.len(), true)
+            }
         };
         let surge = set_to("maxSurge", 0);
         if surge > 0 {
-            let mut free = surge.saturating_sub(nodes.values().filter(|h| !h.old.is_empty() && !h.new.is_empty()).count());
+            let mut free = surge.saturating_sub(
+                nodes
+                    .values()
+                    .filter(|h| !h.old.is_empty() && !h.new.is_empty())
+                    .count(),
+            );
             for (node, here) in nodes.iter().filter(|(_, here)| !here.old.is_empty()) {
                 if here.new.iter().any(|(_, pod)| pod.ready) {
                     here.old.iter().for_each(|(pod, _)| delete(cx, pod));
@@ -145,23 +169,38 @@ impl DaemonSetController {
     }
 
     fn create(&mut self, cx: &ReconcileContext<'_>, set: &Value, hash: &str, node: &str) {
-        let mut pod = pod_of(&set["spec"]["template"], namespace(set), &format!("{}-{}", name(set), self.rng.suffix()));
+        let mut pod = pod_of(
+            &set["spec"]["template"],
+            namespace(set),
+            &format!("{}-{}", name(set), self.rng.suffix()),
+        );
         pod["metadata"]["labels"][REVISION_HASH] = json!(hash);
-        pod["metadata"]["ownerReferences"] = json!([{ "apiVersion": "apps/v1", "kind": "DaemonSet", "name": name(set),
-            "uid": set["metadata"]["uid"], "controller": true, "blockOwnerDeletion": true }]);
+        pod["metadata"]["ownerReferences"] = json!([{
+            "apiVersion": "apps/v1",
+            "kind": "DaemonSet",
+            "name": name(set),
+            "uid": set["metadata"]["uid"],
+            "controller": true,
+            "blockOwnerDeletion": true,
+        }]);
         pod["spec"]["nodeName"] = json!(node);
         cx.create(&PODS, pod);
     }
 }
 
 fn delete(cx: &ReconcileContext<'_>, (ns, name): &PodKey) {
-    if cx.store.delete(&PODS, Some(ns), name, &Preconditions::default()).is_err() {
+    if cx
+        .store
+        .delete(&PODS, Some(ns), name, &Preconditions::default())
+        .is_err()
+    {
         tracing::debug!(ns, name, "a daemon's pod was already gone");
     }
 }
 
 fn report(cx: &ReconcileContext<'_>, set: &Value, nodes: &BTreeMap<&str, NodePods<'_>>) {
-    let count = |counts: &dyn Fn(&NodePods<'_>) -> bool| nodes.values().filter(|here| counts(here)).count();
+    let count =
+        |counts: &dyn Fn(&NodePods<'_>) -> bool| nodes.values().filter(|here| counts(here)).count();
     let there = count(&|here| !here.old.is_empty() || !here.new.is_empty());
     let ready = count(&|here| here.has_ready());
     let updated = count(&|here| here.old.is_empty() && !here.new.is_empty());
@@ -178,7 +217,9 @@ fn report(cx: &ReconcileContext<'_>, set: &Value, nodes: &BTreeMap<&str, NodePod
         }
         match nodes.len() - ready {
             0 => {
-                s["status"].as_object_mut().map(|status| status.remove("numberUnavailable"));
+                s["status"]
+                    .as_object_mut()
+                    .map(|status| status.remove("numberUnavailable"));
             }
             missing => s["status"]["numberUnavailable"] = json!(missing),
         }

@@ -1,4 +1,5 @@
-//! `CloudNativePG`: another instance becomes the primary when the primary's node is cordoned, and evicted instances come back.
+//! `CloudNativePG`: another instance becomes the primary when the primary's node is cordoned, and
+//! evicted instances come back.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +24,10 @@ pub(super) struct Databases {
 
 impl Databases {
     pub(super) fn new(rng: Rng) -> Self {
-        Self { rng, switching: BTreeMap::new() }
+        Self {
+            rng,
+            switching: BTreeMap::new(),
+        }
     }
 }
 
@@ -33,14 +37,18 @@ impl Controller for Databases {
     }
 
     fn concerns(&self, change_set: &ChangeSet) -> bool {
-        change_set.of(&POSTGRESQLCLUSTERS) || !change_set.nodes.is_empty() || !change_set.pods.is_empty()
+        change_set.of(&POSTGRESQLCLUSTERS)
+            || !change_set.nodes.is_empty()
+            || !change_set.pods.is_empty()
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         for cluster in cx.store.list(&POSTGRESQLCLUSTERS) {
             self.follow(cx, &cluster);
         }
-        self.switching.values().fold(None, |due, at| earlier(due, Some(*at)))
+        self.switching
+            .values()
+            .fold(None, |due, at| earlier(due, Some(*at)))
     }
 }
 
@@ -48,9 +56,15 @@ impl Databases {
     fn follow(&mut self, cx: &ReconcileContext<'_>, cluster: &Value) {
         let ns = namespace(cluster);
         let key = (ns.to_owned(), name(cluster).to_owned());
-        let members: Vec<(&PodKey, &CachedPod)> =
-            cx.informer.pods_in(ns).filter(|(_, pod)| label(&pod.object, CLUSTER) == Some(name(cluster))).collect();
-        let wanted = cluster["spec"]["instances"].as_u64().and_then(|n| usize::try_from(n).ok()).unwrap_or(0);
+        let members: Vec<(&PodKey, &CachedPod)> = cx
+            .informer
+            .pods_in(ns)
+            .filter(|(_, pod)| label(&pod.object, CLUSTER) == Some(name(cluster)))
+            .collect();
+        let wanted = cluster["spec"]["instances"]
+            .as_u64()
+            .and_then(|n| usize::try_from(n).ok())
+            .unwrap_or(0);
         for number in 1..=wanted {
             let pod = (ns.to_owned(), format!("{}-{number}", name(cluster)));
             // Its volume and name are free once the old pod is gone.
@@ -58,23 +72,44 @@ impl Databases {
                 cx.create(&PODS, instance(cluster, number, "replica"));
             }
         }
-        let is_held = |pod: &CachedPod| cx.informer.nodes.get(&pod.node).is_none_or(|node| cordoned(node));
-        let primary = members.iter().find(|(_, pod)| label(&pod.object, ROLE) == Some("primary"));
+        let is_held = |pod: &CachedPod| {
+            cx.informer
+                .nodes
+                .get(&pod.node)
+                .is_none_or(|node| cordoned(node))
+        };
+        let primary = members
+            .iter()
+            .find(|(_, pod)| label(&pod.object, ROLE) == Some("primary"));
         if primary.is_some_and(|(_, pod)| !pod.terminating && !is_held(pod)) {
             self.switching.remove(&key);
             return;
         }
-        let successor = members
-            .iter()
-            .find(|(_, pod)| pod.ready && !pod.terminating && label(&pod.object, ROLE) == Some("replica") && !is_held(pod));
-        let Some((successor, _)) = successor else { return };
-        let at = *self.switching.entry(key.clone()).or_insert_with(|| cx.in_seconds(self.rng.range(SWITCHOVER_SECONDS)));
+        let successor = members.iter().find(|(_, pod)| {
+            pod.ready
+                && !pod.terminating
+                && label(&pod.object, ROLE) == Some("replica")
+                && !is_held(pod)
+        });
+        let Some((successor, _)) = successor else {
+            return;
+        };
+        let at = *self
+            .switching
+            .entry(key.clone())
+            .or_insert_with(|| cx.in_seconds(self.rng.range(SWITCHOVER_SECONDS)));
         if at > cx.now {
             return;
         }
         self.switching.remove(&key);
-        for (pod, role) in primary.iter().map(|(pod, _)| (*pod, "replica")).chain([(*successor, "primary")]) {
-            cx.modify(&PODS, Some(ns), &pod.1, |pod| pod["metadata"]["labels"][ROLE] = json!(role));
+        for (pod, role) in primary
+            .iter()
+            .map(|(pod, _)| (*pod, "replica"))
+            .chain([(*successor, "primary")])
+        {
+            cx.modify(&PODS, Some(ns), &pod.1, |pod| {
+                pod["metadata"]["labels"][ROLE] = json!(role)
+            });
         }
         cx.modify(&POSTGRESQLCLUSTERS, Some(ns), name(cluster), |cluster| {
             for key in ["currentPrimary", "targetPrimary"] {

@@ -9,7 +9,9 @@ use serde_json::{Value, json};
 use super::informer::PodKey;
 use super::{ReconcileContext, earlier};
 use crate::store::resources::{DEPLOYMENTS, REPLICASETS};
-use crate::world::json::{ConditionValue, annotate, annotation, name, namespace, set_condition, text};
+use crate::world::json::{
+    ConditionValue, annotate, annotation, name, namespace, set_condition, text,
+};
 use crate::world::workloads::{DESIRED_REPLICAS, REVISION, TEMPLATE_HASH, revision_of};
 
 /// The default progress deadline.
@@ -45,10 +47,18 @@ impl Deployments {
     pub(super) fn follow(&mut self, cx: &ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let mut touched: BTreeSet<PodKey> = cx.change_set.keys(&DEPLOYMENTS).cloned().collect();
         for (ns, set) in cx.change_set.keys(&REPLICASETS) {
-            let Some(set) = cx.store.get(&REPLICASETS, Some(ns), set) else { continue };
-            touched.insert((ns.clone(), text(&set, "/metadata/ownerReferences/0/name").to_owned()));
+            let Some(set) = cx.store.get(&REPLICASETS, Some(ns), set) else {
+                continue;
+            };
+            touched.insert((
+                ns.clone(),
+                text(&set, "/metadata/ownerReferences/0/name").to_owned(),
+            ));
         }
-        let stalled = self.progress.iter().filter(|(_, (_, since))| *since + TimeDelta::seconds(DEADLINE_SECONDS) <= cx.now);
+        let stalled = self
+            .progress
+            .iter()
+            .filter(|(_, (_, since))| *since + TimeDelta::seconds(DEADLINE_SECONDS) <= cx.now);
         touched.extend(stalled.map(|(key, _)| key.clone()));
         for key in touched {
             let Some(deployment) = cx.store.get(&DEPLOYMENTS, Some(&key.0), &key.1) else {
@@ -59,18 +69,44 @@ impl Deployments {
             let seen = rollout.advance(cx);
             self.report(cx, &key, &DeploymentSync::read(cx, &deployment), seen);
         }
-        let waiting = self.progress.values().map(|(_, since)| *since + TimeDelta::seconds(DEADLINE_SECONDS));
-        waiting.filter(|at| *at > cx.now).fold(None, |due, at| earlier(due, Some(at)))
+        let waiting = self
+            .progress
+            .values()
+            .map(|(_, since)| *since + TimeDelta::seconds(DEADLINE_SECONDS));
+        waiting
+            .filter(|at| *at > cx.now)
+            .fold(None, |due, at| earlier(due, Some(at)))
     }
 
     /// Writes the counts and conditions of a deployment.
-    fn report(&mut self, cx: &ReconcileContext<'_>, key: &PodKey, rollout: &DeploymentSync<'_>, seen: bool) {
-        let all = rollout.sets().map(|set| (status(set, "replicas"), status(set, "readyReplicas")));
+    fn report(
+        &mut self,
+        cx: &ReconcileContext<'_>,
+        key: &PodKey,
+        rollout: &DeploymentSync<'_>,
+        seen: bool,
+    ) {
+        let all = rollout
+            .sets()
+            .map(|set| (status(set, "replicas"), status(set, "readyReplicas")));
         let (total, ready) = all.fold((0, 0), |(total, ready), (t, r)| (total + t, ready + r));
-        let updated = rollout.current.as_ref().map_or(0, |set| status(set, "replicas"));
-        let counts = Counts { wanted: rollout.wanted, total, updated, ready };
-        let done =
-            counts == Counts { wanted: rollout.wanted, total: rollout.wanted, updated: rollout.wanted, ready: rollout.wanted };
+        let updated = rollout
+            .current
+            .as_ref()
+            .map_or(0, |set| status(set, "replicas"));
+        let counts = Counts {
+            wanted: rollout.wanted,
+            total,
+            updated,
+            ready,
+        };
+        let done = counts
+            == Counts {
+                wanted: rollout.wanted,
+                total: rollout.wanted,
+                updated: rollout.wanted,
+                ready: rollout.wanted,
+            };
         let since = match self.progress.get(key) {
             Some((seen, since)) if *seen == counts => *since,
             Some(_) | None => cx.now,
@@ -84,20 +120,34 @@ impl Deployments {
         let progressing = progressing(rollout, done, late);
         let enough = ready + rollout.unavailable >= rollout.wanted;
         let available = if enough {
-            ConditionValue::new("True", "MinimumReplicasAvailable", "Deployment has minimum availability.")
+            ConditionValue::new(
+                "True",
+                "MinimumReplicasAvailable",
+                "Deployment has minimum availability.",
+            )
         } else {
-            ConditionValue::new("False", "MinimumReplicasUnavailable", "Deployment does not have minimum availability.")
+            ConditionValue::new(
+                "False",
+                "MinimumReplicasUnavailable",
+                "Deployment does not have minimum availability.",
+            )
         };
         let asked: usize = rollout.sets().map(|set| spec_replicas(set)).sum();
         cx.modify(&DEPLOYMENTS, Some(&key.0), &key.1, |d| {
-            let counted =
-                [("replicas", total), ("updatedReplicas", updated), ("readyReplicas", ready), ("availableReplicas", ready)];
+            let counted = [
+                ("replicas", total),
+                ("updatedReplicas", updated),
+                ("readyReplicas", ready),
+                ("availableReplicas", ready),
+            ];
             for (field, count) in counted {
                 d["status"][field] = json!(count);
             }
             match asked.saturating_sub(ready) {
                 0 => {
-                    d["status"].as_object_mut().map(|status| status.remove("unavailableReplicas"));
+                    d["status"]
+                        .as_object_mut()
+                        .map(|status| status.remove("unavailableReplicas"));
                 }
                 missing => d["status"]["unavailableReplicas"] = json!(missing),
             }
@@ -113,11 +163,23 @@ impl Deployments {
 fn progressing(rollout: &DeploymentSync<'_>, done: bool, late: bool) -> ConditionValue {
     let set = rollout.current.as_ref().map_or("", |set| name(set));
     if done {
-        ConditionValue::new("True", "NewReplicaSetAvailable", format!("ReplicaSet \"{set}\" has successfully progressed."))
+        ConditionValue::new(
+            "True",
+            "NewReplicaSetAvailable",
+            format!("ReplicaSet \"{set}\" has successfully progressed."),
+        )
     } else if late {
-        ConditionValue::new("False", "ProgressDeadlineExceeded", format!("ReplicaSet \"{set}\" has timed out progressing."))
+        ConditionValue::new(
+            "False",
+            "ProgressDeadlineExceeded",
+            format!("ReplicaSet \"{set}\" has timed out progressing."),
+        )
     } else {
-        ConditionValue::new("True", "ReplicaSetUpdated", format!("ReplicaSet \"{set}\" is progressing."))
+        ConditionValue::new(
+            "True",
+            "ReplicaSetUpdated",
+            format!("ReplicaSet \"{set}\" is progressing."),
+        )
     }
 }
 
@@ -127,28 +189,47 @@ impl<'a> DeploymentSync<'a> {
         let strategy = &deployment["spec"]["strategy"]["rollingUpdate"];
         let surge = share(&strategy["maxSurge"], wanted, true);
         let unavailable = share(&strategy["maxUnavailable"], wanted, false);
-        let owned = |set: &Arc<Value>| text(set, "/metadata/ownerReferences/0/name") == name(deployment);
-        let sets = cx.store.snapshot(&REPLICASETS, Some(namespace(deployment)), None).map(|(_, sets)| sets).unwrap_or_default();
+        let owned =
+            |set: &Arc<Value>| text(set, "/metadata/ownerReferences/0/name") == name(deployment);
+        let sets = cx
+            .store
+            .snapshot(&REPLICASETS, Some(namespace(deployment)), None)
+            .map(|(_, sets)| sets)
+            .unwrap_or_default();
         let mut old: Vec<Arc<Value>> = sets.into_iter().filter(owned).collect();
         old.sort_by_key(|set| revision(set));
         let same = old.iter().rposition(|set| same_template(deployment, set));
         let current = same.map(|at| old.remove(at));
-        let unavailable = if surge == 0 { unavailable.max(1) } else { unavailable };
-        Self { deployment, wanted, surge, unavailable, current, old }
+        let unavailable = if surge == 0 {
+            unavailable.max(1)
+        } else {
+            unavailable
+        };
+        Self {
+            deployment,
+            wanted,
+            surge,
+            unavailable,
+            current,
+            old,
+        }
     }
 
     fn sets(&self) -> impl Iterator<Item = &Arc<Value>> {
         self.old.iter().chain(&self.current)
     }
 
-    /// Takes one step, whose change event triggers the next. Returns whether the template was also observed.
+    /// Takes one step, whose change event triggers the next. Returns whether the template was also
+    /// observed.
     fn advance(&self, cx: &ReconcileContext<'_>) -> bool {
         if self.rescale(cx) {
             return false;
         }
         match &self.current {
             None => self.begin(cx),
-            Some(current) if self.deployment["spec"]["strategy"]["type"] == "Recreate" => self.recreate(cx, current),
+            Some(current) if self.deployment["spec"]["strategy"]["type"] == "Recreate" => {
+                self.recreate(cx, current)
+            }
             Some(current) => {
                 let target = self.new_size(current);
                 if spec_replicas(current) == target {
@@ -165,7 +246,10 @@ impl<'a> DeploymentSync<'a> {
     fn rescale(&self, cx: &ReconcileContext<'_>) -> bool {
         let noted = |set: &Arc<Value>| annotation(set, DESIRED_REPLICAS).parse::<usize>().ok();
         let active: Vec<&Arc<Value>> = self.sets().filter(|set| spec_replicas(set) > 0).collect();
-        if !active.iter().any(|set| noted(set).is_some_and(|noted| noted != self.wanted)) {
+        if !active
+            .iter()
+            .any(|set| noted(set).is_some_and(|noted| noted != self.wanted))
+        {
             return false;
         }
         match active.as_slice() {
@@ -193,17 +277,31 @@ impl<'a> DeploymentSync<'a> {
         let total: usize = self.old.iter().map(|set| spec_replicas(set)).sum();
         let room = (self.wanted + self.surge).saturating_sub(total);
         set["spec"]["replicas"] = json!(room.min(self.wanted));
-        set["metadata"]["ownerReferences"] = json!([{ "apiVersion": "apps/v1", "kind": "Deployment", "name": name(self.deployment),
-            "uid": self.deployment["metadata"]["uid"], "controller": true, "blockOwnerDeletion": true }]);
+        set["metadata"]["ownerReferences"] = json!([{
+            "apiVersion": "apps/v1",
+            "kind": "Deployment",
+            "name": name(self.deployment),
+            "uid": self.deployment["metadata"]["uid"],
+            "controller": true,
+            "blockOwnerDeletion": true,
+        }]);
         cx.create(&REPLICASETS, set);
-        cx.modify(&DEPLOYMENTS, Some(namespace(self.deployment)), name(self.deployment), |d| {
-            annotate(d, REVISION, &(newest + 1).to_string());
-        });
+        cx.modify(
+            &DEPLOYMENTS,
+            Some(namespace(self.deployment)),
+            name(self.deployment),
+            |d| {
+                annotate(d, REVISION, &(newest + 1).to_string());
+            },
+        );
     }
 
     fn recreate(&self, cx: &ReconcileContext<'_>, current: &Value) {
-        let busy: Vec<&Arc<Value>> =
-            self.old.iter().filter(|set| spec_replicas(set) > 0 || status(set, "replicas") > 0).collect();
+        let busy: Vec<&Arc<Value>> = self
+            .old
+            .iter()
+            .filter(|set| spec_replicas(set) > 0 || status(set, "replicas") > 0)
+            .collect();
         for set in &busy {
             self.scale(cx, set, 0);
         }
@@ -217,7 +315,11 @@ impl<'a> DeploymentSync<'a> {
         let size = spec_replicas(current);
         let total: usize = self.sets().map(|set| spec_replicas(set)).sum();
         let room = (self.wanted + self.surge).saturating_sub(total);
-        if size >= self.wanted { self.wanted } else { size + room.min(self.wanted - size) }
+        if size >= self.wanted {
+            self.wanted
+        } else {
+            size + room.min(self.wanted - size)
+        }
     }
 
     /// Scales down old sets: unavailable pods first, then as many as may be unavailable.
@@ -226,19 +328,31 @@ impl<'a> DeploymentSync<'a> {
         let least = self.wanted.saturating_sub(self.unavailable);
         let unready = spec_replicas(current).saturating_sub(available(current));
         let mut max = total.saturating_sub(least).saturating_sub(unready);
-        let mut sizes: Vec<(&Arc<Value>, usize)> = self.old.iter().map(|set| (set, spec_replicas(set))).collect();
+        let mut sizes: Vec<(&Arc<Value>, usize)> = self
+            .old
+            .iter()
+            .map(|set| (set, spec_replicas(set)))
+            .collect();
         for (set, size) in &mut sizes {
             let ill = size.saturating_sub(available(set)).min(max);
             *size -= ill;
             max -= ill;
         }
-        let mut spare = self.sets().map(|set| available(set)).sum::<usize>().saturating_sub(least).min(max);
+        let mut spare = self
+            .sets()
+            .map(|set| available(set))
+            .sum::<usize>()
+            .saturating_sub(least)
+            .min(max);
         for (_, size) in &mut sizes {
             let less = spare.min(*size);
             *size -= less;
             spare -= less;
         }
-        for (set, size) in sizes.into_iter().filter(|(set, size)| spec_replicas(set) != *size) {
+        for (set, size) in sizes
+            .into_iter()
+            .filter(|(set, size)| spec_replicas(set) != *size)
+        {
             self.scale(cx, set, size);
         }
     }
@@ -282,7 +396,13 @@ fn available(set: &Value) -> usize {
 
 /// Resolves a pod count or percentage; defaults to 25%.
 pub(super) fn share(value: &Value, of: usize, up: bool) -> usize {
-    let percent = |percent: usize| if up { (of * percent).div_ceil(100) } else { of * percent / 100 };
+    let percent = |percent: usize| {
+        if up {
+            (of * percent).div_ceil(100)
+        } else {
+            of * percent / 100
+        }
+    };
     match value {
         Value::String(text) => percent(text.trim_end_matches('%').parse().unwrap_or(0)),
         Value::Number(_) => number(value).unwrap_or(0),

@@ -10,14 +10,17 @@ use super::{Controller, ReconcileContext, earlier, incidents, minutes};
 use crate::clock::rfc3339;
 use crate::scenario::{When, WorldFault};
 use crate::store::Preconditions;
-use crate::store::resources::{CLUSTEROPERATORS, MACHINECONFIGPOOLS, MACHINECONFIGS, NODES, PDBS, SECRETS};
+use crate::store::resources::{
+    CLUSTEROPERATORS, MACHINECONFIGPOOLS, MACHINECONFIGS, NODES, PDBS, SECRETS,
+};
 use crate::world::json::{ConditionValue, annotate, annotation, set_condition};
 use crate::world::pools::{machine_config, mco};
 use crate::world::shape::PodRequests;
 use crate::world::signers::{SIGNERS, TO_KUBELET};
 use crate::world::workloads::{SimWorkload, budget_object};
 
-/// How far into a drain another actor uncordons the node. Falls between two polls by the operator, which would cordon it again immediately.
+/// How far into a drain another actor uncordons the node. Falls between two polls by the operator,
+/// which would cordon it again immediately.
 const INTERFERES_AFTER: TimeDelta = TimeDelta::seconds(62);
 
 /// Starts and ends the scripted faults.
@@ -60,15 +63,25 @@ fn step(cx: &mut ReconcileContext<'_>, fault: &WorldFault, state: FaultPhase) ->
         FaultPhase::Waiting if begins(cx, fault.when()).is_some_and(|at| at <= cx.now) => {
             begin(cx, fault);
             // A refusal's duration counts from the first attempt.
-            let counted = !matches!(fault, WorldFault::UpdateRefused { .. } | WorldFault::NodeStuck { .. });
-            FaultPhase::Active { until: fault.minutes().filter(|_| counted).map(|m| cx.now + minutes(m)) }
+            let counted = !matches!(
+                fault,
+                WorldFault::UpdateRefused { .. } | WorldFault::NodeStuck { .. }
+            );
+            FaultPhase::Active {
+                until: fault
+                    .minutes()
+                    .filter(|_| counted)
+                    .map(|m| cx.now + minutes(m)),
+            }
         }
         FaultPhase::Active { until: Some(until) } if until <= cx.now => {
             end(cx, fault);
             FaultPhase::Over
         }
         FaultPhase::Active { until: None } if incidents::may_interfere(cx, fault) => {
-            FaultPhase::Active { until: Some(cx.now + INTERFERES_AFTER) }
+            FaultPhase::Active {
+                until: Some(cx.now + INTERFERES_AFTER),
+            }
         }
         FaultPhase::Waiting | FaultPhase::Active { .. } | FaultPhase::Over => state,
     }
@@ -90,13 +103,24 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
     match fault {
         WorldFault::DrainBlocked { node, .. } => block_drain(cx, &node_name(node)),
         WorldFault::NodeCordoned { node, .. } => {
-            cx.modify(&NODES, None, &node_name(node), |n| n["spec"]["unschedulable"] = json!(true));
+            cx.modify(&NODES, None, &node_name(node), |n| {
+                n["spec"]["unschedulable"] = json!(true)
+            });
         }
-        WorldFault::NodeSilent { node, minutes: for_minutes, .. } => {
+        WorldFault::NodeSilent {
+            node,
+            minutes: for_minutes,
+            ..
+        } => {
             let back = for_minutes.map(|m| cx.now + minutes(m));
             cx.shared.stop_kubelet(&node_name(node), cx.now, back);
         }
-        WorldFault::OperatorDegraded { operator, reason, message, .. } => {
+        WorldFault::OperatorDegraded {
+            operator,
+            reason,
+            message,
+            ..
+        } => {
             degrade(cx, operator, &ConditionValue::new("True", reason, message));
         }
         WorldFault::PoolDegraded { pool, reason, .. } => break_node(cx, pool, reason),
@@ -110,13 +134,21 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
             cx.create(&MACHINECONFIGS, machine_config(&name, pool, ADDED_FILE));
         }
         WorldFault::PoolPaused { pool, .. } => {
-            cx.modify(&MACHINECONFIGPOOLS, None, pool, |p| p["spec"]["paused"] = json!(true));
+            cx.modify(&MACHINECONFIGPOOLS, None, pool, |p| {
+                p["spec"]["paused"] = json!(true)
+            });
         }
         WorldFault::SignerEnds { days, .. } => {
-            let Some((ns, secret)) = SIGNERS[TO_KUBELET].secret else { return };
+            let Some((ns, secret)) = SIGNERS[TO_KUBELET].secret else {
+                return;
+            };
             let ends = cx.now + TimeDelta::days(*days);
             cx.modify(&SECRETS, Some(ns), secret, |s| {
-                annotate(s, "auth.openshift.io/certificate-not-before", &rfc3339(ends - TimeDelta::days(365)));
+                annotate(
+                    s,
+                    "auth.openshift.io/certificate-not-before",
+                    &rfc3339(ends - TimeDelta::days(365)),
+                );
                 annotate(s, "auth.openshift.io/certificate-not-after", &rfc3339(ends));
             });
         }
@@ -148,7 +180,11 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
     match fault {
         WorldFault::DrainBlocked { node, .. } => {
             let budget = blocker(&node_name(node)).name;
-            if cx.store.delete(&PDBS, Some(LEGACY), &budget, &Preconditions::default()).is_err() {
+            if cx
+                .store
+                .delete(&PDBS, Some(LEGACY), &budget, &Preconditions::default())
+                .is_err()
+            {
                 tracing::debug!(budget, "the budget that blocked a drain was already gone");
             }
         }
@@ -158,12 +194,18 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
             });
         }
         WorldFault::OperatorDegraded { operator, .. } => {
-            degrade(cx, operator, &ConditionValue::new("False", "AsExpected", "All is well"));
+            degrade(
+                cx,
+                operator,
+                &ConditionValue::new("False", "AsExpected", "All is well"),
+            );
             cx.shared.wake("cvo");
         }
         WorldFault::PoolDegraded { pool, reason, .. } => repair_nodes(cx, pool, reason),
         WorldFault::PoolPaused { pool, .. } => {
-            cx.modify(&MACHINECONFIGPOOLS, None, pool, |p| p["spec"]["paused"] = json!(false));
+            cx.modify(&MACHINECONFIGPOOLS, None, pool, |p| {
+                p["spec"]["paused"] = json!(false)
+            });
         }
         WorldFault::NodePressure { .. }
         | WorldFault::SigningRequestPending { .. }
@@ -196,7 +238,9 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
 }
 
 fn degrade(cx: &ReconcileContext<'_>, operator: &str, reported: &ConditionValue) {
-    cx.modify(&CLUSTEROPERATORS, None, operator, |o| set_condition(o, "Degraded", reported, cx.now));
+    cx.modify(&CLUSTEROPERATORS, None, operator, |o| {
+        set_condition(o, "Degraded", reported, cx.now)
+    });
 }
 
 fn blocker(node: &str) -> SimWorkload {
@@ -224,11 +268,10 @@ fn block_drain(cx: &ReconcileContext<'_>, node: &str) {
 /// Makes a pool's first settled node report an error.
 fn break_node(cx: &ReconcileContext<'_>, pool: &str, reason: &str) {
     let prefix = format!("rendered-{pool}-");
-    let settled = cx
-        .informer
-        .nodes
-        .iter()
-        .find(|(_, n)| annotation(n, &mco("currentConfig")).starts_with(&prefix) && annotation(n, &mco("state")) == "Done");
+    let settled = cx.informer.nodes.iter().find(|(_, n)| {
+        annotation(n, &mco("currentConfig")).starts_with(&prefix)
+            && annotation(n, &mco("state")) == "Done"
+    });
     let Some((node, _)) = settled else { return };
     cx.modify(&NODES, None, node, |n| {
         annotate(n, &mco("state"), "Degraded");
@@ -239,7 +282,9 @@ fn break_node(cx: &ReconcileContext<'_>, pool: &str, reason: &str) {
 fn repair_nodes(cx: &ReconcileContext<'_>, pool: &str, reason: &str) {
     let prefix = format!("rendered-{pool}-");
     for (node, object) in &cx.informer.nodes {
-        if annotation(object, &mco("currentConfig")).starts_with(&prefix) && annotation(object, &mco("reason")) == reason {
+        if annotation(object, &mco("currentConfig")).starts_with(&prefix)
+            && annotation(object, &mco("reason")) == reason
+        {
             cx.modify(&NODES, None, node, |n| {
                 annotate(n, &mco("state"), "Done");
                 annotate(n, &mco("reason"), "");

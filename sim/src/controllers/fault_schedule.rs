@@ -35,7 +35,13 @@ pub(super) enum FaultPhase {
 
 impl FaultSchedule {
     pub(super) fn new(faults: Vec<WorldFault>) -> Self {
-        Self { slots: faults.into_iter().map(|fault| (fault, FaultPhase::Waiting)).collect(), deleted: BTreeSet::new() }
+        Self {
+            slots: faults
+                .into_iter()
+                .map(|fault| (fault, FaultPhase::Waiting))
+                .collect(),
+            deleted: BTreeSet::new(),
+        }
     }
 
     /// Adds a fault to the initial script.
@@ -54,16 +60,27 @@ impl FaultSchedule {
     }
 
     fn active(&mut self) -> impl Iterator<Item = &mut (WorldFault, FaultPhase)> {
-        self.slots.iter_mut().filter(|(_, state)| matches!(state, FaultPhase::Active { .. }))
+        self.slots
+            .iter_mut()
+            .filter(|(_, state)| matches!(state, FaultPhase::Active { .. }))
     }
 
     /// The scripted outcome of a reboot that starts now.
     pub(super) fn reboot(&mut self, node: &str, now: DateTime<Utc>) -> ScriptedReboot {
         let found = self.active().find_map(|(fault, state)| {
-            let WorldFault::NodeStuck { node: stuck, minutes: scripted, .. } = fault else { return None };
+            let WorldFault::NodeStuck {
+                node: stuck,
+                minutes: scripted,
+                ..
+            } = fault
+            else {
+                return None;
+            };
             (node_name(stuck) == node).then(|| {
                 *state = FaultPhase::Over;
-                scripted.map_or(ScriptedReboot::Never, |m| ScriptedReboot::BackAt(now + minutes(m)))
+                scripted.map_or(ScriptedReboot::Never, |m| {
+                    ScriptedReboot::BackAt(now + minutes(m))
+                })
             })
         });
         found.unwrap_or(ScriptedReboot::AsUsual)
@@ -76,7 +93,11 @@ impl FaultSchedule {
         for (fault, state) in self.active() {
             if let WorldFault::EtcdSlow { factor: slow, .. } = fault {
                 factor *= slow.max(1.0);
-            } else if let WorldFault::OperatorSlow { operator: slow, minutes: more, .. } = fault
+            } else if let WorldFault::OperatorSlow {
+                operator: slow,
+                minutes: more,
+                ..
+            } = fault
                 && slow == operator
             {
                 extra += minutes(*more);
@@ -89,7 +110,15 @@ impl FaultSchedule {
     /// Why a release cannot be loaded now.
     pub(super) fn refusal(&mut self, version: &str, now: DateTime<Utc>) -> Option<PayloadFailure> {
         self.active().find_map(|(fault, state)| {
-            let WorldFault::UpdateRefused { reason, version: only, minutes: scripted, .. } = fault else { return None };
+            let WorldFault::UpdateRefused {
+                reason,
+                version: only,
+                minutes: scripted,
+                ..
+            } = fault
+            else {
+                return None;
+            };
             if only.as_ref().is_some_and(|v| v != version) {
                 return None;
             }
@@ -99,7 +128,11 @@ impl FaultSchedule {
                     *state = FaultPhase::Over;
                     return None;
                 }
-                (FaultPhase::Active { until: None }, Some(m)) => *state = FaultPhase::Active { until: Some(now + minutes(m)) },
+                (FaultPhase::Active { until: None }, Some(m)) => {
+                    *state = FaultPhase::Active {
+                        until: Some(now + minutes(m)),
+                    }
+                }
                 (FaultPhase::Waiting | FaultPhase::Active { .. } | FaultPhase::Over, _) => {}
             }
             Some(*reason)
@@ -114,7 +147,8 @@ impl FaultSchedule {
         found.map(|(_, state)| *state = FaultPhase::Over).is_some()
     }
 
-    /// Whether the pods of a node freshly booted into another plugin are scripted to have no network. Consumes the fault.
+    /// Whether the pods of a node freshly booted into another plugin are scripted to have no
+    /// network. Consumes the fault.
     pub(super) fn strands_pods(&mut self, node: &str) -> bool {
         let found = self
             .active()
@@ -124,7 +158,12 @@ impl FaultSchedule {
 
     /// Whether the API server is scripted to be down now.
     pub(super) fn api_away(&self) -> bool {
-        self.slots.iter().any(|(fault, state)| matches!((fault, state), (WorldFault::ApiAway { .. }, FaultPhase::Active { .. })))
+        self.slots.iter().any(|(fault, state)| {
+            matches!(
+                (fault, state),
+                (WorldFault::ApiAway { .. }, FaultPhase::Active { .. })
+            )
+        })
     }
 
     /// Whether an operator is scripted to be degraded now.
@@ -140,7 +179,10 @@ impl FaultSchedule {
 pub(super) fn differ_by_script(old: &Value, new: &Value) -> bool {
     let without = |rendered: &Value| {
         let mut spec = rendered["spec"].clone();
-        if let Some(files) = spec.pointer_mut("/config/storage/files").and_then(Value::as_array_mut) {
+        if let Some(files) = spec
+            .pointer_mut("/config/storage/files")
+            .and_then(Value::as_array_mut)
+        {
             files.retain(|file| file["path"] != ADDED_FILE);
         }
         spec

@@ -1,4 +1,5 @@
-//! Operators that can block the next minor update: OLM, and the credential and API server operators.
+//! Operators that can block the next minor update: OLM, and the credential and API server
+//! operators.
 
 use chrono::{DateTime, Utc};
 use semver::Version;
@@ -6,7 +7,9 @@ use serde_json::Value;
 
 use super::informer::ChangeSet;
 use super::{Controller, ReconcileContext};
-use crate::store::resources::{CLOUDCREDENTIALS, CLUSTEROPERATORS, CLUSTERSERVICEVERSIONS, CLUSTERVERSIONS, SECRETS};
+use crate::store::resources::{
+    CLOUDCREDENTIALS, CLUSTEROPERATORS, CLUSTERSERVICEVERSIONS, CLUSTERVERSIONS, SECRETS,
+};
 use crate::world::config::PROPERTIES;
 use crate::world::graph::{kubernetes, ordinal, parse, release};
 use crate::world::json::{ConditionValue, annotation, name, namespace, set_condition, text};
@@ -26,9 +29,15 @@ impl Controller for UpgradeableController {
 
     fn concerns(&self, change_set: &ChangeSet) -> bool {
         !change_set.nodes.is_empty()
-            || [&CLUSTERSERVICEVERSIONS, &CLOUDCREDENTIALS, &CLUSTEROPERATORS, &CLUSTERVERSIONS, &SECRETS]
-                .iter()
-                .any(|r| change_set.of(r))
+            || [
+                &CLUSTERSERVICEVERSIONS,
+                &CLOUDCREDENTIALS,
+                &CLUSTEROPERATORS,
+                &CLUSTERVERSIONS,
+                &SECRETS,
+            ]
+            .iter()
+            .any(|r| change_set.of(r))
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
@@ -39,14 +48,37 @@ impl Controller for UpgradeableController {
     }
 }
 
-/// Sets an operator's `Upgradeable` from `verdict` on its version. Keeps a blocker scripted in the shape.
-fn sync_upgradeable(cx: &ReconcileContext<'_>, operator: &str, verdict: impl Fn(&Version) -> Option<ConditionValue>) {
-    let scripted = cx.shared.shape.not_upgradeable.iter().any(|o| o.operator == operator);
-    let Some(object) = cx.store.get(&CLUSTEROPERATORS, None, operator).filter(|_| !scripted) else { return };
-    let version = object["status"]["versions"].as_array().into_iter().flatten().find(|v| v["name"] == "operator");
+/// Sets an operator's `Upgradeable` from `verdict` on its version. Keeps a blocker scripted in the
+/// shape.
+fn sync_upgradeable(
+    cx: &ReconcileContext<'_>,
+    operator: &str,
+    verdict: impl Fn(&Version) -> Option<ConditionValue>,
+) {
+    let scripted = cx
+        .shared
+        .shape
+        .not_upgradeable
+        .iter()
+        .any(|o| o.operator == operator);
+    let Some(object) = cx
+        .store
+        .get(&CLUSTEROPERATORS, None, operator)
+        .filter(|_| !scripted)
+    else {
+        return;
+    };
+    let version = object["status"]["versions"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .find(|v| v["name"] == "operator");
     let version = parse(version.map_or("", |v| text(v, "/version")));
-    let reported = verdict(&version).unwrap_or_else(|| ConditionValue::new("True", "AsExpected", "All is well"));
-    cx.modify(&CLUSTEROPERATORS, None, operator, |o| set_condition(o, "Upgradeable", &reported, cx.now));
+    let reported = verdict(&version)
+        .unwrap_or_else(|| ConditionValue::new("True", "AsExpected", "All is well"));
+    cx.modify(&CLUSTEROPERATORS, None, operator, |o| {
+        set_condition(o, "Upgradeable", &reported, cx.now)
+    });
 }
 
 /// OLM operators may declare a maximum supported release. An unparsable limit counts as reached.
@@ -56,41 +88,64 @@ fn olm(cx: &ReconcileContext<'_>, version: &Version) -> Option<ConditionValue> {
     let sentence = |csv: &Value| {
         let who = format!("{}/{}", namespace(csv), name(csv));
         match limit(csv)? {
-            Err(why) => Some(format!("{who} has invalid olm.maxOpenShiftVersion properties: {why}")),
+            Err(why) => Some(format!(
+                "{who} has invalid olm.maxOpenShiftVersion properties: {why}"
+            )),
             Ok(max) if ordinal(&max) > running => None,
-            Ok(Version { major, minor, .. }) if newer => {
-                Some(format!("maximum supported OCP version for {who} is {major}.{minor}"))
-            }
-            Ok(Version { major, minor, .. }) => {
-                Some(format!("{who} is incompatible with OpenShift minor versions greater than {major}.{minor}"))
-            }
+            Ok(Version { major, minor, .. }) if newer => Some(format!(
+                "maximum supported OCP version for {who} is {major}.{minor}"
+            )),
+            Ok(Version { major, minor, .. }) => Some(format!(
+                "{who} is incompatible with OpenShift minor versions greater than {major}.{minor}"
+            )),
         }
     };
-    let blocking: Vec<String> = cx.store.list(&CLUSTERSERVICEVERSIONS).iter().filter_map(|csv| sentence(csv)).collect();
+    let blocking: Vec<String> = cx
+        .store
+        .list(&CLUSTERSERVICEVERSIONS)
+        .iter()
+        .filter_map(|csv| sentence(csv))
+        .collect();
     if blocking.is_empty() {
         return None;
     }
     let message = if newer {
         let next = format!("{}.{}.0", version.major, version.minor + 1);
-        format!("ClusterServiceVersions blocking minor version upgrades to {next} or higher:\n- {}", blocking.join("\n- "))
+        format!(
+            "ClusterServiceVersions blocking minor version upgrades to {next} or higher:\n- {}",
+            blocking.join("\n- ")
+        )
     } else {
-        format!("ClusterServiceVersions blocking cluster upgrade: {}", blocking.join(","))
+        format!(
+            "ClusterServiceVersions blocking cluster upgrade: {}",
+            blocking.join(",")
+        )
     };
-    Some(ConditionValue::new("False", "IncompatibleOperatorsInstalled", message))
+    Some(ConditionValue::new(
+        "False",
+        "IncompatibleOperatorsInstalled",
+        message,
+    ))
 }
 
 /// A ClusterServiceVersion's `olm.maxOpenShiftVersion` (major.minor), or why it is invalid.
 fn limit(csv: &Value) -> Option<Result<Version, String>> {
     let known: Value = serde_json::from_str(annotation(csv, PROPERTIES)).ok()?;
-    let max = known["properties"].as_array()?.iter().find(|p| p["type"] == "olm.maxOpenShiftVersion")?;
+    let max = known["properties"]
+        .as_array()?
+        .iter()
+        .find(|p| p["type"] == "olm.maxOpenShiftVersion")?;
     // A number without quotes keeps its digits: 4.20 is not 4.2.
-    let text = max["value"].as_str().map_or_else(|| max["value"].to_string(), str::to_owned);
+    let text = max["value"]
+        .as_str()
+        .map_or_else(|| max["value"].to_string(), str::to_owned);
     let text = text.trim_matches('"').trim_start_matches('v');
     Some(match (release(text), release(&format!("{text}.0"))) {
         (_, Some(max)) => Ok(max),
-        (Some(whole), None) => {
-            Err(format!("property olm.maxOpenShiftVersion must specify only <major>.<minor> version, got invalid value {whole}"))
-        }
+        (Some(whole), None) => Err(format!(
+            "property olm.maxOpenShiftVersion must specify only <major>.<minor> version, got \
+             invalid value {whole}"
+        )),
         (None, None) => Err(format!("failed to parse {text:?} as semver")),
     })
 }
@@ -99,9 +154,14 @@ fn credentials(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
     const PROMISE: &str = "cloudcredential.openshift.io/upgradeable-to";
     let object = cx.store.get(&CLOUDCREDENTIALS, None, "cluster")?;
     let cluster = cx.store.get(&CLUSTERVERSIONS, None, "version")?;
-    let history = cluster["status"]["history"].as_array().into_iter().flatten();
-    let completed =
-        history.filter(|entry| entry["state"] == "Completed").map(|entry| minor_release(text(entry, "/version"))).next()?;
+    let history = cluster["status"]["history"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    let completed = history
+        .filter(|entry| entry["state"] == "Completed")
+        .map(|entry| minor_release(text(entry, "/version")))
+        .next()?;
     if minor_release(annotation(&object, PROMISE)) > completed {
         return None;
     }
@@ -109,10 +169,15 @@ fn credentials(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
         return missing_root(cx);
     }
     let message = format!(
-        "Upgradeable annotation {PROMISE} on cloudcredential.operator.openshift.io/cluster object needs updating before upgrade. See \
-         Manually Creating IAM documentation for instructions on preparing a cluster for upgrade."
+        "Upgradeable annotation {PROMISE} on cloudcredential.operator.openshift.io/cluster object \
+         needs updating before upgrade. See Manually Creating IAM documentation for instructions \
+         on preparing a cluster for upgrade."
     );
-    Some(ConditionValue::new("False", "MissingUpgradeableAnnotation", message))
+    Some(ConditionValue::new(
+        "False",
+        "MissingUpgradeableAnnotation",
+        message,
+    ))
 }
 
 /// Parses a leading major.minor, with optional `v` and patch version; `None` if there is none.
@@ -124,13 +189,19 @@ fn minor_release(text: &str) -> Option<(u64, u64)> {
 /// The operator can't mint or pass through credentials without the root credentials.
 fn missing_root(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
     let secret = cx.shared.shape.platform.root_secret()?;
-    cx.store.get(&SECRETS, Some("kube-system"), secret).is_none().then(|| {
-        let message = format!("Parent credentials secret must be restored prior to upgrade: kube-system/{secret}");
-        ConditionValue::new("False", "MissingRootCredential", message)
-    })
+    cx.store
+        .get(&SECRETS, Some("kube-system"), secret)
+        .is_none()
+        .then(|| {
+            let message = format!(
+                "Parent credentials secret must be restored prior to upgrade: kube-system/{secret}"
+            );
+            ConditionValue::new("False", "MissingRootCredential", message)
+        })
 }
 
-/// How many minor versions kubelets may lag a release's API server: the distance to the previous EUS release.
+/// How many minor versions kubelets may lag a release's API server: the distance to the previous
+/// EUS release.
 fn supported_skew(major: u64, minor: u64) -> u64 {
     match (major, minor % 2) {
         (4, 0) => 2,
@@ -143,8 +214,10 @@ fn supported_skew(major: u64, minor: u64) -> u64 {
 fn kubelets(cx: &ReconcileContext<'_>, version: &Version) -> Option<ConditionValue> {
     let api = kubernetes(ordinal(version));
     let behind = |limit: u64| -> Vec<&str> {
-        let old =
-            cx.informer.facts.values().filter(|node| node.kubelet.is_some_and(|kubelet| api.saturating_sub(kubelet) > limit));
+        let old = cx.informer.facts.values().filter(|node| {
+            node.kubelet
+                .is_some_and(|kubelet| api.saturating_sub(kubelet) > limit)
+        });
         old.map(|node| node.name.as_str()).collect()
     };
     let unsupported = behind(supported_skew(version.major, version.minor));
@@ -153,29 +226,45 @@ fn kubelets(cx: &ReconcileContext<'_>, version: &Version) -> Option<ConditionVal
         ([], []) => return None,
         ([], [one]) => (
             "UnsupportedNextUpgrade",
-            format!("Kubelet version on node {one} will not be supported in the next OpenShift version upgrade."),
+            format!(
+                "Kubelet version on node {one} will not be supported in the next OpenShift \
+                 version upgrade."
+            ),
         ),
         ([], many) => (
             "UnsupportedNextUpgrade",
-            format!("Kubelet versions on {} will not be supported in the next OpenShift version upgrade.", listed(many)),
+            format!(
+                "Kubelet versions on {} will not be supported in the next OpenShift version \
+                 upgrade.",
+                listed(many)
+            ),
         ),
         (many, _) => (
             "Unsupported",
             format!(
-                "Unsupported Kubelet versions on {} are too far behind the target API server version (1.{api}).",
+                "Unsupported Kubelet versions on {} are too far behind the target API server \
+                 version (1.{api}).",
                 listed(many)
             ),
         ),
     };
     let reason = format!("KubeletMinorVersion_KubeletMinorVersion{reason}");
-    Some(ConditionValue::new("False", reason, format!("KubeletMinorVersionUpgradeable: {message}")))
+    Some(ConditionValue::new(
+        "False",
+        reason,
+        format!("KubeletMinorVersionUpgradeable: {message}"),
+    ))
 }
 
 /// Names the nodes if few, otherwise counts them.
 fn listed(nodes: &[&str]) -> String {
     match nodes {
         [first @ .., last] if !first.is_empty() && nodes.len() <= FEW => {
-            format!("nodes {}{} and {last}", first.join(", "), if first.len() > 1 { "," } else { "" })
+            format!(
+                "nodes {}{} and {last}",
+                first.join(", "),
+                if first.len() > 1 { "," } else { "" }
+            )
         }
         _ => format!("{} nodes", nodes.len()),
     }
@@ -190,13 +279,21 @@ mod tests {
     #[test]
     fn reads_max_version_from_the_olm_annotation() {
         let csv = |key: &str, value: &str| {
-            let value = format!(r#"{{"properties":[{{"type":"olm.maxOpenShiftVersion","value":{value}}}]}}"#);
+            let value = format!(
+                r#"{{"properties":[{{"type":"olm.maxOpenShiftVersion","value":{value}}}]}}"#
+            );
             json!({ "metadata": { "annotations": { key: value } } })
         };
         let read = |value| limit(&csv(PROPERTIES, value)).map(|max| max.map(|max| max.minor).ok());
         assert_eq!(
             ["\"4.17\"", "4.17", "\"v4.17\"", "\"4.17.3\"", "\"new\""].map(read),
-            [Some(Some(17)), Some(Some(17)), Some(Some(17)), Some(None), Some(None)]
+            [
+                Some(Some(17)),
+                Some(Some(17)),
+                Some(Some(17)),
+                Some(None),
+                Some(None)
+            ]
         );
         assert!(limit(&csv("olm.properties", "\"4.17\"")).is_none());
     }
@@ -212,8 +309,17 @@ mod tests {
 
     #[test]
     fn kubelet_skew_reaches_back_to_the_previous_eus_release() {
-        let skews = [(4, 18), (4, 19), (4, 22), (4, 23), (5, 0), (5, 1), (5, 2), (5, 5)]
-            .map(|(major, minor)| supported_skew(major, minor));
+        let skews = [
+            (4, 18),
+            (4, 19),
+            (4, 22),
+            (4, 23),
+            (5, 0),
+            (5, 1),
+            (5, 2),
+            (5, 5),
+        ]
+        .map(|(major, minor)| supported_skew(major, minor));
         assert_eq!(skews, [2, 1, 2, 1, 1, 2, 3, 3]);
     }
 

@@ -9,7 +9,9 @@ use super::ledger::{ApiOutage, Reboot};
 use super::{Controller, ReconcileContext, WorldState, earlier, minutes};
 use crate::rng::Rng;
 use crate::store::Preconditions;
-use crate::store::resources::{MACHINECONFIGS, NODENETWORKCONFIGURATIONPOLICIES, NODENETWORKSTATES, NODES, PODS};
+use crate::store::resources::{
+    MACHINECONFIGS, NODENETWORKCONFIGURATIONPOLICIES, NODENETWORKSTATES, NODES, PODS,
+};
 use crate::world::graph::SimRelease;
 use crate::world::json::{ConditionValue, annotation, set_condition, text};
 use crate::world::network::Network;
@@ -18,7 +20,8 @@ use crate::world::pools::{mco, prepared_for};
 use crate::world::shape::CniPlugin;
 use crate::world::workloads::{is_probed, mark_ready};
 
-/// How long a kubelet may be unresponsive before its node is marked NotReady (`node-monitor-grace-period`).
+/// How long a kubelet may be unresponsive before its node is marked NotReady
+/// (`node-monitor-grace-period`).
 const GRACE: TimeDelta = TimeDelta::seconds(40);
 /// How long pods tolerate an unreachable node.
 const TOLERATION: TimeDelta = TimeDelta::seconds(300);
@@ -37,7 +40,8 @@ pub(super) enum SimHost {
     Up,
     /// The kubelet is unresponsive.
     Down(KubeletOutage),
-    /// The kubelet is up, but its host is not prepared for any deployed pod network. Only a reboot or another plugin fixes this.
+    /// The kubelet is up, but its host is not prepared for any deployed pod network. Only a reboot
+    /// or another plugin fixes this.
     Stranded,
     /// The kubelet is up and waiting for the pod network.
     Starting {
@@ -71,7 +75,14 @@ enum OutageCause {
 
 impl KubeletOutage {
     fn new(since: DateTime<Utc>, back_at: Option<DateTime<Utc>>) -> Self {
-        Self { since, back_at, cause: OutageCause::Silence, scripted: false, shown: false, evicted: false }
+        Self {
+            since,
+            back_at,
+            cause: OutageCause::Silence,
+            scripted: false,
+            shown: false,
+            evicted: false,
+        }
     }
 
     /// Whether the node's processes have stopped, rather than frozen.
@@ -93,31 +104,63 @@ impl KubeletOutage {
 
 impl WorldState {
     /// Reboots a node into a release.
-    pub(super) fn reboot(&mut self, node: &str, release: SimRelease, now: DateTime<Utc>, rng: &mut Rng) {
+    pub(super) fn reboot(
+        &mut self,
+        node: &str,
+        release: SimRelease,
+        now: DateTime<Utc>,
+        rng: &mut Rng,
+    ) {
         let usual = minutes(rng.lognormal(self.shape.timing.reboot_minutes, SIGMA));
         let back_at = match self.faults.reboot(node, now) {
             ScriptedReboot::AsUsual => Some(now + usual),
             ScriptedReboot::BackAt(at) => Some(at),
             ScriptedReboot::Never => None,
         };
-        self.silence(node, KubeletOutage { cause: OutageCause::Reboot(release), ..KubeletOutage::new(now, back_at) });
+        self.silence(
+            node,
+            KubeletOutage {
+                cause: OutageCause::Reboot(release),
+                ..KubeletOutage::new(now, back_at)
+            },
+        );
     }
 
     /// Silences a node's kubelet until `back_at`.
-    pub(super) fn stop_kubelet(&mut self, node: &str, now: DateTime<Utc>, back_at: Option<DateTime<Utc>>) {
+    pub(super) fn stop_kubelet(
+        &mut self,
+        node: &str,
+        now: DateTime<Utc>,
+        back_at: Option<DateTime<Utc>>,
+    ) {
         self.silence(node, KubeletOutage::new(now, back_at));
     }
 
     /// Cuts a node's power until `back_at`.
-    pub(super) fn lose_power(&mut self, node: &str, now: DateTime<Utc>, back_at: Option<DateTime<Utc>>) {
-        self.silence(node, KubeletOutage { cause: OutageCause::NoPower, ..KubeletOutage::new(now, back_at) });
+    pub(super) fn lose_power(
+        &mut self,
+        node: &str,
+        now: DateTime<Utc>,
+        back_at: Option<DateTime<Utc>>,
+    ) {
+        self.silence(
+            node,
+            KubeletOutage {
+                cause: OutageCause::NoPower,
+                ..KubeletOutage::new(now, back_at)
+            },
+        );
         self.wake("central");
     }
 
     fn silence(&mut self, node: &str, outage: KubeletOutage) {
         // If the only node is down, nothing is left to detect it.
         let alone = self.hosts.len() == 1;
-        let outage = KubeletOutage { shown: alone, evicted: alone, ..outage };
+        let outage = KubeletOutage {
+            shown: alone,
+            evicted: alone,
+            ..outage
+        };
         self.hosts.insert(node.to_owned(), SimHost::Down(outage));
         self.wake("kubelets");
     }
@@ -125,8 +168,13 @@ impl WorldState {
     /// Starts reboots scheduled on the nodes themselves. A unit for another boot id does nothing.
     fn reboot_by_units(&mut self, cx_now: DateTime<Utc>, informer: &Informer, rng: &mut Rng) {
         for (node, unit) in self.units.take_due(cx_now) {
-            let Some(object) = informer.nodes.get(&node) else { continue };
-            let is_up = matches!(self.hosts.get(&node), Some(SimHost::Up | SimHost::Starting { .. } | SimHost::Stranded));
+            let Some(object) = informer.nodes.get(&node) else {
+                continue;
+            };
+            let is_up = matches!(
+                self.hosts.get(&node),
+                Some(SimHost::Up | SimHost::Starting { .. } | SimHost::Stranded)
+            );
             let boot_id = text(object, "/status/nodeInfo/bootID");
             if (is_up || unit.hard) && unit.boot_id.is_none_or(|named| named == boot_id) {
                 let release = self.installed(object);
@@ -138,7 +186,12 @@ impl WorldState {
     /// The release that a node runs.
     fn installed(&self, node: &Value) -> SimRelease {
         let kubelet = text(node, "/status/nodeInfo/kubeletVersion");
-        let known = self.graph.releases.iter().find(|release| release.kubelet() == kubelet).cloned();
+        let known = self
+            .graph
+            .releases
+            .iter()
+            .find(|release| release.kubelet() == kubelet)
+            .cloned();
         known.unwrap_or_else(|| SimRelease::unlisted(&self.shape.version))
     }
 
@@ -157,7 +210,10 @@ pub(super) struct Kubelets {
 
 impl Kubelets {
     pub(super) fn new(rng: Rng) -> Self {
-        Self { rng, api_away: false }
+        Self {
+            rng,
+            api_away: false,
+        }
     }
 
     /// Takes the API down during control-plane reboots, if the shape enables that, and restores it.
@@ -166,15 +222,25 @@ impl Kubelets {
         let takes = single || cx.shared.shape.api_outage_on_master_reboot;
         let away = |host: &SimHost| match host {
             SimHost::Down(outage) => {
-                matches!(outage.cause, OutageCause::Reboot(_)) && (single || cx.now < outage.since + FAILOVER)
+                matches!(outage.cause, OutageCause::Reboot(_))
+                    && (single || cx.now < outage.since + FAILOVER)
             }
             SimHost::Starting { .. } => single,
             SimHost::Up | SimHost::Stranded => false,
         };
-        let masters = || cx.informer.masters.iter().filter_map(|node| cx.shared.hosts.get(node));
+        let masters = || {
+            cx.informer
+                .masters
+                .iter()
+                .filter_map(|node| cx.shared.hosts.get(node))
+        };
         // etcd is unavailable without quorum.
-        let down = masters().filter(|host| matches!(host, SimHost::Down(outage) if outage.is_off())).count();
-        let away = (takes && masters().any(away)) || down * 2 > masters().count() || cx.shared.faults.api_away();
+        let down = masters()
+            .filter(|host| matches!(host, SimHost::Down(outage) if outage.is_off()))
+            .count();
+        let away = (takes && masters().any(away))
+            || down * 2 > masters().count()
+            || cx.shared.faults.api_away();
         if away == self.api_away {
             return;
         }
@@ -182,7 +248,10 @@ impl Kubelets {
         cx.shared.api.set_reachable(!away);
         let mut ledger = cx.shared.ledger();
         if away {
-            ledger.api_outages.push(ApiOutage { from: cx.now, to: None });
+            ledger.api_outages.push(ApiOutage {
+                from: cx.now,
+                to: None,
+            });
         } else if let Some(last) = ledger.api_outages.last_mut() {
             last.to = Some(cx.now);
         }
@@ -193,11 +262,15 @@ impl Kubelets {
         match host {
             SimHost::Up => SimHost::Up,
             // OpenShift SDN needs no bridge.
-            SimHost::Stranded if !cx.shared.both_plugins && Network::read(cx.store).running == CniPlugin::Sdn => {
+            SimHost::Stranded
+                if !cx.shared.both_plugins && Network::read(cx.store).running == CniPlugin::Sdn =>
+            {
                 self.connect(cx, node, CniPlugin::Sdn)
             }
             SimHost::Stranded => SimHost::Stranded,
-            SimHost::Down(outage) if outage.back_at.is_some_and(|at| at <= now) => self.come_back(cx, node, &outage),
+            SimHost::Down(outage) if outage.back_at.is_some_and(|at| at <= now) => {
+                self.come_back(cx, node, &outage)
+            }
             SimHost::Down(mut outage) => {
                 if !outage.shown && outage.since + GRACE <= now {
                     show_unreachable(cx, node);
@@ -217,7 +290,12 @@ impl Kubelets {
         }
     }
 
-    fn come_back(&mut self, cx: &mut ReconcileContext<'_>, node: &str, outage: &KubeletOutage) -> SimHost {
+    fn come_back(
+        &mut self,
+        cx: &mut ReconcileContext<'_>,
+        node: &str,
+        outage: &KubeletOutage,
+    ) -> SimHost {
         let OutageCause::Reboot(release) = &outage.cause else {
             show_ready(cx, node);
             return SimHost::Up;
@@ -227,31 +305,59 @@ impl Kubelets {
         let fresh = cx.modify(&NODES, None, node, |n| {
             n["status"]["nodeInfo"]["bootID"] = json!(boot_id);
             install(n, release);
-            let waiting = "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady";
+            let waiting = "container runtime network not ready: NetworkReady=false \
+                 reason:NetworkPluginNotReady";
             kubelet_conditions(n, now);
-            set_condition(n, "Ready", &ConditionValue::new("False", "KubeletNotReady", waiting), now);
+            set_condition(
+                n,
+                "Ready",
+                &ConditionValue::new("False", "KubeletNotReady", waiting),
+                now,
+            );
             beat(n, now);
         });
         if let Some(fresh) = &fresh {
             let config = annotation(fresh, &mco("desiredConfig")).to_owned();
             let scripted = outage.scripted || for_added_config(cx, fresh);
-            let reboot = Reboot { node: node.to_owned(), at: now, boot_id, config, version: release.version.clone(), scripted };
+            let reboot = Reboot {
+                node: node.to_owned(),
+                at: now,
+                boot_id,
+                config,
+                version: release.version.clone(),
+                scripted,
+            };
             cx.shared.ledger().reboots.push(reboot);
         }
         cx.shared.units.boot(node, outage.since + SHUTDOWN);
         let network = Network::read(cx.store);
-        let config = fresh.as_deref().map_or("", |node| annotation(node, &mco("desiredConfig")));
-        let prepared = cx.store.get(&MACHINECONFIGS, None, config).and_then(|config| prepared_for(&config));
+        let config = fresh
+            .as_deref()
+            .map_or("", |node| annotation(node, &mco("desiredConfig")));
+        let prepared = cx
+            .store
+            .get(&MACHINECONFIGS, None, config)
+            .and_then(|config| prepared_for(&config));
         if cx.shared.faults.boots_again(node) {
             let back_at = Some(now + minutes(cx.shared.shape.timing.reboot_minutes));
             let cause = OutageCause::Reboot(release.clone());
-            return SimHost::Down(KubeletOutage { cause, scripted: true, ..KubeletOutage::new(now, back_at) });
+            return SimHost::Down(KubeletOutage {
+                cause,
+                scripted: true,
+                ..KubeletOutage::new(now, back_at)
+            });
         }
         // With both plugins deployed, multus chooses by whether the host has `br-ex`.
-        let plugin = prepared.filter(|_| cx.shared.both_plugins).unwrap_or(network.running);
-        // For any other plugin `configure-ovs.sh` removes `br-ex`, without which OVN-Kubernetes does not start.
+        let plugin = prepared
+            .filter(|_| cx.shared.both_plugins)
+            .unwrap_or(network.running);
+        // For any other plugin `configure-ovs.sh` removes `br-ex`, without which OVN-Kubernetes
+        // does not start.
         if plugin == CniPlugin::Ovn && prepared.is_some_and(|found| found != plugin) {
-            cx.shared.ledger().boots_without_bridge.push(node.to_owned());
+            cx.shared
+                .ledger()
+                .boots_without_bridge
+                .push(node.to_owned());
             return SimHost::Stranded;
         }
         if plugin == CniPlugin::Ovn && is_held_by_policy(cx, node) {
@@ -267,26 +373,51 @@ impl Kubelets {
         if was.is_some_and(|was| was != plugin) && cx.shared.faults.strands_pods(node) {
             cx.shared.stranded.insert(node.to_owned());
         }
-        SimHost::Starting { ready_at: cx.in_seconds(self.rng.range(20..50)) }
+        SimHost::Starting {
+            ready_at: cx.in_seconds(self.rng.range(20..50)),
+        }
     }
 }
 
-/// Whether a node network policy configures the host's default-route interface, which prevents creating `br-ex` on it.
+/// Whether a node network policy configures the host's default-route interface, which prevents
+/// creating `br-ex` on it.
 fn is_held_by_policy(cx: &ReconcileContext<'_>, node: &str) -> bool {
-    let Some(state) = cx.store.get(&NODENETWORKSTATES, None, node) else { return false };
-    let routes = state.pointer("/status/currentState/routes/running").and_then(Value::as_array).into_iter().flatten();
-    let over = routes.filter(|route| route["destination"] == "0.0.0.0/0").map(|route| text(route, "/next-hop-interface"));
+    let Some(state) = cx.store.get(&NODENETWORKSTATES, None, node) else {
+        return false;
+    };
+    let routes = state
+        .pointer("/status/currentState/routes/running")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten();
+    let over = routes
+        .filter(|route| route["destination"] == "0.0.0.0/0")
+        .map(|route| text(route, "/next-hop-interface"));
     let over: Vec<&str> = over.collect();
-    cx.store.list(&NODENETWORKCONFIGURATIONPOLICIES).iter().any(|policy| {
-        let interfaces = policy.pointer("/spec/desiredState/interfaces").and_then(Value::as_array).into_iter().flatten();
-        interfaces.into_iter().any(|interface| over.contains(&text(interface, "/name")))
-    })
+    cx.store
+        .list(&NODENETWORKCONFIGURATIONPOLICIES)
+        .iter()
+        .any(|policy| {
+            let interfaces = policy
+                .pointer("/spec/desiredState/interfaces")
+                .and_then(Value::as_array)
+                .into_iter()
+                .flatten();
+            interfaces
+                .into_iter()
+                .any(|interface| over.contains(&text(interface, "/name")))
+        })
 }
 
 /// Whether a node rebooted only for a machine config that the scenario added.
 fn for_added_config(cx: &ReconcileContext<'_>, node: &Value) -> bool {
-    let config = |key: &str| cx.store.get(&MACHINECONFIGS, None, annotation(node, &mco(key)));
-    let (Some(old), Some(new)) = (config("currentConfig"), config("desiredConfig")) else { return false };
+    let config = |key: &str| {
+        cx.store
+            .get(&MACHINECONFIGS, None, annotation(node, &mco(key)))
+    };
+    let (Some(old), Some(new)) = (config("currentConfig"), config("desiredConfig")) else {
+        return false;
+    };
     differ_by_script(&old, &new)
 }
 
@@ -301,9 +432,15 @@ impl Controller for Kubelets {
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
-        cx.shared.reboot_by_units(cx.now, cx.informer, &mut self.rng);
-        let busy: Vec<(String, SimHost)> =
-            cx.shared.hosts.iter().filter(|(_, h)| !matches!(h, SimHost::Up)).map(|(n, h)| (n.clone(), h.clone())).collect();
+        cx.shared
+            .reboot_by_units(cx.now, cx.informer, &mut self.rng);
+        let busy: Vec<(String, SimHost)> = cx
+            .shared
+            .hosts
+            .iter()
+            .filter(|(_, h)| !matches!(h, SimHost::Up))
+            .map(|(n, h)| (n.clone(), h.clone()))
+            .collect();
         for (node, host) in busy {
             let next = self.step(cx, &node, host);
             cx.shared.hosts.insert(node, next);
@@ -317,14 +454,26 @@ impl Controller for Kubelets {
             }
         }
         let is_off = |host: &SimHost| matches!(host, SimHost::Down(outage) if outage.is_off());
-        cx.shared.units.note_off(cx.shared.hosts.iter().filter(|(_, h)| is_off(h)).map(|(node, _)| node.clone()).collect());
+        cx.shared.units.note_off(
+            cx.shared
+                .hosts
+                .iter()
+                .filter(|(_, h)| is_off(h))
+                .map(|(node, _)| node.clone())
+                .collect(),
+        );
         self.follow_api(cx);
-        let failover = |outage: &KubeletOutage| Some(outage.since + FAILOVER).filter(|at| self.api_away && *at > cx.now);
-        cx.shared.hosts.values().fold(cx.shared.units.next_due(), |next, host| match host {
-            SimHost::Up | SimHost::Stranded => next,
-            SimHost::Down(outage) => earlier(next, earlier(outage.due(), failover(outage))),
-            SimHost::Starting { ready_at } => earlier(next, Some(*ready_at)),
-        })
+        let failover = |outage: &KubeletOutage| {
+            Some(outage.since + FAILOVER).filter(|at| self.api_away && *at > cx.now)
+        };
+        cx.shared
+            .hosts
+            .values()
+            .fold(cx.shared.units.next_due(), |next, host| match host {
+                SimHost::Up | SimHost::Stranded => next,
+                SimHost::Down(outage) => earlier(next, earlier(outage.due(), failover(outage))),
+                SimHost::Starting { ready_at } => earlier(next, Some(*ready_at)),
+            })
     }
 }
 
@@ -333,11 +482,20 @@ const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 fn show_unreachable(cx: &ReconcileContext<'_>, node: &str) {
     let now = cx.now;
     cx.modify(&NODES, None, node, |n| {
-        let silent = ConditionValue::new("Unknown", "NodeStatusUnknown", "Kubelet stopped posting node status.");
+        let silent = ConditionValue::new(
+            "Unknown",
+            "NodeStatusUnknown",
+            "Kubelet stopped posting node status.",
+        );
         for kind in ["MemoryPressure", "DiskPressure", "PIDPressure", "Ready"] {
-            let heard = n["status"]["conditions"].as_array().and_then(|all| all.iter().find(|c| c["type"] == kind)).cloned();
+            let heard = n["status"]["conditions"]
+                .as_array()
+                .and_then(|all| all.iter().find(|c| c["type"] == kind))
+                .cloned();
             set_condition(n, kind, &silent, now);
-            let fresh = n["status"]["conditions"].as_array_mut().and_then(|all| all.iter_mut().find(|c| c["type"] == kind));
+            let fresh = n["status"]["conditions"]
+                .as_array_mut()
+                .and_then(|all| all.iter_mut().find(|c| c["type"] == kind));
             if let (Some(heard), Some(fresh)) = (heard, fresh) {
                 fresh["lastHeartbeatTime"] = heard["lastHeartbeatTime"].clone();
             }
@@ -362,17 +520,28 @@ fn mark_pods(cx: &ReconcileContext<'_>, node: &str, ready: bool) {
     for ((ns, name), pod) in cx.informer.pods_on(node) {
         // The prober decides the readiness of probed pods.
         let shows = !ready || (!is_probed(&pod.object) && cx.finds_network(node, &pod.object));
-        if shows && !pod.terminating && pod.ready != ready && pod.object["status"]["phase"] == "Running" {
+        if shows
+            && !pod.terminating
+            && pod.ready != ready
+            && pod.object["status"]["phase"] == "Running"
+        {
             cx.modify(&PODS, Some(ns), name, |p| mark_ready(p, ready, cx.now));
         }
     }
 }
 
-/// Deletes pods that do not tolerate an unreachable node. They remain until the kubelet confirms or the node is gone.
+/// Deletes pods that do not tolerate an unreachable node. They remain until the kubelet confirms or
+/// the node is gone.
 fn evict_all(cx: &ReconcileContext<'_>, node: &str) {
     for ((ns, name), pod) in cx.informer.pods_on(node) {
         let leaves = pod.evictable() && !tolerates_indefinitely(&pod.object);
-        if leaves && !pod.terminating && cx.store.delete(&PODS, Some(ns), name, &Preconditions::default()).is_err() {
+        if leaves
+            && !pod.terminating
+            && cx
+                .store
+                .delete(&PODS, Some(ns), name, &Preconditions::default())
+                .is_err()
+        {
             tracing::debug!(ns, name, "a pod of an unreachable node was already gone");
         }
     }
@@ -389,9 +558,16 @@ fn tolerates_indefinitely(pod: &Value) -> bool {
 
 /// Removes the pods of a node that is gone.
 fn collect_pods(cx: &ReconcileContext<'_>, node: &str) {
-    let removal = crate::store::Removal { grace_seconds: Some(0), ..Default::default() };
+    let removal = crate::store::Removal {
+        grace_seconds: Some(0),
+        ..Default::default()
+    };
     for ((ns, name), _) in cx.informer.pods_on(node) {
-        if cx.store.delete_with(&PODS, Some(ns), name, &removal).is_err() {
+        if cx
+            .store
+            .delete_with(&PODS, Some(ns), name, &removal)
+            .is_err()
+        {
             tracing::debug!(ns, name, "a pod of a removed node was already gone");
         }
     }
@@ -402,16 +578,25 @@ pub(super) fn add_taint(node: &mut Value, key: &str, effect: &str) {
     if !node["spec"]["taints"].is_array() {
         node["spec"]["taints"] = json!([]);
     }
-    let Some(taints) = node["spec"]["taints"].as_array_mut() else { return };
-    if !taints.iter().any(|t| t["key"] == key && t["effect"] == effect) {
+    let Some(taints) = node["spec"]["taints"].as_array_mut() else {
+        return;
+    };
+    if !taints
+        .iter()
+        .any(|t| t["key"] == key && t["effect"] == effect)
+    {
         taints.push(json!({ "key": key, "effect": effect }));
     }
 }
 
 /// Removes all taints with a key, and the list if it becomes empty.
 pub(super) fn remove_taints(node: &mut Value, key: &str) {
-    let Some(spec) = node["spec"].as_object_mut() else { return };
-    let Some(taints) = spec.get_mut("taints").and_then(Value::as_array_mut) else { return };
+    let Some(spec) = node["spec"].as_object_mut() else {
+        return;
+    };
+    let Some(taints) = spec.get_mut("taints").and_then(Value::as_array_mut) else {
+        return;
+    };
     taints.retain(|t| t["key"] != key);
     if taints.is_empty() {
         spec.remove("taints");

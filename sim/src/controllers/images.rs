@@ -23,7 +23,10 @@ pub(super) struct Images {
 
 impl Images {
     pub(super) fn new(rng: Rng) -> Self {
-        Self { rng, running: BTreeMap::new() }
+        Self {
+            rng,
+            running: BTreeMap::new(),
+        }
     }
 }
 
@@ -39,15 +42,23 @@ impl Controller for Images {
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let configs = cx.store.list(&MACHINEOSCONFIGS);
         for config in &configs {
-            let Some(pool) = cx.store.get(&MACHINECONFIGPOOLS, None, text(config, "/spec/machineConfigPool/name")) else {
+            let Some(pool) = cx.store.get(
+                &MACHINECONFIGPOOLS,
+                None,
+                text(config, "/spec/machineConfigPool/name"),
+            ) else {
                 continue;
             };
             let rendered = text(&pool, "/spec/configuration/name");
             let build = build_name(config, rendered);
             match cx.store.get(&MACHINEOSBUILDS, None, &build) {
                 None if !rendered.is_empty() => {
-                    cx.create(&MACHINEOSBUILDS, os_build(config, rendered, &rfc3339(cx.now)));
-                    self.running.insert(build, cx.in_seconds(self.rng.range(BUILD_SECONDS)));
+                    cx.create(
+                        &MACHINEOSBUILDS,
+                        os_build(config, rendered, &rfc3339(cx.now)),
+                    );
+                    self.running
+                        .insert(build, cx.in_seconds(self.rng.range(BUILD_SECONDS)));
                 }
                 Some(object) if self.running.get(&build).is_some_and(|at| *at <= cx.now) => {
                     self.running.remove(&build);
@@ -57,15 +68,23 @@ impl Controller for Images {
                     cx.modify(&MACHINEOSBUILDS, None, &build, |build| *build = done);
                     cx.modify(&MACHINEOSCONFIGS, None, name(&config), |stored| {
                         stored["status"] = config["status"].clone();
-                        stored["metadata"]["annotations"] = config["metadata"]["annotations"].clone();
+                        stored["metadata"]["annotations"] =
+                            config["metadata"]["annotations"].clone();
                     });
                 }
                 _ => {}
             }
         }
         // Drop builds for configs that their pool no longer wants.
-        let wanted = |build: &String| configs.iter().any(|config| build.starts_with(&format!("{}-", name(config))));
-        self.running.retain(|build, at| wanted(build) && *at > cx.now);
-        self.running.values().fold(None, |due, at| earlier(due, Some(*at)))
+        let wanted = |build: &String| {
+            configs
+                .iter()
+                .any(|config| build.starts_with(&format!("{}-", name(config))))
+        };
+        self.running
+            .retain(|build, at| wanted(build) && *at > cx.now);
+        self.running
+            .values()
+            .fold(None, |due, at| earlier(due, Some(*at)))
     }
 }

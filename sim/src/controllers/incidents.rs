@@ -9,7 +9,8 @@ use crate::kube_ovn::OvnDb;
 use crate::scenario::{Pressure, WorldFault};
 use crate::store::Preconditions;
 use crate::store::resources::{
-    CERTIFICATESIGNINGREQUESTS, DEPLOYMENTS, MACHINES, NAMESPACES, NETWORKS_OPERATOR, NODES, PODS, REPLICASETS,
+    CERTIFICATESIGNINGREQUESTS, DEPLOYMENTS, MACHINES, NAMESPACES, NETWORKS_OPERATOR, NODES, PODS,
+    REPLICASETS,
 };
 use crate::world::json::{ConditionValue, annotation, cordoned, name, set_condition, text};
 use crate::world::network::{CLUSTER, Network};
@@ -38,10 +39,20 @@ pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
             pin_workload(cx, &stuck(&node), &node, &[FINALIZER]);
         }
         WorldFault::MachineDeleted { node, .. } => delete_machine(cx, &node_name(node)),
-        WorldFault::RiskChanged { from, to, risk, applies, .. } => {
-            cx.shared.republish(|graph| graph.set_risk(from, to, risk, *applies));
+        WorldFault::RiskChanged {
+            from,
+            to,
+            risk,
+            applies,
+            ..
+        } => {
+            cx.shared
+                .republish(|graph| graph.set_risk(from, to, risk, *applies));
         }
-        WorldFault::ClockJump { hours, .. } => cx.store.clock().jump(super::minutes(hours * 60.0).num_milliseconds()),
+        WorldFault::ClockJump { hours, .. } => cx
+            .store
+            .clock()
+            .jump(super::minutes(hours * 60.0).num_milliseconds()),
         WorldFault::RaftCut { node, .. }
         | WorldFault::RaftHangs { node, .. }
         | WorldFault::RaftCrashes { node, .. }
@@ -80,21 +91,31 @@ pub(super) fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         disturb(cx, fault, &node_name(node), false);
     } else if matches!(fault, WorldFault::MigrationTakenBack { .. }) {
         cx.modify(&NETWORKS_OPERATOR, None, CLUSTER, |o| {
-            o["spec"].as_object_mut().map(|spec| spec.remove("migration"));
+            o["spec"]
+                .as_object_mut()
+                .map(|spec| spec.remove("migration"));
         });
     } else if matches!(fault, WorldFault::ApiAway { .. }) {
         cx.shared.wake("kubelets");
     } else if let WorldFault::PodStuck { node, .. } = fault {
         let prefix = stuck(&node_name(node)).name;
-        for ((_, pod), _) in cx.informer.pods_in(LEGACY).filter(|((_, pod), _)| pod.starts_with(&prefix)) {
-            cx.modify(&PODS, Some(LEGACY), pod, |p| p["metadata"]["finalizers"] = json!([]));
+        for ((_, pod), _) in cx
+            .informer
+            .pods_in(LEGACY)
+            .filter(|((_, pod), _)| pod.starts_with(&prefix))
+        {
+            cx.modify(&PODS, Some(LEGACY), pod, |p| {
+                p["metadata"]["finalizers"] = json!([])
+            });
         }
     }
 }
 
 /// Applies or clears a fault in a node's ovn-central pod.
 fn disturb(cx: &ReconcileContext<'_>, fault: &WorldFault, node: &str, on: bool) {
-    let Some(kube_ovn) = &cx.shared.kube_ovn else { return };
+    let Some(kube_ovn) = &cx.shared.kube_ovn else {
+        return;
+    };
     if matches!(fault, WorldFault::RaftCut { .. }) {
         kube_ovn.cut(node, on);
     } else if matches!(fault, WorldFault::RaftHangs { .. }) {
@@ -108,13 +129,18 @@ fn disturb(cx: &ReconcileContext<'_>, fault: &WorldFault, node: &str, on: bool) 
     }
 }
 
-/// Whether another actor should act: its node is draining, or nodes are prepared for another plugin.
+/// Whether another actor should act: its node is draining, or nodes are prepared for another
+/// plugin.
 pub(super) fn may_interfere(cx: &ReconcileContext<'_>, fault: &WorldFault) -> bool {
     if matches!(fault, WorldFault::MigrationTakenBack { .. }) {
         return Network::read(cx.store).prepared.is_some();
     }
-    let WorldFault::NodeUncordoned { node, .. } = fault else { return false };
-    let Some(object) = cx.informer.nodes.get(&node_name(node)) else { return false };
+    let WorldFault::NodeUncordoned { node, .. } = fault else {
+        return false;
+    };
+    let Some(object) = cx.informer.nodes.get(&node_name(node)) else {
+        return false;
+    };
     let desired = annotation(object, &mco("desiredDrain"));
     let applied = annotation(object, &mco("lastAppliedDrain"));
     cordoned(object) && desired.starts_with("drain-") && desired != applied
@@ -122,16 +148,30 @@ pub(super) fn may_interfere(cx: &ReconcileContext<'_>, fault: &WorldFault) -> bo
 
 fn uncordon(cx: &ReconcileContext<'_>, node: &str) {
     cx.modify(&NODES, None, node, |n| {
-        n["spec"].as_object_mut().map(|spec| spec.remove("unschedulable"));
+        n["spec"]
+            .as_object_mut()
+            .map(|spec| spec.remove("unschedulable"));
         remove_taints(n, "node.kubernetes.io/unschedulable");
     });
 }
 
 fn set_pressure(cx: &ReconcileContext<'_>, node: &str, of: Pressure, on: bool) {
     let (kind, short, long) = match of {
-        Pressure::Disk => ("DiskPressure", "KubeletHasDiskPressure", "kubelet has disk pressure"),
-        Pressure::Memory => ("MemoryPressure", "KubeletHasInsufficientMemory", "kubelet has insufficient memory available"),
-        Pressure::Pid => ("PIDPressure", "KubeletHasInsufficientPID", "kubelet has insufficient PID available"),
+        Pressure::Disk => (
+            "DiskPressure",
+            "KubeletHasDiskPressure",
+            "kubelet has disk pressure",
+        ),
+        Pressure::Memory => (
+            "MemoryPressure",
+            "KubeletHasInsufficientMemory",
+            "kubelet has insufficient memory available",
+        ),
+        Pressure::Pid => (
+            "PIDPressure",
+            "KubeletHasInsufficientPID",
+            "kubelet has insufficient PID available",
+        ),
     };
     let taint = match of {
         Pressure::Disk => "node.kubernetes.io/disk-pressure",
@@ -143,7 +183,12 @@ fn set_pressure(cx: &ReconcileContext<'_>, node: &str, of: Pressure, on: bool) {
             set_condition(n, kind, &ConditionValue::new("True", short, long), cx.now);
             add_taint(n, taint, "NoSchedule");
         } else {
-            set_condition(n, kind, &ConditionValue::new("False", "KubeletHasEnoughAgain", "kubelet has enough again"), cx.now);
+            set_condition(
+                n,
+                kind,
+                &ConditionValue::new("False", "KubeletHasEnoughAgain", "kubelet has enough again"),
+                cx.now,
+            );
             remove_taints(n, taint);
         }
     });
@@ -157,8 +202,13 @@ fn request_certificate(cx: &ReconcileContext<'_>, node: &str) {
     let user = format!("system:node:{node}");
     let request = json!({
         "metadata": { "name": request_name(node) },
-        "spec": { "signerName": "kubernetes.io/kubelet-serving", "username": user, "groups": ["system:nodes", "system:authenticated"],
-            "usages": ["digital signature", "server auth"], "request": "" },
+        "spec": {
+            "signerName": "kubernetes.io/kubelet-serving",
+            "username": user,
+            "groups": ["system:nodes", "system:authenticated"],
+            "usages": ["digital signature", "server auth"],
+            "request": "",
+        },
         "status": {},
     });
     cx.create(&CERTIFICATESIGNINGREQUESTS, request);
@@ -166,7 +216,9 @@ fn request_certificate(cx: &ReconcileContext<'_>, node: &str) {
 
 fn approve(cx: &ReconcileContext<'_>, request: &str) {
     let reported = ConditionValue::new("True", "ApprovedByAdministrator", "approved by hand");
-    cx.modify(&CERTIFICATESIGNINGREQUESTS, None, request, |r| set_condition(r, "Approved", &reported, cx.now));
+    cx.modify(&CERTIFICATESIGNINGREQUESTS, None, request, |r| {
+        set_condition(r, "Approved", &reported, cx.now)
+    });
 }
 
 fn stuck(node: &str) -> SimWorkload {
@@ -183,26 +235,49 @@ fn stuck(node: &str) -> SimWorkload {
 
 fn delete_machine(cx: &mut ReconcileContext<'_>, node: &str) {
     let machines = cx.store.list(&MACHINES);
-    let Some(machine) = machines.iter().find(|m| text(m, "/status/nodeRef/name") == node) else { return };
+    let Some(machine) = machines
+        .iter()
+        .find(|m| text(m, "/status/nodeRef/name") == node)
+    else {
+        return;
+    };
     // Don't attribute a deletion already in progress to the scenario.
     let untouched = !machine["metadata"]["deletionTimestamp"].is_string();
-    match cx.store.delete(&MACHINES, Some(MACHINE_API), name(machine), &Preconditions::default()) {
+    match cx.store.delete(
+        &MACHINES,
+        Some(MACHINE_API),
+        name(machine),
+        &Preconditions::default(),
+    ) {
         Ok(_) if untouched => cx.shared.faults.note_deleted(name(machine)),
         Ok(_) | Err(_) => tracing::debug!(node, "the machine was already gone or being deleted"),
     }
 }
 
 /// Pins a single-pod workload with these finalizers to a node; returns the pod's name.
-pub(super) fn pin_workload(cx: &ReconcileContext<'_>, workload: &SimWorkload, node: &str, finalizers: &[&str]) -> Option<String> {
+pub(super) fn pin_workload(
+    cx: &ReconcileContext<'_>,
+    workload: &SimWorkload,
+    node: &str,
+    finalizers: &[&str],
+) -> Option<String> {
     let (mut deployment, mut set) = deployment_objects(workload);
     for object in [&mut deployment, &mut set] {
-        object["spec"]["template"]["spec"]["nodeSelector"] = json!({ "kubernetes.io/hostname": node });
+        object["spec"]["template"]["spec"]["nodeSelector"] =
+            json!({ "kubernetes.io/hostname": node });
     }
-    cx.create(&NAMESPACES, json!({ "metadata": { "name": LEGACY }, "status": { "phase": "Active" } }));
+    cx.create(
+        &NAMESPACES,
+        json!({ "metadata": { "name": LEGACY }, "status": { "phase": "Active" } }),
+    );
     let deployment = cx.create(&DEPLOYMENTS, deployment)?;
     set["metadata"]["ownerReferences"] = owner("Deployment", &deployment);
     let set = cx.create(&REPLICASETS, set)?;
-    let mut pod = pod_of(&set["spec"]["template"], LEGACY, &format!("{}-x7k2p", name(&set)));
+    let mut pod = pod_of(
+        &set["spec"]["template"],
+        LEGACY,
+        &format!("{}-x7k2p", name(&set)),
+    );
     pod["metadata"]["ownerReferences"] = owner("ReplicaSet", &set);
     if !finalizers.is_empty() {
         pod["metadata"]["finalizers"] = json!(finalizers);
@@ -212,6 +287,12 @@ pub(super) fn pin_workload(cx: &ReconcileContext<'_>, workload: &SimWorkload, no
 }
 
 fn owner(kind: &str, object: &Value) -> Value {
-    json!([{ "apiVersion": "apps/v1", "kind": kind, "name": name(object), "uid": object["metadata"]["uid"], "controller": true,
-        "blockOwnerDeletion": true }])
+    json!([{
+        "apiVersion": "apps/v1",
+        "kind": kind,
+        "name": name(object),
+        "uid": object["metadata"]["uid"],
+        "controller": true,
+        "blockOwnerDeletion": true,
+    }])
 }

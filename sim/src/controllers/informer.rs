@@ -48,7 +48,11 @@ impl CachedPod {
 
     /// Whether a drain has to wait until it is gone.
     pub(super) fn evictable(&self) -> bool {
-        !self.is_static && self.owner.as_ref().is_none_or(|(kind, _)| kind != "DaemonSet")
+        !self.is_static
+            && self
+                .owner
+                .as_ref()
+                .is_none_or(|(kind, _)| kind != "DaemonSet")
     }
 }
 
@@ -76,7 +80,10 @@ impl ChangeSet {
     }
 
     fn add(&mut self, r: &ResourceType, object: &Value) {
-        self.tables.entry((r.group, r.plural)).or_default().insert(key(object));
+        self.tables
+            .entry((r.group, r.plural))
+            .or_default()
+            .insert(key(object));
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -108,14 +115,20 @@ impl Informer {
     }
 
     /// Applies pending changes and passes each to `see`.
-    pub(super) fn catch_up(&mut self, store: &Store, mut see: impl FnMut(&StoreChange)) -> ChangeSet {
+    pub(super) fn catch_up(
+        &mut self,
+        store: &Store,
+        mut see: impl FnMut(&StoreChange),
+    ) -> ChangeSet {
         let mut change_set = ChangeSet::default();
         loop {
             let Ok(changes) = store.changes_since(self.revision, BATCH) else {
                 self.rebuild(store, &mut change_set);
                 return change_set;
             };
-            let Some(last) = changes.last() else { return change_set };
+            let Some(last) = changes.last() else {
+                return change_set;
+            };
             self.revision = last.revision;
             for change in &changes {
                 see(change);
@@ -140,20 +153,30 @@ impl Informer {
 
     pub(super) fn pods_in(&self, namespace: &str) -> impl Iterator<Item = (&PodKey, &CachedPod)> {
         let from = (namespace.to_owned(), String::new());
-        self.pods.range(from..).take_while(move |(key, _)| key.0 == namespace)
+        self.pods
+            .range(from..)
+            .take_while(move |(key, _)| key.0 == namespace)
     }
 
     pub(super) fn pod(&self, key: &PodKey) -> Option<&CachedPod> {
         self.pods.get(key)
     }
 
-    fn pick<'a>(&'a self, keys: Option<&'a BTreeSet<PodKey>>) -> impl Iterator<Item = (&'a PodKey, &'a CachedPod)> {
-        keys.into_iter().flatten().filter_map(|key| self.pods.get_key_value(key))
+    fn pick<'a>(
+        &'a self,
+        keys: Option<&'a BTreeSet<PodKey>>,
+    ) -> impl Iterator<Item = (&'a PodKey, &'a CachedPod)> {
+        keys.into_iter()
+            .flatten()
+            .filter_map(|key| self.pods.get_key_value(key))
     }
 
     fn rebuild(&mut self, store: &Store, change_set: &mut ChangeSet) {
         // Read the revision first: changes made during listing are replayed, which is harmless.
-        *self = Self { revision: store.revision(), ..Self::default() };
+        *self = Self {
+            revision: store.revision(),
+            ..Self::default()
+        };
         for r in crate::store::resources::ALL {
             for object in store.list(r) {
                 change_set.add(r, &object);
@@ -204,8 +227,14 @@ impl Informer {
     fn put_pod(&mut self, object: &Arc<Value>, change_set: &mut ChangeSet) {
         let key = key(object);
         let pod = CachedPod::read(object);
-        self.by_node.entry(pod.node.clone()).or_default().insert(key.clone());
-        self.loads.entry(pod.node.clone()).or_default().add(pod.requests);
+        self.by_node
+            .entry(pod.node.clone())
+            .or_default()
+            .insert(key.clone());
+        self.loads
+            .entry(pod.node.clone())
+            .or_default()
+            .add(pod.requests);
         if let Some((_, owner)) = &pod.owner {
             let owner = (key.0.clone(), owner.clone());
             change_set.owners.insert(owner.clone());
@@ -217,7 +246,9 @@ impl Informer {
 
     fn drop_pod(&mut self, key: &PodKey, change_set: &mut ChangeSet) {
         change_set.pods.insert(key.clone());
-        let Some(pod) = self.pods.remove(key) else { return };
+        let Some(pod) = self.pods.remove(key) else {
+            return;
+        };
         if let Some(keys) = self.by_node.get_mut(&pod.node) {
             keys.remove(key);
         }

@@ -102,7 +102,9 @@ impl Ledger {
 
     /// Whether the scenario deleted this node's machine.
     pub(crate) fn lost(&self, node: &str) -> bool {
-        self.machine_deletions.iter().any(|deletion| deletion.by == Deleter::Scenario && deletion.node == node)
+        self.machine_deletions
+            .iter()
+            .any(|deletion| deletion.by == Deleter::Scenario && deletion.node == node)
     }
 
     pub(super) fn note(&mut self, change: &StoreChange, now: DateTime<Utc>) {
@@ -113,9 +115,19 @@ impl Ledger {
             ChangeKind::Deleted => 2,
         };
         let object = &change.object;
-        for part in [change.resource.plural, "/", namespace(object), "/", name(object), "\n"] {
+        for part in [
+            change.resource.plural,
+            "/",
+            namespace(object),
+            "/",
+            name(object),
+            "\n",
+        ] {
             self.hasher.update(part.as_bytes());
         }
-        self.hasher.update(&[kind]).update(&change.revision.to_le_bytes()).update(&now.timestamp_millis().to_le_bytes());
+        self.hasher
+            .update(&[kind])
+            .update(&change.revision.to_le_bytes())
+            .update(&now.timestamp_millis().to_le_bytes());
     }
 }

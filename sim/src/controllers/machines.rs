@@ -11,11 +11,17 @@ use super::ledger::{Deleter, MachineDeletion};
 use super::{Controller, ReconcileContext, earlier};
 use crate::rng::Rng;
 use crate::store::Preconditions;
-use crate::store::resources::{DAEMONSETS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, MACHINES, MACHINESETS, NODES, PODS};
+use crate::store::resources::{
+    DAEMONSETS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, MACHINES, MACHINESETS, NODES, PODS,
+};
 use crate::world::graph::SimRelease;
-use crate::world::json::{condition, has_annotation, name, namespace, node_ready, selects, text, time};
+use crate::world::json::{
+    condition, has_annotation, name, namespace, node_ready, selects, text, time,
+};
 use crate::world::network::Network;
-use crate::world::nodes::{HEALTH_CHECK_PAUSED, MACHINE_API, NodePlan, machine_object, node_object};
+use crate::world::nodes::{
+    HEALTH_CHECK_PAUSED, MACHINE_API, NodePlan, machine_object, node_object,
+};
 use crate::world::pools::RELEASE;
 use crate::world::workloads::daemon_pods;
 
@@ -34,7 +40,13 @@ pub(super) struct MachineController {
 
 impl MachineController {
     pub(super) fn new(rng: Rng) -> Self {
-        Self { rng, leaving: BTreeMap::new(), joining: BTreeMap::new(), remediated: vec![], has_looked: false }
+        Self {
+            rng,
+            leaving: BTreeMap::new(),
+            joining: BTreeMap::new(),
+            remediated: vec![],
+            has_looked: false,
+        }
     }
 }
 
@@ -62,7 +74,10 @@ impl Controller for MachineController {
             self.replace(cx);
         }
         self.join(cx);
-        self.leaving.values().chain(self.joining.values()).fold(check, |due, at| earlier(due, Some(*at)))
+        self.leaving
+            .values()
+            .chain(self.joining.values())
+            .fold(check, |due, at| earlier(due, Some(*at)))
     }
 }
 
@@ -71,15 +86,21 @@ impl MachineController {
     fn check_health(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let mut due = None;
         let checks = cx.store.list(&MACHINEHEALTHCHECKS);
-        let active = checks.iter().filter(|check| !has_annotation(check, HEALTH_CHECK_PAUSED));
+        let active = checks
+            .iter()
+            .filter(|check| !has_annotation(check, HEALTH_CHECK_PAUSED));
         // Machines with healthy nodes need no check.
         let any_unwell = cx.informer.facts.values().any(|node| !node.ready);
         for check in active.filter(|_| any_unwell) {
             let machines = cx.store.list(&MACHINES);
-            let watched: Vec<&Arc<Value>> =
-                machines.iter().filter(|m| selects(&check["spec"]["selector"], &m["metadata"]["labels"])).collect();
-            let unhealthy: Vec<(&Value, DateTime<Utc>)> =
-                watched.iter().filter_map(|m| Some((&***m, unhealthy_from(cx, check, m)?))).collect();
+            let watched: Vec<&Arc<Value>> = machines
+                .iter()
+                .filter(|m| selects(&check["spec"]["selector"], &m["metadata"]["labels"]))
+                .collect();
+            let unhealthy: Vec<(&Value, DateTime<Utc>)> = watched
+                .iter()
+                .filter_map(|m| Some((&***m, unhealthy_from(cx, check, m)?)))
+                .collect();
             if unhealthy.len() > max_unhealthy(check, watched.len()) {
                 // Too many at once suggests a network fault. Wait for recovery or a manual fix.
                 continue;
@@ -87,7 +108,16 @@ impl MachineController {
             for (machine, at) in unhealthy {
                 if at > cx.now {
                     due = earlier(due, Some(at));
-                } else if cx.store.delete(&MACHINES, Some(MACHINE_API), name(machine), &Preconditions::default()).is_ok() {
+                } else if cx
+                    .store
+                    .delete(
+                        &MACHINES,
+                        Some(MACHINE_API),
+                        name(machine),
+                        &Preconditions::default(),
+                    )
+                    .is_ok()
+                {
                     self.remediated.push(name(machine).to_owned());
                 }
             }
@@ -98,32 +128,58 @@ impl MachineController {
     /// Tracks machines that are being deleted.
     fn follow(&mut self, cx: &mut ReconcileContext<'_>, machine: &Value) {
         let machine_name = name(machine).to_owned();
-        if !machine["metadata"]["deletionTimestamp"].is_string() || self.leaving.contains_key(&machine_name) {
+        if !machine["metadata"]["deletionTimestamp"].is_string()
+            || self.leaving.contains_key(&machine_name)
+        {
             return;
         }
         let gone_at = cx.in_seconds(self.rng.range(60..150));
-        let by = match (cx.shared.faults.deleted(&machine_name), self.remediated.contains(&machine_name)) {
+        let by = match (
+            cx.shared.faults.deleted(&machine_name),
+            self.remediated.contains(&machine_name),
+        ) {
             (true, _) => Deleter::Scenario,
             (false, true) => Deleter::HealthCheck,
             (false, false) => Deleter::Client,
         };
         let node = text(machine, "/status/nodeRef/name").to_owned();
-        cx.shared.ledger().machine_deletions.push(MachineDeletion { machine: machine_name.clone(), node, at: cx.now, by });
-        cx.modify(&MACHINES, Some(MACHINE_API), &machine_name, |m| m["status"]["phase"] = json!("Deleting"));
+        cx.shared.ledger().machine_deletions.push(MachineDeletion {
+            machine: machine_name.clone(),
+            node,
+            at: cx.now,
+            by,
+        });
+        cx.modify(&MACHINES, Some(MACHINE_API), &machine_name, |m| {
+            m["status"]["phase"] = json!("Deleting")
+        });
         self.leaving.insert(machine_name, gone_at);
     }
 
     /// Removes machines whose instance is gone, and their nodes.
     fn leave(&mut self, cx: &ReconcileContext<'_>) {
-        let gone: Vec<String> = self.leaving.iter().filter(|(_, at)| **at <= cx.now).map(|(m, _)| m.clone()).collect();
+        let gone: Vec<String> = self
+            .leaving
+            .iter()
+            .filter(|(_, at)| **at <= cx.now)
+            .map(|(m, _)| m.clone())
+            .collect();
         for machine in gone {
             self.leaving.remove(&machine);
-            let Some(object) = cx.store.get(&MACHINES, Some(MACHINE_API), &machine) else { continue };
+            let Some(object) = cx.store.get(&MACHINES, Some(MACHINE_API), &machine) else {
+                continue;
+            };
             let node = text(&object, "/status/nodeRef/name");
-            if !node.is_empty() && cx.store.delete(&NODES, None, node, &Preconditions::default()).is_err() {
+            if !node.is_empty()
+                && cx
+                    .store
+                    .delete(&NODES, None, node, &Preconditions::default())
+                    .is_err()
+            {
                 tracing::debug!(node, "the node of a deleted machine was already gone");
             }
-            cx.modify(&MACHINES, Some(MACHINE_API), &machine, |m| m["metadata"]["finalizers"] = json!([]));
+            cx.modify(&MACHINES, Some(MACHINE_API), &machine, |m| {
+                m["metadata"]["finalizers"] = json!([])
+            });
         }
     }
 
@@ -133,8 +189,10 @@ impl MachineController {
         for set in cx.store.list(&MACHINESETS) {
             let wanted = set["spec"]["replicas"].as_u64().unwrap_or(0);
             let selector = &set["spec"]["selector"];
-            let alive =
-                |m: &&Arc<Value>| selects(selector, &m["metadata"]["labels"]) && !m["metadata"]["deletionTimestamp"].is_string();
+            let alive = |m: &&Arc<Value>| {
+                selects(selector, &m["metadata"]["labels"])
+                    && !m["metadata"]["deletionTimestamp"].is_string()
+            };
             let have = machines.iter().filter(alive).count() as u64;
             for _ in have..wanted {
                 self.provision(cx, &set);
@@ -145,8 +203,13 @@ impl MachineController {
     fn provision(&mut self, cx: &ReconcileContext<'_>, set: &Value) {
         let machine = format!("{}-{}", name(set), self.rng.suffix());
         let (pool, zone) = pool_and_zone(cx, name(set));
-        let Some(release) = initial_release(cx, &pool) else { return };
-        let index = ["a", "b", "c"].iter().position(|z| zone.ends_with(z)).unwrap_or(0);
+        let Some(release) = initial_release(cx, &pool) else {
+            return;
+        };
+        let index = ["a", "b", "c"]
+            .iter()
+            .position(|z| zone.ends_with(z))
+            .unwrap_or(0);
         let plan = NodePlan {
             name: "",
             pool: &pool,
@@ -159,39 +222,77 @@ impl MachineController {
         };
         let mut object = machine_object(&plan);
         object["status"] = json!({ "phase": "Provisioning" });
-        object["metadata"]["ownerReferences"] = json!([{ "apiVersion": "machine.openshift.io/v1beta1", "kind": "MachineSet",
-            "name": name(set), "uid": set["metadata"]["uid"], "controller": true, "blockOwnerDeletion": true }]);
+        object["metadata"]["ownerReferences"] = json!([{
+            "apiVersion": "machine.openshift.io/v1beta1",
+            "kind": "MachineSet",
+            "name": name(set),
+            "uid": set["metadata"]["uid"],
+            "controller": true,
+            "blockOwnerDeletion": true,
+        }]);
         if cx.create(&MACHINES, object).is_some() {
-            self.joining.insert(machine, cx.in_seconds(self.rng.range(240..420)));
+            self.joining
+                .insert(machine, cx.in_seconds(self.rng.range(240..420)));
         }
     }
 
     /// Joins the nodes of new machines, with their pool's rolled-out config.
     fn join(&mut self, cx: &mut ReconcileContext<'_>) {
-        let ready: Vec<String> = self.joining.iter().filter(|(_, at)| **at <= cx.now).map(|(m, _)| m.clone()).collect();
+        let ready: Vec<String> = self
+            .joining
+            .iter()
+            .filter(|(_, at)| **at <= cx.now)
+            .map(|(m, _)| m.clone())
+            .collect();
         for machine in ready {
             self.joining.remove(&machine);
-            let Some(object) = cx.store.get(&MACHINES, Some(MACHINE_API), &machine) else { continue };
+            let Some(object) = cx.store.get(&MACHINES, Some(MACHINE_API), &machine) else {
+                continue;
+            };
             let set = machine.rsplit_once('-').map_or("", |(set, _)| set);
             let (pool, zone) = pool_and_zone(cx, set);
-            let Some((config, release)) = initial_release(cx, &pool) else { continue };
-            let taken = cx.informer.nodes.keys().filter_map(|n| n.strip_prefix(&format!("{pool}-"))?.parse::<usize>().ok());
+            let Some((config, release)) = initial_release(cx, &pool) else {
+                continue;
+            };
+            let taken = cx
+                .informer
+                .nodes
+                .keys()
+                .filter_map(|n| n.strip_prefix(&format!("{pool}-"))?.parse::<usize>().ok());
             let number = taken.max().map_or(0, |n| n + 1);
             // The index chooses zone and address; the number only the name.
-            let position = ["a", "b", "c"].iter().position(|z| zone.ends_with(z)).unwrap_or(0);
+            let position = ["a", "b", "c"]
+                .iter()
+                .position(|z| zone.ends_with(z))
+                .unwrap_or(0);
             let index = number - number % 3 + position;
             let node = format!("{pool}-{number}");
             let shape = &cx.shared.shape;
             let config = config.as_str();
             let release = &release;
             let now = cx.now;
-            let plan = NodePlan { name: &node, pool: &pool, index, machine: &machine, config, release, now, shape };
+            let plan = NodePlan {
+                name: &node,
+                pool: &pool,
+                index,
+                machine: &machine,
+                config,
+                release,
+                now,
+                shape,
+            };
             cx.create(&NODES, node_object(&plan, &mut self.rng));
             for (set, mut pod) in daemon_pods(&node, Network::read(cx.store).running) {
                 let owner = cx.store.get(&DAEMONSETS, Some(namespace(&pod)), set);
                 let uid = owner.map_or(Value::Null, |o| o["metadata"]["uid"].clone());
-                pod["metadata"]["ownerReferences"] = json!([{ "apiVersion": "apps/v1", "kind": "DaemonSet", "name": set, "uid": uid, "controller": true,
-                        "blockOwnerDeletion": true }]);
+                pod["metadata"]["ownerReferences"] = json!([{
+                    "apiVersion": "apps/v1",
+                    "kind": "DaemonSet",
+                    "name": set,
+                    "uid": uid,
+                    "controller": true,
+                    "blockOwnerDeletion": true,
+                }]);
                 cx.create(&PODS, pod);
             }
             cx.modify(&MACHINES, Some(MACHINE_API), name(&object), |m| {
@@ -202,11 +303,18 @@ impl MachineController {
 }
 
 /// When a machine counts as unhealthy: now, later, or never in its current state.
-fn unhealthy_from(cx: &ReconcileContext<'_>, check: &Value, machine: &Value) -> Option<DateTime<Utc>> {
+fn unhealthy_from(
+    cx: &ReconcileContext<'_>,
+    check: &Value,
+    machine: &Value,
+) -> Option<DateTime<Utc>> {
     if machine["metadata"]["deletionTimestamp"].is_string() {
         return None;
     }
-    let node = cx.informer.nodes.get(text(machine, "/status/nodeRef/name"))?;
+    let node = cx
+        .informer
+        .nodes
+        .get(text(machine, "/status/nodeRef/name"))?;
     if node_ready(node) {
         return None;
     }
@@ -221,8 +329,14 @@ fn unhealthy_from(cx: &ReconcileContext<'_>, check: &Value, machine: &Value) -> 
 
 fn max_unhealthy(check: &Value, machines: usize) -> usize {
     match &check["spec"]["maxUnhealthy"] {
-        Value::Number(n) => n.as_u64().and_then(|n| usize::try_from(n).ok()).unwrap_or(usize::MAX),
-        Value::String(s) => s.trim_end_matches('%').parse::<usize>().map_or(usize::MAX, |p| machines * p / 100),
+        Value::Number(n) => n
+            .as_u64()
+            .and_then(|n| usize::try_from(n).ok())
+            .unwrap_or(usize::MAX),
+        Value::String(s) => s
+            .trim_end_matches('%')
+            .parse::<usize>()
+            .map_or(usize::MAX, |p| machines * p / 100),
         Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => usize::MAX,
     }
 }
@@ -262,10 +376,15 @@ fn pool_and_zone(cx: &ReconcileContext<'_>, set: &str) -> (String, String) {
 fn initial_release(cx: &ReconcileContext<'_>, pool: &str) -> Option<(String, SimRelease)> {
     let pool = cx.store.get(&MACHINECONFIGPOOLS, None, pool)?;
     let config = text(&pool, "/status/configuration/name").to_owned();
-    let rendered = cx.store.get(&crate::store::resources::MACHINECONFIGS, None, &config)?;
+    let rendered = cx
+        .store
+        .get(&crate::store::resources::MACHINECONFIGS, None, &config)?;
     let version = rendered["metadata"]["annotations"][RELEASE].as_str()?;
     let release = cx.shared.graph.release(version).cloned();
-    Some((config, release.unwrap_or_else(|| SimRelease::unlisted(version))))
+    Some((
+        config,
+        release.unwrap_or_else(|| SimRelease::unlisted(version)),
+    ))
 }
 
 #[cfg(test)]
@@ -274,7 +393,14 @@ mod tests {
 
     #[test]
     fn parses_go_durations() {
-        for (text, seconds) in [("300s", 300), ("10m", 600), ("1h30m", 5400), ("0s", 0), ("", 0), ("1.5m", 90)] {
+        for (text, seconds) in [
+            ("300s", 300),
+            ("10m", 600),
+            ("1h30m", 5400),
+            ("0s", 0),
+            ("", 0),
+            ("1.5m", 90),
+        ] {
             assert_eq!(duration(text), TimeDelta::seconds(seconds), "{text}");
         }
     }

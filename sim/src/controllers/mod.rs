@@ -1,4 +1,5 @@
-//! The controllers of the simulated cluster: small state machines that one task drives, in a fixed order, on virtual time.
+//! The controllers of the simulated cluster: small state machines that one task drives, in a fixed
+//! order, on virtual time.
 
 pub(crate) mod backup;
 pub(crate) mod budgets;
@@ -58,7 +59,8 @@ use hosts::SimHost;
 use informer::{ChangeSet, Informer};
 use ledger::Ledger;
 
-/// After this many passes, controllers pause for a second. Only a bug makes them trigger each other for that long.
+/// After this many passes, controllers pause for a second. Only a bug makes them trigger each other
+/// for that long.
 const MAX_PASSES: u32 = 10_000;
 
 trait Controller: Send {
@@ -98,7 +100,8 @@ struct WorldState {
     hosts: BTreeMap<String, SimHost>,
     /// The plugin that each node's pods have used since its last boot.
     plugins: BTreeMap<String, CniPlugin>,
-    /// Whether OpenShift SDN and OVN-Kubernetes are both deployed and connected, as in a live migration.
+    /// Whether OpenShift SDN and OVN-Kubernetes are both deployed and connected, as in a live
+    /// migration.
     both_plugins: bool,
     /// Nodes whose pods are scripted to have no network until the next boot.
     stranded: BTreeSet<String>,
@@ -120,7 +123,12 @@ impl WorldState {
     /// Changes the published update graph.
     fn republish(&mut self, change: impl Fn(&mut SimGraph)) {
         change(&mut self.graph);
-        change(&mut self.published.lock().unwrap_or_else(PoisonError::into_inner));
+        change(
+            &mut self
+                .published
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner),
+        );
         self.graph_changes += 1;
         self.wake("cvo");
     }
@@ -133,7 +141,13 @@ impl WorldState {
 
 impl ReconcileContext<'_> {
     /// Modifies an object if it still exists.
-    fn modify(&self, r: &ResourceType, ns: Option<&str>, name: &str, f: impl FnOnce(&mut Value)) -> Option<Arc<Value>> {
+    fn modify(
+        &self,
+        r: &ResourceType,
+        ns: Option<&str>,
+        name: &str,
+        f: impl FnOnce(&mut Value),
+    ) -> Option<Arc<Value>> {
         match self.store.modify(r, ns, name, f) {
             Ok(object) => Some(object),
             Err(error) => {
@@ -154,14 +168,19 @@ impl ReconcileContext<'_> {
         }
     }
 
-    /// Whether a pod starting on a node gets a network. False if the node still runs the old plugin.
+    /// Whether a pod starting on a node gets a network. False if the node still runs the old
+    /// plugin.
     fn finds_network(&self, node: &str, pod: &Value) -> bool {
         if self.shared.switched.is_none() || !is_connected(pod) {
             return true;
         }
         let running = Network::read(self.store).running;
         !self.shared.stranded.contains(node)
-            && self.shared.plugins.get(node).is_none_or(|plugin| self.shared.both_plugins || *plugin == running)
+            && self
+                .shared
+                .plugins
+                .get(node)
+                .is_none_or(|plugin| self.shared.both_plugins || *plugin == running)
     }
 
     fn in_seconds(&self, seconds: u64) -> DateTime<Utc> {
@@ -187,11 +206,15 @@ fn openshift(rng: &Rng) -> Vec<Box<dyn Controller>> {
         Box::new(mco::Mco::new(rng.fork("mco"))),
         Box::new(hosts::Kubelets::new(rng.fork("kubelets"))),
         Box::new(machines::MachineController::new(rng.fork("machines"))),
-        Box::new(remediation::RemediationController::new(rng.fork("remediation"))),
+        Box::new(remediation::RemediationController::new(
+            rng.fork("remediation"),
+        )),
         Box::new(replicas::ReplicaSetController::new(rng.fork("replicas"))),
         Box::new(guards::Guards),
         Box::new(images::Images::new(rng.fork("images"))),
-        Box::new(virtual_machines::VirtualMachines::new(rng.fork("virtual-machines"))),
+        Box::new(virtual_machines::VirtualMachines::new(
+            rng.fork("virtual-machines"),
+        )),
         Box::new(databases::Databases::new(rng.fork("databases"))),
         Box::new(budgets::BudgetController::default()),
         Box::new(certificates::Certificates::default()),
@@ -225,9 +248,16 @@ pub(crate) struct Controllers {
 
 /// The cluster's initial CA bundle.
 fn client_ca(store: &Store, shape: &ClusterShape) -> ClientCa {
-    let built = store.get(&NAMESPACES, None, "kube-system").and_then(|ns| time(&ns, "/metadata/creationTimestamp"));
+    let built = store
+        .get(&NAMESPACES, None, "kube-system")
+        .and_then(|ns| time(&ns, "/metadata/creationTimestamp"));
     let installed = built.unwrap_or_else(|| store.clock().now() - CLUSTER_AGE);
-    ClientCa::grown(installed, shape.signer_days, ordinal(&parse(&shape.version)), installed + CLUSTER_AGE)
+    ClientCa::grown(
+        installed,
+        shape.signer_days,
+        ordinal(&parse(&shape.version)),
+        installed + CLUSTER_AGE,
+    )
 }
 
 struct ControllerSlot {
@@ -247,7 +277,10 @@ impl Controllers {
         units: Arc<Units>,
     ) -> Self {
         let store = api.store().clone();
-        let graph = published.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let graph = published
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
         let started = store.clock().now();
         let rng = Rng::new(shape.seed).fork("controllers");
         let mut all = match kube_ovn {
@@ -256,14 +289,30 @@ impl Controllers {
         };
         if let Some(openstack) = openstack {
             all.push(Box::new(kuryr::Kuryr::new(openstack.clone())));
-            all.push(Box::new(cloud_controller::CloudController::new(openstack.clone())));
+            all.push(Box::new(cloud_controller::CloudController::new(
+                openstack.clone(),
+            )));
         }
         // Every controller runs once at startup.
-        let slots = all.into_iter().map(|controller| ControllerSlot { controller, due: Some(started) }).collect();
+        let slots = all
+            .into_iter()
+            .map(|controller| ControllerSlot {
+                controller,
+                due: Some(started),
+            })
+            .collect();
         let informer = Informer::new(&store);
         let faults = FaultSchedule::new(faults);
-        let hosts = informer.nodes.keys().map(|name| (name.clone(), SimHost::default())).collect();
-        let plugins = informer.nodes.keys().map(|name| (name.clone(), shape.network)).collect();
+        let hosts = informer
+            .nodes
+            .keys()
+            .map(|name| (name.clone(), SimHost::default()))
+            .collect();
+        let plugins = informer
+            .nodes
+            .keys()
+            .map(|name| (name.clone(), shape.network))
+            .collect();
         let shared = WorldState {
             client_ca: client_ca(&store, &shape),
             api,
@@ -284,7 +333,13 @@ impl Controllers {
             switched: None,
             wake: BTreeSet::new(),
         };
-        Self { store, informer, shared, slots, more_faults }
+        Self {
+            store,
+            informer,
+            shared,
+            slots,
+            more_faults,
+        }
     }
 
     /// Runs indefinitely.
@@ -322,7 +377,10 @@ impl Controllers {
             let mut ran = false;
             for slot in &mut self.slots {
                 let due = slot.due.is_some_and(|at| at <= now);
-                if !due && !wake.contains(slot.controller.name()) && !slot.controller.concerns(&change_set) {
+                if !due
+                    && !wake.contains(slot.controller.name())
+                    && !slot.controller.concerns(&change_set)
+                {
                     continue;
                 }
                 ran = true;
@@ -337,7 +395,10 @@ impl Controllers {
             }
             change_set = self.catch_up();
             if !ran && change_set.is_empty() {
-                return self.slots.iter().fold(None, |next, slot| earlier(next, slot.due));
+                return self
+                    .slots
+                    .iter()
+                    .fold(None, |next, slot| earlier(next, slot.due));
             }
         }
         tracing::error!("controllers keep triggering each other");
@@ -348,7 +409,10 @@ impl Controllers {
         let digest = Arc::clone(&self.shared.ledger);
         let now = self.store.clock().now();
         self.informer.catch_up(&self.store, |change| {
-            digest.lock().unwrap_or_else(PoisonError::into_inner).note(change, now);
+            digest
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .note(change, now);
         })
     }
 }

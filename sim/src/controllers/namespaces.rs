@@ -39,7 +39,9 @@ impl Controller for Namespaces {
             if left.objects.is_empty() {
                 self.terminating.remove(&ns);
             }
-            cx.modify(&NAMESPACES, None, &ns, |object| left.write_status(object, cx.now));
+            cx.modify(&NAMESPACES, None, &ns, |object| {
+                left.write_status(object, cx.now)
+            });
         }
         None
     }
@@ -56,10 +58,20 @@ impl RemainingContent {
     fn in_namespace(store: &Store, ns: &str) -> Self {
         let mut left = Self::default();
         for r in resources::ALL.iter().filter(|r| r.namespaced) {
-            let Ok((_, objects)) = store.snapshot(r, Some(ns), None) else { continue };
+            let Ok((_, objects)) = store.snapshot(r, Some(ns), None) else {
+                continue;
+            };
             for object in objects {
-                *left.objects.entry(format!("{}.{}", r.plural, r.group)).or_default() += 1;
-                for finalizer in object["metadata"]["finalizers"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+                *left
+                    .objects
+                    .entry(format!("{}.{}", r.plural, r.group))
+                    .or_default() += 1;
+                for finalizer in object["metadata"]["finalizers"]
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .filter_map(Value::as_str)
+                {
                     *left.finalizers.entry(finalizer.to_owned()).or_default() += 1;
                 }
             }
@@ -73,15 +85,34 @@ impl RemainingContent {
             ns["spec"]["finalizers"] = json!([]);
             return;
         }
-        let content = format!("Some resources are remaining: {}", counted(&self.objects, "has"));
-        set_condition(ns, "NamespaceContentRemaining", &ConditionValue::new("True", "SomeResourcesRemain", content), now);
+        let content = format!(
+            "Some resources are remaining: {}",
+            counted(&self.objects, "has")
+        );
+        set_condition(
+            ns,
+            "NamespaceContentRemaining",
+            &ConditionValue::new("True", "SomeResourcesRemain", content),
+            now,
+        );
         if !self.finalizers.is_empty() {
-            let kept = format!("Some content in the namespace has finalizers remaining: {}", counted(&self.finalizers, "in"));
-            set_condition(ns, "NamespaceFinalizersRemaining", &ConditionValue::new("True", "SomeFinalizersRemain", kept), now);
+            let kept = format!(
+                "Some content in the namespace has finalizers remaining: {}",
+                counted(&self.finalizers, "in")
+            );
+            set_condition(
+                ns,
+                "NamespaceFinalizersRemaining",
+                &ConditionValue::new("True", "SomeFinalizersRemain", kept),
+                now,
+            );
         }
     }
 }
 
 fn counted(all: &BTreeMap<String, usize>, verb: &str) -> String {
-    all.iter().map(|(what, times)| format!("{what} {verb} {times} resource instances")).collect::<Vec<_>>().join(", ")
+    all.iter()
+        .map(|(what, times)| format!("{what} {verb} {times} resource instances"))
+        .collect::<Vec<_>>()
+        .join(", ")
 }

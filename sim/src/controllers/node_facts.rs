@@ -7,7 +7,10 @@ use crate::world::pools::mco;
 
 /// The fields used to count, compare and sort nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a question about the node by itself")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is a question about the node by itself"
+)]
 pub(super) struct NodeFacts {
     pub(super) name: String,
     /// By zone, then oldest first: the order in which a pool updates its nodes.
@@ -35,7 +38,9 @@ impl NodeFacts {
         Self {
             name: name(node).to_owned(),
             turn: (
-                label(node, "topology.kubernetes.io/zone").unwrap_or_default().to_owned(),
+                label(node, "topology.kubernetes.io/zone")
+                    .unwrap_or_default()
+                    .to_owned(),
                 text(node, "/metadata/creationTimestamp").to_owned(),
             ),
             kubelet: kubelet_minor(node),
@@ -43,7 +48,9 @@ impl NodeFacts {
             is_arbiter: is("arbiter"),
             ready: node_ready(node),
             cordoned: cordoned(node),
-            done: reported("state") == "Done" && same("currentConfig", "desiredConfig") && same("currentImage", "desiredImage"),
+            done: reported("state") == "Done"
+                && same("currentConfig", "desiredConfig")
+                && same("currentImage", "desiredImage"),
             failure: (reported("state") == "Degraded").then(|| reported("reason").to_owned()),
             current_config: reported("currentConfig").to_owned(),
             desired_config: reported("desiredConfig").to_owned(),
@@ -59,5 +66,9 @@ impl NodeFacts {
 
 /// The minor version of a node's kubelet, from `v1.29.10+67d3387`.
 fn kubelet_minor(node: &Value) -> Option<u64> {
-    text(node, "/status/nodeInfo/kubeletVersion").split('.').nth(1)?.parse().ok()
+    text(node, "/status/nodeInfo/kubeletVersion")
+        .split('.')
+        .nth(1)?
+        .parse()
+        .ok()
 }

@@ -12,10 +12,13 @@ use super::machines::duration;
 use super::{Controller, ReconcileContext, earlier};
 use crate::clock::rfc3339;
 use crate::rng::Rng;
-use crate::store::resources::{CLUSTERSERVICEVERSIONS, CLUSTERVERSIONS, MACHINECONFIGS, MACHINEHEALTHCHECKS, NODEHEALTHCHECKS};
+use crate::store::resources::{
+    CLUSTERSERVICEVERSIONS, CLUSTERVERSIONS, MACHINECONFIGS, MACHINEHEALTHCHECKS, NODEHEALTHCHECKS,
+};
 use crate::world::graph::SimRelease;
 use crate::world::json::{
-    ConditionValue, annotation, condition, condition_is, name, node_ready, selects, set_condition, text, time,
+    ConditionValue, annotation, condition, condition_is, name, node_ready, selects, set_condition,
+    text, time,
 };
 use crate::world::pools::{RELEASE, mco};
 
@@ -28,7 +31,10 @@ pub(super) struct RemediationController {
 
 impl RemediationController {
     pub(super) fn new(rng: Rng) -> Self {
-        Self { rng, in_flight: BTreeMap::new() }
+        Self {
+            rng,
+            in_flight: BTreeMap::new(),
+        }
     }
 }
 
@@ -37,7 +43,8 @@ impl RemediationController {
 enum RemediationPolicy {
     /// Nothing: before 0.2.
     None,
-    /// Whether the control plane is being updated, and whether MachineHealthChecks watch the same nodes.
+    /// Whether the control plane is being updated, and whether MachineHealthChecks watch the same
+    /// nodes.
     ControlPlane,
     /// Since 0.10: also whether an unhealthy node is switching configs.
     Nodes,
@@ -47,9 +54,12 @@ impl RemediationPolicy {
     /// The installed operator's checks; assumes pre-0.10 if unknown.
     fn installed(cx: &ReconcileContext<'_>) -> Self {
         let operators = cx.store.list(&CLUSTERSERVICEVERSIONS);
-        let version = operators.iter().find_map(|csv| name(csv).strip_prefix("node-healthcheck-operator.v"));
-        let minor =
-            version.and_then(|version| semver::Version::parse(version).ok()).map(|version| (version.major, version.minor));
+        let version = operators
+            .iter()
+            .find_map(|csv| name(csv).strip_prefix("node-healthcheck-operator.v"));
+        let minor = version
+            .and_then(|version| semver::Version::parse(version).ok())
+            .map(|version| (version.major, version.minor));
         match minor {
             Some((0, ..2)) => Self::None,
             None | Some((0, 2..10)) => Self::ControlPlane,
@@ -59,18 +69,23 @@ impl RemediationPolicy {
 
     /// Whether an ongoing update postpones the remediation of these nodes.
     fn postpones(self, cx: &ReconcileContext<'_>, unhealthy: &[&Value]) -> bool {
-        let moves = |node: &&&Value| annotation(node, &mco("currentConfig")) != annotation(node, &mco("desiredConfig"));
+        let moves = |node: &&&Value| {
+            annotation(node, &mco("currentConfig")) != annotation(node, &mco("desiredConfig"))
+        };
         let version = cx.store.get(&CLUSTERVERSIONS, None, "version");
         let updating = version.is_some_and(|version| condition_is(&version, "Progressing", "True"));
-        (self != Self::None && updating) || (self == Self::Nodes && unhealthy.iter().any(|node| moves(&node)))
+        (self != Self::None && updating)
+            || (self == Self::Nodes && unhealthy.iter().any(|node| moves(&node)))
     }
 
-    /// Whether a MachineHealthCheck disables the operator. All do, except the one for machines the cloud reclaims.
+    /// Whether a MachineHealthCheck disables the operator. All do, except the one for machines the
+    /// cloud reclaims.
     fn yields(self, cx: &ReconcileContext<'_>) -> bool {
         let checks = cx.store.list(&MACHINEHEALTHCHECKS);
         let of_cloud = |check: &Value| {
             let conditions = check["spec"]["unhealthyConditions"].as_array();
-            conditions.is_some_and(|all| matches!(all.as_slice(), [one] if one["type"] == "Terminating"))
+            conditions
+                .is_some_and(|all| matches!(all.as_slice(), [one] if one["type"] == "Terminating"))
         };
         self != Self::None && (checks.len() > 1 || checks.iter().any(|check| !of_cloud(check)))
     }
@@ -85,11 +100,14 @@ impl Controller for RemediationController {
     }
 
     fn concerns(&self, change_set: &ChangeSet) -> bool {
-        !change_set.nodes.is_empty() || change_set.of(&NODEHEALTHCHECKS) || change_set.of(&MACHINEHEALTHCHECKS)
+        !change_set.nodes.is_empty()
+            || change_set.of(&NODEHEALTHCHECKS)
+            || change_set.of(&MACHINEHEALTHCHECKS)
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
-        self.in_flight.retain(|node, _| cx.informer.nodes.get(node).is_some_and(|n| !node_ready(n)));
+        self.in_flight
+            .retain(|node, _| cx.informer.nodes.get(node).is_some_and(|n| !node_ready(n)));
         let checks = cx.store.list(&NODEHEALTHCHECKS);
         let mut due = None;
         for check in &checks {
@@ -115,7 +133,9 @@ impl RemediationController {
             disable(cx, check);
             return None;
         }
-        let paused = check["spec"]["pauseRequests"].as_array().is_some_and(|requests| !requests.is_empty());
+        let paused = check["spec"]["pauseRequests"]
+            .as_array()
+            .is_some_and(|requests| !requests.is_empty());
         let mut due = None;
         let unhealthy: Vec<&Value> = watched
             .iter()
@@ -136,17 +156,41 @@ impl RemediationController {
         due
     }
 
-    fn remediate(&mut self, cx: &mut ReconcileContext<'_>, check: &str, node: &str, object: &Value) {
+    fn remediate(
+        &mut self,
+        cx: &mut ReconcileContext<'_>,
+        check: &str,
+        node: &str,
+        object: &Value,
+    ) {
         let config = annotation(object, &mco("desiredConfig"));
-        let Some(rendered) = cx.store.get(&MACHINECONFIGS, None, config) else { return };
+        let Some(rendered) = cx.store.get(&MACHINECONFIGS, None, config) else {
+            return;
+        };
         let version = annotation(&rendered, RELEASE).to_owned();
-        let release = cx.shared.graph.release(&version).cloned().unwrap_or(SimRelease::unlisted(&version));
+        let release = cx
+            .shared
+            .graph
+            .release(&version)
+            .cloned()
+            .unwrap_or(SimRelease::unlisted(&version));
         self.in_flight.insert(node.to_owned(), cx.now);
-        cx.shared.ledger().remediations.push(Remediated { check: check.to_owned(), node: node.to_owned(), at: cx.now });
+        cx.shared.ledger().remediations.push(Remediated {
+            check: check.to_owned(),
+            node: node.to_owned(),
+            at: cx.now,
+        });
         cx.shared.reboot(node, release, cx.now, &mut self.rng);
     }
 
-    fn report(&self, cx: &ReconcileContext<'_>, check: &Value, paused: bool, watched: &[(String, Arc<Value>)], healthy: usize) {
+    fn report(
+        &self,
+        cx: &ReconcileContext<'_>,
+        check: &Value,
+        paused: bool,
+        watched: &[(String, Arc<Value>)],
+        healthy: usize,
+    ) {
         let in_flight: BTreeMap<&String, String> = watched
             .iter()
             .filter_map(|(node, _)| self.in_flight.get_key_value(node))
@@ -168,11 +212,17 @@ impl RemediationController {
 
 /// Reports that MachineHealthChecks watch the nodes instead.
 fn disable(cx: &ReconcileContext<'_>, check: &Value) {
-    let message = "Custom MachineHealthCheck(s) detected, disabling NodeHealthCheck to avoid conflicts";
+    let message =
+        "Custom MachineHealthCheck(s) detected, disabling NodeHealthCheck to avoid conflicts";
     cx.modify(&NODEHEALTHCHECKS, None, name(check), |c| {
         c["status"]["phase"] = json!("Disabled");
         (c["status"]["observedNodes"], c["status"]["healthyNodes"]) = (json!(0), json!(0));
-        set_condition(c, "Disabled", &ConditionValue::new("True", "ConflictingMachineHealthCheckDetected", message), cx.now);
+        set_condition(
+            c,
+            "Disabled",
+            &ConditionValue::new("True", "ConflictingMachineHealthCheckDetected", message),
+            cx.now,
+        );
     });
 }
 
@@ -180,17 +230,25 @@ fn disable(cx: &ReconcileContext<'_>, check: &Value) {
 fn unhealthy_from(check: &Value, node: &Value) -> Option<DateTime<Utc>> {
     let rules = check["spec"]["unhealthyConditions"].as_array()?;
     let matching = rules.iter().filter_map(|rule| {
-        let seen = condition(node, text(rule, "/type")).filter(|c| c["status"] == rule["status"])?;
+        let seen =
+            condition(node, text(rule, "/type")).filter(|c| c["status"] == rule["status"])?;
         Some(time(seen, "/lastTransitionTime")? + duration(text(rule, "/duration")))
     });
     matching.min()
 }
 
-/// The nodes that must be healthy for anything to be remediated: `spec.minHealthy`, a count or a percentage.
+/// The nodes that must be healthy for anything to be remediated: `spec.minHealthy`, a count or a
+/// percentage.
 fn min_healthy(check: &Value, nodes: usize) -> usize {
     match &check["spec"]["minHealthy"] {
-        Value::Number(n) => n.as_u64().and_then(|n| usize::try_from(n).ok()).unwrap_or(0),
-        Value::String(s) => s.trim_end_matches('%').parse::<usize>().map_or(0, |p| (nodes * p).div_ceil(100)),
+        Value::Number(n) => n
+            .as_u64()
+            .and_then(|n| usize::try_from(n).ok())
+            .unwrap_or(0),
+        Value::String(s) => s
+            .trim_end_matches('%')
+            .parse::<usize>()
+            .map_or(0, |p| (nodes * p).div_ceil(100)),
         Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => 0,
     }
 }
@@ -201,8 +259,17 @@ mod tests {
 
     #[test]
     fn the_least_number_of_healthy_nodes_is_rounded_up() {
-        for (least, nodes, expected) in [(json!("51%"), 4, 3), (json!("100%"), 4, 4), (json!(2), 4, 2), (Value::Null, 4, 0)] {
-            assert_eq!(min_healthy(&json!({ "spec": { "minHealthy": least } }), nodes), expected, "{least}");
+        for (least, nodes, expected) in [
+            (json!("51%"), 4, 3),
+            (json!("100%"), 4, 4),
+            (json!(2), 4, 2),
+            (Value::Null, 4, 0),
+        ] {
+            assert_eq!(
+                min_healthy(&json!({ "spec": { "minHealthy": least } }), nodes),
+                expected,
+                "{least}"
+            );
         }
     }
 }

@@ -74,24 +74,49 @@ impl Controller for ReplicaSetController {
             }
         }
         self.start_due(cx);
-        self.starting.values().fold(rollouts, |due, at| earlier(due, Some(*at)))
+        self.starting
+            .values()
+            .fold(rollouts, |due, at| earlier(due, Some(*at)))
     }
 }
 
 impl ReplicaSetController {
     /// Creates the missing pods of a replica set, deletes surplus ones, and reports.
     fn fill(&mut self, cx: &ReconcileContext<'_>, set: &PodKey) {
-        let Some(object) = cx.store.get(&REPLICASETS, Some(&set.0), &set.1) else { return };
-        let wanted = object["spec"]["replicas"].as_u64().and_then(|n| usize::try_from(n).ok()).unwrap_or(0);
-        let alive: Vec<(&PodKey, &CachedPod)> = cx.informer.pods_of(set).filter(|(_, p)| !p.terminating).collect();
+        let Some(object) = cx.store.get(&REPLICASETS, Some(&set.0), &set.1) else {
+            return;
+        };
+        let wanted = object["spec"]["replicas"]
+            .as_u64()
+            .and_then(|n| usize::try_from(n).ok())
+            .unwrap_or(0);
+        let alive: Vec<(&PodKey, &CachedPod)> = cx
+            .informer
+            .pods_of(set)
+            .filter(|(_, p)| !p.terminating)
+            .collect();
         for _ in alive.len()..wanted {
-            let mut pod = pod_of(&object["spec"]["template"], &set.0, &format!("{}-{}", set.1, self.rng.suffix()));
-            pod["metadata"]["ownerReferences"] = json!([{ "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": set.1,
-                "uid": object["metadata"]["uid"], "controller": true, "blockOwnerDeletion": true }]);
+            let mut pod = pod_of(
+                &object["spec"]["template"],
+                &set.0,
+                &format!("{}-{}", set.1, self.rng.suffix()),
+            );
+            pod["metadata"]["ownerReferences"] = json!([{
+                "apiVersion": "apps/v1",
+                "kind": "ReplicaSet",
+                "name": set.1,
+                "uid": object["metadata"]["uid"],
+                "controller": true,
+                "blockOwnerDeletion": true,
+            }]);
             cx.create(&PODS, pod);
         }
         for key in surplus(&alive, wanted) {
-            if cx.store.delete(&PODS, Some(&key.0), &key.1, &Preconditions::default()).is_err() {
+            if cx
+                .store
+                .delete(&PODS, Some(&key.0), &key.1, &Preconditions::default())
+                .is_err()
+            {
                 tracing::debug!(pod = key.1, "a surplus pod was already gone");
             }
         }
@@ -110,26 +135,38 @@ impl ReplicaSetController {
             Some(pod) if pod.node.is_empty() => self.place(cx, key),
             // DaemonSet pods already have a node.
             Some(_) if !self.starting.contains_key(key) => {
-                self.starting.insert(key.clone(), cx.in_seconds(self.rng.range(6..20)));
+                self.starting
+                    .insert(key.clone(), cx.in_seconds(self.rng.range(6..20)));
             }
             Some(_) => {}
         }
     }
 
     fn place(&mut self, cx: &ReconcileContext<'_>, key: &PodKey) {
-        let Some(pod) = cx.informer.pod(key).filter(|p| p.node.is_empty() && !p.terminating) else {
+        let Some(pod) = cx
+            .informer
+            .pod(key)
+            .filter(|p| p.node.is_empty() && !p.terminating)
+        else {
             self.unplaced.remove(key);
             return;
         };
         match self.scheduler.choose(cx, &key.0, pod) {
             Ok(node) => {
                 self.unplaced.remove(key);
-                cx.modify(&PODS, Some(&key.0), &key.1, |p| p["spec"]["nodeName"] = json!(node));
+                cx.modify(&PODS, Some(&key.0), &key.1, |p| {
+                    p["spec"]["nodeName"] = json!(node)
+                });
             }
             Err(why) if self.unplaced.insert(key.clone()) => {
                 cx.modify(&PODS, Some(&key.0), &key.1, |p| {
-                    p["status"]["conditions"] = json!([{ "type": "PodScheduled", "status": "False", "reason": "Unschedulable",
-                        "message": why, "lastTransitionTime": rfc3339(cx.now) }]);
+                    p["status"]["conditions"] = json!([{
+                        "type": "PodScheduled",
+                        "status": "False",
+                        "reason": "Unschedulable",
+                        "message": why,
+                        "lastTransitionTime": rfc3339(cx.now),
+                    }]);
                 });
             }
             Err(_) => {}
@@ -137,19 +174,32 @@ impl ReplicaSetController {
     }
 
     fn start_due(&mut self, cx: &ReconcileContext<'_>) {
-        let due: Vec<PodKey> = self.starting.iter().filter(|(_, at)| **at <= cx.now).map(|(k, _)| k.clone()).collect();
+        let due: Vec<PodKey> = self
+            .starting
+            .iter()
+            .filter(|(_, at)| **at <= cx.now)
+            .map(|(k, _)| k.clone())
+            .collect();
         for key in due {
             let Some(pod) = cx.informer.pod(&key).filter(|p| !p.terminating) else {
                 self.starting.remove(&key);
                 continue;
             };
-            if !cx.shared.is_up(&pod.node) || !cx.finds_network(&pod.node, &pod.object) || !mount_volumes(cx, &key, pod) {
+            if !cx.shared.is_up(&pod.node)
+                || !cx.finds_network(&pod.node, &pod.object)
+                || !mount_volumes(cx, &key, pod)
+            {
                 self.starting.insert(key, cx.in_seconds(30));
                 continue;
             }
             self.starting.remove(&key);
             let node = pod.node.clone();
-            let address = cx.informer.nodes.get(&node).map(|n| address_of(n).to_owned()).unwrap_or_default();
+            let address = cx
+                .informer
+                .nodes
+                .get(&node)
+                .map(|n| address_of(n).to_owned())
+                .unwrap_or_default();
             cx.modify(&PODS, Some(&key.0), &key.1, |p| {
                 start_on(p, &node, &address, &rfc3339(cx.now));
                 if is_probed(p) {
@@ -162,20 +212,40 @@ impl ReplicaSetController {
 
 /// Mounts a pod's host paths, where nodes have disks. If that fails, its containers keep waiting.
 fn mount_volumes(cx: &ReconcileContext<'_>, key: &PodKey, pod: &CachedPod) -> bool {
-    if cx.shared.kube_ovn.as_ref().is_none_or(|kube_ovn| kube_ovn.disks.mount(&pod.object)) {
+    if cx
+        .shared
+        .kube_ovn
+        .as_ref()
+        .is_none_or(|kube_ovn| kube_ovn.disks.mount(&pod.object))
+    {
         return true;
     }
-    let waiting = pod.object["spec"]["containers"].as_array().into_iter().flatten().map(|container| {
-        json!({ "name": container["name"], "image": container["image"], "imageID": "", "ready": false, "started": false,
-            "restartCount": 0, "state": { "waiting": { "reason": "ContainerCreating" } } })
+    let waiting = pod.object["spec"]["containers"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(|container| {
+            json!({
+                "name": container["name"],
+                "image": container["image"],
+                "imageID": "",
+                "ready": false,
+                "started": false,
+                "restartCount": 0,
+                "state": { "waiting": { "reason": "ContainerCreating" } },
+            })
+        });
+    cx.modify(&PODS, Some(&key.0), &key.1, |p| {
+        p["status"]["containerStatuses"] = waiting.collect()
     });
-    cx.modify(&PODS, Some(&key.0), &key.1, |p| p["status"]["containerStatuses"] = waiting.collect());
     false
 }
 
 /// Creates the missing pods of a stateful set, each under its own name, and reports.
 fn fill_stateful(cx: &ReconcileContext<'_>, set: &PodKey) {
-    let Some(object) = cx.store.get(&STATEFULSETS, Some(&set.0), &set.1) else { return };
+    let Some(object) = cx.store.get(&STATEFULSETS, Some(&set.0), &set.1) else {
+        return;
+    };
     let wanted = object["spec"]["replicas"].as_u64().unwrap_or(0);
     let mut ready = 0;
     for ordinal in 0..wanted {
@@ -186,8 +256,14 @@ fn fill_stateful(cx: &ReconcileContext<'_>, set: &PodKey) {
             continue;
         }
         let mut pod = pod_of(&object["spec"]["template"], &set.0, &pod_name);
-        pod["metadata"]["ownerReferences"] = json!([{ "apiVersion": "apps/v1", "kind": "StatefulSet", "name": set.1,
-            "uid": object["metadata"]["uid"], "controller": true, "blockOwnerDeletion": true }]);
+        pod["metadata"]["ownerReferences"] = json!([{
+            "apiVersion": "apps/v1",
+            "kind": "StatefulSet",
+            "name": set.1,
+            "uid": object["metadata"]["uid"],
+            "controller": true,
+            "blockOwnerDeletion": true,
+        }]);
         cx.create(&PODS, pod);
     }
     cx.modify(&STATEFULSETS, Some(&set.0), &set.1, |s| {
@@ -212,19 +288,50 @@ fn report(cx: &ReconcileContext<'_>, set: &Value, total: usize, ready: usize) {
     cx.modify(&REPLICASETS, ns, name(set), counts);
 }
 
-/// The pods to delete first: not running, not ready, lowest deletion cost, sharing a node, or newest.
+/// The pods to delete first: not running, not ready, lowest deletion cost, sharing a node, or
+/// newest.
 fn surplus(alive: &[(&PodKey, &CachedPod)], wanted: usize) -> Vec<PodKey> {
-    let together = |pod: &CachedPod| alive.iter().filter(|(_, other)| other.node == pod.node).count();
+    let together = |pod: &CachedPod| {
+        alive
+            .iter()
+            .filter(|(_, other)| other.node == pod.node)
+            .count()
+    };
     let rank = |key: &PodKey, pod: &CachedPod| {
         let object = &pod.object;
-        let cost: i64 = annotation(object, "controller.kubernetes.io/pod-deletion-cost").parse().unwrap_or(0);
-        let since = condition(object, "Ready").map(|c| text(c, "/lastTransitionTime").to_owned()).unwrap_or_default();
-        let restarts = object["status"]["containerStatuses"][0]["restartCount"].as_u64().unwrap_or(0);
+        let cost: i64 = annotation(object, "controller.kubernetes.io/pod-deletion-cost")
+            .parse()
+            .unwrap_or(0);
+        let since = condition(object, "Ready")
+            .map(|c| text(c, "/lastTransitionTime").to_owned())
+            .unwrap_or_default();
+        let restarts = object["status"]["containerStatuses"][0]["restartCount"]
+            .as_u64()
+            .unwrap_or(0);
         let running = object["status"]["phase"] == "Running";
-        let worth = (!pod.node.is_empty(), running, pod.ready, cost, Reverse(together(pod)));
-        (worth, Reverse(since), Reverse(restarts), Reverse(text(object, "/metadata/creationTimestamp").to_owned()), key.clone())
+        let worth = (
+            !pod.node.is_empty(),
+            running,
+            pod.ready,
+            cost,
+            Reverse(together(pod)),
+        );
+        (
+            worth,
+            Reverse(since),
+            Reverse(restarts),
+            Reverse(text(object, "/metadata/creationTimestamp").to_owned()),
+            key.clone(),
+        )
     };
-    let mut ranked: Vec<_> = alive.iter().map(|(key, pod)| (rank(key, pod), (*key).clone())).collect();
+    let mut ranked: Vec<_> = alive
+        .iter()
+        .map(|(key, pod)| (rank(key, pod), (*key).clone()))
+        .collect();
     ranked.sort_unstable_by(|one, other| one.0.cmp(&other.0));
-    ranked.into_iter().take(alive.len().saturating_sub(wanted)).map(|(_, key)| key).collect()
+    ranked
+        .into_iter()
+        .take(alive.len().saturating_sub(wanted))
+        .map(|(_, key)| key)
+        .collect()
 }

@@ -26,7 +26,10 @@ struct FitErrors {
 impl FitErrors {
     fn sentence(&self, nodes: usize) -> String {
         let reasons = [
-            (self.selector, "node(s) didn't match Pod's node affinity/selector"),
+            (
+                self.selector,
+                "node(s) didn't match Pod's node affinity/selector",
+            ),
             (self.volume, "node(s) had volume node affinity conflict"),
             (self.apart, "node(s) didn't match pod anti-affinity rules"),
             (self.cordoned, "node(s) were unschedulable"),
@@ -35,7 +38,11 @@ impl FitErrors {
             (self.memory, "Insufficient memory"),
             (self.pods, "Too many pods"),
         ];
-        let reported: Vec<String> = reasons.iter().filter(|(n, _)| *n > 0).map(|(n, why)| format!("{n} {why}")).collect();
+        let reported: Vec<String> = reasons
+            .iter()
+            .filter(|(n, _)| *n > 0)
+            .map(|(n, why)| format!("{n} {why}"))
+            .collect();
         format!("0/{nodes} nodes are available: {}.", reported.join(", "))
     }
 }
@@ -52,10 +59,17 @@ impl Scheduler {
         self.placed.clear();
     }
 
-    /// Picks the eligible node with the fewest pods of the same owner, then overall; or explains why none fits.
+    /// Picks the eligible node with the fewest pods of the same owner, then overall; or explains
+    /// why none fits.
     ///
-    /// A real scheduler ignores `NODE_IPS`. This one picks the worst case, so that no test passes by luck: an ovn-central pod goes to a non-member node whenever one fits.
-    pub(super) fn choose(&mut self, cx: &ReconcileContext<'_>, ns: &str, pod: &CachedPod) -> Result<String, String> {
+    /// A real scheduler ignores `NODE_IPS`. This one picks the worst case, so that no test passes
+    /// by luck: an ovn-central pod goes to a non-member node whenever one fits.
+    pub(super) fn choose(
+        &mut self,
+        cx: &ReconcileContext<'_>,
+        ns: &str,
+        pod: &CachedPod,
+    ) -> Result<String, String> {
         let home = volume_home(cx, ns, &pod.object);
         let siblings = self.siblings(cx, ns, pod);
         let mut refused = FitErrors::default();
@@ -64,40 +78,75 @@ impl Scheduler {
         for (name, node) in &cx.informer.nodes {
             let load = self.load(cx, name);
             let runs = !(central && crashes_on(&pod.object, node));
-            let rank = (runs, siblings.iter().filter(|n| *n == name).count(), load.pods);
+            let rank = (
+                runs,
+                siblings.iter().filter(|n| *n == name).count(),
+                load.pods,
+            );
             // Reasons are reported only if every node rejects the pod.
             if best.is_some_and(|(least, _)| rank >= least) {
                 continue;
             }
             let crowded = self.keeps_away(cx, ns, name, pod);
-            if takes((name, node), load, pod, (home.as_deref(), crowded), &mut refused) {
+            if takes(
+                (name, node),
+                load,
+                pod,
+                (home.as_deref(), crowded),
+                &mut refused,
+            ) {
                 best = Some((rank, name));
             }
         }
-        let node = best.map(|(_, name)| name.clone()).ok_or_else(|| refused.sentence(cx.informer.nodes.len()))?;
+        let node = best
+            .map(|(_, name)| name.clone())
+            .ok_or_else(|| refused.sentence(cx.informer.nodes.len()))?;
         self.placed.push((node.clone(), pod.clone()));
         Ok(node)
     }
 
     /// Whether anti-affinity keeps the pod off a node. Terminating pods count too.
     fn keeps_away(&self, cx: &ReconcileContext<'_>, ns: &str, node: &str, pod: &CachedPod) -> bool {
-        let rules = pod.object.pointer("/spec/affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution");
-        let Some(rules) = rules.and_then(Value::as_array) else { return false };
-        let there = cx.informer.pods_on(node).filter(|((other_ns, _), _)| other_ns == ns).map(|(_, other)| other);
-        let placed = self.placed.iter().filter(|(at, _)| at == node).map(|(_, other)| other);
+        let rules = pod.object.pointer(
+            "/spec/affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution",
+        );
+        let Some(rules) = rules.and_then(Value::as_array) else {
+            return false;
+        };
+        let there = cx
+            .informer
+            .pods_on(node)
+            .filter(|((other_ns, _), _)| other_ns == ns)
+            .map(|(_, other)| other);
+        let placed = self
+            .placed
+            .iter()
+            .filter(|(at, _)| at == node)
+            .map(|(_, other)| other);
         there.chain(placed).any(|other| {
             let labels = &other.object["metadata"]["labels"];
-            text(&other.object, "/metadata/namespace") == ns && rules.iter().any(|rule| selects(&rule["labelSelector"], labels))
+            text(&other.object, "/metadata/namespace") == ns
+                && rules
+                    .iter()
+                    .any(|rule| selects(&rule["labelSelector"], labels))
         })
     }
 
     /// The node of each pod with the same owner.
     fn siblings(&self, cx: &ReconcileContext<'_>, ns: &str, pod: &CachedPod) -> Vec<String> {
-        let Some((_, owner)) = &pod.owner else { return vec![] };
+        let Some((_, owner)) = &pod.owner else {
+            return vec![];
+        };
         let owner = (ns.to_owned(), owner.clone());
-        let settled = cx.informer.pods_of(&owner).filter(|(_, p)| !p.terminating && !p.node.is_empty());
+        let settled = cx
+            .informer
+            .pods_of(&owner)
+            .filter(|(_, p)| !p.terminating && !p.node.is_empty());
         let placed = self.placed.iter().filter(|(_, p)| p.owner == pod.owner);
-        settled.map(|(_, p)| p.node.clone()).chain(placed.map(|(node, _)| node.clone())).collect()
+        settled
+            .map(|(_, p)| p.node.clone())
+            .chain(placed.map(|(node, _)| node.clone()))
+            .collect()
     }
 
     fn load(&self, cx: &ReconcileContext<'_>, node: &str) -> NodeLoad {
@@ -135,7 +184,10 @@ fn takes(
             &mut refused.cpu
         } else if needed.memory_mib > has.memory_mib {
             &mut refused.memory
-        } else if text(room, "/pods").parse().is_ok_and(|max: u64| load.pods >= max) {
+        } else if text(room, "/pods")
+            .parse()
+            .is_ok_and(|max: u64| load.pods >= max)
+        {
             &mut refused.pods
         } else {
             return true;
@@ -146,12 +198,16 @@ fn takes(
 }
 
 fn tolerates_cordon(pod: &Value) -> bool {
-    pod["spec"]["tolerations"].as_array().into_iter().flatten().any(|toleration| {
-        matches!(
-            (text(toleration, "/key"), text(toleration, "/effect")),
-            ("" | "node.kubernetes.io/unschedulable", "" | "NoSchedule")
-        )
-    })
+    pod["spec"]["tolerations"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .any(|toleration| {
+            matches!(
+                (text(toleration, "/key"), text(toleration, "/effect")),
+                ("" | "node.kubernetes.io/unschedulable", "" | "NoSchedule")
+            )
+        })
 }
 
 /// Whether a node's labels and taints admit a pod.
@@ -160,20 +216,32 @@ pub(super) fn admits(node: &Value, pod: &Value) -> bool {
     // Cordons and unresponsive kubelets are checked separately.
     let of_node = |taint: &&Value| !text(taint, "/key").starts_with("node.kubernetes.io/");
     let tolerated = |taint: &Value| {
-        pod["spec"]["tolerations"]
-            .as_array()
-            .is_some_and(|all| all.iter().any(|t| t["key"].is_null() || t["key"] == taint["key"]))
+        pod["spec"]["tolerations"].as_array().is_some_and(|all| {
+            all.iter()
+                .any(|t| t["key"].is_null() || t["key"] == taint["key"])
+        })
     };
-    selected && node["spec"]["taints"].as_array().is_none_or(|taints| taints.iter().filter(of_node).all(tolerated))
+    selected
+        && node["spec"]["taints"]
+            .as_array()
+            .is_none_or(|taints| taints.iter().filter(of_node).all(tolerated))
 }
 
 /// The node that holds a pod's local volume.
 fn volume_home(cx: &ReconcileContext<'_>, ns: &str, pod: &Value) -> Option<String> {
     let volumes = pod["spec"]["volumes"].as_array()?;
     volumes.iter().find_map(|v| {
-        let claim = cx.store.get(&PERSISTENTVOLUMECLAIMS, Some(ns), v.pointer("/persistentVolumeClaim/claimName")?.as_str()?)?;
-        let volume = cx.store.get(&PERSISTENTVOLUMES, None, text(&claim, "/spec/volumeName"))?;
-        let home = volume.pointer("/spec/nodeAffinity/required/nodeSelectorTerms/0/matchExpressions/0/values/0")?;
+        let claim = cx.store.get(
+            &PERSISTENTVOLUMECLAIMS,
+            Some(ns),
+            v.pointer("/persistentVolumeClaim/claimName")?.as_str()?,
+        )?;
+        let volume = cx
+            .store
+            .get(&PERSISTENTVOLUMES, None, text(&claim, "/spec/volumeName"))?;
+        let home = volume.pointer(
+            "/spec/nodeAffinity/required/nodeSelectorTerms/0/matchExpressions/0/values/0",
+        )?;
         home.as_str().map(str::to_owned)
     })
 }

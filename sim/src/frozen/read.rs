@@ -36,32 +36,57 @@ struct DocumentError {
 
 impl DocumentError {
     fn new(message: impl Into<String>, advice: &'static str) -> Self {
-        Self { at: None, message: message.into(), advice }
+        Self {
+            at: None,
+            message: message.into(),
+            advice,
+        }
     }
 
     fn at(place: DocumentPosition, message: impl Into<String>, advice: &'static str) -> Self {
-        Self { at: Some(place), message: message.into(), advice }
+        Self {
+            at: Some(place),
+            message: message.into(),
+            advice,
+        }
     }
 }
 
 pub(super) fn read(path: &Path) -> Result<FrozenCluster, FrozenError> {
-    let failed = |line, message: String, advice| FrozenError { path: path.into(), line, message, advice };
+    let failed = |line, message: String, advice| FrozenError {
+        path: path.into(),
+        line,
+        message,
+        advice,
+    };
     let text = read_text(path).map_err(|fault| failed(None, fault.message, fault.advice))?;
-    cluster(&text).map_err(|fault| failed(fault.at.and_then(|place| line(&text, place)), fault.message, fault.advice))
+    cluster(&text).map_err(|fault| {
+        failed(
+            fault.at.and_then(|place| line(&text, place)),
+            fault.message,
+            fault.advice,
+        )
+    })
 }
 
 fn read_text(path: &Path) -> Result<String, DocumentError> {
-    let unreadable = |error: std::io::Error| DocumentError::new(error.to_string(), "check the path");
+    let unreadable =
+        |error: std::io::Error| DocumentError::new(error.to_string(), "check the path");
     let mut bytes = Vec::new();
     // A pipe has no known length, and a device may never end.
-    File::open(path).map_err(unreadable)?.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(unreadable)?;
+    File::open(path)
+        .map_err(unreadable)?
+        .take(MAX_BYTES + 1)
+        .read_to_end(&mut bytes)
+        .map_err(unreadable)?;
     if bytes.len() as u64 > MAX_BYTES {
         return Err(DocumentError::new(
             format!("it has more than {MAX_BYTES} bytes"),
             "leave out kinds that do not matter for updates",
         ));
     }
-    String::from_utf8(bytes).map_err(|error| DocumentError::new(error.utf8_error().to_string(), WRITE_IT))
+    String::from_utf8(bytes)
+        .map_err(|error| DocumentError::new(error.utf8_error().to_string(), WRITE_IT))
 }
 
 fn cluster(text: &str) -> Result<FrozenCluster, DocumentError> {
@@ -74,47 +99,94 @@ fn cluster(text: &str) -> Result<FrozenCluster, DocumentError> {
                 continue;
             };
             check(place, resource, &object)?;
-            let key = (resource.group, resource.plural, namespace(&object).to_owned(), name(&object).to_owned());
+            let key = (
+                resource.group,
+                resource.plural,
+                namespace(&object).to_owned(),
+                name(&object).to_owned(),
+            );
             if let Some(first) = places.insert(key, place) {
-                let first = line(text, first).map_or_else(String::new, |line| format!(", first on line {line}"));
-                return Err(DocumentError::at(place, format!("{} appears twice{first}", named(&object)), CORRECT_IT));
+                let first = line(text, first)
+                    .map_or_else(String::new, |line| format!(", first on line {line}"));
+                return Err(DocumentError::at(
+                    place,
+                    format!("{} appears twice{first}", named(&object)),
+                    CORRECT_IT,
+                ));
             }
             cluster.objects.push((resource, object));
         }
     }
     if cluster.objects.is_empty() {
-        return Err(DocumentError::new("it has no objects that can be served", WRITE_IT));
+        return Err(DocumentError::new(
+            "it has no objects that can be served",
+            WRITE_IT,
+        ));
     }
     Ok(cluster)
 }
 
 fn documents(text: &str) -> Result<Vec<Value>, DocumentError> {
     // An error's first line has the location; the rest is context.
-    let first_line = |error: String| DocumentError::new(error.lines().next().unwrap_or_default(), WRITE_IT);
+    let first_line =
+        |error: String| DocumentError::new(error.lines().next().unwrap_or_default(), WRITE_IT);
     if text.trim_start().starts_with('{') {
         let documents = serde_json::Deserializer::from_str(text).into_iter();
-        return documents.collect::<Result<_, _>>().map_err(|error| first_line(error.to_string()));
+        return documents
+            .collect::<Result<_, _>>()
+            .map_err(|error| first_line(error.to_string()));
     }
-    serde_saphyr::from_multiple_with_options(text, snapshot::yaml_options()).map_err(|error| first_line(error.to_string()))
+    serde_saphyr::from_multiple_with_options(text, snapshot::yaml_options())
+        .map_err(|error| first_line(error.to_string()))
 }
 
 /// The objects in a document: a single object, a list or a snapshot.
-fn entries(document: usize, mut content: Value) -> Result<Vec<(DocumentPosition, Value)>, DocumentError> {
-    let whole = DocumentPosition { document, item: None };
+fn entries(
+    document: usize,
+    mut content: Value,
+) -> Result<Vec<(DocumentPosition, Value)>, DocumentError> {
+    let whole = DocumentPosition {
+        document,
+        item: None,
+    };
     let listed = |items: Vec<Value>| {
-        items.into_iter().enumerate().map(|(item, object)| (DocumentPosition { document, item: Some(item) }, object)).collect()
+        items
+            .into_iter()
+            .enumerate()
+            .map(|(item, object)| {
+                (
+                    DocumentPosition {
+                        document,
+                        item: Some(item),
+                    },
+                    object,
+                )
+            })
+            .collect()
     };
     if content.get("windlass").is_some() {
-        snapshot::check_format(&content).map_err(|message| DocumentError::at(whole, message, WRITE_IT))?;
-        let objects = content.get_mut("objects").and_then(Value::as_array_mut).map(std::mem::take);
-        return objects.map(listed).ok_or_else(|| DocumentError::at(whole, "the snapshot has no objects", WRITE_IT));
+        snapshot::check_format(&content)
+            .map_err(|message| DocumentError::at(whole, message, WRITE_IT))?;
+        let objects = content
+            .get_mut("objects")
+            .and_then(Value::as_array_mut)
+            .map(std::mem::take);
+        return objects
+            .map(listed)
+            .ok_or_else(|| DocumentError::at(whole, "the snapshot has no objects", WRITE_IT));
     }
     let kind = text(&content, "/kind").to_owned();
     let version = content["apiVersion"].clone();
-    match (kind.strip_suffix("List"), content.get_mut("items").map(Value::take)) {
+    match (
+        kind.strip_suffix("List"),
+        content.get_mut("items").map(Value::take),
+    ) {
         (Some(kind), Some(Value::Array(mut items))) => {
             // Items of a typed list omit the type fields.
-            for item in items.iter_mut().filter(|item| !kind.is_empty() && item.is_object() && item["kind"].is_null()) {
+            for item in items
+                .iter_mut()
+                .filter(|item| !kind.is_empty() && item.is_object() && item["kind"].is_null())
+            {
                 (item["kind"], item["apiVersion"]) = (kind.into(), version.clone());
             }
             Ok(listed(items))
@@ -125,17 +197,37 @@ fn entries(document: usize, mut content: Value) -> Result<Vec<(DocumentPosition,
 }
 
 /// An object's resource type; `None` if the simulated server does not support it.
-fn resource(place: DocumentPosition, object: &Value) -> Result<Option<&'static ResourceType>, DocumentError> {
+fn resource(
+    place: DocumentPosition,
+    object: &Value,
+) -> Result<Option<&'static ResourceType>, DocumentError> {
     for field in ["apiVersion", "kind"] {
         if text(object, &format!("/{field}")).is_empty() {
-            return Err(DocumentError::at(place, format!("this is not a Kubernetes object: it has no {field}"), CORRECT_IT));
+            return Err(DocumentError::at(
+                place,
+                format!("this is not a Kubernetes object: it has no {field}"),
+                CORRECT_IT,
+            ));
         }
     }
-    Ok(served_as(text(object, "/apiVersion"), text(object, "/kind")))
+    Ok(served_as(
+        text(object, "/apiVersion"),
+        text(object, "/kind"),
+    ))
 }
 
-fn check(place: DocumentPosition, resource: &ResourceType, object: &Value) -> Result<(), DocumentError> {
-    let missing = |field: &str| DocumentError::at(place, format!("{} has no metadata.{field}", named(object)), CORRECT_IT);
+fn check(
+    place: DocumentPosition,
+    resource: &ResourceType,
+    object: &Value,
+) -> Result<(), DocumentError> {
+    let missing = |field: &str| {
+        DocumentError::at(
+            place,
+            format!("{} has no metadata.{field}", named(object)),
+            CORRECT_IT,
+        )
+    };
     if name(object).is_empty() {
         return Err(missing("name"));
     }
@@ -143,22 +235,38 @@ fn check(place: DocumentPosition, resource: &ResourceType, object: &Value) -> Re
         return Err(missing("namespace"));
     }
     for part in ["spec", "status"] {
-        if object.get(part).is_some_and(|part| !part.is_object() && !part.is_null()) {
-            return Err(DocumentError::at(place, format!("{}: {part} is not a mapping", named(object)), CORRECT_IT));
+        if object
+            .get(part)
+            .is_some_and(|part| !part.is_object() && !part.is_null())
+        {
+            return Err(DocumentError::at(
+                place,
+                format!("{}: {part} is not a mapping", named(object)),
+                CORRECT_IT,
+            ));
         }
     }
-    check_object(resource, object).map_err(|error| DocumentError::at(place, error.message, CORRECT_IT))
+    check_object(resource, object)
+        .map_err(|error| DocumentError::at(place, error.message, CORRECT_IT))
 }
 
 fn type_name(object: &Value) -> String {
-    format!("{} ({})", text(object, "/kind"), text(object, "/apiVersion"))
+    format!(
+        "{} ({})",
+        text(object, "/kind"),
+        text(object, "/apiVersion")
+    )
 }
 
 fn named(object: &Value) -> String {
     let kind = text(object, "/kind");
     let ns = namespace(object);
     let name = name(object);
-    let parts = [ns, name].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("/");
+    let parts = [ns, name]
+        .into_iter()
+        .filter(|part| !part.is_empty())
+        .collect::<Vec<_>>()
+        .join("/");
     format!("{kind} {parts}").trim_end().to_owned()
 }
 
@@ -176,7 +284,8 @@ fn line(text: &str, place: DocumentPosition) -> Option<u64> {
             serde_saphyr::from_multiple_with_options(text, snapshot::yaml_options()).ok()?;
         return Some(documents.get(place.document)?.referenced.line());
     };
-    let documents: Vec<Lists> = serde_saphyr::from_multiple_with_options(text, snapshot::yaml_options()).ok()?;
+    let documents: Vec<Lists> =
+        serde_saphyr::from_multiple_with_options(text, snapshot::yaml_options()).ok()?;
     let lists = documents.get(place.document)?;
     let items = lists.items.as_ref().or(lists.objects.as_ref())?;
     Some(items.get(item)?.referenced.line())

@@ -16,13 +16,30 @@ pub(super) const ALL: &[Hazard] = &[
         number: 51,
         title: "a member is down while another one is to be removed",
         apply: plain,
-        scenario: || of(51, vec![WorldFault::NodeSilent { when: When::default(), node: member(1), minutes: None }]),
+        scenario: || {
+            of(
+                51,
+                vec![WorldFault::NodeSilent {
+                    when: When::default(),
+                    node: member(1),
+                    minutes: None,
+                }],
+            )
+        },
     },
     Hazard {
         number: 52,
         title: "someone else removes a member and adds it again, with a new server id",
         apply: plain,
-        scenario: || of(52, vec![WorldFault::RaftRejoins { when: after(5.1), node: member(2) }]),
+        scenario: || {
+            of(
+                52,
+                vec![WorldFault::RaftRejoins {
+                    when: after(5.1),
+                    node: member(2),
+                }],
+            )
+        },
     },
     Hazard {
         number: 53,
@@ -41,7 +58,11 @@ pub(super) const ALL: &[Hazard] = &[
         title: "no leader is elected for a while",
         apply: plain,
         scenario: || {
-            let cut = |n| WorldFault::RaftCut { when: When::default(), node: member(n), minutes: Some(30.0) };
+            let cut = |n| WorldFault::RaftCut {
+                when: When::default(),
+                node: member(n),
+                minutes: Some(30.0),
+            };
             of(55, vec![cut(0), cut(1)])
         },
     },
@@ -67,7 +88,16 @@ pub(super) const ALL: &[Hazard] = &[
         number: 61,
         title: "a server no longer answers commands",
         apply: plain,
-        scenario: || of(61, vec![WorldFault::RaftHangs { when: When::default(), node: member(1), minutes: Some(30.0) }]),
+        scenario: || {
+            of(
+                61,
+                vec![WorldFault::RaftHangs {
+                    when: When::default(),
+                    node: member(1),
+                    minutes: Some(30.0),
+                }],
+            )
+        },
     },
 ];
 
@@ -87,9 +117,16 @@ fn member(number: usize) -> String {
 
 /// A rehearsal starts five minutes after its cluster.
 fn after(after_minutes: f64) -> When {
-    When { after_minutes, ..When::default() }
+    When {
+        after_minutes,
+        ..When::default()
+    }
 }
 
 fn silent(number: usize, minutes: f64) -> WorldFault {
-    WorldFault::NodeSilent { when: When::default(), node: member(number), minutes: Some(minutes) }
+    WorldFault::NodeSilent {
+        when: When::default(),
+        node: member(number),
+        minutes: Some(minutes),
+    }
 }

@@ -1,4 +1,5 @@
-//! Known failure modes of node rollouts and updates, by number. A cluster shape or scenario reproduces each.
+//! Known failure modes of node rollouts and updates, by number. A cluster shape or scenario
+//! reproduces each.
 
 mod central;
 mod faults;
@@ -31,10 +32,26 @@ pub const ALL: &[&[Hazard]] = &[nodes::ALL, updates::ALL];
 
 /// The remaining numbers, each with why no preflight or watchdog can detect it.
 pub const UNSEEN: [(u8, &str); 4] = [
-    (16, "a tool that drains the node it runs on: windlass does not run in the cluster that it updates"),
-    (17, "an update job that is lost with its state: windlass has no such job, and records every step before it starts"),
-    (24, "a target change that is refused during an update: windlass requests each release once and never changes the target"),
-    (34, "an alert that the tool itself triggers: alerts need a configured Prometheus, and a default cluster has none"),
+    (
+        16,
+        "a tool that drains the node it runs on: windlass does not run in the cluster that it \
+         updates",
+    ),
+    (
+        17,
+        "an update job that is lost with its state: windlass has no such job, and records every \
+         step before it starts",
+    ),
+    (
+        24,
+        "a target change that is refused during an update: windlass requests each release once \
+         and never changes the target",
+    ),
+    (
+        34,
+        "an alert that the tool itself triggers: alerts need a configured Prometheus, and a \
+         default cluster has none",
+    ),
 ];
 
 /// Kube-OVN hazards, by number. Each switches the cluster to Kube-OVN.
@@ -47,10 +64,15 @@ pub const NETWORK: &[Hazard] = network::ALL;
 pub const KUBE_OVN_UNSEEN: [(u8, &str); 2] = [
     (
         59,
-        "a controller that keeps connecting to a leader that is gone: only its own log shows it, and after each change of \
-         members windlass gives every controller the new addresses, which restarts it",
+        "a controller that keeps connecting to a leader that is gone: only its own log shows it, \
+         and after each change of members windlass gives every controller the new addresses, \
+         which restarts it",
     ),
-    (60, "a restored database that is not the one that was lost: windlass does not restore databases, it only keeps copies"),
+    (
+        60,
+        "a restored database that is not the one that was lost: windlass does not restore \
+         databases, it only keeps copies",
+    ),
 ];
 
 /// Node rollout and update hazards, in numeric order.
@@ -59,7 +81,10 @@ pub fn all() -> impl Iterator<Item = &'static Hazard> {
 }
 
 pub fn numbered(number: u8) -> Option<&'static Hazard> {
-    all().chain(NETWORK).chain(KUBE_OVN).find(|hazard| hazard.number == number)
+    all()
+        .chain(NETWORK)
+        .chain(KUBE_OVN)
+        .find(|hazard| hazard.number == number)
 }
 
 /// No initial faults.
@@ -71,12 +96,20 @@ fn no_faults() -> Scenario {
 }
 
 fn of(number: u8, world: Vec<WorldFault>) -> Scenario {
-    Scenario { name: format!("F{number}"), world, ..Scenario::default() }
+    Scenario {
+        name: format!("F{number}"),
+        world,
+        ..Scenario::default()
+    }
 }
 
 /// This many minutes after the nth accepted update.
 fn on(update: u32, after_minutes: f64) -> When {
-    When { update: Some(update), after_minutes, ..When::default() }
+    When {
+        update: Some(update),
+        after_minutes,
+        ..When::default()
+    }
 }
 
 /// Merges into an object of the shape, or adds the object.
@@ -87,7 +120,9 @@ fn overlay(shape: &mut ClusterShape, object: Value) {
 /// Merges fields into a node.
 fn overlay_node(shape: &mut ClusterShape, name: &str, mut fields: Value) {
     // The last node of a pool is the one that a rollout would reach last.
-    let name = shape.node_named(name).unwrap_or_else(|| name.replacen('/', "-", 1));
+    let name = shape
+        .node_named(name)
+        .unwrap_or_else(|| name.replacen('/', "-", 1));
     fields["apiVersion"] = json!("v1");
     fields["kind"] = json!("Node");
     fields["metadata"]["name"] = json!(name);
@@ -104,12 +139,19 @@ mod tests {
         assert!(shown.is_sorted_by(|one, other| one < other), "{shown:?}");
         for number in 1..=35 {
             let reasons = UNSEEN.iter().filter(|(n, _)| *n == number).count();
-            assert_eq!(usize::from(shown.contains(&number)) + reasons, 1, "F{number}");
+            assert_eq!(
+                usize::from(shown.contains(&number)) + reasons,
+                1,
+                "F{number}"
+            );
         }
         let networks: Vec<u8> = NETWORK.iter().map(|hazard| hazard.number).collect();
         assert_eq!(networks, (36..=49).collect::<Vec<u8>>());
         for number in 50..=61 {
-            let ways = KUBE_OVN.iter().filter(|hazard| hazard.number == number).count()
+            let ways = KUBE_OVN
+                .iter()
+                .filter(|hazard| hazard.number == number)
+                .count()
                 + KUBE_OVN_UNSEEN.iter().filter(|(n, _)| *n == number).count();
             assert_eq!(ways, 1, "F{number}");
         }
@@ -122,8 +164,13 @@ mod tests {
             (hazard.apply)(&mut shape);
             let scenario = (hazard.scenario)().resolved(&shape);
             assert!(scenario.is_ok(), "F{}: {scenario:?}", hazard.number);
-            let changed = shape != ClusterShape::default() || scenario.is_ok_and(|s| !s.world.is_empty());
-            assert!(changed || hazard.number == 22 || hazard.number == 33, "F{} changes nothing", hazard.number);
+            let changed =
+                shape != ClusterShape::default() || scenario.is_ok_and(|s| !s.world.is_empty());
+            assert!(
+                changed || hazard.number == 22 || hazard.number == 33,
+                "F{} changes nothing",
+                hazard.number
+            );
         }
     }
 }

@@ -8,12 +8,24 @@ use crate::world::egress::LOST;
 use crate::world::shape::{ClusterShape, CniPlugin};
 
 pub(super) const ALL: &[Hazard] = &[
-    Hazard { number: 36, title: "a live migration is in progress", apply: live_migration, scenario: no_faults },
+    Hazard {
+        number: 36,
+        title: "a live migration is in progress",
+        apply: live_migration,
+        scenario: no_faults,
+    },
     Hazard {
         number: 37,
         title: "someone cancels the migration while nodes are being prepared for it",
         apply: of_sdn,
-        scenario: || of(37, vec![WorldFault::MigrationTakenBack { when: When::default() }]),
+        scenario: || {
+            of(
+                37,
+                vec![WorldFault::MigrationTakenBack {
+                    when: When::default(),
+                }],
+            )
+        },
     },
     Hazard {
         number: 38,
@@ -26,18 +38,40 @@ pub(super) const ALL: &[Hazard] = &[
         },
         scenario: no_faults,
     },
-    Hazard { number: 39, title: "multus is never rolled out", apply: slow_multus, scenario: no_faults },
+    Hazard {
+        number: 39,
+        title: "multus is never rolled out",
+        apply: slow_multus,
+        scenario: no_faults,
+    },
     Hazard {
         number: 40,
         title: "the API is unavailable for most of an hour while the nodes reboot",
         apply: of_sdn,
-        scenario: || of(40, vec![WorldFault::ApiAway { when: after_switch(8.0), minutes: 45.0 }]),
+        scenario: || {
+            of(
+                40,
+                vec![WorldFault::ApiAway {
+                    when: after_switch(8.0),
+                    minutes: 45.0,
+                }],
+            )
+        },
     },
     Hazard {
         number: 41,
-        title: "a pool starts a rollout between the switch and the reboots, and evicted pods get no network",
+        title: "a pool starts a rollout between the switch and the reboots, and evicted pods get \
+             no network",
         apply: of_sdn,
-        scenario: || of(41, vec![WorldFault::MachineConfigAdded { when: after_switch(0.5), pool: "worker".into() }]),
+        scenario: || {
+            of(
+                41,
+                vec![WorldFault::MachineConfigAdded {
+                    when: after_switch(0.5),
+                    pool: "worker".into(),
+                }],
+            )
+        },
     },
     Hazard {
         number: 42,
@@ -45,12 +79,25 @@ pub(super) const ALL: &[Hazard] = &[
         apply: host_policy,
         scenario: no_faults,
     },
-    Hazard { number: 43, title: "the old plugin's namespace stays Terminating", apply: kept_namespace, scenario: no_faults },
+    Hazard {
+        number: 43,
+        title: "the old plugin's namespace stays Terminating",
+        apply: kept_namespace,
+        scenario: no_faults,
+    },
     Hazard {
         number: 44,
         title: "pods on a node get no network after the reboots",
         apply: of_sdn,
-        scenario: || of(44, vec![WorldFault::PodsStranded { when: When::default(), node: "worker/0".into() }]),
+        scenario: || {
+            of(
+                44,
+                vec![WorldFault::PodsStranded {
+                    when: When::default(),
+                    node: "worker/0".into(),
+                }],
+            )
+        },
     },
     Hazard {
         number: 45,
@@ -58,7 +105,12 @@ pub(super) const ALL: &[Hazard] = &[
         apply: overlap,
         scenario: no_faults,
     },
-    Hazard { number: 46, title: "an egress IP and an egress firewall are not migrated", apply: lost_egress, scenario: no_faults },
+    Hazard {
+        number: 46,
+        title: "an egress IP and an egress firewall are not migrated",
+        apply: lost_egress,
+        scenario: no_faults,
+    },
     Hazard {
         number: 47,
         title: "a load balancer of Kuryr goes into ERROR when it is deleted",
@@ -77,12 +129,21 @@ pub(super) const ALL: &[Hazard] = &[
         },
         scenario: no_faults,
     },
-    Hazard { number: 49, title: "the cluster has more than 150 nodes", apply: many_nodes, scenario: no_faults },
+    Hazard {
+        number: 49,
+        title: "the cluster has more than 150 nodes",
+        apply: many_nodes,
+        scenario: no_faults,
+    },
 ];
 
 /// This many minutes after the plugin switch.
 fn after_switch(after_minutes: f64) -> When {
-    When { switched: true, after_minutes, ..When::default() }
+    When {
+        switched: true,
+        after_minutes,
+        ..When::default()
+    }
 }
 
 /// A cluster that has OpenShift SDN.
@@ -94,8 +155,12 @@ fn live_migration(shape: &mut ClusterShape) {
     of_sdn(shape);
     overlay(
         shape,
-        json!({ "apiVersion": "operator.openshift.io/v1", "kind": "Network", "metadata": { "name": "cluster" },
-            "spec": { "migration": { "networkType": "OVNKubernetes", "mode": "Live" } } }),
+        json!({
+            "apiVersion": "operator.openshift.io/v1",
+            "kind": "Network",
+            "metadata": { "name": "cluster" },
+            "spec": { "migration": { "networkType": "OVNKubernetes", "mode": "Live" } },
+        }),
     );
 }
 
@@ -110,8 +175,12 @@ fn slow_multus(shape: &mut ClusterShape) {
     of_sdn(shape);
     overlay(
         shape,
-        json!({ "apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": { "name": "multus", "namespace": "openshift-multus" },
-            "spec": { "updateStrategy": { "type": "OnDelete", "rollingUpdate": null } } }),
+        json!({
+            "apiVersion": "apps/v1",
+            "kind": "DaemonSet",
+            "metadata": { "name": "multus", "namespace": "openshift-multus" },
+            "spec": { "updateStrategy": { "type": "OnDelete", "rollingUpdate": null } },
+        }),
     );
 }
 
@@ -119,8 +188,16 @@ fn host_policy(shape: &mut ClusterShape) {
     of_sdn(shape);
     overlay(
         shape,
-        json!({ "apiVersion": "nmstate.io/v1", "kind": "NodeNetworkConfigurationPolicy", "metadata": { "name": "bond0-static" },
-            "spec": { "desiredState": { "interfaces": [{ "name": "bond0", "type": "bond", "mtu": 9000 }] } } }),
+        json!({
+            "apiVersion": "nmstate.io/v1",
+            "kind": "NodeNetworkConfigurationPolicy",
+            "metadata": { "name": "bond0-static" },
+            "spec": {
+                "desiredState": {
+                    "interfaces": [{ "name": "bond0", "type": "bond", "mtu": 9000 }],
+                },
+            },
+        }),
     );
 }
 
@@ -128,8 +205,15 @@ fn kept_namespace(shape: &mut ClusterShape) {
     of_sdn(shape);
     overlay(
         shape,
-        json!({ "apiVersion": "v1", "kind": "ConfigMap",
-            "metadata": { "name": "kept", "namespace": "openshift-sdn", "finalizers": ["example.com/keep"] } }),
+        json!({
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": {
+                "name": "kept",
+                "namespace": "openshift-sdn",
+                "finalizers": ["example.com/keep"],
+            },
+        }),
     );
 }
 
@@ -138,15 +222,38 @@ fn overlap(shape: &mut ClusterShape) {
     let services = json!(["100.64.0.0/17"]);
     overlay(
         shape,
-        json!({ "apiVersion": "config.openshift.io/v1", "kind": "Network", "metadata": { "name": "cluster" },
-            "spec": { "serviceNetwork": services }, "status": { "serviceNetwork": services } }),
+        json!({
+            "apiVersion": "config.openshift.io/v1",
+            "kind": "Network",
+            "metadata": { "name": "cluster" },
+            "spec": { "serviceNetwork": services },
+            "status": { "serviceNetwork": services },
+        }),
     );
 }
 
 fn lost_egress(shape: &mut ClusterShape) {
     of_sdn(shape);
     shape.egress = true;
-    let lost = |kind: &str, metadata: serde_json::Value| json!({ "apiVersion": "network.openshift.io/v1", "kind": kind, "metadata": metadata });
-    overlay(shape, lost("NetNamespace", json!({ "name": "mail", "annotations": { LOST: "" } })));
-    overlay(shape, lost("EgressNetworkPolicy", json!({ "name": "default", "namespace": "mail", "annotations": { LOST: "" } })));
+    let lost = |kind: &str, metadata: serde_json::Value| {
+        json!({
+            "apiVersion": "network.openshift.io/v1",
+            "kind": kind,
+            "metadata": metadata,
+        })
+    };
+    overlay(
+        shape,
+        lost(
+            "NetNamespace",
+            json!({ "name": "mail", "annotations": { LOST: "" } }),
+        ),
+    );
+    overlay(
+        shape,
+        lost(
+            "EgressNetworkPolicy",
+            json!({ "name": "default", "namespace": "mail", "annotations": { LOST: "" } }),
+        ),
+    );
 }

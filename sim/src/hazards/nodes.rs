@@ -13,7 +13,11 @@ pub(super) const ALL: &[Hazard] = &[
         title: "a disruption budget blocks a drain for hours",
         apply: as_usual,
         scenario: || {
-            let blocked = |when, minutes| WorldFault::DrainBlocked { when, node: "worker/0".into(), minutes };
+            let blocked = |when, minutes| WorldFault::DrainBlocked {
+                when,
+                node: "worker/0".into(),
+                minutes,
+            };
             of(1, vec![blocked(on(2, 30.0), Some(300.0))])
         },
     },
@@ -23,13 +27,25 @@ pub(super) const ALL: &[Hazard] = &[
         apply: two_budgets,
         scenario: no_faults,
     },
-    Hazard { number: 3, title: "a node needs a rendered config that no longer exists", apply: config_gone, scenario: no_faults },
+    Hazard {
+        number: 3,
+        title: "a node needs a rendered config that no longer exists",
+        apply: config_gone,
+        scenario: no_faults,
+    },
     Hazard {
         number: 4,
         title: "a manually cordoned node uses up maxUnavailable",
         apply: as_usual,
         scenario: || {
-            of(4, vec![WorldFault::NodeCordoned { when: When::default(), node: "worker/1".into(), minutes: Some(600.0) }])
+            of(
+                4,
+                vec![WorldFault::NodeCordoned {
+                    when: When::default(),
+                    node: "worker/1".into(),
+                    minutes: Some(600.0),
+                }],
+            )
         },
     },
     Hazard {
@@ -47,13 +63,30 @@ pub(super) const ALL: &[Hazard] = &[
         number: 6,
         title: "the first master reboots twice",
         apply: as_usual,
-        scenario: || of(6, vec![WorldFault::NodeRebootsTwice { when: on(1, 0.0), node: "master/0".into() }]),
+        scenario: || {
+            of(
+                6,
+                vec![WorldFault::NodeRebootsTwice {
+                    when: on(1, 0.0),
+                    node: "master/0".into(),
+                }],
+            )
+        },
     },
     Hazard {
         number: 7,
         title: "a node does not come back from its reboot",
         apply: as_usual,
-        scenario: || of(7, vec![WorldFault::NodeStuck { when: on(1, 0.0), node: "worker/0".into(), minutes: Some(120.0) }]),
+        scenario: || {
+            of(
+                7,
+                vec![WorldFault::NodeStuck {
+                    when: on(1, 0.0),
+                    node: "worker/0".into(),
+                    minutes: Some(120.0),
+                }],
+            )
+        },
     },
     Hazard {
         number: 8,
@@ -61,7 +94,15 @@ pub(super) const ALL: &[Hazard] = &[
         apply: as_usual,
         scenario: || {
             let when = When::default();
-            of(8, vec![WorldFault::NodePressure { when, node: "master/1".into(), of: Pressure::Disk, minutes: None }])
+            of(
+                8,
+                vec![WorldFault::NodePressure {
+                    when,
+                    node: "master/1".into(),
+                    of: Pressure::Disk,
+                    minutes: None,
+                }],
+            )
         },
     },
     Hazard {
@@ -69,25 +110,54 @@ pub(super) const ALL: &[Hazard] = &[
         title: "a kubelet's certificate signing request is pending",
         apply: as_usual,
         scenario: || {
-            of(9, vec![WorldFault::SigningRequestPending { when: When::default(), node: "worker/1".into(), minutes: None }])
+            of(
+                9,
+                vec![WorldFault::SigningRequestPending {
+                    when: When::default(),
+                    node: "worker/1".into(),
+                    minutes: None,
+                }],
+            )
         },
     },
-    Hazard { number: 10, title: "a worker runs RHEL, which no pool updates", apply: rhel_worker, scenario: no_faults },
+    Hazard {
+        number: 10,
+        title: "a worker runs RHEL, which no pool updates",
+        apply: rhel_worker,
+        scenario: no_faults,
+    },
     Hazard {
         number: 11,
         title: "an interrupted update left several nodes cordoned",
         apply: as_usual,
         scenario: || {
-            let left = |node: &str| WorldFault::NodeCordoned { when: When::default(), node: node.into(), minutes: Some(600.0) };
+            let left = |node: &str| WorldFault::NodeCordoned {
+                when: When::default(),
+                node: node.into(),
+                minutes: Some(600.0),
+            };
             of(11, vec![left("worker/0"), left("worker/2")])
         },
     },
-    Hazard { number: 12, title: "a node is in two custom pools", apply: two_pools, scenario: no_faults },
+    Hazard {
+        number: 12,
+        title: "a node is in two custom pools",
+        apply: two_pools,
+        scenario: no_faults,
+    },
     Hazard {
         number: 13,
         title: "a machine config is added during the update",
         apply: as_usual,
-        scenario: || of(13, vec![WorldFault::MachineConfigAdded { when: on(2, 55.0), pool: "master".into() }]),
+        scenario: || {
+            of(
+                13,
+                vec![WorldFault::MachineConfigAdded {
+                    when: on(2, 55.0),
+                    pool: "master".into(),
+                }],
+            )
+        },
     },
     Hazard {
         number: 14,
@@ -95,12 +165,20 @@ pub(super) const ALL: &[Hazard] = &[
         apply: as_usual,
         scenario: || {
             let node = || "worker/1".to_owned();
-            // An unpaused health check does this once the node has been unresponsive past its timeout.
+            // An unpaused health check does this once the node has been unresponsive past its
+            // timeout.
             of(
                 14,
                 vec![
-                    WorldFault::NodeSilent { when: on(2, 15.0), node: node(), minutes: Some(60.0) },
-                    WorldFault::MachineDeleted { when: on(2, 20.0), node: node() },
+                    WorldFault::NodeSilent {
+                        when: on(2, 15.0),
+                        node: node(),
+                        minutes: Some(60.0),
+                    },
+                    WorldFault::MachineDeleted {
+                        when: on(2, 20.0),
+                        node: node(),
+                    },
                 ],
             )
         },
@@ -109,7 +187,16 @@ pub(super) const ALL: &[Hazard] = &[
         number: 15,
         title: "an evicted pod stays Terminating",
         apply: as_usual,
-        scenario: || of(15, vec![WorldFault::PodStuck { when: on(2, 10.0), node: "worker/0".into(), minutes: Some(600.0) }]),
+        scenario: || {
+            of(
+                15,
+                vec![WorldFault::PodStuck {
+                    when: on(2, 10.0),
+                    node: "worker/0".into(),
+                    minutes: Some(600.0),
+                }],
+            )
+        },
     },
     Hazard {
         number: 18,
@@ -121,8 +208,15 @@ pub(super) const ALL: &[Hazard] = &[
             of(
                 18,
                 vec![
-                    WorldFault::DrainBlocked { when: on(2, 30.0), node: node(), minutes: Some(240.0) },
-                    WorldFault::NodeUncordoned { when: on(2, 30.0), node: node() },
+                    WorldFault::DrainBlocked {
+                        when: on(2, 30.0),
+                        node: node(),
+                        minutes: Some(240.0),
+                    },
+                    WorldFault::NodeUncordoned {
+                        when: on(2, 30.0),
+                        node: node(),
+                    },
                 ],
             )
         },
@@ -133,10 +227,20 @@ fn two_budgets(shape: &mut ClusterShape) {
     overlay(
         shape,
         json!({
-            "apiVersion": "policy/v1", "kind": "PodDisruptionBudget",
+            "apiVersion": "policy/v1",
+            "kind": "PodDisruptionBudget",
             "metadata": { "name": "image-registry-extra", "namespace": "openshift-image-registry" },
-            "spec": { "minAvailable": 1, "selector": { "matchLabels": { "app": "image-registry" } } },
-            "status": { "currentHealthy": 2, "desiredHealthy": 1, "disruptionsAllowed": 1, "expectedPods": 2, "observedGeneration": 1 },
+            "spec": {
+                "minAvailable": 1,
+                "selector": { "matchLabels": { "app": "image-registry" } },
+            },
+            "status": {
+                "currentHealthy": 2,
+                "desiredHealthy": 1,
+                "disruptionsAllowed": 1,
+                "expectedPods": 2,
+                "observedGeneration": 1,
+            },
         }),
     );
 }
@@ -146,27 +250,55 @@ const GONE: &str = "0badc0ffee0ddba11deadbeef5ca1ab1";
 
 fn config_gone(shape: &mut ClusterShape) {
     let rendered = format!("rendered-worker-{GONE}");
-    let reason = format!("machineconfig.machineconfiguration.openshift.io \"{rendered}\" not found");
+    let reason =
+        format!("machineconfig.machineconfiguration.openshift.io \"{rendered}\" not found");
     overlay_node(
         shape,
         "worker/1",
-        json!({ "metadata": { "annotations": {
-        mco("currentConfig"): rendered, mco("desiredConfig"): rendered, mco("state"): "Degraded", mco("reason"): reason } } }),
+        json!({
+            "metadata": {
+                "annotations": {
+                    mco("currentConfig"): rendered,
+                    mco("desiredConfig"): rendered,
+                    mco("state"): "Degraded",
+                    mco("reason"): reason,
+                },
+            },
+        }),
     );
 }
 
 fn rhel_worker(shape: &mut ClusterShape) {
-    let info = json!({ "osImage": "Red Hat Enterprise Linux 8.10 (Ootpa)", "kernelVersion": "4.18.0-553.el8_10.x86_64" });
-    overlay_node(shape, "worker/1", json!({ "metadata": {}, "status": { "nodeInfo": info } }));
+    let info = json!({
+        "osImage": "Red Hat Enterprise Linux 8.10 (Ootpa)",
+        "kernelVersion": "4.18.0-553.el8_10.x86_64",
+    });
+    overlay_node(
+        shape,
+        "worker/1",
+        json!({ "metadata": {}, "status": { "nodeInfo": info } }),
+    );
 }
 
 fn two_pools(shape: &mut ClusterShape) {
-    shape.pools.push(crate::world::shape::PoolShape::new("gpu", 1));
+    shape
+        .pools
+        .push(crate::world::shape::PoolShape::new("gpu", 1));
     // One of the new pool's nodes carries the label of another custom pool, too.
-    let other = shape.pools.iter().find(|pool| pool.name != "worker" && pool.name != "gpu").map(|pool| pool.name.clone());
+    let other = shape
+        .pools
+        .iter()
+        .find(|pool| pool.name != "worker" && pool.name != "gpu")
+        .map(|pool| pool.name.clone());
     let other = other.unwrap_or_else(|| {
-        shape.pools.push(crate::world::shape::PoolShape::new("infra", 0));
+        shape
+            .pools
+            .push(crate::world::shape::PoolShape::new("infra", 0));
         "infra".to_owned()
     });
-    overlay_node(shape, "gpu/0", json!({ "metadata": { "labels": { format!("node-role.kubernetes.io/{other}"): "" } } }));
+    overlay_node(
+        shape,
+        "gpu/0",
+        json!({ "metadata": { "labels": { format!("node-role.kubernetes.io/{other}"): "" } } }),
+    );
 }

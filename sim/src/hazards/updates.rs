@@ -20,7 +20,12 @@ pub(super) const ALL: &[Hazard] = &[
         apply: operator_too_old,
         scenario: no_faults,
     },
-    Hazard { number: 21, title: "the channel has no update path to the target", apply: no_way, scenario: no_faults },
+    Hazard {
+        number: 21,
+        title: "the channel has no update path to the target",
+        apply: no_way,
+        scenario: no_faults,
+    },
     Hazard {
         number: 22,
         title: "the newest intermediate release has no update path to the target",
@@ -35,7 +40,15 @@ pub(super) const ALL: &[Hazard] = &[
             let when = When::default();
             let reason = PayloadFailure::RetrievePayload;
             let version = None;
-            of(23, vec![WorldFault::UpdateRefused { when, reason, version, minutes: Some(45.0) }])
+            of(
+                23,
+                vec![WorldFault::UpdateRefused {
+                    when,
+                    reason,
+                    version,
+                    minutes: Some(45.0),
+                }],
+            )
         },
     },
     Hazard {
@@ -43,7 +56,14 @@ pub(super) const ALL: &[Hazard] = &[
         title: "an operator makes no progress for longer than the cluster version operator tolerates",
         apply: as_usual,
         scenario: || {
-            of(25, vec![WorldFault::OperatorSlow { when: on(1, 0.0), operator: "kube-apiserver".into(), minutes: 90.0 }])
+            of(
+                25,
+                vec![WorldFault::OperatorSlow {
+                    when: on(1, 0.0),
+                    operator: "kube-apiserver".into(),
+                    minutes: 90.0,
+                }],
+            )
         },
     },
     Hazard {
@@ -63,12 +83,25 @@ pub(super) const ALL: &[Hazard] = &[
             )
         },
     },
-    Hazard { number: 27, title: "kubelets are too far behind the control plane", apply: old_kubelets, scenario: no_faults },
+    Hazard {
+        number: 27,
+        title: "kubelets are too far behind the control plane",
+        apply: old_kubelets,
+        scenario: no_faults,
+    },
     Hazard {
         number: 28,
         title: "a pool is still being updated when the update should start",
         apply: as_usual,
-        scenario: || of(28, vec![WorldFault::MachineConfigAdded { when: When::default(), pool: "worker".into() }]),
+        scenario: || {
+            of(
+                28,
+                vec![WorldFault::MachineConfigAdded {
+                    when: When::default(),
+                    pool: "worker".into(),
+                }],
+            )
+        },
     },
     Hazard {
         number: 29,
@@ -88,14 +121,31 @@ pub(super) const ALL: &[Hazard] = &[
         apply: risk_unknown,
         scenario: no_faults,
     },
-    Hazard { number: 32, title: "etcd has lost a member", apply: etcd_member_lost, scenario: no_faults },
-    Hazard { number: 33, title: "no backup of etcd is known", apply: as_usual, scenario: no_faults },
-    Hazard { number: 35, title: "a virtual machine can't be live-migrated", apply: pinned_machine, scenario: no_faults },
+    Hazard {
+        number: 32,
+        title: "etcd has lost a member",
+        apply: etcd_member_lost,
+        scenario: no_faults,
+    },
+    Hazard {
+        number: 33,
+        title: "no backup of etcd is known",
+        apply: as_usual,
+        scenario: no_faults,
+    },
+    Hazard {
+        number: 35,
+        title: "a virtual machine can't be live-migrated",
+        apply: pinned_machine,
+        scenario: no_faults,
+    },
 ];
 
 fn api_in_use(shape: &mut ClusterShape) {
     let minor = parse(&shape.version).minor;
-    shape.admin_gates.push(crate::world::shape::AdminGate::api_removals(minor));
+    shape
+        .admin_gates
+        .push(crate::world::shape::AdminGate::api_removals(minor));
     shape.removed_apis.push(RemovedApi {
         name: "cronjobs.v1beta1.batch".into(),
         removed_in: format!("1.{}", minor + 14),
@@ -116,20 +166,28 @@ fn operator_too_old(shape: &mut ClusterShape) {
 fn no_way(shape: &mut ClusterShape) {
     let mut graph = shape.update_graph();
     let minor = parse(&shape.version).minor;
-    graph.edges.retain(|edge| parse(&edge.from).minor == parse(&edge.to).minor || parse(&edge.from).minor != minor);
+    graph.edges.retain(|edge| {
+        parse(&edge.from).minor == parse(&edge.to).minor || parse(&edge.from).minor != minor
+    });
     shape.graph = Some(graph);
 }
 
 fn old_kubelets(shape: &mut ClusterShape) {
     let kubelet = format!("v1.{}.9+1e2a8b7", parse(&shape.version).minor + 11);
-    overlay_node(shape, "worker/0", json!({ "metadata": {}, "status": { "nodeInfo": { "kubeletVersion": kubelet } } }));
+    overlay_node(
+        shape,
+        "worker/0",
+        json!({ "metadata": {}, "status": { "nodeInfo": { "kubeletVersion": kubelet } } }),
+    );
 }
 
 fn by_hand(shape: &mut ClusterShape) {
     overlay(
         shape,
         json!({
-            "apiVersion": "operator.openshift.io/v1", "kind": "CloudCredential", "metadata": { "name": "cluster" },
+            "apiVersion": "operator.openshift.io/v1",
+            "kind": "CloudCredential",
+            "metadata": { "name": "cluster" },
             "spec": { "credentialsMode": "Manual" },
         }),
     );
@@ -138,56 +196,116 @@ fn by_hand(shape: &mut ClusterShape) {
 fn risk_unknown(shape: &mut ClusterShape) {
     let mut graph = shape.update_graph();
     let minor = parse(&shape.version).minor;
-    graph.set_risk(&format!("4.{minor}"), &format!("4.{}", minor + 1), "PrometheusCannotTell", Applies::Unknown);
+    graph.set_risk(
+        &format!("4.{minor}"),
+        &format!("4.{}", minor + 1),
+        "PrometheusCannotTell",
+        Applies::Unknown,
+    );
     shape.graph = Some(graph);
 }
 
 fn etcd_member_lost(shape: &mut ClusterShape) {
     let conditions = |available: &str, message: &str| {
         json!([
-            { "type": "EtcdMembersAvailable", "status": available, "reason": "EtcdQuorate", "message": message,
-                "lastTransitionTime": "2025-10-30T06:00:00Z" },
-            { "type": "EtcdMembersDegraded", "status": "True", "reason": "UnhealthyMembers",
-                "message": "2 of 3 members are available, master-1 is unhealthy", "lastTransitionTime": "2025-10-30T06:00:00Z" },
+            {
+                "type": "EtcdMembersAvailable",
+                "status": available,
+                "reason": "EtcdQuorate",
+                "message": message,
+                "lastTransitionTime": "2025-10-30T06:00:00Z",
+            },
+            {
+                "type": "EtcdMembersDegraded",
+                "status": "True",
+                "reason": "UnhealthyMembers",
+                "message": "2 of 3 members are available, master-1 is unhealthy",
+                "lastTransitionTime": "2025-10-30T06:00:00Z",
+            },
         ])
     };
     overlay(
         shape,
         json!({
-            "apiVersion": "operator.openshift.io/v1", "kind": "Etcd", "metadata": { "name": "cluster" },
+            "apiVersion": "operator.openshift.io/v1",
+            "kind": "Etcd",
+            "metadata": { "name": "cluster" },
             "spec": { "managementState": "Managed" },
-            "status": { "conditions": conditions("True", "2 of 3 members are available, master-1 is unhealthy") },
+            "status": {
+                "conditions":
+                    conditions("True", "2 of 3 members are available, master-1 is unhealthy"),
+            },
         }),
     );
 }
 
 fn pinned_machine(shape: &mut ClusterShape) {
-    let Some(node) = shape.node_named("worker/0") else { return };
-    let owner = json!({ "apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance", "name": "till-database", "uid": "1b6c2d1e",
-        "controller": true });
+    let Some(node) = shape.node_named("worker/0") else {
+        return;
+    };
+    let owner = json!({
+        "apiVersion": "kubevirt.io/v1",
+        "kind": "VirtualMachineInstance",
+        "name": "till-database",
+        "uid": "1b6c2d1e",
+        "controller": true,
+    });
     overlay(
         shape,
         json!({
-            "apiVersion": "v1", "kind": "Pod",
-            "metadata": { "name": "virt-launcher-till-database-x2k9p", "namespace": "legacy", "ownerReferences": [owner],
-                "labels": { "kubevirt.io": "virt-launcher" } },
-            "spec": { "nodeName": node, "containers": [{ "name": "compute" }], "terminationGracePeriodSeconds": 30 },
-            "status": { "phase": "Running", "conditions": [
-                { "type": "Ready", "status": "True", "lastTransitionTime": "2025-10-30T06:00:00Z" }] },
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {
+                "name": "virt-launcher-till-database-x2k9p",
+                "namespace": "legacy",
+                "ownerReferences": [owner],
+                "labels": { "kubevirt.io": "virt-launcher" },
+            },
+            "spec": {
+                "nodeName": node,
+                "containers": [{ "name": "compute" }],
+                "terminationGracePeriodSeconds": 30,
+            },
+            "status": {
+                "phase": "Running",
+                "conditions": [{
+                    "type": "Ready",
+                    "status": "True",
+                    "lastTransitionTime": "2025-10-30T06:00:00Z",
+                }],
+            },
         }),
     );
     overlay(
         shape,
         json!({
-            "apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance",
-            "metadata": { "name": "till-database", "namespace": "legacy", "labels": { "kubevirt.io/nodeName": node } },
+            "apiVersion": "kubevirt.io/v1",
+            "kind": "VirtualMachineInstance",
+            "metadata": {
+                "name": "till-database",
+                "namespace": "legacy",
+                "labels": { "kubevirt.io/nodeName": node },
+            },
             "spec": { "evictionStrategy": "LiveMigrate" },
-            "status": { "phase": "Running", "nodeName": node, "conditions": [
-                { "type": "Ready", "status": "True", "lastTransitionTime": "2025-10-30T06:00:00Z" },
-                { "type": "LiveMigratable", "status": "False", "reason": "DisksNotLiveMigratable",
-                    "message": "cannot migrate VMI: PVC till-database is not shared, live migration requires that all PVCs must be shared",
-                    "lastTransitionTime": "2025-10-30T06:00:00Z" },
-            ] },
+            "status": {
+                "phase": "Running",
+                "nodeName": node,
+                "conditions": [
+                    {
+                        "type": "Ready",
+                        "status": "True",
+                        "lastTransitionTime": "2025-10-30T06:00:00Z",
+                    },
+                    {
+                        "type": "LiveMigratable",
+                        "status": "False",
+                        "reason": "DisksNotLiveMigratable",
+                        "message": "cannot migrate VMI: PVC till-database is not shared, live \
+                             migration requires that all PVCs must be shared",
+                        "lastTransitionTime": "2025-10-30T06:00:00Z",
+                    },
+                ],
+            },
         }),
     );
 }

@@ -82,7 +82,9 @@ pub enum Health {
 
 /// Runs ovn-central pods. Calls do not block; results show up in `health`.
 pub trait Backend: Send + Sync + 'static {
-    /// Starts a pod's servers like Kube-OVN's start script. Uses existing files, or joins a leader found through `NODE_IPS`. Without a leader, the first address bootstraps a cluster. Fails if the pod's address is not listed.
+    /// Starts a pod's servers like Kube-OVN's start script. Uses existing files, or joins a leader
+    /// found through `NODE_IPS`. Without a leader, the first address bootstraps a cluster. Fails if
+    /// the pod's address is not listed.
     fn start(&self, member: Member);
 
     /// Stops a pod's servers, as on pod deletion. Their files remain.
@@ -97,7 +99,8 @@ pub trait Backend: Send + Sync + 'static {
     /// Crashes one of a pod's servers.
     fn crash(&self, pod: &str, database: OvnDb);
 
-    /// Runs a command in the pod's container: `ovn-appctl`, `ovs-appctl`, `ovsdb-client`, `ovsdb-tool`, `ovn-nbctl`, `ovn-sbctl`, with
-    /// the pod's paths; `None` for any other command, or if nothing runs there.
+    /// Runs a command in the pod's container: `ovn-appctl`, `ovs-appctl`, `ovsdb-client`,
+    /// `ovsdb-tool`, `ovn-nbctl`, `ovn-sbctl`, with the pod's paths; `None` for any other command,
+    /// or if nothing runs there.
     fn exec(&self, pod: &str, words: Vec<String>) -> BoxFuture<'static, Option<Output>>;
 }

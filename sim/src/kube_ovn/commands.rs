@@ -8,7 +8,11 @@ use super::log_file::{first, sha256};
 use crate::containers::Output;
 
 /// Runs a file command; `None` if unsupported. `find` maps a container path to a local one.
-pub(crate) fn run(words: &[String], hostname: &str, find: &dyn Fn(&str) -> Option<PathBuf>) -> Option<Output> {
+pub(crate) fn run(
+    words: &[String],
+    hostname: &str,
+    find: &dyn Fn(&str) -> Option<PathBuf>,
+) -> Option<Output> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let files = Files { find };
     Some(match words.as_slice() {
@@ -17,11 +21,20 @@ pub(crate) fn run(words: &[String], hostname: &str, find: &dyn Fn(&str) -> Optio
         ["ls", "-1A", "--", path] | ["ls", "-1A", path] => files.list(path),
         ["mv", "-T", "-n", "--", from, to] | ["mv", "-T", "-n", from, to] => files.rename(from, to),
         ["mkdir", "-p", "--", path] | ["mkdir", "-p", path] => files.make(path),
-        ["cat", "--", path] | ["cat", path] => files.read("cat", path).map_or_else(|failed| failed, Output::success),
-        ["sha256sum", "--", path] | ["sha256sum", path] => files
-            .read("sha256sum", path)
-            .map_or_else(|failed| failed, |bytes| Output::success(format!("{}  {path}\n", sha256(&bytes)))),
-        ["ovsdb-tool", what @ ("db-name" | "db-cid" | "db-sid" | "db-local-address"), path] => files.header(what, path)?,
+        ["cat", "--", path] | ["cat", path] => files
+            .read("cat", path)
+            .map_or_else(|failed| failed, Output::success),
+        ["sha256sum", "--", path] | ["sha256sum", path] => {
+            files.read("sha256sum", path).map_or_else(
+                |failed| failed,
+                |bytes| Output::success(format!("{}  {path}\n", sha256(&bytes))),
+            )
+        }
+        [
+            "ovsdb-tool",
+            what @ ("db-name" | "db-cid" | "db-sid" | "db-local-address"),
+            path,
+        ] => files.header(what, path)?,
         _ => return None,
     })
 }
@@ -44,8 +57,16 @@ impl Files<'_> {
             Ok(names)
         });
         match names {
-            Ok(names) => Output::success(names.iter().flat_map(|name| [name, "\n"]).collect::<String>()),
-            Err(error) => Output::failed(2, format!("ls: cannot access '{path}': {}\n", strerror(&error))),
+            Ok(names) => Output::success(
+                names
+                    .iter()
+                    .flat_map(|name| [name, "\n"])
+                    .collect::<String>(),
+            ),
+            Err(error) => Output::failed(
+                2,
+                format!("ls: cannot access '{path}': {}\n", strerror(&error)),
+            ),
         }
     }
 
@@ -54,7 +75,10 @@ impl Files<'_> {
         let (old, new) = match (self.locate(from), self.locate(to)) {
             (Ok(old), Ok(new)) => (old, new),
             (Err(error), _) | (_, Err(error)) => {
-                return Output::failed(1, format!("mv: cannot stat '{from}': {}\n", strerror(&error)));
+                return Output::failed(
+                    1,
+                    format!("mv: cannot stat '{from}': {}\n", strerror(&error)),
+                );
             }
         };
         if !old.exists() {
@@ -65,14 +89,23 @@ impl Files<'_> {
         }
         match fs::rename(old, new) {
             Ok(()) => Output::default(),
-            Err(error) => Output::failed(1, format!("mv: cannot move '{from}' to '{to}': {}\n", strerror(&error))),
+            Err(error) => Output::failed(
+                1,
+                format!("mv: cannot move '{from}' to '{to}': {}\n", strerror(&error)),
+            ),
         }
     }
 
     fn make(&self, path: &str) -> Output {
         match self.locate(path).and_then(fs::create_dir_all) {
             Ok(()) => Output::default(),
-            Err(error) => Output::failed(1, format!("mkdir: cannot create directory '{path}': {}\n", strerror(&error))),
+            Err(error) => Output::failed(
+                1,
+                format!(
+                    "mkdir: cannot create directory '{path}': {}\n",
+                    strerror(&error)
+                ),
+            ),
         }
     }
 
@@ -87,11 +120,20 @@ impl Files<'_> {
         let bytes = match fs::read(place) {
             Ok(bytes) => bytes,
             Err(error) => {
-                return Some(Output::failed(1, format!("ovsdb-tool: I/O error: {path}: open failed ({})\n", strerror(&error))));
+                return Some(Output::failed(
+                    1,
+                    format!(
+                        "ovsdb-tool: I/O error: {path}: open failed ({})\n",
+                        strerror(&error)
+                    ),
+                ));
             }
         };
         let Some(header) = first(&bytes) else {
-            return Some(Output::failed(1, format!("ovsdb-tool: ovsdb error: {path}: unexpected file format\n")));
+            return Some(Output::failed(
+                1,
+                format!("ovsdb-tool: ovsdb error: {path}: unexpected file format\n"),
+            ));
         };
         let field = match what {
             "db-name" => "name",

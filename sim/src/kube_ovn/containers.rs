@@ -1,4 +1,5 @@
-//! Commands in a Kube-OVN cluster's containers: OVN tools in database pods, and disk commands in any pod.
+//! Commands in a Kube-OVN cluster's containers: OVN tools in database pods, and disk commands in
+//! any pod.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -38,11 +39,19 @@ pub(crate) struct OvnContainers {
 
 impl OvnContainers {
     pub(crate) fn new(backend: Arc<dyn Backend>, disks: Arc<Disks>, clock: SimClock) -> Self {
-        Self { backend, disks, clock, kicks: Arc::default() }
+        Self {
+            backend,
+            disks,
+            clock,
+            kicks: Arc::default(),
+        }
     }
 
     pub(crate) fn kicks(&self) -> Vec<Kick> {
-        self.kicks.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.kicks
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     async fn noted(
@@ -54,15 +63,27 @@ impl OvnContainers {
         let answer = command.await?;
         kick.at = clock.now();
         kick.answer = answer.clone();
-        kicks.lock().unwrap_or_else(PoisonError::into_inner).push(kick);
+        kicks
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(kick);
         Some(answer)
     }
 }
 
 impl Containers for OvnContainers {
-    fn exec(&self, pod: Arc<Value>, container: String, command: Vec<String>) -> BoxFuture<'static, Option<Output>> {
+    fn exec(
+        &self,
+        pod: Arc<Value>,
+        container: String,
+        command: Vec<String>,
+    ) -> BoxFuture<'static, Option<Output>> {
         let find = |path: &str| self.disks.in_pod(&pod, &container, path);
-        let host = if pod["spec"]["hostNetwork"] == true { text(&pod, "/spec/nodeName") } else { name(&pod) };
+        let host = if pod["spec"]["hostNetwork"] == true {
+            text(&pod, "/spec/nodeName")
+        } else {
+            name(&pod)
+        };
         if let Some(output) = commands::run(&command, host, &find) {
             return ready(Some(output)).boxed();
         }
@@ -71,7 +92,9 @@ impl Containers for OvnContainers {
         }
         let kick = kick_of(&command);
         let running = self.backend.exec(name(&pod), command);
-        let Some((database, server)) = kick else { return running };
+        let Some((database, server)) = kick else {
+            return running;
+        };
         let kick = Kick {
             at: self.clock.now(),
             pod: name(&pod).to_owned(),
@@ -81,7 +104,12 @@ impl Containers for OvnContainers {
             answer: Output::default(),
         };
         // The command completes and is recorded even if the caller disconnects.
-        let noted = tokio::spawn(Self::noted(Arc::clone(&self.kicks), self.clock.clone(), kick, running));
+        let noted = tokio::spawn(Self::noted(
+            Arc::clone(&self.kicks),
+            self.clock.clone(),
+            kick,
+            running,
+        ));
         async move { noted.await.ok().flatten() }.boxed()
     }
 
@@ -99,14 +127,22 @@ impl Containers for OvnContainers {
                     | "chassis-del"
             )
         };
-        words.iter().any(changes) || matches!(words.first(), Some(&("mv" | "mkdir" | "rm" | "cp" | "sh" | "bash")))
+        words.iter().any(changes)
+            || matches!(
+                words.first(),
+                Some(&("mv" | "mkdir" | "rm" | "cp" | "sh" | "bash"))
+            )
     }
 }
 
 /// The database and server that a command kicks.
 fn kick_of(command: &[String]) -> Option<(OvnDb, String)> {
-    let at = command.iter().position(|word| matches!(word.as_str(), "cluster/kick" | "cluster/leave"))?;
+    let at = command
+        .iter()
+        .position(|word| matches!(word.as_str(), "cluster/kick" | "cluster/leave"))?;
     let schema = command.get(at + 1)?;
-    let database = OvnDb::BOTH.into_iter().find(|database| database.schema() == schema)?;
+    let database = OvnDb::BOTH
+        .into_iter()
+        .find(|database| database.schema() == schema)?;
     Some((database, command.get(at + 2).cloned().unwrap_or_default()))
 }

@@ -14,31 +14,47 @@ use crate::world::json::text;
 #[derive(Debug)]
 pub(crate) struct Disks {
     root: TempDir,
-    /// The parent of the database directory, relative to the root. Every node has it: ovs-ovn keeps its files there.
+    /// The parent of the database directory, relative to the root. Every node has it: ovs-ovn keeps
+    /// its files there.
     parent: PathBuf,
     read_only_etc: bool,
 }
 
 /// An absolute path without its root; `None` if it could escape the disk.
 fn relative(path: &str) -> Option<&Path> {
-    Path::new(path).strip_prefix("/").ok().filter(|rest| rest.components().all(|part| matches!(part, Component::Normal(_))))
+    Path::new(path).strip_prefix("/").ok().filter(|rest| {
+        rest.components()
+            .all(|part| matches!(part, Component::Normal(_)))
+    })
 }
 
 impl Disks {
     pub(crate) fn new(shape: &KubeOvnShape) -> io::Result<Self> {
-        let KubeOvnShape { directory, read_only_etc, .. } = shape;
-        let writable = relative(directory).filter(|path| !(*read_only_etc && path.starts_with("etc")));
+        let KubeOvnShape {
+            directory,
+            read_only_etc,
+            ..
+        } = shape;
+        let writable =
+            relative(directory).filter(|path| !(*read_only_etc && path.starts_with("etc")));
         let Some(parent) = writable.and_then(Path::parent) else {
-            return Err(io::Error::other(format!("kube_ovn.directory {directory:?} is not a writable absolute path")));
+            return Err(io::Error::other(format!(
+                "kube_ovn.directory {directory:?} is not a writable absolute path"
+            )));
         };
         // Real servers put sockets under it, and socket paths must be short.
         let root = tempfile::Builder::new().prefix("ws-").tempdir()?;
-        Ok(Self { root, parent: parent.to_owned(), read_only_etc: *read_only_etc })
+        Ok(Self {
+            root,
+            parent: parent.to_owned(),
+            read_only_etc: *read_only_etc,
+        })
     }
 
     /// Maps a node path to a local one; `None` if it is not on a writable part of the disk.
     pub(crate) fn on_host(&self, node: &str, path: &str) -> Option<PathBuf> {
-        let rest = relative(path).filter(|rest| !(self.read_only_etc && rest.starts_with("etc")))?;
+        let rest =
+            relative(path).filter(|rest| !(self.read_only_etc && rest.starts_with("etc")))?;
         let home = self.root.path().join(relative(&format!("/{node}"))?);
         fs::create_dir_all(home.join(&self.parent)).ok()?;
         Some(home.join(rest))
@@ -46,13 +62,18 @@ impl Disks {
 
     /// Prepares a pod's host paths as its kubelet does; returns whether all of them can be mounted.
     pub(crate) fn mount(&self, pod: &Value) -> bool {
-        let mut paths = pod["spec"]["volumes"].as_array().into_iter().flatten().filter_map(|volume| volume.get("hostPath"));
+        let mut paths = pod["spec"]["volumes"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|volume| volume.get("hostPath"));
         paths.all(|source| {
-            self.on_host(text(pod, "/spec/nodeName"), text(source, "/path")).is_some_and(|path| match text(source, "/type") {
-                "Directory" => path.is_dir(),
-                "DirectoryOrCreate" => fs::create_dir_all(path).is_ok(),
-                _ => true,
-            })
+            self.on_host(text(pod, "/spec/nodeName"), text(source, "/path"))
+                .is_some_and(|path| match text(source, "/type") {
+                    "Directory" => path.is_dir(),
+                    "DirectoryOrCreate" => fs::create_dir_all(path).is_ok(),
+                    _ => true,
+                })
         })
     }
 
@@ -63,11 +84,21 @@ impl Disks {
         let mounts = container["volumeMounts"].as_array()?.iter();
         let below = mounts.filter_map(|mount| {
             let at = text(mount, "/mountPath");
-            Some((at.len(), Path::new(path).strip_prefix(at).ok()?, text(mount, "/name")))
+            Some((
+                at.len(),
+                Path::new(path).strip_prefix(at).ok()?,
+                text(mount, "/name"),
+            ))
         });
         let (_, rest, volume) = below.max_by_key(|(length, ..)| *length)?;
-        let volume = pod["spec"]["volumes"].as_array()?.iter().find(|v| v["name"] == volume)?;
+        let volume = pod["spec"]["volumes"]
+            .as_array()?
+            .iter()
+            .find(|v| v["name"] == volume)?;
         let host = Path::new(text(volume, "/hostPath/path")).join(rest);
-        self.on_host(text(pod, "/spec/nodeName"), host.to_str()?.trim_end_matches('/'))
+        self.on_host(
+            text(pod, "/spec/nodeName"),
+            host.to_str()?.trim_end_matches('/'),
+        )
     }
 }

@@ -45,8 +45,10 @@ impl KubeOvn {
     /// The ovn-central pod on a node, preferring one that is not terminating.
     pub fn pod(&self, node: &str) -> Option<String> {
         let pods = self.store.list(&PODS);
-        let mut here: Vec<_> =
-            pods.iter().filter(|p| label(p, "app") == Some(CENTRAL) && text(p, "/spec/nodeName") == node).collect();
+        let mut here: Vec<_> = pods
+            .iter()
+            .filter(|p| label(p, "app") == Some(CENTRAL) && text(p, "/spec/nodeName") == node)
+            .collect();
         here.sort_by_key(|pod| pod["metadata"]["deletionTimestamp"].is_string());
         here.first().map(|pod| name(pod).to_owned())
     }
@@ -58,19 +60,40 @@ impl KubeOvn {
 
     /// Runs a command in a node's ovn-central container.
     pub async fn exec(&self, node: &str, words: &[&str]) -> Option<Output> {
-        let pod = self.store.get(&PODS, Some(self.namespace()), &self.pod(node)?)?;
-        self.run(pod, CENTRAL.to_owned(), words.iter().map(|word| (*word).to_owned()).collect()).await
+        let pod = self
+            .store
+            .get(&PODS, Some(self.namespace()), &self.pod(node)?)?;
+        self.run(
+            pod,
+            CENTRAL.to_owned(),
+            words.iter().map(|word| (*word).to_owned()).collect(),
+        )
+        .await
     }
 
     /// Runs a command in a container of a pod.
-    pub async fn run(&self, pod: Arc<Value>, container: String, words: Vec<String>) -> Option<Output> {
+    pub async fn run(
+        &self,
+        pod: Arc<Value>,
+        container: String,
+        words: Vec<String>,
+    ) -> Option<Output> {
         self.containers.exec(pod, container, words).await
     }
 
     /// The cluster status reported by a node's database server.
     pub async fn status(&self, node: &str, database: OvnDb) -> Option<String> {
-        let words = ["ovn-appctl", "-t", database.control(), "cluster/status", database.schema()];
-        let output = self.exec(node, &words).await.filter(|output| output.code == 0)?;
+        let words = [
+            "ovn-appctl",
+            "-t",
+            database.control(),
+            "cluster/status",
+            database.schema(),
+        ];
+        let output = self
+            .exec(node, &words)
+            .await
+            .filter(|output| output.code == 0)?;
         String::from_utf8(output.stdout).ok()
     }
 
@@ -95,15 +118,21 @@ impl KubeOvn {
 
     /// Force-deletes the pod on a node; its replica set replaces it.
     pub fn kill(&self, node: &str) {
-        let removal = Removal { grace_seconds: Some(0), ..Removal::default() };
+        let removal = Removal {
+            grace_seconds: Some(0),
+            ..Removal::default()
+        };
         if let Some(pod) = self.pod(node)
-            && let Err(error) = self.store.delete_with(&PODS, Some(self.namespace()), &pod, &removal)
+            && let Err(error) =
+                self.store
+                    .delete_with(&PODS, Some(self.namespace()), &pod, &removal)
         {
             tracing::debug!(%error, pod, "a pod was already gone");
         }
     }
 
-    /// Partitions or reconnects the pod on a node; commands in it still run. A real server is frozen instead.
+    /// Partitions or reconnects the pod on a node; commands in it still run. A real server is
+    /// frozen instead.
     pub fn cut(&self, node: &str, cut: bool) {
         let Some(pod) = self.pod(node) else { return };
         match &self.model {
@@ -112,16 +141,20 @@ impl KubeOvn {
         }
     }
 
-    /// Makes a node's servers stop or resume responding to commands, while they keep running. A real server is frozen instead.
+    /// Makes a node's servers stop or resume responding to commands, while they keep running. A
+    /// real server is frozen instead.
     pub fn hang(&self, node: &str, hangs: bool) {
         let Some(pod) = self.pod(node) else { return };
         match &self.model {
-            Some(model) => OvnDb::BOTH.into_iter().for_each(|database| model.hang(&pod, database, hangs)),
+            Some(model) => OvnDb::BOTH
+                .into_iter()
+                .for_each(|database| model.hang(&pod, database, hangs)),
             None => self.backend.suspend(&pod, hangs),
         }
     }
 
-    /// Removes a node from both databases and rejoins it with new server ids, as another actor would. Model only.
+    /// Removes a node from both databases and rejoins it with new server ids, as another actor
+    /// would. Model only.
     pub fn rejoin(&self, node: &str) {
         if let (Some(pod), Some(model)) = (self.pod(node), &self.model) {
             model.rejoin(&pod);
@@ -141,7 +174,11 @@ impl KubeOvn {
     /// Counts of accepted kicks, by database and server name as given.
     pub fn accepted_kicks(&self) -> BTreeMap<(OvnDb, String), usize> {
         let mut accepted = BTreeMap::new();
-        for kick in self.kicks().into_iter().filter(|kick| kick.answer.code == 0) {
+        for kick in self
+            .kicks()
+            .into_iter()
+            .filter(|kick| kick.answer.code == 0)
+        {
             *accepted.entry((kick.database, kick.server)).or_default() += 1;
         }
         accepted

@@ -1,4 +1,5 @@
-//! A Kube-OVN cluster: the objects, the controllers, and OVN's databases in the pods of ovn-central, modelled or real.
+//! A Kube-OVN cluster: the objects, the controllers, and OVN's databases in the pods of
+//! ovn-central, modelled or real.
 
 pub mod backend;
 mod check;
@@ -35,29 +36,44 @@ pub use shape::{InstallerShape, KubeOvnShape, MemberSelection, VERSION};
 /// The address of the removed node.
 const GHOST: Ipv4Addr = Ipv4Addr::new(172, 18, 255, 250);
 
-/// Installs the databases for a stored cluster, using this backend or a model of established servers.
+/// Installs the databases for a stored cluster, using this backend or a model of established
+/// servers.
 pub(crate) fn install(
     store: &Store,
     shape: &ClusterShape,
     kube_ovn: &KubeOvnShape,
     backend: Option<Arc<dyn Backend>>,
 ) -> Result<(Arc<OvnContainers>, KubeOvn), ApiError> {
-    let disks = Disks::new(kube_ovn)
-        .map_err(|error| ApiError::new(500, "InternalError", format!("can't create disks for the nodes: {error}")))?;
+    let disks = Disks::new(kube_ovn).map_err(|error| {
+        ApiError::new(
+            500,
+            "InternalError",
+            format!("can't create disks for the nodes: {error}"),
+        )
+    })?;
     let disks = Arc::new(disks);
     let (backend, model) = if let Some(backend) = backend {
         let is_central = |pod: &&Arc<serde_json::Value>| label(pod, "app") == Some(CENTRAL);
         for pod in store.list(&PODS).iter().filter(is_central) {
             let now = store.clock().now();
-            store.modify(&PODS, Some(&kube_ovn.namespace), name(pod), |pod| mark_ready(pod, false, now))?;
+            store.modify(&PODS, Some(&kube_ovn.namespace), name(pod), |pod| {
+                mark_ready(pod, false, now)
+            })?;
         }
         (backend, None)
     } else {
         let model = Modelled::new(store.clock().clone(), shape.seed);
-        model.found(&members(store, shape, kube_ovn, &disks), kube_ovn.ghost.then_some(GHOST));
+        model.found(
+            &members(store, shape, kube_ovn, &disks),
+            kube_ovn.ghost.then_some(GHOST),
+        );
         if kube_ovn.stale_files {
             let members = kube_ovn.member_nodes(shape);
-            for (node, address) in kube_ovn.nodes(shape).into_iter().filter(|node| !members.contains(node)) {
+            for (node, address) in kube_ovn
+                .nodes(shape)
+                .into_iter()
+                .filter(|node| !members.contains(node))
+            {
                 if let Some(directory) = disks.on_host(&node, &kube_ovn.directory) {
                     model.leave_files(&directory, address);
                 }
@@ -65,20 +81,43 @@ pub(crate) fn install(
         }
         (Arc::new(model.clone()) as Arc<dyn Backend>, Some(model))
     };
-    let containers = Arc::new(OvnContainers::new(Arc::clone(&backend), Arc::clone(&disks), store.clock().clone()));
-    let founders = kube_ovn.member_nodes(shape).into_iter().map(|(node, _)| node).collect();
+    let containers = Arc::new(OvnContainers::new(
+        Arc::clone(&backend),
+        Arc::clone(&disks),
+        store.clock().clone(),
+    ));
+    let founders = kube_ovn
+        .member_nodes(shape)
+        .into_iter()
+        .map(|(node, _)| node)
+        .collect();
     let shape = Arc::new(kube_ovn.clone());
-    let handle = KubeOvn { store: store.clone(), shape, founders, backend, model, disks, containers: Arc::clone(&containers) };
+    let handle = KubeOvn {
+        store: store.clone(),
+        shape,
+        founders,
+        backend,
+        model,
+        disks,
+        containers: Arc::clone(&containers),
+    };
     Ok((containers, handle))
 }
 
 /// The initial members.
-fn members(store: &Store, shape: &ClusterShape, kube_ovn: &KubeOvnShape, disks: &Disks) -> Vec<Member> {
+fn members(
+    store: &Store,
+    shape: &ClusterShape,
+    kube_ovn: &KubeOvnShape,
+    disks: &Disks,
+) -> Vec<Member> {
     let pods = store.list(&PODS);
     let nodes = kube_ovn.member_nodes(shape);
     let node_ips: Vec<_> = nodes.iter().map(|(_, address)| *address).collect();
     let members = nodes.iter().filter_map(|(node, address)| {
-        let pod = pods.iter().find(|p| label(p, "app") == Some(CENTRAL) && p["spec"]["nodeName"] == **node)?;
+        let pod = pods
+            .iter()
+            .find(|p| label(p, "app") == Some(CENTRAL) && p["spec"]["nodeName"] == **node)?;
         Some(Member {
             pod: name(pod).to_owned(),
             node: node.clone(),

@@ -11,7 +11,9 @@ use super::shape::{InstallerShape, KubeOvnShape, MemberSelection};
 use crate::store::resources::{DAEMONSETS, DEPLOYMENTS, NAMESPACES, NODES, PODS, REPLICASETS};
 use crate::world::json::name;
 use crate::world::nodes::{allocatable, capacity, kubelet_conditions};
-use crate::world::workloads::{POD_AGE, REVISION_HASH, pod_of, revision_of, start_on, template_hash};
+use crate::world::workloads::{
+    POD_AGE, REVISION_HASH, pod_of, revision_of, start_on, template_hash,
+};
 use crate::world::{BuildContext, CLUSTER_AGE, ObjectDraft};
 
 /// Mount path of the database directory.
@@ -40,13 +42,25 @@ impl ComponentSpec {
         let mut selected = json!({ "app": labels["app"] });
         if kube_ovn.installer == InstallerShape::ChartV2 {
             selected = json!({});
-            let app = if name == "ovs-ovn" { "kube-ovn-ovs" } else { name };
-            for (key, value) in [("app.kubernetes.io/name", app), ("app.kubernetes.io/part-of", "kube-ovn")] {
+            let app = if name == "ovs-ovn" {
+                "kube-ovn-ovs"
+            } else {
+                name
+            };
+            for (key, value) in [
+                ("app.kubernetes.io/name", app),
+                ("app.kubernetes.io/part-of", "kube-ovn"),
+            ] {
                 labels[key] = json!(value);
                 selected[key] = json!(value);
             }
         }
-        Self { name, namespace: kube_ovn.namespace.clone(), selector: json!({ "matchLabels": selected }), template }
+        Self {
+            name,
+            namespace: kube_ovn.namespace.clone(),
+            selector: json!({ "matchLabels": selected }),
+            template,
+        }
     }
 }
 
@@ -54,7 +68,13 @@ impl ComponentSpec {
 pub(crate) fn drafts(plan: &mut BuildContext<'_>, kube_ovn: &KubeOvnShape) -> Vec<ObjectDraft> {
     let nodes = kube_ovn.nodes(plan.shape);
     let members = kube_ovn.member_nodes(plan.shape);
-    let namespaces = BTreeSet::from(["default", "kube-node-lease", "kube-public", "kube-system", &kube_ovn.namespace]);
+    let namespaces = BTreeSet::from([
+        "default",
+        "kube-node-lease",
+        "kube-public",
+        "kube-system",
+        &kube_ovn.namespace,
+    ]);
     let mut all: Vec<ObjectDraft> = namespaces.into_iter().map(namespace).collect();
     for (index, (node, address)) in nodes.iter().enumerate() {
         let joined = i64::try_from(index).unwrap_or(0) * 7;
@@ -66,19 +86,55 @@ pub(crate) fn drafts(plan: &mut BuildContext<'_>, kube_ovn: &KubeOvnShape) -> Ve
         }
         all.push(ObjectDraft::new(NODES, object).aged(CLUSTER_AGE - TimeDelta::minutes(joined)));
     }
-    let listed: Vec<String> = members.iter().map(|(_, address)| address.to_string()).collect();
+    let listed: Vec<String> = members
+        .iter()
+        .map(|(_, address)| address.to_string())
+        .collect();
     let listed = listed.join(",");
-    all.extend(deployment(plan, &central(kube_ovn, &listed), (json!(0), json!(1)), &members));
+    all.extend(deployment(
+        plan,
+        &central(kube_ovn, &listed),
+        (json!(0), json!(1)),
+        &members,
+    ));
     if let Some(last) = all.pop() {
-        let labels: &[&str] = if kube_ovn.stale_leader_labels { &LEADERS } else { &[] };
-        all.push(labels.iter().fold(last, |pod, label| pod.labelled(label, "true")));
+        let labels: &[&str] = if kube_ovn.stale_leader_labels {
+            &LEADERS
+        } else {
+            &[]
+        };
+        all.push(
+            labels
+                .iter()
+                .fold(last, |pod, label| pod.labelled(label, "true")),
+        );
     }
-    all.extend(deployment(plan, &controller(kube_ovn, &listed), (json!("0%"), json!("100%")), &members));
-    if let Some(home) = members.get(kube_ovn.monitor_member).or(members.last()).filter(|_| kube_ovn.monitor) {
-        all.extend(deployment(plan, &monitor(kube_ovn), (json!(1), json!(1)), std::slice::from_ref(home)));
+    all.extend(deployment(
+        plan,
+        &controller(kube_ovn, &listed),
+        (json!("0%"), json!("100%")),
+        &members,
+    ));
+    if let Some(home) = members
+        .get(kube_ovn.monitor_member)
+        .or(members.last())
+        .filter(|_| kube_ovn.monitor)
+    {
+        all.extend(deployment(
+            plan,
+            &monitor(kube_ovn),
+            (json!(1), json!(1)),
+            std::slice::from_ref(home),
+        ));
     }
-    all.extend(daemons(plan, &vswitch(kube_ovn, &listed), &strategy(kube_ovn), &nodes));
-    let cni = json!({ "type": "RollingUpdate", "rollingUpdate": { "maxSurge": 0, "maxUnavailable": 1 } });
+    all.extend(daemons(
+        plan,
+        &vswitch(kube_ovn, &listed),
+        &strategy(kube_ovn),
+        &nodes,
+    ));
+    let cni =
+        json!({ "type": "RollingUpdate", "rollingUpdate": { "maxSurge": 0, "maxUnavailable": 1 } });
     all.extend(daemons(plan, &agent(kube_ovn), &cni, &nodes));
     all
 }
@@ -91,13 +147,20 @@ fn strategy(kube_ovn: &KubeOvnShape) -> Value {
 }
 
 fn namespace(name: &str) -> ObjectDraft {
-    let object = json!({ "metadata": { "name": name, "labels": { "kubernetes.io/metadata.name": name } },
-        "spec": { "finalizers": ["kubernetes"] }, "status": { "phase": "Active" } });
+    let object = json!({
+        "metadata": { "name": name, "labels": { "kubernetes.io/metadata.name": name } },
+        "spec": { "finalizers": ["kubernetes"] },
+        "status": { "phase": "Active" },
+    });
     ObjectDraft::new(NAMESPACES, object)
 }
 
 fn node_object(plan: &mut BuildContext<'_>, node: &str, address: Ipv4Addr) -> Value {
-    let mut labels = json!({ "kubernetes.io/arch": "amd64", "kubernetes.io/os": "linux", "kubernetes.io/hostname": node });
+    let mut labels = json!({
+        "kubernetes.io/arch": "amd64",
+        "kubernetes.io/os": "linux",
+        "kubernetes.io/hostname": node,
+    });
     if node.starts_with("control-plane-") {
         labels["node-role.kubernetes.io/control-plane"] = json!("");
     }
@@ -105,14 +168,24 @@ fn node_object(plan: &mut BuildContext<'_>, node: &str, address: Ipv4Addr) -> Va
         "metadata": { "name": node, "labels": labels },
         "spec": {},
         "status": {
-            "addresses": [{ "type": "InternalIP", "address": address }, { "type": "Hostname", "address": node }],
-            "capacity": capacity(plan.shape.node_size), "allocatable": allocatable(plan.shape.node_size),
+            "addresses": [
+                { "type": "InternalIP", "address": address },
+                { "type": "Hostname", "address": node },
+            ],
+            "capacity": capacity(plan.shape.node_size),
+            "allocatable": allocatable(plan.shape.node_size),
             "daemonEndpoints": { "kubeletEndpoint": { "Port": 10250 } },
             "nodeInfo": {
-                "architecture": "amd64", "operatingSystem": "linux", "kernelVersion": "6.1.0-28-amd64",
-                "containerRuntimeVersion": "containerd://1.7.24", "kubeProxyVersion": KUBELET, "kubeletVersion": KUBELET,
-                "osImage": "Debian GNU/Linux 12 (bookworm)", "machineID": plan.rng.uuid().simple().to_string(),
-                "systemUUID": plan.rng.uuid().to_string(), "bootID": plan.rng.uuid().to_string(),
+                "architecture": "amd64",
+                "operatingSystem": "linux",
+                "kernelVersion": "6.1.0-28-amd64",
+                "containerRuntimeVersion": "containerd://1.7.24",
+                "kubeProxyVersion": KUBELET,
+                "kubeletVersion": KUBELET,
+                "osImage": "Debian GNU/Linux 12 (bookworm)",
+                "machineID": plan.rng.uuid().simple().to_string(),
+                "systemUUID": plan.rng.uuid().to_string(),
+                "bootID": plan.rng.uuid().to_string(),
             },
         },
     });
@@ -121,19 +194,40 @@ fn node_object(plan: &mut BuildContext<'_>, node: &str, address: Ipv4Addr) -> Va
 }
 
 /// A single-container template with host networking.
-fn template(kube_ovn: &KubeOvnShape, (app, container): (&str, &str), env: &Value, mounts: &[(&str, &str, &str)]) -> Value {
-    let volumes: Vec<Value> =
-        mounts.iter().map(|(name, path, _)| json!({ "name": name, "hostPath": { "path": path } })).collect();
-    let mounted: Vec<Value> = mounts.iter().map(|(name, _, at)| json!({ "name": name, "mountPath": at })).collect();
+fn template(
+    kube_ovn: &KubeOvnShape,
+    (app, container): (&str, &str),
+    env: &Value,
+    mounts: &[(&str, &str, &str)],
+) -> Value {
+    let volumes: Vec<Value> = mounts
+        .iter()
+        .map(|(name, path, _)| json!({ "name": name, "hostPath": { "path": path } }))
+        .collect();
+    let mounted: Vec<Value> = mounts
+        .iter()
+        .map(|(name, _, at)| json!({ "name": name, "mountPath": at }))
+        .collect();
     json!({
         "metadata": { "labels": { "app": app, "component": "network", "type": "infra" } },
         "spec": {
-            "hostNetwork": true, "priorityClassName": "system-cluster-critical", "serviceAccountName": "ovn",
+            "hostNetwork": true,
+            "priorityClassName": "system-cluster-critical",
+            "serviceAccountName": "ovn",
             "terminationGracePeriodSeconds": GRACE_SECONDS,
             "nodeSelector": { "kubernetes.io/os": "linux" },
-            "tolerations": [{ "effect": "NoSchedule", "operator": "Exists" }, { "effect": "NoExecute", "operator": "Exists" }],
-            "containers": [{ "name": container, "image": kube_ovn.image(), "imagePullPolicy": "IfNotPresent", "env": env,
-                "resources": { "requests": { "cpu": "200m", "memory": "200Mi" } }, "volumeMounts": mounted }],
+            "tolerations": [
+                { "effect": "NoSchedule", "operator": "Exists" },
+                { "effect": "NoExecute", "operator": "Exists" },
+            ],
+            "containers": [{
+                "name": container,
+                "image": kube_ovn.image(),
+                "imagePullPolicy": "IfNotPresent",
+                "env": env,
+                "resources": { "requests": { "cpu": "200m", "memory": "200Mi" } },
+                "volumeMounts": mounted,
+            }],
             "volumes": volumes,
         },
     })
@@ -143,8 +237,14 @@ fn template(kube_ovn: &KubeOvnShape, (app, container): (&str, &str), env: &Value
 const GRACE_SECONDS: u64 = 5;
 
 fn apart(template: &mut Value, app: &str) {
-    template["spec"]["affinity"] = json!({ "podAntiAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": [
-        { "labelSelector": { "matchLabels": { "app": app } }, "topologyKey": "kubernetes.io/hostname" }] } });
+    template["spec"]["affinity"] = json!({
+        "podAntiAffinity": {
+            "requiredDuringSchedulingIgnoredDuringExecution": [{
+                "labelSelector": { "matchLabels": { "app": app } },
+                "topologyKey": "kubernetes.io/hostname",
+            }],
+        },
+    });
 }
 
 /// Confines a template to the nodes with the members' label.
@@ -166,7 +266,10 @@ fn confine(template: &mut Value, kube_ovn: &KubeOvnShape) {
 
 /// A template for the members' nodes, with the sockets and files of their databases.
 fn member_template(kube_ovn: &KubeOvnShape, app: &str, env: &Value) -> Value {
-    let mounts = [("host-run-ovn", "/run/ovn", "/var/run/ovn"), ("host-config-ovn", &kube_ovn.directory, DATABASES)];
+    let mounts = [
+        ("host-run-ovn", "/run/ovn", "/var/run/ovn"),
+        ("host-config-ovn", &kube_ovn.directory, DATABASES),
+    ];
     let mut template = template(kube_ovn, (app, app), env, &mounts);
     apart(&mut template, app);
     confine(&mut template, kube_ovn);
@@ -174,8 +277,12 @@ fn member_template(kube_ovn: &KubeOvnShape, app: &str, env: &Value) -> Value {
 }
 
 fn central(kube_ovn: &KubeOvnShape, listed: &str) -> ComponentSpec {
-    let field =
-        |name: &str, path: &str| json!({ "name": name, "valueFrom": { "fieldRef": { "apiVersion": "v1", "fieldPath": path } } });
+    let field = |name: &str, path: &str| {
+        json!({
+            "name": name,
+            "valueFrom": { "fieldRef": { "apiVersion": "v1", "fieldPath": path } },
+        })
+    };
     let env = json!([
         { "name": "ENABLE_SSL", "value": "false" },
         { "name": "NODE_IPS", "value": listed },
@@ -187,8 +294,11 @@ fn central(kube_ovn: &KubeOvnShape, listed: &str) -> ComponentSpec {
     let mut template = member_template(kube_ovn, CENTRAL, &env);
     let container = &mut template["spec"]["containers"][0];
     container["command"] = json!(["bash", "/kube-ovn/start-db.sh"]);
-    container["readinessProbe"] =
-        json!({ "exec": { "command": ["bash", "/kube-ovn/ovn-healthcheck.sh"] }, "periodSeconds": 15, "timeoutSeconds": 45 });
+    container["readinessProbe"] = json!({
+        "exec": { "command": ["bash", "/kube-ovn/ovn-healthcheck.sh"] },
+        "periodSeconds": 15,
+        "timeoutSeconds": 45,
+    });
     ComponentSpec::new(kube_ovn, CENTRAL, template)
 }
 
@@ -196,14 +306,25 @@ fn monitor(kube_ovn: &KubeOvnShape) -> ComponentSpec {
     ComponentSpec::new(
         kube_ovn,
         MONITOR,
-        member_template(kube_ovn, MONITOR, &json!([{ "name": "ENABLE_SSL", "value": "false" }])),
+        member_template(
+            kube_ovn,
+            MONITOR,
+            &json!([{ "name": "ENABLE_SSL", "value": "false" }]),
+        ),
     )
 }
 
 fn controller(kube_ovn: &KubeOvnShape, listed: &str) -> ComponentSpec {
-    let env = json!([{ "name": "ENABLE_SSL", "value": "false" }, { "name": "OVN_DB_IPS", "value": listed }]);
-    let mut template =
-        template(kube_ovn, (CONTROLLER, CONTROLLER), &env, &[("kube-ovn-log", "/var/log/kube-ovn", "/var/log/kube-ovn")]);
+    let env = json!([
+        { "name": "ENABLE_SSL", "value": "false" },
+        { "name": "OVN_DB_IPS", "value": listed },
+    ]);
+    let mut template = template(
+        kube_ovn,
+        (CONTROLLER, CONTROLLER),
+        &env,
+        &[("kube-ovn-log", "/var/log/kube-ovn", "/var/log/kube-ovn")],
+    );
     apart(&mut template, CONTROLLER);
     if kube_ovn.installer == InstallerShape::Script && kube_ovn.is_at_least(12, 4) {
         confine(&mut template, kube_ovn);
@@ -212,14 +333,24 @@ fn controller(kube_ovn: &KubeOvnShape, listed: &str) -> ComponentSpec {
 }
 
 fn vswitch(kube_ovn: &KubeOvnShape, listed: &str) -> ComponentSpec {
-    let env = json!([{ "name": "ENABLE_SSL", "value": "false" }, { "name": "HW_OFFLOAD", "value": "false" },
-        { "name": "OVN_DB_IPS", "value": listed }]);
-    let own = Path::new(&kube_ovn.directory).with_file_name("openvswitch").display().to_string();
+    let env = json!([
+        { "name": "ENABLE_SSL", "value": "false" },
+        { "name": "HW_OFFLOAD", "value": "false" },
+        { "name": "OVN_DB_IPS", "value": listed },
+    ]);
+    let own = Path::new(&kube_ovn.directory)
+        .with_file_name("openvswitch")
+        .display()
+        .to_string();
     let mut mounts = vec![("host-config-openvswitch", own.as_str(), "/etc/openvswitch")];
     if !kube_ovn.is_at_least(13, 0) {
         mounts.push(("host-config-ovn", &kube_ovn.directory, DATABASES));
     }
-    ComponentSpec::new(kube_ovn, "ovs-ovn", template(kube_ovn, ("ovs", "openvswitch"), &env, &mounts))
+    ComponentSpec::new(
+        kube_ovn,
+        "ovs-ovn",
+        template(kube_ovn, ("ovs", "openvswitch"), &env, &mounts),
+    )
 }
 
 fn agent(kube_ovn: &KubeOvnShape) -> ComponentSpec {
@@ -235,18 +366,38 @@ fn deployment(
     (surge, unavailable): (Value, Value),
     nodes: &[(String, Ipv4Addr)],
 ) -> Vec<ObjectDraft> {
-    let ComponentSpec { name: deployment, namespace, selector, template } = part;
+    let ComponentSpec {
+        name: deployment,
+        namespace,
+        selector,
+        template,
+    } = part;
     let replicas = nodes.len();
-    let counts =
-        json!({ "replicas": replicas, "readyReplicas": replicas, "availableReplicas": replicas, "observedGeneration": 1 });
+    let counts = json!({
+        "replicas": replicas,
+        "readyReplicas": replicas,
+        "availableReplicas": replicas,
+        "observedGeneration": 1,
+    });
     let mut status = counts.clone();
     status["updatedReplicas"] = json!(replicas);
     let object = json!({
-        "metadata": { "name": deployment, "namespace": namespace,
-            "annotations": { "deployment.kubernetes.io/revision": "1" } },
-        "spec": { "replicas": replicas, "selector": selector, "template": template, "revisionHistoryLimit": 10,
+        "metadata": {
+            "name": deployment,
+            "namespace": namespace,
+            "annotations": { "deployment.kubernetes.io/revision": "1" },
+        },
+        "spec": {
+            "replicas": replicas,
+            "selector": selector,
+            "template": template,
+            "revisionHistoryLimit": 10,
             "progressDeadlineSeconds": 600,
-            "strategy": { "type": "RollingUpdate", "rollingUpdate": { "maxSurge": surge, "maxUnavailable": unavailable } } },
+            "strategy": {
+                "type": "RollingUpdate",
+                "rollingUpdate": { "maxSurge": surge, "maxUnavailable": unavailable },
+            },
+        },
         "status": status,
     });
     let set = revision_of(&object, &counts, 1);
@@ -259,7 +410,11 @@ fn deployment(
     for (node, address) in nodes {
         let mut pod = pod_of(&hashed, namespace, &format!("{set_name}-{}", plan.suffix()));
         start_on(&mut pod, node, &address.to_string(), &plan.ago(POD_AGE));
-        all.push(ObjectDraft::new(PODS, pod).owned_by(&REPLICASETS, namespace, &set_name).aged(POD_AGE));
+        all.push(
+            ObjectDraft::new(PODS, pod)
+                .owned_by(&REPLICASETS, namespace, &set_name)
+                .aged(POD_AGE),
+        );
     }
     all
 }
@@ -271,14 +426,30 @@ fn daemons(
     strategy: &Value,
     nodes: &[(String, Ipv4Addr)],
 ) -> Vec<ObjectDraft> {
-    let ComponentSpec { name: set, namespace, selector, template } = part;
+    let ComponentSpec {
+        name: set,
+        namespace,
+        selector,
+        template,
+    } = part;
     let count = nodes.len();
     let object = json!({
         "metadata": { "name": set, "namespace": namespace },
-        "spec": { "selector": selector, "template": template, "updateStrategy": strategy,
-            "revisionHistoryLimit": 10 },
-        "status": { "currentNumberScheduled": count, "desiredNumberScheduled": count, "numberAvailable": count,
-            "numberMisscheduled": 0, "numberReady": count, "updatedNumberScheduled": count, "observedGeneration": 1 },
+        "spec": {
+            "selector": selector,
+            "template": template,
+            "updateStrategy": strategy,
+            "revisionHistoryLimit": 10,
+        },
+        "status": {
+            "currentNumberScheduled": count,
+            "desiredNumberScheduled": count,
+            "numberAvailable": count,
+            "numberMisscheduled": 0,
+            "numberReady": count,
+            "updatedNumberScheduled": count,
+            "observedGeneration": 1,
+        },
     });
     let mut hashed = template.clone();
     hashed["metadata"]["labels"][REVISION_HASH] = json!(template_hash(template));
@@ -286,7 +457,11 @@ fn daemons(
     for (node, address) in nodes {
         let mut pod = pod_of(&hashed, namespace, &format!("{set}-{}", plan.suffix()));
         start_on(&mut pod, node, &address.to_string(), &plan.ago(POD_AGE));
-        all.push(ObjectDraft::new(PODS, pod).owned_by(&DAEMONSETS, namespace, set).aged(POD_AGE));
+        all.push(
+            ObjectDraft::new(PODS, pod)
+                .owned_by(&DAEMONSETS, namespace, set)
+                .aged(POD_AGE),
+        );
     }
     all
 }

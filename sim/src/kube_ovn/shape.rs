@@ -7,11 +7,15 @@ use serde::{Deserialize, Serialize};
 /// Kube-OVN and ovn-central on plain Kubernetes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they are independent of each other"
+)]
 pub struct KubeOvnShape {
     /// Kube-OVN's version, without the `v` of its tag.
     pub version: String,
-    /// The first node's address; the rest are consecutive. Real servers need a local loopback address.
+    /// The first node's address; the rest are consecutive. Real servers need a local loopback
+    /// address.
     pub address_base: Ipv4Addr,
     /// The first N control-plane nodes are ovn-central members. Defaults to all.
     pub members: Option<usize>,
@@ -19,13 +23,15 @@ pub struct KubeOvnShape {
     pub monitor: bool,
     /// Whether every non-member node has stale database files from a past membership.
     pub stale_files: bool,
-    /// Whether the leader labels are on the last member's pod, which is not a leader. Otherwise no pod has them.
+    /// Whether the leader labels are on the last member's pod, which is not a leader. Otherwise no
+    /// pod has them.
     pub stale_leader_labels: bool,
     /// Whether both databases still list a server of a node that is gone.
     pub ghost: bool,
     /// The tool that installed Kube-OVN.
     pub installer: InstallerShape,
-    /// How ovn-central and the monitor select nodes. Defaults to the installer's choice for this version.
+    /// How ovn-central and the monitor select nodes. Defaults to the installer's choice for this
+    /// version.
     pub selection: Option<MemberSelection>,
     /// The label that they select by: `KEY=VALUE` or `KEY`.
     pub label: String,
@@ -47,7 +53,8 @@ pub enum InstallerShape {
     Script,
     /// The Helm chart `kube-ovn`.
     Chart,
-    /// The Helm chart `kube-ovn-v2`, whose workloads select their pods by `app.kubernetes.io` labels.
+    /// The Helm chart `kube-ovn-v2`, whose workloads select their pods by `app.kubernetes.io`
+    /// labels.
     ChartV2,
 }
 
@@ -93,17 +100,27 @@ const LAST_ON_DELETE: u64 = 11;
 impl KubeOvnShape {
     /// Kube-OVN on Talos Linux.
     pub fn talos() -> Self {
-        Self { directory: "/var/lib/ovn".to_owned(), read_only_etc: true, ..Self::default() }
+        Self {
+            directory: "/var/lib/ovn".to_owned(),
+            read_only_etc: true,
+            ..Self::default()
+        }
     }
 
-    /// Whether the version is at least 1.`minor`.`patch`. A tag that is not a version counts as the newest.
+    /// Whether the version is at least 1.`minor`.`patch`. A tag that is not a version counts as the
+    /// newest.
     pub(super) fn is_at_least(&self, minor: u64, patch: u64) -> bool {
-        !semver::Version::parse(&self.version).is_ok_and(|version| version < semver::Version::new(1, minor, patch))
+        !semver::Version::parse(&self.version)
+            .is_ok_and(|version| version < semver::Version::new(1, minor, patch))
     }
 
     pub(super) fn effective_selection(&self) -> MemberSelection {
         let by_affinity = self.installer != InstallerShape::Script && self.is_at_least(16, 0);
-        self.selection.unwrap_or(if by_affinity { MemberSelection::Affinity } else { MemberSelection::Selector })
+        self.selection.unwrap_or(if by_affinity {
+            MemberSelection::Affinity
+        } else {
+            MemberSelection::Selector
+        })
     }
 
     /// The label's key and value.
@@ -113,7 +130,8 @@ impl KubeOvnShape {
 
     /// Whether ovs-ovn pods pick up changes only when deleted, as they did up to 1.11.
     pub fn is_on_delete(&self) -> bool {
-        semver::Version::parse(&self.version).is_ok_and(|version| version.major == 1 && version.minor <= LAST_ON_DELETE)
+        semver::Version::parse(&self.version)
+            .is_ok_and(|version| version.major == 1 && version.minor <= LAST_ON_DELETE)
     }
 
     pub fn image(&self) -> String {
@@ -128,21 +146,43 @@ mod tests {
 
     #[test]
     fn ovs_pods_wait_to_be_deleted_up_to_1_11() {
-        for (version, expected) in [("1.10.9", true), ("1.11.0", true), ("1.12.0", false), ("1.13.2", false), ("latest", false)] {
-            let shape = KubeOvnShape { version: version.into(), ..KubeOvnShape::default() };
+        for (version, expected) in [
+            ("1.10.9", true),
+            ("1.11.0", true),
+            ("1.12.0", false),
+            ("1.13.2", false),
+            ("latest", false),
+        ] {
+            let shape = KubeOvnShape {
+                version: version.into(),
+                ..KubeOvnShape::default()
+            };
             assert_eq!(shape.is_on_delete(), expected, "{version}");
         }
     }
 
     #[test]
     fn nodes_have_consecutive_addresses() {
-        let shape = ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..ClusterShape::default() }.with_nodes("3+1");
+        let shape = ClusterShape {
+            kube_ovn: Some(KubeOvnShape::default()),
+            ..ClusterShape::default()
+        }
+        .with_nodes("3+1");
         let shape = shape.expect("a shape");
         let kube_ovn = shape.kube_ovn.clone().expect("just set");
-        let nodes: Vec<String> = kube_ovn.nodes(&shape).into_iter().map(|(name, at)| format!("{name} {at}")).collect();
+        let nodes: Vec<String> = kube_ovn
+            .nodes(&shape)
+            .into_iter()
+            .map(|(name, at)| format!("{name} {at}"))
+            .collect();
         assert_eq!(
             nodes,
-            ["control-plane-0 172.18.0.3", "control-plane-1 172.18.0.4", "control-plane-2 172.18.0.5", "worker-0 172.18.0.6"]
+            [
+                "control-plane-0 172.18.0.3",
+                "control-plane-1 172.18.0.4",
+                "control-plane-2 172.18.0.5",
+                "worker-0 172.18.0.6"
+            ]
         );
         assert_eq!(kube_ovn.member_nodes(&shape).len(), 3);
     }

@@ -16,8 +16,8 @@ use crate::machine_daemon::Units;
 use crate::openstack::objects::Device;
 use crate::openstack::{CloudOwner, CloudState, OpenStack};
 use crate::store::resources::{
-    INFRASTRUCTURES, KURYRLOADBALANCERS, KURYRNETWORKPOLICIES, KURYRNETWORKS, KURYRPORTS, MACHINES, NAMESPACES, NETWORKPOLICIES,
-    NODES, PODS, SERVICES,
+    INFRASTRUCTURES, KURYRLOADBALANCERS, KURYRNETWORKPOLICIES, KURYRNETWORKS, KURYRPORTS, MACHINES,
+    NAMESPACES, NETWORKPOLICIES, NODES, PODS, SERVICES,
 };
 use crate::store::{ApiError, ResourceType, Store};
 use crate::world::CLUSTER_AGE;
@@ -28,22 +28,44 @@ use crate::world::shape::{ClusterShape, CniPlugin};
 /// The namespace of Kuryr's own pods.
 const KURYR: &str = "openshift-kuryr";
 
-/// Builds the cloud for the stored cluster and its neighbours, plus Kuryr's objects if the cluster uses it.
-pub(crate) fn install(store: &Store, shape: &ClusterShape, machines: Arc<Units>) -> Result<OpenStack, ApiError> {
+/// Builds the cloud for the stored cluster and its neighbours, plus Kuryr's objects if the cluster
+/// uses it.
+pub(crate) fn install(
+    store: &Store,
+    shape: &ClusterShape,
+    machines: Arc<Units>,
+) -> Result<OpenStack, ApiError> {
     let mut state = CloudState::new(shape.seed);
     let at = store.clock().now() - CLUSTER_AGE;
     let infra = store.get(&INFRASTRUCTURES, None, "cluster");
-    let infra = infra.map_or(String::new(), |infra| text(&infra, "/status/infrastructureName").to_owned());
-    let nodes: Vec<(String, String)> =
-        store.list(&NODES).iter().map(|node| (name(node).to_owned(), address_of(node).to_owned())).collect();
+    let infra = infra.map_or(String::new(), |infra| {
+        text(&infra, "/status/infrastructureName").to_owned()
+    });
+    let nodes: Vec<(String, String)> = store
+        .list(&NODES)
+        .iter()
+        .map(|node| (name(node).to_owned(), address_of(node).to_owned()))
+        .collect();
     let tags = vec![format!("openshiftClusterID={infra}")];
-    let mut tenant = Tenant { state: &mut state, infra, owner: CloudOwner::Cluster, tags, at };
+    let mut tenant = Tenant {
+        state: &mut state,
+        infra,
+        owner: CloudOwner::Cluster,
+        tags,
+        at,
+    };
     let has_kuryr = shape.network == CniPlugin::Kuryr;
     let machine_network = machine_network::provision(&mut tenant, &nodes, shape.kuryr);
     set_provider_ids(store, &machine_network)?;
     if has_kuryr {
-        KuryrInstaller { store, tenant: tenant.of(CloudOwner::Kuryr), machine_network: &machine_network, shape, applications: 0 }
-            .provision()?;
+        KuryrInstaller {
+            store,
+            tenant: tenant.of(CloudOwner::Kuryr),
+            machine_network: &machine_network,
+            shape,
+            applications: 0,
+        }
+        .provision()?;
     }
     neighbours(&mut state, at);
     Ok(OpenStack::new(state, store.clock().clone(), machines))
@@ -53,12 +75,21 @@ pub(crate) fn install(store: &Store, shape: &ClusterShape, machines: Arc<Units>)
 fn set_provider_ids(store: &Store, machine_network: &MachineNetwork) -> Result<(), ApiError> {
     for (node, server) in &machine_network.servers {
         let provider = json!(format!("openstack:///{server}"));
-        store.modify(&NODES, None, node, |node| node["spec"]["providerID"] = provider.clone())?;
+        store.modify(&NODES, None, node, |node| {
+            node["spec"]["providerID"] = provider.clone()
+        })?;
     }
     for machine in store.list(&MACHINES) {
-        let Some(server) = machine_network.servers.get(text(&machine, "/status/nodeRef/name")) else { continue };
+        let Some(server) = machine_network
+            .servers
+            .get(text(&machine, "/status/nodeRef/name"))
+        else {
+            continue;
+        };
         let provider = json!(format!("openstack:///{server}"));
-        store.modify(&MACHINES, Some(namespace(&machine)), name(&machine), |m| m["spec"]["providerID"] = provider)?;
+        store.modify(&MACHINES, Some(namespace(&machine)), name(&machine), |m| {
+            m["spec"]["providerID"] = provider
+        })?;
     }
     Ok(())
 }
@@ -87,8 +118,16 @@ impl KuryrInstaller<'_> {
     fn provision(mut self) -> Result<(), ApiError> {
         let base = cloud::base(&mut self.tenant, self.machine_network);
         let mut by_namespace: BTreeMap<String, Vec<Arc<Value>>> = BTreeMap::new();
-        for pod in self.store.list(&PODS).into_iter().filter(|pod| is_connected(pod)) {
-            by_namespace.entry(namespace(&pod).to_owned()).or_default().push(pod);
+        for pod in self
+            .store
+            .list(&PODS)
+            .into_iter()
+            .filter(|pod| is_connected(pod))
+        {
+            by_namespace
+                .entry(namespace(&pod).to_owned())
+                .or_default()
+                .push(pod);
         }
         for (index, (ns, pods)) in by_namespace.iter().enumerate() {
             self.namespace(&base, ns, index, pods)?;
@@ -96,36 +135,95 @@ impl KuryrInstaller<'_> {
         self.create(&SERVICES, gateway_service())
     }
 
-    fn namespace(&mut self, base: &Base, ns: &str, index: usize, pods: &[Arc<Value>]) -> Result<(), ApiError> {
+    fn namespace(
+        &mut self,
+        base: &Base,
+        ns: &str,
+        index: usize,
+        pods: &[Arc<Value>],
+    ) -> Result<(), ApiError> {
         let project = self.tenant.state.project().to_owned();
-        let object = self.store.get(&NAMESPACES, None, ns).filter(|_| !self.shape.kuryr.old_names);
-        let uid = object.as_deref().map(|object| text(object, "/metadata/uid"));
+        let object = self
+            .store
+            .get(&NAMESPACES, None, ns)
+            .filter(|_| !self.shape.kuryr.old_names);
+        let uid = object
+            .as_deref()
+            .map(|object| text(object, "/metadata/uid"));
         let network = cloud::namespace(&mut self.tenant, base, ns, uid, index);
         let is_application = !ns.starts_with("openshift-");
         if !(is_application && self.applications == 0 && self.shape.kuryr.forgotten_network) {
-            self.create(&KURYRNETWORKS, objects::network(ns, &project, &base.router.id, &network))?;
+            self.create(
+                &KURYRNETWORKS,
+                objects::network(ns, &project, &base.router.id, &network),
+            )?;
         }
-        let policy = if is_application && index.is_multiple_of(2) { Some(self.policy(ns)?) } else { None };
-        let groups: Vec<&str> = [Some(base.group.as_str()), policy.as_deref()].into_iter().flatten().collect();
-        for (nth, pod) in pods.iter().take(self.shape.kuryr.pods_per_namespace.max(1)).enumerate() {
+        let policy = if is_application && index.is_multiple_of(2) {
+            Some(self.policy(ns)?)
+        } else {
+            None
+        };
+        let groups: Vec<&str> = [Some(base.group.as_str()), policy.as_deref()]
+            .into_iter()
+            .flatten()
+            .collect();
+        for (nth, pod) in pods
+            .iter()
+            .take(self.shape.kuryr.pods_per_namespace.max(1))
+            .enumerate()
+        {
             let node = text(pod, "/spec/nodeName");
-            let Some(trunk) = self.machine_network.trunks.get(node) else { continue };
+            let Some(trunk) = self.machine_network.trunks.get(node) else {
+                continue;
+            };
             let address = cloud::address(&network, nth + 1);
-            let port = cloud::pod_port(&mut self.tenant, &network, (name(pod), &address), trunk, &groups);
+            let port = cloud::pod_port(
+                &mut self.tenant,
+                &network,
+                (name(pod), &address),
+                trunk,
+                &groups,
+            );
             let uid = text(pod, "/metadata/uid");
             let address = address.as_str();
-            let of = PodPort { ns, pod: name(pod), uid, node, project: &project, port: &port, address };
+            let of = PodPort {
+                ns,
+                pod: name(pod),
+                uid,
+                node,
+                project: &project,
+                port: &port,
+                address,
+            };
             self.create(&KURYRPORTS, objects::port(&of, &network))?;
             self.keep(&PODS, ns, name(pod), POD_FINALIZER)?;
         }
         // Ports are preallocated for future pods.
-        if let Some(trunk) = pods.first().and_then(|pod| self.machine_network.trunks.get(text(pod, "/spec/nodeName"))) {
+        if let Some(trunk) = pods
+            .first()
+            .and_then(|pod| self.machine_network.trunks.get(text(pod, "/spec/nodeName")))
+        {
             let spare = ("kuryr-pool-port", cloud::address(&network, 200));
-            cloud::pod_port(&mut self.tenant, &network, (spare.0, &spare.1), trunk, &[&base.group]);
+            cloud::pod_port(
+                &mut self.tenant,
+                &network,
+                (spare.0, &spare.1),
+                trunk,
+                &[&base.group],
+            );
         }
         if is_application {
-            let exposure = if self.applications.is_multiple_of(3) { Exposure::Allocated } else { Exposure::Internal };
-            self.service(base, (ns, "web"), &format!("172.30.{}.{}", 10 + index / 250, 1 + index % 250), exposure)?;
+            let exposure = if self.applications.is_multiple_of(3) {
+                Exposure::Allocated
+            } else {
+                Exposure::Internal
+            };
+            self.service(
+                base,
+                (ns, "web"),
+                &format!("172.30.{}.{}", 10 + index / 250, 1 + index % 250),
+                exposure,
+            )?;
             if self.applications == 0 && self.shape.kuryr.fixed_address {
                 self.service(base, (ns, "fixed"), "172.30.9.1", Exposure::Fixed)?;
             }
@@ -138,16 +236,37 @@ impl KuryrInstaller<'_> {
     fn policy(&mut self, ns: &str) -> Result<String, ApiError> {
         let policy = "allow-same-namespace";
         let group = cloud::policy_group(&mut self.tenant, &format!("{ns}/{policy}"));
-        let spec = json!({ "podSelector": {}, "policyTypes": ["Ingress"], "ingress": [{ "from": [{ "podSelector": {} }] }] });
-        self.create(&NETWORKPOLICIES, json!({ "metadata": { "name": policy, "namespace": ns }, "spec": spec }))?;
+        let spec = json!({
+            "podSelector": {},
+            "policyTypes": ["Ingress"],
+            "ingress": [{ "from": [{ "podSelector": {} }] }],
+        });
+        self.create(
+            &NETWORKPOLICIES,
+            json!({ "metadata": { "name": policy, "namespace": ns }, "spec": spec }),
+        )?;
         self.keep(&NETWORKPOLICIES, ns, policy, POLICY_FINALIZER)?;
         self.create(&KURYRNETWORKPOLICIES, objects::policy(ns, policy, &group))?;
         Ok(group)
     }
 
-    fn service(&mut self, base: &Base, (ns, service): (&str, &str), address: &str, exposure: Exposure) -> Result<(), ApiError> {
-        let kind = if exposure == Exposure::Internal { "ClusterIP" } else { "LoadBalancer" };
-        let at = (base.service_network.as_str(), base.service_subnet.as_str(), address);
+    fn service(
+        &mut self,
+        base: &Base,
+        (ns, service): (&str, &str),
+        address: &str,
+        exposure: Exposure,
+    ) -> Result<(), ApiError> {
+        let kind = if exposure == Exposure::Internal {
+            "ClusterIP"
+        } else {
+            "LoadBalancer"
+        };
+        let at = (
+            base.service_network.as_str(),
+            base.service_subnet.as_str(),
+            address,
+        );
         let (balancer, port) = self.tenant.balancer(&format!("{ns}/{service}"), at);
         if self.shape.kuryr.stubborn_balancer && self.tenant.state.stubborn.is_empty() {
             self.tenant.state.stubborn.insert(balancer.clone());
@@ -158,16 +277,32 @@ impl KuryrInstaller<'_> {
         let balancer = balancer.as_str();
         let port = port.as_str();
         let subnet = base.service_subnet.as_str();
-        let of = ServiceBalancer { ns, service, kind, project: &project, balancer, port, subnet, address };
+        let of = ServiceBalancer {
+            ns,
+            service,
+            kind,
+            project: &project,
+            balancer,
+            port,
+            subnet,
+            address,
+        };
         let mut record = objects::balancer(&of);
         let floating = match exposure {
             Exposure::Internal => None,
             Exposure::Allocated => Some((self.tenant.floating_ip("kuryr_lb", port), "pool")),
-            Exposure::Fixed => Some((self.tenant.of(CloudOwner::Person).untagged().floating_ip("", port), "user")),
+            Exposure::Fixed => Some((
+                self.tenant
+                    .of(CloudOwner::Person)
+                    .untagged()
+                    .floating_ip("", port),
+                "user",
+            )),
         };
         if let Some(((id, external), method)) = floating {
             object["status"]["loadBalancer"]["ingress"] = json!([{ "ip": external }]);
-            record["status"]["service_pub_ip_info"] = json!({ "ip_id": id, "ip_addr": external, "alloc_method": method });
+            record["status"]["service_pub_ip_info"] =
+                json!({ "ip_id": id, "ip_addr": external, "alloc_method": method });
             if exposure == Exposure::Fixed {
                 object["spec"]["loadBalancerIP"] = json!(external);
                 record["spec"]["lb_ip"] = json!(external);
@@ -184,46 +319,95 @@ impl KuryrInstaller<'_> {
         if self.store.get(&NAMESPACES, None, &ns).is_none() {
             let meta = json!({ "name": ns });
             let status = json!({ "phase": "Active" });
-            self.store
-                .create(&NAMESPACES, json!({ "metadata": meta, "spec": { "finalizers": ["kubernetes"] }, "status": status }))?;
+            self.store.create(
+                &NAMESPACES,
+                json!({
+                    "metadata": meta,
+                    "spec": { "finalizers": ["kubernetes"] },
+                    "status": status,
+                }),
+            )?;
         }
         let stored = self.store.create(r, object)?;
         self.store
-            .modify(r, Some(&ns), name(&stored), |o| o["metadata"]["creationTimestamp"] = json!(rfc3339(self.tenant.at)))
+            .modify(r, Some(&ns), name(&stored), |o| {
+                o["metadata"]["creationTimestamp"] = json!(rfc3339(self.tenant.at))
+            })
             .map(drop)
     }
 
-    fn keep(&self, r: &ResourceType, ns: &str, name: &str, finalizer: &str) -> Result<(), ApiError> {
-        self.store.modify(r, Some(ns), name, |object| object["metadata"]["finalizers"] = json!([finalizer])).map(drop)
+    fn keep(
+        &self,
+        r: &ResourceType,
+        ns: &str,
+        name: &str,
+        finalizer: &str,
+    ) -> Result<(), ApiError> {
+        self.store
+            .modify(r, Some(ns), name, |object| {
+                object["metadata"]["finalizers"] = json!([finalizer])
+            })
+            .map(drop)
     }
 }
 
 /// Whether a pod is on the pod network. Per-node pods use the host network.
 pub(crate) fn is_connected(pod: &Value) -> bool {
-    let on_every_node = pod.pointer("/metadata/ownerReferences/0/kind").is_some_and(|kind| kind == "DaemonSet");
-    let is_static = pod.pointer("/metadata/annotations/kubernetes.io~1config.mirror").is_some();
+    let on_every_node = pod
+        .pointer("/metadata/ownerReferences/0/kind")
+        .is_some_and(|kind| kind == "DaemonSet");
+    let is_static = pod
+        .pointer("/metadata/annotations/kubernetes.io~1config.mirror")
+        .is_some();
     !on_every_node && !is_static && pod["spec"]["hostNetwork"] != true
 }
 
 fn service_object(ns: &str, name: &str, kind: &str, address: &str) -> Value {
     let ports = json!([{ "name": "http", "port": 80, "protocol": "TCP", "targetPort": 8080 }]);
-    json!({ "metadata": { "name": name, "namespace": ns }, "status": { "loadBalancer": {} },
-        "spec": { "type": kind, "clusterIP": address, "clusterIPs": [address], "ports": ports, "sessionAffinity": "None" } })
+    json!({
+        "metadata": { "name": name, "namespace": ns },
+        "status": { "loadBalancer": {} },
+        "spec": {
+            "type": kind,
+            "clusterIP": address,
+            "clusterIPs": [address],
+            "ports": ports,
+            "sessionAffinity": "None",
+        },
+    })
 }
 
 /// Reserves the service gateway's address so that no service gets it.
 fn gateway_service() -> Value {
-    service_object(KURYR, "service-subnet-gateway-ip", "ClusterIP", "172.30.255.254")
+    service_object(
+        KURYR,
+        "service-subnet-gateway-ip",
+        "ClusterIP",
+        "172.30.255.254",
+    )
 }
 
 /// Creates another Kuryr cluster and some user-owned resources.
 fn neighbours(state: &mut CloudState, at: DateTime<Utc>) {
     let infra = "quayside-x7k2p".to_owned();
     let tags = vec![format!("openshiftClusterID={infra}")];
-    let mut tenant = Tenant { state, infra, owner: CloudOwner::OtherCluster, tags, at };
-    let nodes = ["master-0", "worker-0", "worker-1"].map(|node| (node.to_owned(), "10.0.64.7".to_owned()));
-    let machine_network =
-        machine_network::provision(&mut tenant, &nodes, KuryrShape { own_router: true, ..KuryrShape::default() });
+    let mut tenant = Tenant {
+        state,
+        infra,
+        owner: CloudOwner::OtherCluster,
+        tags,
+        at,
+    };
+    let nodes =
+        ["master-0", "worker-0", "worker-1"].map(|node| (node.to_owned(), "10.0.64.7".to_owned()));
+    let machine_network = machine_network::provision(
+        &mut tenant,
+        &nodes,
+        KuryrShape {
+            own_router: true,
+            ..KuryrShape::default()
+        },
+    );
     let base = cloud::base(&mut tenant, &machine_network);
     for (index, ns) in ["shop-0", "shop-1"].into_iter().enumerate() {
         let uid = tenant.state.id();
@@ -231,19 +415,51 @@ fn neighbours(state: &mut CloudState, at: DateTime<Utc>) {
         let policy = cloud::policy_group(&mut tenant, &format!("{ns}/allow-same-namespace"));
         for (nth, trunk) in machine_network.trunks.values().enumerate() {
             let address = cloud::address(&network, nth + 1);
-            cloud::pod_port(&mut tenant, &network, (&format!("web-{nth}"), &address), trunk, &[&base.group, &policy]);
+            cloud::pod_port(
+                &mut tenant,
+                &network,
+                (&format!("web-{nth}"), &address),
+                trunk,
+                &[&base.group, &policy],
+            );
         }
         let address = format!("172.30.10.{}", index + 1);
-        let (_, port) = tenant.balancer(&format!("{ns}/web"), (&base.service_network, &base.service_subnet, &address));
+        let (_, port) = tenant.balancer(
+            &format!("{ns}/web"),
+            (&base.service_network, &base.service_subnet, &address),
+        );
         tenant.floating_ip("kuryr_lb", &port);
     }
-    let mut person = Tenant { state, infra: String::new(), owner: CloudOwner::Person, tags: vec![], at };
+    let mut person = Tenant {
+        state,
+        infra: String::new(),
+        owner: CloudOwner::Person,
+        tags: vec![],
+        at,
+    };
     let router = person.router("lab-router", "", false);
-    let (network, subnet) = person.network(["lab".to_owned(), "lab-subnet".to_owned()], "192.168.24.0/24", "192.168.24.1", None);
-    person.interface(&router, (&network, &subnet), ["192.168.24.1", "192.168.24.2"]);
+    let (network, subnet) = person.network(
+        ["lab".to_owned(), "lab-subnet".to_owned()],
+        "192.168.24.0/24",
+        "192.168.24.1",
+        None,
+    );
+    person.interface(
+        &router,
+        (&network, &subnet),
+        ["192.168.24.1", "192.168.24.2"],
+    );
     let group = person.security_group("lab-ssh", "Kuryr-Kubernetes Network Policy experiments");
     let server = person.server("lab-vm", "", "192.168.24.10");
-    let device = Device { id: &server, owner: "compute:nova" };
-    person.port("lab-vm", (&network, &subnet, "192.168.24.10"), &device, &[&group]);
+    let device = Device {
+        id: &server,
+        owner: "compute:nova",
+    };
+    person.port(
+        "lab-vm",
+        (&network, &subnet, "192.168.24.10"),
+        &device,
+        &[&group],
+    );
     person.balancer("lab-lb", (&network, &subnet, "192.168.24.20"));
 }

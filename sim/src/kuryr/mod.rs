@@ -1,4 +1,6 @@
-//! An OpenStack cluster with Kuryr: a Neutron network per namespace, a port per pod and an Octavia load balancer per service. The same project also holds a second such cluster and manually created resources.
+//! An OpenStack cluster with Kuryr: a Neutron network per namespace, a port per pod and an Octavia
+//! load balancer per service. The same project also holds a second such cluster and manually
+//! created resources.
 
 pub(crate) mod cloud;
 mod install;

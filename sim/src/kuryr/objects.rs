@@ -10,8 +10,14 @@ pub(crate) fn network(ns: &str, project: &str, router: &str, made: &NamespaceNet
     json!({
         "metadata": { "name": ns, "namespace": ns, "finalizers": [NETWORK_FINALIZER] },
         "spec": { "nsName": ns, "projectId": project, "nsLabels": labels },
-        "status": { "netId": made.network, "subnetId": made.subnet, "subnetCIDR": made.cidr, "routerId": router,
-            "nsLabels": labels, "populated": true },
+        "status": {
+            "netId": made.network,
+            "subnetId": made.subnet,
+            "subnetCIDR": made.cidr,
+            "routerId": router,
+            "nsLabels": labels,
+            "populated": true,
+        },
     })
 }
 
@@ -27,16 +33,45 @@ pub(crate) struct PodPort<'a> {
 }
 
 pub(crate) fn port(of: &PodPort<'_>, network: &NamespaceNetwork) -> Value {
-    let PodPort { ns, pod, uid, node, project, port, address } = *of;
-    let subnet = json!({ "versioned_object.name": "Subnet", "versioned_object.namespace": "os_vif", "versioned_object.version": "1.0",
-        "versioned_object.data": { "cidr": network.cidr } });
-    let vif = json!({ "versioned_object.name": "VIFVlanNested", "versioned_object.namespace": "os_vif",
+    let PodPort {
+        ns,
+        pod,
+        uid,
+        node,
+        project,
+        port,
+        address,
+    } = *of;
+    let subnet = json!({
+        "versioned_object.name": "Subnet",
+        "versioned_object.namespace": "os_vif",
         "versioned_object.version": "1.0",
-        "versioned_object.data": { "id": port, "active": true, "address": address, "vif_name": format!("tap{}", &port[..11]),
-            "network": { "versioned_object.name": "Network", "versioned_object.namespace": "os_vif",
-                "versioned_object.version": "1.1", "versioned_object.data": { "id": network.network, "subnets": [subnet] } } } });
+        "versioned_object.data": { "cidr": network.cidr },
+    });
+    let vif = json!({
+        "versioned_object.name": "VIFVlanNested",
+        "versioned_object.namespace": "os_vif",
+        "versioned_object.version": "1.0",
+        "versioned_object.data": {
+            "id": port,
+            "active": true,
+            "address": address,
+            "vif_name": format!("tap{}", &port[..11]),
+            "network": {
+                "versioned_object.name": "Network",
+                "versioned_object.namespace": "os_vif",
+                "versioned_object.version": "1.1",
+                "versioned_object.data": { "id": network.network, "subnets": [subnet] },
+            },
+        },
+    });
     json!({
-        "metadata": { "name": pod, "namespace": ns, "finalizers": [PORT_FINALIZER], "labels": { "kuryr.openstack.org/nodeName": node } },
+        "metadata": {
+            "name": pod,
+            "namespace": ns,
+            "finalizers": [PORT_FINALIZER],
+            "labels": { "kuryr.openstack.org/nodeName": node },
+        },
         "spec": { "podUid": uid, "podNodeName": node },
         "status": { "projectId": project, "vifs": { "eth0": { "default": true, "vif": vif } } },
     })
@@ -55,15 +90,44 @@ pub(crate) struct ServiceBalancer<'a> {
 }
 
 pub(crate) fn balancer(of: &ServiceBalancer<'_>) -> Value {
-    let ServiceBalancer { ns, service, kind, project, balancer, port, subnet, address } = *of;
+    let ServiceBalancer {
+        ns,
+        service,
+        kind,
+        project,
+        balancer,
+        port,
+        subnet,
+        address,
+    } = *of;
     let ports = json!([{ "name": "http", "port": 80, "protocol": "TCP", "targetPort": "8080" }]);
     json!({
         "metadata": { "name": service, "namespace": ns, "finalizers": [BALANCER_FINALIZER] },
-        "spec": { "ip": address, "ports": ports, "project_id": project, "subnet_id": subnet, "security_groups_ids": [],
-            "type": kind, "provider": "ovn", "endpointSlices": [] },
-        "status": { "loadbalancer": { "id": balancer, "ip": address, "name": format!("{ns}/{service}"), "port_id": port,
-                "project_id": project, "provider": "ovn", "subnet_id": subnet, "security_groups": [] },
-            "listeners": [], "members": [], "pools": [] },
+        "spec": {
+            "ip": address,
+            "ports": ports,
+            "project_id": project,
+            "subnet_id": subnet,
+            "security_groups_ids": [],
+            "type": kind,
+            "provider": "ovn",
+            "endpointSlices": [],
+        },
+        "status": {
+            "loadbalancer": {
+                "id": balancer,
+                "ip": address,
+                "name": format!("{ns}/{service}"),
+                "port_id": port,
+                "project_id": project,
+                "provider": "ovn",
+                "subnet_id": subnet,
+                "security_groups": [],
+            },
+            "listeners": [],
+            "members": [],
+            "pools": [],
+        },
     })
 }
 

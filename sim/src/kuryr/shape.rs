@@ -5,9 +5,13 @@ use serde::{Deserialize, Serialize};
 /// Options for a Kuryr cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "they are independent of each other"
+)]
 pub struct KuryrShape {
-    /// Whether the router lacks the installer's description: the user or the network operator made it. The machines need it either way.
+    /// Whether the router lacks the installer's description: the user or the network operator made
+    /// it. The machines need it either way.
     pub own_router: bool,
     /// Maximum pods per namespace that get a Neutron port, to keep large simulations small.
     pub pods_per_namespace: usize,
@@ -15,7 +19,8 @@ pub struct KuryrShape {
     pub stubborn_balancer: bool,
     /// Whether a namespace's network is orphaned: the object that references it was deleted.
     pub forgotten_network: bool,
-    /// Whether networks are named `ns/NAMESPACE-net`, as older releases did, instead of `UID/NAMESPACE`.
+    /// Whether networks are named `ns/NAMESPACE-net`, as older releases did, instead of
+    /// `UID/NAMESPACE`.
     pub old_names: bool,
     /// Whether the router is distributed, and so has a port for SNAT on each subnet.
     pub distributed_router: bool,

@@ -44,41 +44,80 @@ impl MachineDaemons {
     /// The node at an address, if its host is powered on and booted.
     fn running_node(&self, address: &str) -> Option<Arc<Value>> {
         let nodes = self.store.list(&NODES);
-        nodes.into_iter().find(|node| address_of(node) == address).filter(|node| !self.units.is_off(name(node)))
+        nodes
+            .into_iter()
+            .find(|node| address_of(node) == address)
+            .filter(|node| !self.units.is_off(name(node)))
     }
 
     /// Runs a command on a node's host.
     fn run(&self, node: &str, words: &[&str]) -> Output {
         let boot_id = || {
             let node = self.store.get(&NODES, None, node);
-            node.map_or(String::new(), |node| text(&node, "/status/nodeInfo/bootID").to_owned())
+            node.map_or(String::new(), |node| {
+                text(&node, "/status/nodeInfo/bootID").to_owned()
+            })
         };
         match words {
             ["cat", "/proc/stat", "/proc/sys/kernel/random/boot_id"] => {
-                let since = self.units.runs_since(node).unwrap_or_else(|| self.store.clock().epoch() - INSTALLED);
-                Output::success(format!("cpu  1 2 3 4\nbtime {}\nprocesses 5\n{}\n", since.timestamp(), boot_id()))
+                let since = self
+                    .units
+                    .runs_since(node)
+                    .unwrap_or_else(|| self.store.clock().epoch() - INSTALLED);
+                Output::success(format!(
+                    "cpu  1 2 3 4\nbtime {}\nprocesses 5\n{}\n",
+                    since.timestamp(),
+                    boot_id()
+                ))
             }
-            ["cat", "/proc/sys/kernel/random/boot_id"] => Output::success(format!("{}\n", boot_id())),
+            ["cat", "/proc/sys/kernel/random/boot_id"] => {
+                Output::success(format!("{}\n", boot_id()))
+            }
             ["hostname"] => Output::success(format!("{node}\n")),
-            ["systemd-run", arguments @ ..] => self.units.arm(node, arguments, self.store.clock().now()),
-            ["systemctl", "show", "--property=ActiveState", "--value", unit] => {
-                let state = if self.units.is_armed(node, unit) { "active" } else { "inactive" };
+            ["systemd-run", arguments @ ..] => {
+                self.units.arm(node, arguments, self.store.clock().now())
+            }
+            [
+                "systemctl",
+                "show",
+                "--property=ActiveState",
+                "--value",
+                unit,
+            ] => {
+                let state = if self.units.is_armed(node, unit) {
+                    "active"
+                } else {
+                    "inactive"
+                };
                 Output::success(format!("{state}\n"))
             }
             ["shutdown", "-r", "+1"] => {
                 self.units.schedule_shutdown(node, self.store.clock().now());
                 Output::success("Reboot scheduled, use 'shutdown -c' to cancel.\n")
             }
-            _ => Output::failed(127, format!("chroot: failed to run command '{}': No such file or directory\n", words.join(" "))),
+            _ => Output::failed(
+                127,
+                format!(
+                    "chroot: failed to run command '{}': No such file or directory\n",
+                    words.join(" ")
+                ),
+            ),
         }
     }
 }
 
 impl Containers for MachineDaemons {
-    fn exec(&self, pod: Arc<Value>, container: String, command: Vec<String>) -> BoxFuture<'static, Option<Output>> {
+    fn exec(
+        &self,
+        pod: Arc<Value>,
+        container: String,
+        command: Vec<String>,
+    ) -> BoxFuture<'static, Option<Output>> {
         let words: Vec<&str> = command.iter().map(String::as_str).collect();
         let output = match words.as_slice() {
-            ["chroot", "/rootfs", words @ ..] if label(&pod, "app") == Some(DAEMON) && container == DAEMON => {
+            ["chroot", "/rootfs", words @ ..]
+                if label(&pod, "app") == Some(DAEMON) && container == DAEMON =>
+            {
                 Some(self.run(text(&pod, "/spec/nodeName"), words))
             }
             _ => None,
@@ -97,6 +136,8 @@ impl Containers for MachineDaemons {
     }
 
     fn is_act(&self, command: &[String]) -> bool {
-        command.iter().any(|word| word == "systemd-run" || word == "shutdown")
+        command
+            .iter()
+            .any(|word| word == "systemd-run" || word == "shutdown")
     }
 }

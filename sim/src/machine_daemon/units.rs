@@ -53,8 +53,11 @@ impl Units {
     /// `systemd-run --unit=NAME --on-active=SECONDS … /bin/sh -c SCRIPT`.
     pub(super) fn arm(&self, node: &str, arguments: &[&str], now: DateTime<Utc>) -> Output {
         let option = |name: &str| arguments.iter().find_map(|word| word.strip_prefix(name));
-        let seconds = option("--on-active=").and_then(|text| text.trim_end_matches('s').parse::<i64>().ok());
-        let (Some(unit), Some(seconds), Some(script)) = (option("--unit="), seconds, arguments.last()) else {
+        let seconds =
+            option("--on-active=").and_then(|text| text.trim_end_matches('s').parse::<i64>().ok());
+        let (Some(unit), Some(seconds), Some(script)) =
+            (option("--unit="), seconds, arguments.last())
+        else {
             return Output::failed(1, "Command line to execute required.\n");
         };
         if !script.contains("systemctl reboot") {
@@ -63,56 +66,93 @@ impl Units {
         let mut armed = self.lock();
         let units = armed.entry(node.to_owned()).or_default();
         if units.contains_key(unit) {
-            let text =
-                format!("Failed to start transient timer unit: Unit {unit}.timer was already loaded or has a fragment file.\n");
+            let text = format!(
+                "Failed to start transient timer unit: Unit {unit}.timer was already loaded or \
+                 has a fragment file.\n"
+            );
             return Output::failed(1, text);
         }
         units.insert(
             unit.to_owned(),
-            RebootUnit { due: now + TimeDelta::seconds(seconds), boot_id: named_boot(script), hard: false },
+            RebootUnit {
+                due: now + TimeDelta::seconds(seconds),
+                boot_id: named_boot(script),
+                hard: false,
+            },
         );
         drop(armed);
         self.changed.notify_one();
         Output {
-            stderr: format!("Running timer as unit: {unit}.timer\nWill run service as unit: {unit}.service\n").into_bytes(),
+            stderr: format!(
+                "Running timer as unit: {unit}.timer\nWill run service as unit: {unit}.service\n"
+            )
+            .into_bytes(),
             ..Output::default()
         }
     }
 
     /// `shutdown -r +1`.
     pub(super) fn schedule_shutdown(&self, node: &str, now: DateTime<Utc>) {
-        let unit = RebootUnit { due: now + TimeDelta::seconds(60), boot_id: None, hard: false };
-        self.lock().entry(node.to_owned()).or_default().insert(SHUTDOWN.to_owned(), unit);
+        let unit = RebootUnit {
+            due: now + TimeDelta::seconds(60),
+            boot_id: None,
+            hard: false,
+        };
+        self.lock()
+            .entry(node.to_owned())
+            .or_default()
+            .insert(SHUTDOWN.to_owned(), unit);
         self.changed.notify_one();
     }
 
     /// Reboots a machine through its cloud.
     pub(crate) fn power_cycle(&self, cycle: &PowerCycle, now: DateTime<Utc>) {
         let due = now + TimeDelta::seconds(if cycle.hard { 1 } else { 5 });
-        let unit = RebootUnit { due, boot_id: None, hard: cycle.hard };
-        self.lock().entry(cycle.node.clone()).or_default().insert(POWER.to_owned(), unit);
+        let unit = RebootUnit {
+            due,
+            boot_id: None,
+            hard: cycle.hard,
+        };
+        self.lock()
+            .entry(cycle.node.clone())
+            .or_default()
+            .insert(POWER.to_owned(), unit);
         self.changed.notify_one();
     }
 
     /// Whether this timer is pending on a node.
     pub(super) fn is_armed(&self, node: &str, unit: &str) -> bool {
-        self.lock().get(node).is_some_and(|units| units.contains_key(unit.trim_end_matches(".timer")))
+        self.lock()
+            .get(node)
+            .is_some_and(|units| units.contains_key(unit.trim_end_matches(".timer")))
     }
 
     /// Takes the timers that have elapsed, each with its node.
     pub(crate) fn take_due(&self, now: DateTime<Utc>) -> Vec<(String, RebootUnit)> {
         let mut due = vec![];
         for (node, units) in self.lock().iter_mut() {
-            let elapsed: BTreeSet<String> =
-                units.iter().filter(|(_, unit)| unit.due <= now).map(|(name, _)| name.clone()).collect();
-            due.extend(elapsed.iter().filter_map(|name| units.remove(name)).map(|unit| (node.clone(), unit)));
+            let elapsed: BTreeSet<String> = units
+                .iter()
+                .filter(|(_, unit)| unit.due <= now)
+                .map(|(name, _)| name.clone())
+                .collect();
+            due.extend(
+                elapsed
+                    .iter()
+                    .filter_map(|name| units.remove(name))
+                    .map(|unit| (node.clone(), unit)),
+            );
         }
         due
     }
 
     /// When the next one elapses.
     pub(crate) fn next_due(&self) -> Option<DateTime<Utc>> {
-        self.lock().values().flat_map(BTreeMap::values).map(|unit| unit.due).min()
+        self.lock()
+            .values()
+            .flat_map(BTreeMap::values)
+            .map(|unit| unit.due)
+            .min()
     }
 
     /// Replaces the set of nodes that are off or booting.
@@ -122,23 +162,37 @@ impl Units {
 
     /// Whether a node is off or booting.
     pub(super) fn is_off(&self, node: &str) -> bool {
-        self.off.lock().unwrap_or_else(PoisonError::into_inner).contains(node)
+        self.off
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .contains(node)
     }
 
     /// Records a boot, which clears transient units.
     pub(crate) fn boot(&self, node: &str, at: DateTime<Utc>) {
         self.lock().remove(node);
-        self.boots.lock().unwrap_or_else(PoisonError::into_inner).insert(node.to_owned(), at);
+        self.boots
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(node.to_owned(), at);
     }
 
     /// A host's boot time, if it has rebooted.
     pub(super) fn runs_since(&self, node: &str) -> Option<DateTime<Utc>> {
-        self.boots.lock().unwrap_or_else(PoisonError::into_inner).get(node).copied()
+        self.boots
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(node)
+            .copied()
     }
 }
 
 /// The boot id that a script checks for, if any.
 fn named_boot(script: &str) -> Option<String> {
-    let is_boot_id = |word: &&str| word.len() == 36 && word.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
-    script.split(['"', '\'', ' ']).find(is_boot_id).map(str::to_owned)
+    let is_boot_id =
+        |word: &&str| word.len() == 36 && word.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
+    script
+        .split(['"', '\'', ' '])
+        .find(is_boot_id)
+        .map(str::to_owned)
 }

@@ -17,8 +17,13 @@ pub(super) fn catalog(account: &SimAccount, base: &str) -> Value {
         };
         let endpoint = |interface: &str| {
             let id = &blake3::hash(format!("{name}/{interface}").as_bytes()).to_hex()[..32];
-            json!({ "id": id, "interface": interface, "region": account.region, "region_id": account.region,
-                "url": format!("{base}/{path}") })
+            json!({
+                "id": id,
+                "interface": interface,
+                "region": account.region,
+                "region_id": account.region,
+                "url": format!("{base}/{path}"),
+            })
         };
         let id = &blake3::hash(name.as_bytes()).to_hex()[..32];
         let endpoints = ["public", "internal", "admin"].map(endpoint);
@@ -35,31 +40,63 @@ pub(super) fn versions(service: CloudApi, request: &ServiceRequest<'_>) -> Optio
     let base = request.base;
     let link = |path: &str| json!([{ "rel": "self", "href": format!("{base}/{path}/") }]);
     let answer = match (service, request.path) {
-        (CloudApi::Identity, []) => {
-            ServiceResponse::new(300, json!({ "versions": { "values": [keystone(&link("identity/v3"))] } }))
+        (CloudApi::Identity, []) => ServiceResponse::new(
+            300,
+            json!({ "versions": { "values": [keystone(&link("identity/v3"))] } }),
+        ),
+        (CloudApi::Identity, ["v3"]) => {
+            ServiceResponse::new(200, json!({ "version": keystone(&link("identity/v3")) }))
         }
-        (CloudApi::Identity, ["v3"]) => ServiceResponse::new(200, json!({ "version": keystone(&link("identity/v3")) })),
         (CloudApi::Network, []) => {
-            let version = json!({ "id": "v2.0", "status": "CURRENT", "links": link("network/v2.0") });
+            let version =
+                json!({ "id": "v2.0", "status": "CURRENT", "links": link("network/v2.0") });
             ServiceResponse::new(200, json!({ "versions": [version] }))
         }
         (CloudApi::LoadBalancer, []) => {
-            let version = |id: &str, status: &str| json!({ "id": id, "status": status, "updated": "2021-07-23T00:00:00Z", "links": link("load-balancer/v2") });
-            ServiceResponse::new(200, json!({ "versions": [version("v2.0", "SUPPORTED"), version("v2.26", "CURRENT")] }))
+            let version = |id: &str, status: &str| {
+                json!({
+                    "id": id,
+                    "status": status,
+                    "updated": "2021-07-23T00:00:00Z",
+                    "links": link("load-balancer/v2"),
+                })
+            };
+            ServiceResponse::new(
+                200,
+                json!({ "versions": [version("v2.0", "SUPPORTED"), version("v2.26", "CURRENT")] }),
+            )
         }
-        (CloudApi::Compute, []) => ServiceResponse::new(200, json!({ "versions": [nova(&link("compute/v2.1"))] })),
-        (CloudApi::Compute, ["v2.1"]) => ServiceResponse::new(200, json!({ "version": nova(&link("compute/v2.1")) })),
+        (CloudApi::Compute, []) => {
+            ServiceResponse::new(200, json!({ "versions": [nova(&link("compute/v2.1"))] }))
+        }
+        (CloudApi::Compute, ["v2.1"]) => {
+            ServiceResponse::new(200, json!({ "version": nova(&link("compute/v2.1")) }))
+        }
         _ => return None,
     };
     Some(answer)
 }
 
 fn keystone(links: &Value) -> Value {
-    json!({ "id": "v3.14", "status": "stable", "updated": "2020-04-07T00:00:00Z", "links": links,
-        "media-types": [{ "base": "application/json", "type": "application/vnd.openstack.identity-v3+json" }] })
+    json!({
+        "id": "v3.14",
+        "status": "stable",
+        "updated": "2020-04-07T00:00:00Z",
+        "links": links,
+        "media-types": [{
+            "base": "application/json",
+            "type": "application/vnd.openstack.identity-v3+json",
+        }],
+    })
 }
 
 fn nova(links: &Value) -> Value {
-    json!({ "id": "v2.1", "status": "CURRENT", "version": "2.93", "min_version": "2.1", "updated": "2013-07-23T11:33:21Z",
-        "links": links })
+    json!({
+        "id": "v2.1",
+        "status": "CURRENT",
+        "version": "2.93",
+        "min_version": "2.1",
+        "updated": "2013-07-23T11:33:21Z",
+        "links": links,
+    })
 }

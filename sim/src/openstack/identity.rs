@@ -14,7 +14,9 @@ const TOKEN_LIFE: TimeDelta = TimeDelta::hours(1);
 
 /// Whether a request has a valid token.
 pub(super) fn is_authorized(state: &CloudState, headers: &HeaderMap, now: DateTime<Utc>) -> bool {
-    token_in(headers, "x-auth-token").and_then(|token| state.tokens.get(token)).is_some_and(|end| now < *end)
+    token_in(headers, "x-auth-token")
+        .and_then(|token| state.tokens.get(token))
+        .is_some_and(|end| now < *end)
 }
 
 fn token_in<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
@@ -26,15 +28,23 @@ pub(super) fn answer(
     request: &ServiceRequest<'_>,
     headers: &HeaderMap,
 ) -> Result<ServiceResponse, ServiceError> {
-    let ["v3", "auth", "tokens"] = request.path else { return Err(not_found(request)) };
+    let ["v3", "auth", "tokens"] = request.path else {
+        return Err(not_found(request));
+    };
     if *request.method == Method::POST {
         return issue(state, request);
     }
     if !is_authorized(state, headers, request.now) {
         return Err(ServiceError::unauthorized());
     }
-    let subject = token_in(headers, "x-subject-token").unwrap_or_default().to_owned();
-    let end = state.tokens.get(&subject).copied().filter(|end| request.now < *end);
+    let subject = token_in(headers, "x-subject-token")
+        .unwrap_or_default()
+        .to_owned();
+    let end = state
+        .tokens
+        .get(&subject)
+        .copied()
+        .filter(|end| request.now < *end);
     let gone = || ServiceError::new(404, "", "Could not recognize Fernet token");
     let end = end.ok_or_else(gone)?;
     match *request.method {
@@ -48,20 +58,32 @@ pub(super) fn answer(
 }
 
 fn not_found(request: &ServiceRequest<'_>) -> ServiceError {
-    let server = "The requested URL was not found on the server. If you entered the URL manually please check your spelling and try again.";
+    let server = "The requested URL was not found on the server. If you entered the URL manually \
+         please check your spelling and try again.";
     match request.path {
         ["v3", ..] => ServiceError::new(404, "", server),
         _ => ServiceError::no_such_path(),
     }
 }
 
-fn issue(state: &mut CloudState, request: &ServiceRequest<'_>) -> Result<ServiceResponse, ServiceError> {
+fn issue(
+    state: &mut CloudState,
+    request: &ServiceRequest<'_>,
+) -> Result<ServiceResponse, ServiceError> {
     let identity = &request.body["auth"]["identity"];
     let method = text(identity, "/methods/0");
     let known = match method {
         "password" => knows_password(&state.account, &request.body["auth"]),
-        "application_credential" => knows_secret(&state.account, &identity["application_credential"]),
-        _ => return Err(ServiceError::new(400, "", format!("Invalid input for field 'identity/methods/0': {method:?}"))),
+        "application_credential" => {
+            knows_secret(&state.account, &identity["application_credential"])
+        }
+        _ => {
+            return Err(ServiceError::new(
+                400,
+                "",
+                format!("Invalid input for field 'identity/methods/0': {method:?}"),
+            ));
+        }
     };
     if !known {
         return Err(ServiceError::unauthorized());
@@ -78,15 +100,27 @@ fn issue(state: &mut CloudState, request: &ServiceRequest<'_>) -> Result<Service
 fn knows_password(account: &SimAccount, auth: &Value) -> bool {
     let user = &auth["identity"]["password"]["user"];
     let project = &auth["scope"]["project"];
-    let fits_project = names(project, &account.project_id, account.project, account.domain);
-    names(user, &account.user_id, account.username, account.domain) && text(user, "/password") == account.password && fits_project
+    let fits_project = names(
+        project,
+        &account.project_id,
+        account.project,
+        account.domain,
+    );
+    names(user, &account.user_id, account.username, account.domain)
+        && text(user, "/password") == account.password
+        && fits_project
 }
 
 /// Checks the application credential, given by id or by name and user.
 fn knows_secret(account: &SimAccount, given: &Value) -> bool {
     let by_id = text(given, "/id") == account.application_credential_id;
     let by_name = text(given, "/name") == account.application_credential_name
-        && names(&given["user"], &account.user_id, account.username, account.domain);
+        && names(
+            &given["user"],
+            &account.user_id,
+            account.username,
+            account.domain,
+        );
     (by_id || by_name) && text(given, "/secret") == account.application_credential_secret
 }
 
@@ -111,17 +145,27 @@ fn shown(
     let domain = json!({ "id": DOMAIN_ID, "name": account.domain });
     let micros = |at: DateTime<Utc>| at.format("%Y-%m-%dT%H:%M:%S.%6fZ").to_string();
     let mut body = json!({
-        "methods": [method], "is_domain": false,
-        "user": { "id": account.user_id, "name": account.username, "domain": domain, "password_expires_at": null },
+        "methods": [method],
+        "is_domain": false,
+        "user": {
+            "id": account.user_id,
+            "name": account.username,
+            "domain": domain,
+            "password_expires_at": null,
+        },
         "project": { "id": account.project_id, "name": account.project, "domain": domain },
         "roles": [{ "id": "9fe2ff9ee4384b1894a90878d3e92bab", "name": "member" }],
         "audit_ids": [&blake3::hash(token.as_bytes()).to_hex()[..22]],
-        "issued_at": micros(end - TOKEN_LIFE), "expires_at": micros(end),
+        "issued_at": micros(end - TOKEN_LIFE),
+        "expires_at": micros(end),
         "catalog": catalog(account, request.base),
     });
     if method == "application_credential" {
-        body["application_credential"] =
-            json!({ "id": account.application_credential_id, "name": account.application_credential_name, "restricted": true });
+        body["application_credential"] = json!({
+            "id": account.application_credential_id,
+            "name": account.application_credential_name,
+            "restricted": true,
+        });
     }
     ServiceResponse::new(code, json!({ "token": body }))
 }

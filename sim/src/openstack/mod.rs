@@ -1,6 +1,8 @@
 //! The cluster's cloud: the parts of Keystone, Neutron, Octavia and Nova that maintenance needs.
 //!
-//! They share the Kubernetes API's address, each under its own path, as listed in a token's catalog. They use the cluster's clock. Responses for in-use, pending or missing resources match the real services.
+//! They share the Kubernetes API's address, each under its own path, as listed in a token's
+//! catalog. They use the cluster's clock. Responses for in-use, pending or missing resources match
+//! the real services.
 
 mod account;
 mod catalog;

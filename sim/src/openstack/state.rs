@@ -72,7 +72,8 @@ impl CloudKind {
 pub enum CloudOwner {
     /// This cluster's Kuryr; to be cleaned up after the plugin switch.
     Kuryr,
-    /// The rest of this cluster: its machines, their network, ports and router, and its cloud controller's resources.
+    /// The rest of this cluster: its machines, their network, ports and router, and its cloud
+    /// controller's resources.
     Cluster,
     /// Another cluster of the same project.
     OtherCluster,
@@ -151,12 +152,20 @@ impl CloudState {
     }
 
     /// Stores an object; returns its id.
-    pub(crate) fn put(&mut self, kind: CloudKind, owner: Option<&CloudOwner>, object: Value) -> String {
+    pub(crate) fn put(
+        &mut self,
+        kind: CloudKind,
+        owner: Option<&CloudOwner>,
+        object: Value,
+    ) -> String {
         let id = text(&object, "/id").to_owned();
         if let Some(owner) = owner {
             self.owners.insert(id.clone(), owner.clone());
         }
-        self.tables.entry(kind).or_default().insert(id.clone(), object);
+        self.tables
+            .entry(kind)
+            .or_default()
+            .insert(id.clone(), object);
         id
     }
 
@@ -166,8 +175,17 @@ impl CloudState {
 
     pub(crate) fn remove(&mut self, kind: CloudKind, id: &str) -> Option<Value> {
         let object = self.tables.get_mut(&kind)?.remove(id)?;
-        if let Some(owner) = self.owners.remove(id).filter(|owner| *owner != CloudOwner::Kuryr) {
-            self.lost.push(CloudObject { kind, id: id.to_owned(), owner: Some(owner), object: object.clone() });
+        if let Some(owner) = self
+            .owners
+            .remove(id)
+            .filter(|owner| *owner != CloudOwner::Kuryr)
+        {
+            self.lost.push(CloudObject {
+                kind,
+                id: id.to_owned(),
+                owner: Some(owner),
+                object: object.clone(),
+            });
         }
         if kind == CloudKind::Port {
             self.detach_floating_ips(id);
@@ -191,7 +209,10 @@ impl CloudState {
 
     /// All objects of a kind, by id.
     pub(crate) fn all(&self, kind: CloudKind) -> impl Iterator<Item = &Value> {
-        self.tables.get(&kind).into_iter().flat_map(BTreeMap::values)
+        self.tables
+            .get(&kind)
+            .into_iter()
+            .flat_map(BTreeMap::values)
     }
 
     /// All objects of every kind.
@@ -202,7 +223,10 @@ impl CloudState {
             owner: self.owners.get(id).cloned(),
             object: object.clone(),
         };
-        self.tables.iter().flat_map(|(kind, table)| table.iter().map(|(id, object)| of(*kind, id, object))).collect()
+        self.tables
+            .iter()
+            .flat_map(|(kind, table)| table.iter().map(|(id, object)| of(*kind, id, object)))
+            .collect()
     }
 
     /// Marks an object as updated.

@@ -9,7 +9,8 @@ use crate::world::graph::Applies;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct When {
-    /// Count the minutes from this accepted update (1 is the first) instead of from the start of the simulation.
+    /// Count the minutes from this accepted update (1 is the first) instead of from the start of
+    /// the simulation.
     pub update: Option<u32>,
     /// Count from the network plugin switch.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -217,7 +218,8 @@ pub enum WorldFault {
         when: When,
         node: String,
     },
-    /// Another actor removes a node from both databases and rejoins it: same address, new server ids.
+    /// Another actor removes a node from both databases and rejoins it: same address, new server
+    /// ids.
     RaftRejoins {
         #[serde(default)]
         when: When,
@@ -282,39 +284,98 @@ impl WorldFault {
     /// Its start, duration and targets.
     pub fn terms(&self) -> FaultParameters<'_> {
         match self {
-            Self::DrainBlocked { when, node, minutes }
-            | Self::NodeStuck { when, node, minutes }
-            | Self::NodeCordoned { when, node, minutes }
-            | Self::NodeSilent { when, node, minutes }
-            | Self::NodeOff { when, node, minutes }
-            | Self::NodePressure { when, node, minutes, .. }
-            | Self::SigningRequestPending { when, node, minutes }
-            | Self::PodStuck { when, node, minutes }
-            | Self::RaftCut { when, node, minutes }
-            | Self::RaftHangs { when, node, minutes } => FaultParameters::of(*when, *minutes).node(node),
+            Self::DrainBlocked {
+                when,
+                node,
+                minutes,
+            }
+            | Self::NodeStuck {
+                when,
+                node,
+                minutes,
+            }
+            | Self::NodeCordoned {
+                when,
+                node,
+                minutes,
+            }
+            | Self::NodeSilent {
+                when,
+                node,
+                minutes,
+            }
+            | Self::NodeOff {
+                when,
+                node,
+                minutes,
+            }
+            | Self::NodePressure {
+                when,
+                node,
+                minutes,
+                ..
+            }
+            | Self::SigningRequestPending {
+                when,
+                node,
+                minutes,
+            }
+            | Self::PodStuck {
+                when,
+                node,
+                minutes,
+            }
+            | Self::RaftCut {
+                when,
+                node,
+                minutes,
+            }
+            | Self::RaftHangs {
+                when,
+                node,
+                minutes,
+            } => FaultParameters::of(*when, *minutes).node(node),
             Self::NodeRebootsTwice { when, node }
             | Self::MachineDeleted { when, node }
             | Self::NodeUncordoned { when, node }
             | Self::RaftCrashes { when, node }
             | Self::RaftRejoins { when, node }
             | Self::PodsStranded { when, node } => FaultParameters::of(*when, None).node(node),
-            Self::OperatorDegraded { when, operator, minutes, .. } => FaultParameters::of(*when, *minutes).operator(operator),
-            Self::OperatorSlow { when, operator, .. } => FaultParameters::of(*when, None).operator(operator),
-            Self::UpdateRefused { when, version, minutes, .. } => {
-                FaultParameters::of(*when, *minutes).releases(version.as_deref(), None)
+            Self::OperatorDegraded {
+                when,
+                operator,
+                minutes,
+                ..
+            } => FaultParameters::of(*when, *minutes).operator(operator),
+            Self::OperatorSlow { when, operator, .. } => {
+                FaultParameters::of(*when, None).operator(operator)
             }
-            Self::PoolDegraded { when, pool, minutes, .. } | Self::PoolPaused { when, pool, minutes } => {
-                FaultParameters::of(*when, *minutes).pool(pool)
+            Self::UpdateRefused {
+                when,
+                version,
+                minutes,
+                ..
+            } => FaultParameters::of(*when, *minutes).releases(version.as_deref(), None),
+            Self::PoolDegraded {
+                when,
+                pool,
+                minutes,
+                ..
             }
+            | Self::PoolPaused {
+                when,
+                pool,
+                minutes,
+            } => FaultParameters::of(*when, *minutes).pool(pool),
             Self::MachineConfigAdded { when, pool } => FaultParameters::of(*when, None).pool(pool),
             Self::EdgeWithdrawn { when, from, to } | Self::RiskChanged { when, from, to, .. } => {
                 FaultParameters::of(*when, None).releases(Some(from), Some(to))
             }
             Self::EtcdSlow { when, minutes, .. } => FaultParameters::of(*when, *minutes),
             Self::ApiAway { when, minutes } => FaultParameters::of(*when, Some(*minutes)),
-            Self::SignerEnds { when, .. } | Self::ClockJump { when, .. } | Self::MigrationTakenBack { when } => {
-                FaultParameters::of(*when, None)
-            }
+            Self::SignerEnds { when, .. }
+            | Self::ClockJump { when, .. }
+            | Self::MigrationTakenBack { when } => FaultParameters::of(*when, None),
         }
     }
 

@@ -57,22 +57,45 @@ fn check(fault: &WorldFault, shape: &ClusterShape, graph: &SimGraph) -> Result<(
     if let Some(node) = terms.node
         && shape.node_named(node).is_none()
     {
-        return Err(unknown("node", node, shape.nodes_by_pool().into_iter().flat_map(|(_, nodes)| nodes)));
+        return Err(unknown(
+            "node",
+            node,
+            shape
+                .nodes_by_pool()
+                .into_iter()
+                .flat_map(|(_, nodes)| nodes),
+        ));
     }
     if let Some(operator) = terms.operator
         && !OPERATORS.iter().any(|known| known.name == operator)
     {
-        return Err(unknown("cluster operator", operator, OPERATORS.iter().map(|o| o.name.to_owned())));
+        return Err(unknown(
+            "cluster operator",
+            operator,
+            OPERATORS.iter().map(|o| o.name.to_owned()),
+        ));
     }
     if let Some(pool) = terms.pool
         && !shape.nodes_by_pool().iter().any(|(known, _)| known == pool)
     {
-        return Err(unknown("pool", pool, shape.nodes_by_pool().into_iter().map(|(pool, _)| pool)));
+        return Err(unknown(
+            "pool",
+            pool,
+            shape.nodes_by_pool().into_iter().map(|(pool, _)| pool),
+        ));
     }
     for release in terms.releases.into_iter().flatten() {
         let family = format!("{release}.");
-        if !graph.releases.iter().any(|known| known.version == release || known.version.starts_with(&family)) {
-            return Err(unknown("release", release, graph.releases.iter().map(|r| r.version.clone())));
+        if !graph
+            .releases
+            .iter()
+            .any(|known| known.version == release || known.version.starts_with(&family))
+        {
+            return Err(unknown(
+                "release",
+                release,
+                graph.releases.iter().map(|r| r.version.clone()),
+            ));
         }
     }
     Ok(())
@@ -81,14 +104,24 @@ fn check(fault: &WorldFault, shape: &ClusterShape, graph: &SimGraph) -> Result<(
 /// Lists names with a matching prefix first, as the likely intent.
 fn unknown(thing: &'static str, name: &str, known: impl Iterator<Item = String>) -> UnknownName {
     let mut known: Vec<String> = known.collect();
-    let alike = |candidate: &String| candidate.bytes().zip(name.bytes()).take_while(|(one, other)| one == other).count();
+    let alike = |candidate: &String| {
+        candidate
+            .bytes()
+            .zip(name.bytes())
+            .take_while(|(one, other)| one == other)
+            .count()
+    };
     known.sort_by_key(|candidate| std::cmp::Reverse(alike(candidate)));
     if known.len() > SHOWN {
         let more = known.len() - SHOWN;
         known.truncate(SHOWN);
         known.push(format!("and {more} more"));
     }
-    UnknownName { thing, name: name.to_owned(), known }
+    UnknownName {
+        thing,
+        name: name.to_owned(),
+        known,
+    }
 }
 
 #[cfg(test)]
@@ -97,28 +130,57 @@ mod tests {
     use crate::scenario::When;
 
     fn check_one(fault: WorldFault, expect: Result<Option<&str>, &str>) {
-        let scenario = Scenario { world: vec![fault], ..Scenario::default() };
+        let scenario = Scenario {
+            world: vec![fault],
+            ..Scenario::default()
+        };
         let seen = scenario.resolved(&ClusterShape::default());
-        let seen = seen.map(|s| s.world[0].terms().node.map(str::to_owned)).map_err(|e| e.to_string());
+        let seen = seen
+            .map(|s| s.world[0].terms().node.map(str::to_owned))
+            .map_err(|e| e.to_string());
         match (seen, expect) {
             (Ok(node), Ok(expected)) => assert_eq!(node.as_deref(), expected),
             (Err(error), Err(expected)) => assert!(error.contains(expected), "{error}"),
-            (seen, expected) => assert!(seen.is_ok() == expected.is_ok(), "{seen:?} / {expected:?}"),
+            (seen, expected) => {
+                assert!(seen.is_ok() == expected.is_ok(), "{seen:?} / {expected:?}")
+            }
         }
     }
 
     #[test]
     fn names_are_looked_up_before_anything_starts() {
         let when = When::default();
-        let silent = |node: &str| WorldFault::NodeSilent { when, node: node.into(), minutes: None };
+        let silent = |node: &str| WorldFault::NodeSilent {
+            when,
+            node: node.into(),
+            minutes: None,
+        };
         check_one(silent("worker/1"), Ok(Some("worker-1")));
         check_one(silent("infra-0"), Ok(Some("infra-0")));
-        check_one(silent("worker/9"), Err("node worker/9 in this cluster: name one of worker-0, worker-1"));
-        check_one(WorldFault::PoolPaused { when, pool: "gpu".into(), minutes: None }, Err("name one of master, worker, infra"));
-        let slow = |operator: &str| WorldFault::OperatorSlow { when, operator: operator.into(), minutes: 3.0 };
+        check_one(
+            silent("worker/9"),
+            Err("node worker/9 in this cluster: name one of worker-0, worker-1"),
+        );
+        check_one(
+            WorldFault::PoolPaused {
+                when,
+                pool: "gpu".into(),
+                minutes: None,
+            },
+            Err("name one of master, worker, infra"),
+        );
+        let slow = |operator: &str| WorldFault::OperatorSlow {
+            when,
+            operator: operator.into(),
+            minutes: 3.0,
+        };
         check_one(slow("etcd"), Ok(None));
         check_one(slow("kube-api"), Err("name one of kube-apiserver, "));
-        let withdrawn = |to: &str| WorldFault::EdgeWithdrawn { when, from: "4.16.21".into(), to: to.into() };
+        let withdrawn = |to: &str| WorldFault::EdgeWithdrawn {
+            when,
+            from: "4.16.21".into(),
+            to: to.into(),
+        };
         check_one(withdrawn("4.17"), Ok(None));
         check_one(withdrawn("4.19.1"), Err("release 4.19.1"));
     }

@@ -14,7 +14,8 @@ pub struct StoreChange {
     pub revision: u64,
     pub resource: ResourceType,
     pub kind: ChangeKind,
-    /// The object after the change; for a removal its last state, with the removal's resourceVersion.
+    /// The object after the change; for a removal its last state, with the removal's
+    /// resourceVersion.
     pub object: Arc<Value>,
     /// The object before the change, unless it was created.
     pub previous: Option<Arc<Value>>,
@@ -45,7 +46,11 @@ pub(super) struct Compacted {
 impl ChangeLog {
     pub(super) fn new(keep: usize) -> Self {
         // "0" means "any version" to clients, so an empty cluster is at 1.
-        Self { changes: VecDeque::new(), revision: 1, keep }
+        Self {
+            changes: VecDeque::new(),
+            revision: 1,
+            keep,
+        }
     }
 
     pub(super) fn revision(&self) -> u64 {
@@ -70,10 +75,16 @@ impl ChangeLog {
     }
 
     /// Changes after `revision`, oldest first.
-    pub(super) fn since(&self, revision: u64) -> Result<impl DoubleEndedIterator<Item = &Arc<StoreChange>>, Compacted> {
+    pub(super) fn since(
+        &self,
+        revision: u64,
+    ) -> Result<impl DoubleEndedIterator<Item = &Arc<StoreChange>>, Compacted> {
         let oldest = self.revision - self.changes.len() as u64;
         let skip = revision.checked_sub(oldest).ok_or(Compacted { oldest })?;
-        Ok(self.changes.iter().skip(usize::try_from(skip).unwrap_or(usize::MAX)))
+        Ok(self
+            .changes
+            .iter()
+            .skip(usize::try_from(skip).unwrap_or(usize::MAX)))
     }
 }
 
@@ -87,9 +98,18 @@ mod tests {
         let mut log = ChangeLog::new(3);
         for revision in 2..=6 {
             let object = Arc::new(Value::Null);
-            log.push(StoreChange { revision, resource: NODES, kind: ChangeKind::Added, object, previous: None });
+            log.push(StoreChange {
+                revision,
+                resource: NODES,
+                kind: ChangeKind::Added,
+                object,
+                previous: None,
+            });
         }
-        let read = |from| log.since(from).map(|changes| changes.map(|c| c.revision).collect::<Vec<_>>());
+        let read = |from| {
+            log.since(from)
+                .map(|changes| changes.map(|c| c.revision).collect::<Vec<_>>())
+        };
         assert_eq!(read(2), Err(Compacted { oldest: 3 }));
         assert_eq!(read(3), Ok(vec![4, 5, 6]));
         assert_eq!(read(5), Ok(vec![6]));

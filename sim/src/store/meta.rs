@@ -6,7 +6,10 @@ use super::{ResourceType, resources};
 
 /// A string at a JSON pointer; empty when there is none.
 pub(crate) fn str_at<'a>(object: &'a Value, at: &str) -> &'a str {
-    object.pointer(at).and_then(Value::as_str).unwrap_or_default()
+    object
+        .pointer(at)
+        .and_then(Value::as_str)
+        .unwrap_or_default()
 }
 
 /// The object's metadata, initialized if it is not a JSON object.
@@ -22,8 +25,14 @@ pub(crate) fn metadata(object: &mut Value) -> &mut Map<String, Value> {
 }
 
 /// Metadata that only the server writes.
-const SERVER_OWNED: &[&str] =
-    &["uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "generation", "resourceVersion"];
+const SERVER_OWNED: &[&str] = &[
+    "uid",
+    "creationTimestamp",
+    "deletionTimestamp",
+    "deletionGracePeriodSeconds",
+    "generation",
+    "resourceVersion",
+];
 
 /// Gives `new` the server-owned metadata of `old`.
 pub(super) fn keep_server_owned(old: &Value, new: &mut Value) {
@@ -46,7 +55,9 @@ pub(super) fn clear_server_owned(new: &mut Value) {
 
 /// Whether the desired state differs: everything but metadata and status.
 pub(super) fn spec_differs(old: &Value, new: &Value) -> bool {
-    let (Some(old), Some(new)) = (old.as_object(), new.as_object()) else { return old != new };
+    let (Some(old), Some(new)) = (old.as_object(), new.as_object()) else {
+        return old != new;
+    };
     let of_author = |key: &str| !matches!(key, "metadata" | "status" | "apiVersion" | "kind");
     let differs = |key: &String| of_author(key) && old.get(key) != new.get(key);
     old.keys().any(differs) || new.keys().any(differs)
@@ -62,7 +73,9 @@ pub(super) fn bump_generation(r: &ResourceType, object: &mut Value) {
 
 /// Whether finalizers hold the object.
 pub(super) fn has_finalizers(object: &Value) -> bool {
-    object["metadata"]["finalizers"].as_array().is_some_and(|f| !f.is_empty())
+    object["metadata"]["finalizers"]
+        .as_array()
+        .is_some_and(|f| !f.is_empty())
 }
 
 /// Whether the object is being deleted and nothing holds it any more.
@@ -77,10 +90,12 @@ pub(super) fn may_vanish(object: &Value) -> bool {
 /// Whether it is a namespace that is not finalized yet.
 fn is_held_namespace(object: &Value) -> bool {
     let finalizers = object["spec"]["finalizers"].as_array();
-    object["status"]["phase"] == "Terminating" && finalizers.is_some_and(|finalizers| !finalizers.is_empty())
+    object["status"]["phase"] == "Terminating"
+        && finalizers.is_some_and(|finalizers| !finalizers.is_empty())
 }
 
-/// Initializes the status of a client-created object: drops the client's, and marks a namespace active.
+/// Initializes the status of a client-created object: drops the client's, and marks a namespace
+/// active.
 pub(super) fn begin_status(r: &ResourceType, object: &mut Value, name: &str) {
     if r.status {
         object.as_object_mut().map(|o| o.remove("status"));

@@ -7,7 +7,10 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::log::{ChangeLog, Compacted};
-use super::meta::{begin_status, bump_generation, clear_server_owned, keep_server_owned, may_vanish, metadata, spec_differs};
+use super::meta::{
+    begin_status, bump_generation, clear_server_owned, keep_server_owned, may_vanish, metadata,
+    spec_differs,
+};
 use super::{ApiError, ChangeKind, ResourceType, StoreChange, resources};
 use crate::clock::{SimClock, rfc3339};
 use crate::rng::Rng;
@@ -124,13 +127,20 @@ impl Preconditions {
         let meta = &object["metadata"];
         if let Some(uid) = self.uid.as_deref().filter(|uid| meta["uid"] != **uid) {
             let have = meta["uid"].as_str().unwrap_or_default();
-            let why = format!("Precondition failed: UID in precondition: {uid}, UID in object meta: {have}");
+            let why = format!(
+                "Precondition failed: UID in precondition: {uid}, UID in object meta: {have}"
+            );
             return Err(ApiError::conflict(r, name, &why));
         }
-        if let Some(version) = self.resource_version.as_deref().filter(|v| meta["resourceVersion"] != **v) {
+        if let Some(version) = self
+            .resource_version
+            .as_deref()
+            .filter(|v| meta["resourceVersion"] != **v)
+        {
             let have = meta["resourceVersion"].as_str().unwrap_or_default();
             let why = format!(
-                "Precondition failed: ResourceVersion in precondition: {version}, ResourceVersion in object meta: {have}"
+                "Precondition failed: ResourceVersion in precondition: {version}, ResourceVersion \
+                 in object meta: {have}"
             );
             return Err(ApiError::conflict(r, name, &why));
         }
@@ -144,9 +154,19 @@ impl Store {
         let log = ChangeLog::new(DEFAULT_HISTORY);
         let newest = Arc::new(watch::Sender::new(log.revision()));
         let rng = Rng::new(seed).fork("store");
-        let inner =
-            StoreState { tables: HashMap::new(), log, rng, terminating: BTreeSet::new(), pods_on: HashMap::new(), read: 0 };
-        Self { inner: Arc::new(Mutex::new(inner)), clock, newest }
+        let inner = StoreState {
+            tables: HashMap::new(),
+            log,
+            rng,
+            terminating: BTreeSet::new(),
+            pods_on: HashMap::new(),
+            read: 0,
+        };
+        Self {
+            inner: Arc::new(Mutex::new(inner)),
+            clock,
+            newest,
+        }
     }
 
     /// The clock that stamps the objects.
@@ -175,10 +195,21 @@ impl Store {
         let mut inner = self.lock();
         let found: Vec<Arc<Value>> = match which {
             IndexFilter::All(ns) => inner.in_namespace(r, ns).cloned().collect(),
-            IndexFilter::Named(ns, name) => inner.object(r, &key(ns, name)).cloned().into_iter().collect(),
+            IndexFilter::Named(ns, name) => inner
+                .object(r, &key(ns, name))
+                .cloned()
+                .into_iter()
+                .collect(),
             IndexFilter::OnNode(ns, node) => {
-                let keys = inner.pods_on.get(node).into_iter().flatten().filter(|key| ns.is_none_or(|ns| key.0 == ns));
-                keys.filter_map(|key| inner.object(r, key)).cloned().collect()
+                let keys = inner
+                    .pods_on
+                    .get(node)
+                    .into_iter()
+                    .flatten()
+                    .filter(|key| ns.is_none_or(|ns| key.0 == ns));
+                keys.filter_map(|key| inner.object(r, key))
+                    .cloned()
+                    .collect()
             }
         };
         inner.read += found.len() as u64;
@@ -192,26 +223,48 @@ impl Store {
 
     /// Stores a new object as a controller would, status included; fills in server-owned fields.
     pub fn create(&self, r: &ResourceType, obj: Value) -> Result<Arc<Value>, ApiError> {
-        self.create_with(r, obj, Edit { scope: Scope::Whole, dry_run: false })
+        self.create_with(
+            r,
+            obj,
+            Edit {
+                scope: Scope::Whole,
+                dry_run: false,
+            },
+        )
     }
 
     /// Stores a new object.
-    pub fn create_with(&self, r: &ResourceType, mut obj: Value, how: Edit) -> Result<Arc<Value>, ApiError> {
+    pub fn create_with(
+        &self,
+        r: &ResourceType,
+        mut obj: Value,
+        how: Edit,
+    ) -> Result<Arc<Value>, ApiError> {
         let mut inner = self.lock();
         let meta = metadata(&mut obj);
-        let name = match (meta.get("name").and_then(Value::as_str), meta.get("generateName").and_then(Value::as_str)) {
+        let name = match (
+            meta.get("name").and_then(Value::as_str),
+            meta.get("generateName").and_then(Value::as_str),
+        ) {
             (Some(name), _) if !name.is_empty() => name.to_owned(),
             (_, Some(prefix)) if !prefix.is_empty() => format!("{prefix}{}", inner.rng.suffix()),
             _ => {
                 return Err(ApiError::invalid(
                     r,
                     "",
-                    &[super::StatusCause::new("FieldValueRequired", "metadata.name", NAME_REQUIRED)],
+                    &[super::StatusCause::new(
+                        "FieldValueRequired",
+                        "metadata.name",
+                        NAME_REQUIRED,
+                    )],
                 ));
             }
         };
         meta.insert("name".to_owned(), json!(name));
-        let ns = meta.get("namespace").and_then(Value::as_str).map(str::to_owned);
+        let ns = meta
+            .get("namespace")
+            .and_then(Value::as_str)
+            .map(str::to_owned);
         let key = key(ns.as_deref().filter(|_| r.namespaced), &name);
         if inner.object(r, &key).is_some() {
             return Err(ApiError::already_exists(r, &name));
@@ -220,29 +273,38 @@ impl Store {
         Ok(self.put(&mut inner, r, key, object, how).0)
     }
 
-    /// Imports an object from another server. Keeps its uid, age and generation; only the resourceVersion is new.
+    /// Imports an object from another server. Keeps its uid, age and generation; only the
+    /// resourceVersion is new.
     pub fn restore(&self, r: &ResourceType, mut object: Value) -> Arc<Value> {
         let observed = object["status"]["observedGeneration"].clone();
         let meta = metadata(&mut object);
-        meta.entry("creationTimestamp").or_insert_with(|| json!(rfc3339(self.clock.now())));
+        meta.entry("creationTimestamp")
+            .or_insert_with(|| json!(rfc3339(self.clock.now())));
         // A file may omit the generation; default to the observed one.
         if r.generation && observed.is_i64() {
             meta.entry("generation").or_insert(observed);
         }
         let key = key_of(&object);
-        let how = Edit { scope: Scope::Whole, dry_run: false };
+        let how = Edit {
+            scope: Scope::Whole,
+            dry_run: false,
+        };
         self.put(&mut self.lock(), r, key, object, how).0
     }
 
-    /// Whether objects may be created in a namespace. One that has objects counts, even without a Namespace object.
+    /// Whether objects may be created in a namespace. One that has objects counts, even without a
+    /// Namespace object.
     pub fn has_namespace(&self, ns: &str) -> bool {
         let inner = self.lock();
         let mut namespaced = resources::ALL.iter().filter(|r| r.namespaced);
-        inner.object(&resources::NAMESPACES, &key(None, ns)).is_some()
+        inner
+            .object(&resources::NAMESPACES, &key(None, ns))
+            .is_some()
             || namespaced.any(|r| inner.in_namespace(r, Some(ns)).next().is_some())
     }
 
-    /// Modifies an object as a controller would, status included. A no-op keeps the resourceVersion.
+    /// Modifies an object as a controller would, status included. A no-op keeps the
+    /// resourceVersion.
     pub fn modify(
         &self,
         r: &ResourceType,
@@ -250,16 +312,22 @@ impl Store {
         name: &str,
         f: impl FnOnce(&mut Value),
     ) -> Result<Arc<Value>, ApiError> {
-        let how = Edit { scope: Scope::Whole, dry_run: false };
+        let how = Edit {
+            scope: Scope::Whole,
+            dry_run: false,
+        };
         let edited = self.edit(r, ns, name, how, |current| {
-            let mut object = current.cloned().ok_or_else(|| ApiError::not_found(r, name))?;
+            let mut object = current
+                .cloned()
+                .ok_or_else(|| ApiError::not_found(r, name))?;
             f(&mut object);
             Ok(object)
         })?;
         Ok(edited.0)
     }
 
-    /// Replaces or creates an object with the result of `f`. `f` runs under the lock, so it must not call the store.
+    /// Replaces or creates an object with the result of `f`. `f` runs under the lock, so it must
+    /// not call the store.
     pub fn edit(
         &self,
         r: &ResourceType,
@@ -291,8 +359,22 @@ impl Store {
     }
 
     /// Deletes an object, or marks it when finalizers or a pod's grace period hold it.
-    pub fn delete(&self, r: &ResourceType, ns: Option<&str>, name: &str, pre: &Preconditions) -> Result<Deleted, ApiError> {
-        self.delete_with(r, ns, name, &Removal { preconditions: pre.clone(), ..Removal::default() })
+    pub fn delete(
+        &self,
+        r: &ResourceType,
+        ns: Option<&str>,
+        name: &str,
+        pre: &Preconditions,
+    ) -> Result<Deleted, ApiError> {
+        self.delete_with(
+            r,
+            ns,
+            name,
+            &Removal {
+                preconditions: pre.clone(),
+                ..Removal::default()
+            },
+        )
     }
 
     /// The resourceVersion of the newest write, to wake controllers.
@@ -316,22 +398,44 @@ impl Store {
     }
 
     /// Changes of all resources after a resourceVersion, oldest first, at most `limit`.
-    pub fn changes_since(&self, revision: u64, limit: usize) -> Result<Vec<Arc<StoreChange>>, ApiError> {
+    pub fn changes_since(
+        &self,
+        revision: u64,
+        limit: usize,
+    ) -> Result<Vec<Arc<StoreChange>>, ApiError> {
         let inner = self.lock();
         let newest = inner.log.revision();
         let changes = inner.log.since(revision).map_err(|Compacted { oldest }| {
-            ApiError::expired(format!("too old resource version: {revision} ({oldest}, newest {newest})"))
+            ApiError::expired(format!(
+                "too old resource version: {revision} ({oldest}, newest {newest})"
+            ))
         })?;
         Ok(changes.take(limit).cloned().collect())
     }
 
-    /// Objects of a resource as they were at a resourceVersion (now, when `at` is none), and that resourceVersion.
-    pub fn snapshot(&self, r: &ResourceType, ns: Option<&str>, at: Option<u64>) -> Result<(u64, Vec<Arc<Value>>), ApiError> {
-        let Some(at) = at.filter(|at| *at < self.revision()) else { return Ok(self.among(r, IndexFilter::All(ns))) };
+    /// Objects of a resource as they were at a resourceVersion (now, when `at` is none), and that
+    /// resourceVersion.
+    pub fn snapshot(
+        &self,
+        r: &ResourceType,
+        ns: Option<&str>,
+        at: Option<u64>,
+    ) -> Result<(u64, Vec<Arc<Value>>), ApiError> {
+        let Some(at) = at.filter(|at| *at < self.revision()) else {
+            return Ok(self.among(r, IndexFilter::All(ns)));
+        };
         let inner = self.lock();
-        let later = inner.log.since(at).map_err(|_| ApiError::expired(PROVIDED_CONTINUE_EXPIRED))?;
-        let mut then: BTreeMap<Key, Arc<Value>> = inner.in_namespace(r, ns).map(|o| (key_of(o), o.clone())).collect();
-        for change in later.rev().filter(|c| c.resource == *r && ns.is_none_or(|ns| c.object["metadata"]["namespace"] == ns)) {
+        let later = inner
+            .log
+            .since(at)
+            .map_err(|_| ApiError::expired(PROVIDED_CONTINUE_EXPIRED))?;
+        let mut then: BTreeMap<Key, Arc<Value>> = inner
+            .in_namespace(r, ns)
+            .map(|o| (key_of(o), o.clone()))
+            .collect();
+        for change in later.rev().filter(|c| {
+            c.resource == *r && ns.is_none_or(|ns| c.object["metadata"]["namespace"] == ns)
+        }) {
             match &change.previous {
                 Some(previous) => then.insert(key_of(previous), previous.clone()),
                 None => then.remove(&key_of(&change.object)),
@@ -344,7 +448,14 @@ impl Store {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn admit_new(&self, inner: &mut StoreState, r: &ResourceType, key: &Key, mut object: Value, how: Edit) -> Value {
+    fn admit_new(
+        &self,
+        inner: &mut StoreState,
+        r: &ResourceType,
+        key: &Key,
+        mut object: Value,
+        how: Edit,
+    ) -> Value {
         clear_server_owned(&mut object);
         if how.scope == Scope::Main {
             begin_status(r, &mut object, &key.1);
@@ -359,7 +470,10 @@ impl Store {
         }
         meta.insert("name".to_owned(), json!(key.1));
         meta.insert("uid".to_owned(), json!(inner.rng.uuid()));
-        meta.insert("creationTimestamp".to_owned(), json!(rfc3339(self.clock.now())));
+        meta.insert(
+            "creationTimestamp".to_owned(),
+            json!(rfc3339(self.clock.now())),
+        );
         bump_generation(r, &mut object);
         object
     }
@@ -395,15 +509,21 @@ impl Store {
         } else {
             table.insert(key, object.clone());
         }
-        inner.log.push(StoreChange { revision, resource: *r, kind, object: object.clone(), previous });
+        inner.log.push(StoreChange {
+            revision,
+            resource: *r,
+            kind,
+            object: object.clone(),
+            previous,
+        });
         self.newest.send_replace(revision);
         (object, outcome)
     }
 }
 
 const NAME_REQUIRED: &str = "Required value: name or generateName is required";
-const PROVIDED_CONTINUE_EXPIRED: &str = "The provided continue parameter is too old to display a consistent list result. \
-    You can start a new list without the continue parameter.";
+const PROVIDED_CONTINUE_EXPIRED: &str = "The provided continue parameter is too old to display a \
+     consistent list result. You can start a new list without the continue parameter.";
 
 impl StoreState {
     fn table(&self, r: &ResourceType) -> Option<&BTreeMap<Key, Arc<Value>>> {
@@ -414,7 +534,11 @@ impl StoreState {
         self.table(r)?.get(key)
     }
 
-    fn in_namespace(&self, r: &ResourceType, ns: Option<&str>) -> impl Iterator<Item = &Arc<Value>> {
+    fn in_namespace(
+        &self,
+        r: &ResourceType,
+        ns: Option<&str>,
+    ) -> impl Iterator<Item = &Arc<Value>> {
         let start = key(ns, "");
         self.table(r)
             .into_iter()
@@ -424,12 +548,20 @@ impl StoreState {
     }
 
     fn note_pod(&mut self, key: &Key, pod: &Value, previous: Option<&Value>, removed: bool) {
-        let node = |pod: &Value| pod["spec"]["nodeName"].as_str().unwrap_or_default().to_owned();
+        let node = |pod: &Value| {
+            pod["spec"]["nodeName"]
+                .as_str()
+                .unwrap_or_default()
+                .to_owned()
+        };
         if let Some(pods) = previous.and_then(|previous| self.pods_on.get_mut(&node(previous))) {
             pods.remove(key);
         }
         if !removed {
-            self.pods_on.entry(node(pod)).or_default().insert(key.clone());
+            self.pods_on
+                .entry(node(pod))
+                .or_default()
+                .insert(key.clone());
         }
         if removed || !pod["metadata"]["deletionTimestamp"].is_string() {
             self.terminating.remove(key);
@@ -445,16 +577,25 @@ pub(super) fn key(ns: Option<&str>, name: &str) -> Key {
 
 fn key_of(object: &Value) -> Key {
     let meta = &object["metadata"];
-    key(meta["namespace"].as_str(), meta["name"].as_str().unwrap_or_default())
+    key(
+        meta["namespace"].as_str(),
+        meta["name"].as_str().unwrap_or_default(),
+    )
 }
 
-fn refuse_strangers(r: &ResourceType, name: &str, old: &Value, new: &Value) -> Result<(), ApiError> {
+fn refuse_strangers(
+    r: &ResourceType,
+    name: &str,
+    old: &Value,
+    new: &Value,
+) -> Result<(), ApiError> {
     let old = &old["metadata"];
     let new = &new["metadata"];
     if new["uid"].is_string() && new["uid"] != old["uid"] {
         let want = new["uid"].as_str().unwrap_or_default();
         let have = old["uid"].as_str().unwrap_or_default();
-        let why = format!("Precondition failed: UID in precondition: {want}, UID in object meta: {have}");
+        let why =
+            format!("Precondition failed: UID in precondition: {want}, UID in object meta: {have}");
         return Err(ApiError::conflict(r, name, &why));
     }
     let version = new["resourceVersion"].as_str().unwrap_or_default();
@@ -462,7 +603,8 @@ fn refuse_strangers(r: &ResourceType, name: &str, old: &Value, new: &Value) -> R
         return Err(ApiError::conflict(
             r,
             name,
-            "the object has been modified; please apply your changes to the latest version and try again",
+            "the object has been modified; please apply your changes to the latest version and \
+             try again",
         ));
     }
     Ok(())
@@ -490,7 +632,9 @@ fn keep_other_part(r: &ResourceType, scope: Scope, old: &Value, new: &mut Value)
 }
 
 fn copy_key(from: &Value, to: &mut Value, key: &str) {
-    let Some(object) = to.as_object_mut() else { return };
+    let Some(object) = to.as_object_mut() else {
+        return;
+    };
     match from.get(key) {
         Some(value) => object.insert(key.to_owned(), value.clone()),
         None => object.remove(key),

@@ -4,7 +4,10 @@ use serde_json::Value;
 
 /// One served resource (group, version and plural name its path).
 #[derive(Clone, Copy, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "discovery states each of them on its own")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "discovery states each of them on its own"
+)]
 pub struct ResourceType {
     /// API group; empty for the core group.
     pub group: &'static str,
@@ -56,12 +59,20 @@ pub enum Cell {
 impl ResourceType {
     /// `plural.group`, or just the plural in the core group.
     pub fn qualified(&self) -> String {
-        if self.group.is_empty() { self.plural.to_owned() } else { format!("{}.{}", self.plural, self.group) }
+        if self.group.is_empty() {
+            self.plural.to_owned()
+        } else {
+            format!("{}.{}", self.plural, self.group)
+        }
     }
 
     /// The `apiVersion` of its objects.
     pub fn api_version(&self) -> String {
-        if self.group.is_empty() { self.version.to_owned() } else { format!("{}/{}", self.group, self.version) }
+        if self.group.is_empty() {
+            self.version.to_owned()
+        } else {
+            format!("{}/{}", self.group, self.version)
+        }
     }
 
     /// Whether both name the same table of objects, whatever the version.

@@ -5,7 +5,9 @@ use serde_json::{Value, json};
 
 use super::meta::{bump_generation, has_finalizers, may_vanish, metadata, str_at};
 use super::objects::{Key, key};
-use super::{ApiError, Deleted, Edit, Removal, ResourceType, Scope, Store, WriteOutcome, resources};
+use super::{
+    ApiError, Deleted, Edit, Removal, ResourceType, Scope, Store, WriteOutcome, resources,
+};
 use crate::clock::rfc3339;
 
 /// The default pod grace period.
@@ -13,12 +15,25 @@ const DEFAULT_GRACE_SECONDS: i64 = 30;
 
 impl Store {
     /// Deletes an object, or marks it when finalizers or a pod's grace period hold it.
-    pub fn delete_with(&self, r: &ResourceType, ns: Option<&str>, name: &str, how: &Removal) -> Result<Deleted, ApiError> {
+    pub fn delete_with(
+        &self,
+        r: &ResourceType,
+        ns: Option<&str>,
+        name: &str,
+        how: &Removal,
+    ) -> Result<Deleted, ApiError> {
         let mut inner = self.lock();
         let key = key(ns, name);
-        let old = inner.object(r, &key).cloned().ok_or_else(|| ApiError::not_found(r, name))?;
+        let old = inner
+            .object(r, &key)
+            .cloned()
+            .ok_or_else(|| ApiError::not_found(r, name))?;
         how.preconditions.check(r, name, &old)?;
-        let grace = if *r == resources::PODS { pod_grace(&old, how.grace_seconds) } else { 0 };
+        let grace = if *r == resources::PODS {
+            pod_grace(&old, how.grace_seconds)
+        } else {
+            0
+        };
         let current = old["metadata"]["deletionGracePeriodSeconds"].as_i64();
         let already = old["metadata"]["deletionTimestamp"].is_string();
         // A second deletion can only shorten the wait.
@@ -30,16 +45,25 @@ impl Store {
             bump_generation(r, &mut object);
         }
         let meta = metadata(&mut object);
-        meta.insert("deletionTimestamp".to_owned(), json!(rfc3339(self.clock().now() + TimeDelta::seconds(grace))));
+        meta.insert(
+            "deletionTimestamp".to_owned(),
+            json!(rfc3339(self.clock().now() + TimeDelta::seconds(grace))),
+        );
         meta.insert("deletionGracePeriodSeconds".to_owned(), json!(grace));
-        let how = Edit { scope: Scope::Whole, dry_run: how.dry_run };
+        let how = Edit {
+            scope: Scope::Whole,
+            dry_run: how.dry_run,
+        };
         Ok(match self.put(&mut inner, r, key, object, how) {
             (object, WriteOutcome::Removed) => Deleted::Gone(object),
-            (object, WriteOutcome::Created | WriteOutcome::Changed | WriteOutcome::Unchanged) => Deleted::Terminating(object),
+            (object, WriteOutcome::Created | WriteOutcome::Changed | WriteOutcome::Unchanged) => {
+                Deleted::Terminating(object)
+            }
         })
     }
 
-    /// Runs indefinitely, removing pods whose grace period is over. Skips pods for which `held` is true (unresponsive node).
+    /// Runs indefinitely, removing pods whose grace period is over. Skips pods for which `held` is
+    /// true (unresponsive node).
     ///
     /// Run one alongside the controllers: it is the part of the kubelet that confirms termination.
     pub async fn end_pods(&self, held: impl Fn(&Store, &Value) -> bool) {
@@ -66,8 +90,11 @@ impl Store {
         let terminating: Vec<Key> = self.lock().terminating.iter().cloned().collect();
         let mut next = None;
         for (ns, name) in terminating {
-            let Some(pod) = self.get(&resources::PODS, Some(&ns), &name) else { continue };
-            let until = DateTime::parse_from_rfc3339(str_at(&pod, "/metadata/deletionTimestamp")).unwrap_or_default();
+            let Some(pod) = self.get(&resources::PODS, Some(&ns), &name) else {
+                continue;
+            };
+            let until = DateTime::parse_from_rfc3339(str_at(&pod, "/metadata/deletionTimestamp"))
+                .unwrap_or_default();
             if held(self, &pod) || has_finalizers(&pod) {
                 continue;
             }
@@ -89,6 +116,8 @@ fn pod_grace(pod: &Value, asked: Option<i64>) -> i64 {
     if over || str_at(pod, "/spec/nodeName").is_empty() {
         return 0;
     }
-    let own = pod.pointer("/spec/terminationGracePeriodSeconds").and_then(Value::as_i64);
+    let own = pod
+        .pointer("/spec/terminationGracePeriodSeconds")
+        .and_then(Value::as_i64);
     asked.or(own).unwrap_or(DEFAULT_GRACE_SECONDS).max(0)
 }

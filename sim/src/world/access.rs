@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 use super::shape::{CcoMode, MirrorShape};
 use super::{BuildContext, ObjectDraft};
 use crate::store::resources::{
-    AUTHENTICATIONS, CLOUDCREDENTIALS, CREDENTIALSREQUESTS, IMAGECONTENTSOURCEPOLICIES, IMAGEDIGESTMIRRORSETS, SECRETS,
+    AUTHENTICATIONS, CLOUDCREDENTIALS, CREDENTIALSREQUESTS, IMAGECONTENTSOURCEPOLICIES,
+    IMAGEDIGESTMIRRORSETS, SECRETS,
 };
 
 /// The namespace of CredentialsRequests.
@@ -13,10 +14,30 @@ const REQUESTS: &str = "openshift-cloud-credential-operator";
 
 /// Components that need credentials: request, namespace and name of the Secret, service account.
 const COMPONENTS: [(&str, &str, &str, &str); 5] = [
-    ("openshift-image-registry", "openshift-image-registry", "installer-cloud-credentials", "registry"),
-    ("openshift-ingress", "openshift-ingress-operator", "cloud-credentials", "ingress-operator"),
-    ("openshift-machine-api", "openshift-machine-api", "cloud-credentials", "machine-api-controllers"),
-    ("openshift-cluster-csi-drivers", "openshift-cluster-csi-drivers", "csi-cloud-credentials", "csi-driver-operator"),
+    (
+        "openshift-image-registry",
+        "openshift-image-registry",
+        "installer-cloud-credentials",
+        "registry",
+    ),
+    (
+        "openshift-ingress",
+        "openshift-ingress-operator",
+        "cloud-credentials",
+        "ingress-operator",
+    ),
+    (
+        "openshift-machine-api",
+        "openshift-machine-api",
+        "cloud-credentials",
+        "machine-api-controllers",
+    ),
+    (
+        "openshift-cluster-csi-drivers",
+        "openshift-cluster-csi-drivers",
+        "csi-cloud-credentials",
+        "csi-driver-operator",
+    ),
     (
         "openshift-cloud-network-config-controller",
         "openshift-network-operator",
@@ -29,23 +50,41 @@ pub(super) fn drafts(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
     let mut all = vec![credentials(plan), authentication(plan)];
     all.extend(root_secret(plan));
     all.extend(requests(plan));
-    all.extend(plan.shape.mirrors.iter().enumerate().map(|(index, mirror)| mirrored(index, mirror)));
+    all.extend(
+        plan.shape
+            .mirrors
+            .iter()
+            .enumerate()
+            .map(|(index, mirror)| mirrored(index, mirror)),
+    );
     all
 }
 
 fn credentials(plan: &BuildContext<'_>) -> ObjectDraft {
     let shape = &plan.shape.credentials;
-    let spec = json!({ "credentialsMode": shape.mode.text(), "logLevel": "Normal", "managementState": "Managed" });
+    let spec = json!({
+        "credentialsMode": shape.mode.text(),
+        "logLevel": "Normal",
+        "managementState": "Managed",
+    });
     let mut object = json!({ "metadata": { "name": "cluster" }, "spec": spec, "status": {} });
     if !shape.upgradeable_to.is_empty() {
-        object["metadata"]["annotations"] = json!({ "cloudcredential.openshift.io/upgradeable-to": shape.upgradeable_to });
+        object["metadata"]["annotations"] =
+            json!({ "cloudcredential.openshift.io/upgradeable-to": shape.upgradeable_to });
     }
     ObjectDraft::new(CLOUDCREDENTIALS, object)
 }
 
 fn authentication(plan: &BuildContext<'_>) -> ObjectDraft {
-    let spec = json!({ "type": "", "oauthMetadata": { "name": "" }, "serviceAccountIssuer": plan.shape.credentials.issuer });
-    ObjectDraft::new(AUTHENTICATIONS, json!({ "metadata": { "name": "cluster" }, "spec": spec, "status": {} }))
+    let spec = json!({
+        "type": "",
+        "oauthMetadata": { "name": "" },
+        "serviceAccountIssuer": plan.shape.credentials.issuer,
+    });
+    ObjectDraft::new(
+        AUTHENTICATIONS,
+        json!({ "metadata": { "name": "cluster" }, "spec": spec, "status": {} }),
+    )
 }
 
 /// The cloud's root credentials, which an administrator may have removed or never provided.
@@ -55,20 +94,36 @@ fn root_secret(plan: &BuildContext<'_>) -> Option<ObjectDraft> {
     let name = plan.shape.platform.root_secret().filter(|_| kept)?;
     Some(ObjectDraft::new(
         SECRETS,
-        json!({ "metadata": { "name": name, "namespace": "kube-system" }, "type": "Opaque", "data": {} }),
+        json!({
+            "metadata": { "name": name, "namespace": "kube-system" },
+            "type": "Opaque",
+            "data": {},
+        }),
     ))
 }
 
 fn requests(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
-    let Some(kind) = plan.shape.platform.provider_spec() else { return vec![] };
+    let Some(kind) = plan.shape.platform.provider_spec() else {
+        return vec![];
+    };
     let request = |(name, namespace, secret, account): (&str, &str, &str, &str)| {
         let provider = json!({ "apiVersion": "cloudcredential.openshift.io/v1", "kind": kind });
-        let spec = json!({ "secretRef": { "namespace": namespace, "name": secret }, "serviceAccountNames": [account],
-            "providerSpec": provider });
+        let spec = json!({
+            "secretRef": { "namespace": namespace, "name": secret },
+            "serviceAccountNames": [account],
+            "providerSpec": provider,
+        });
         let object = json!({ "metadata": { "name": name, "namespace": REQUESTS }, "spec": spec,
             "status": { "provisioned": true, "lastSyncGeneration": 1 } });
-        let secret = json!({ "metadata": { "name": secret, "namespace": namespace }, "type": "Opaque", "data": {} });
-        [ObjectDraft::new(CREDENTIALSREQUESTS, object), ObjectDraft::new(SECRETS, secret)]
+        let secret = json!({
+            "metadata": { "name": secret, "namespace": namespace },
+            "type": "Opaque",
+            "data": {},
+        });
+        [
+            ObjectDraft::new(CREDENTIALSREQUESTS, object),
+            ObjectDraft::new(SECRETS, secret),
+        ]
     };
     COMPONENTS.into_iter().flat_map(request).collect()
 }
@@ -82,5 +137,8 @@ fn mirrored(index: usize, mirror: &MirrorShape) -> ObjectDraft {
             json!({ "metadata": metadata, "spec": { "repositoryDigestMirrors": entry } }),
         );
     }
-    ObjectDraft::new(IMAGEDIGESTMIRRORSETS, json!({ "metadata": metadata, "spec": { "imageDigestMirrors": entry } }))
+    ObjectDraft::new(
+        IMAGEDIGESTMIRRORSETS,
+        json!({ "metadata": metadata, "spec": { "imageDigestMirrors": entry } }),
+    )
 }

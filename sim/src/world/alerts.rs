@@ -26,23 +26,51 @@ struct SimAlert {
 pub(crate) fn active(store: &Store, extra: &[AlertShape]) -> Vec<Value> {
     let now = store.clock().now();
     let mut all = vec![watchdog(store)];
-    all.extend(store.list(&CLUSTEROPERATORS).iter().flat_map(|o| of_operator(o)));
+    all.extend(
+        store
+            .list(&CLUSTEROPERATORS)
+            .iter()
+            .flat_map(|o| of_operator(o)),
+    );
     all.extend(store.list(&NODES).iter().flat_map(|n| of_node(n)));
     all.extend(store.list(&PDBS).iter().filter_map(|b| of_budget(b)));
-    all.extend(store.get(&CLUSTERVERSIONS, None, "version").iter().filter_map(|v| not_upgradeable(v)));
+    all.extend(
+        store
+            .get(&CLUSTERVERSIONS, None, "version")
+            .iter()
+            .filter_map(|v| not_upgradeable(v)),
+    );
     let mut listed: Vec<Value> = all.iter().map(|a| a.to_value(now)).collect();
-    listed.extend(extra.iter().filter_map(|a| scripted(a, store.clock().epoch(), now)));
+    listed.extend(
+        extra
+            .iter()
+            .filter_map(|a| scripted(a, store.clock().epoch(), now)),
+    );
     listed
 }
 
 impl SimAlert {
     fn to_value(&self, now: DateTime<Utc>) -> Value {
-        let mut labels: Map<String, Value> = self.labels.iter().map(|(k, v)| ((*k).to_owned(), json!(v))).collect();
+        let mut labels: Map<String, Value> = self
+            .labels
+            .iter()
+            .map(|(k, v)| ((*k).to_owned(), json!(v)))
+            .collect();
         labels.insert("alertname".into(), json!(self.name));
         labels.insert("severity".into(), json!(self.severity));
-        let state = if now - self.since >= self.hold { "firing" } else { "pending" };
+        let state = if now - self.since >= self.hold {
+            "firing"
+        } else {
+            "pending"
+        };
         let annotations = json!({ "summary": self.summary });
-        json!({ "labels": labels, "annotations": annotations, "state": state, "activeAt": rfc3339(self.since), "value": "1e+00" })
+        json!({
+            "labels": labels,
+            "annotations": annotations,
+            "state": state,
+            "activeAt": rfc3339(self.since),
+            "value": "1e+00",
+        })
     }
 }
 
@@ -54,17 +82,25 @@ fn watchdog(store: &Store) -> SimAlert {
         since: store.clock().epoch(),
         hold: TimeDelta::zero(),
         labels: vec![("namespace", "openshift-monitoring".into())],
-        summary: "An alert that should always be firing to certify that Alertmanager is working properly.".into(),
+        summary: "An alert that should always be firing to certify that Alertmanager is working \
+             properly."
+            .into(),
     }
 }
 
 /// When a condition entered this status.
 fn holds(object: &Value, kind: &str, status: &str) -> Option<DateTime<Utc>> {
-    condition(object, kind).filter(|c| c["status"] == status).and_then(|c| time(c, "/lastTransitionTime"))
+    condition(object, kind)
+        .filter(|c| c["status"] == status)
+        .and_then(|c| time(c, "/lastTransitionTime"))
 }
 
 fn of_operator(operator: &Value) -> Vec<SimAlert> {
-    let of = |kind: &str, status: &str, alert: (&'static str, &'static str), minutes: i64, what: &str| {
+    let of = |kind: &str,
+              status: &str,
+              alert: (&'static str, &'static str),
+              minutes: i64,
+              what: &str| {
         let since = holds(operator, kind, status)?;
         let reason = condition(operator, kind).map_or("", |c| text(c, "/reason"));
         Some(SimAlert {
@@ -77,11 +113,26 @@ fn of_operator(operator: &Value) -> Vec<SimAlert> {
                 ("name", name(operator).into()),
                 ("reason", reason.into()),
             ],
-            summary: format!("Cluster operator {} has been {what} for {minutes} minutes.", name(operator)),
+            summary: format!(
+                "Cluster operator {} has been {what} for {minutes} minutes.",
+                name(operator)
+            ),
         })
     };
-    let down = of("Available", "False", ("ClusterOperatorDown", "critical"), 10, "unavailable");
-    let degraded = of("Degraded", "True", ("ClusterOperatorDegraded", "warning"), 30, "degraded");
+    let down = of(
+        "Available",
+        "False",
+        ("ClusterOperatorDown", "critical"),
+        10,
+        "unavailable",
+    );
+    let degraded = of(
+        "Degraded",
+        "True",
+        ("ClusterOperatorDegraded", "warning"),
+        30,
+        "degraded",
+    );
     down.into_iter().chain(degraded).collect()
 }
 
@@ -104,8 +155,12 @@ fn of_node(node: &Value) -> Vec<SimAlert> {
             severity: "warning",
             since: cordoned_at(node).unwrap_or(DateTime::UNIX_EPOCH) + TimeDelta::hours(1),
             hold: TimeDelta::zero(),
-            labels: vec![("namespace", "openshift-machine-config-operator".into()), ("exported_node", name(node).into())],
-            summary: "Drain failed on a node, updates may be blocked. For more details check MachineConfigController pod logs."
+            labels: vec![
+                ("namespace", "openshift-machine-config-operator".into()),
+                ("exported_node", name(node).into()),
+            ],
+            summary: "Drain failed on a node, updates may be blocked. For more details check \
+                 MachineConfigController pod logs."
                 .into(),
         });
     }
@@ -115,7 +170,10 @@ fn of_node(node: &Value) -> Vec<SimAlert> {
 /// When a node was cordoned for its drain.
 fn cordoned_at(node: &Value) -> Option<DateTime<Utc>> {
     let taints = node["spec"]["taints"].as_array()?;
-    taints.iter().find(|t| t["key"] == "node.kubernetes.io/unschedulable").and_then(|t| time(t, "/timeAdded"))
+    taints
+        .iter()
+        .find(|t| t["key"] == "node.kubernetes.io/unschedulable")
+        .and_then(|t| time(t, "/timeAdded"))
 }
 
 fn of_budget(budget: &Value) -> Option<SimAlert> {
@@ -125,16 +183,29 @@ fn of_budget(budget: &Value) -> Option<SimAlert> {
     let desired = count("desiredHealthy");
     let since = holds(budget, "DisruptionAllowed", "False").filter(|_| expected > 0)?;
     let (alert, severity, minutes, what) = if healthy < desired {
-        ("PodDisruptionBudgetLimit", "critical", 15, "below the minimum that its disruption budget allows")
+        (
+            "PodDisruptionBudgetLimit",
+            "critical",
+            15,
+            "below the minimum that its disruption budget allows",
+        )
     } else {
-        ("PodDisruptionBudgetAtLimit", "warning", 60, "at the minimum that its disruption budget allows")
+        (
+            "PodDisruptionBudgetAtLimit",
+            "warning",
+            60,
+            "at the minimum that its disruption budget allows",
+        )
     };
     Some(SimAlert {
         name: alert,
         severity,
         since,
         hold: TimeDelta::minutes(minutes),
-        labels: vec![("namespace", namespace(budget).into()), ("poddisruptionbudget", name(budget).into())],
+        labels: vec![
+            ("namespace", namespace(budget).into()),
+            ("poddisruptionbudget", name(budget).into()),
+        ],
         summary: format!("The number of healthy pods is {what}."),
     })
 }
@@ -146,8 +217,14 @@ fn not_upgradeable(version: &Value) -> Option<SimAlert> {
         severity: "info",
         since,
         hold: TimeDelta::minutes(60),
-        labels: vec![("namespace", "openshift-cluster-version".into()), ("name", "version".into())],
-        summary: "One or more cluster operators have been blocking minor version cluster upgrades for at least an hour.".into(),
+        labels: vec![
+            ("namespace", "openshift-cluster-version".into()),
+            ("name", "version".into()),
+        ],
+        summary:
+            "One or more cluster operators have been blocking minor version cluster upgrades for \
+             at least an hour."
+                .into(),
     })
 }
 
@@ -162,5 +239,11 @@ fn scripted(alert: &AlertShape, epoch: DateTime<Utc>, now: DateTime<Utc>) -> Opt
         labels["namespace"] = json!(alert.namespace);
     }
     let annotations = json!({ "summary": alert.summary });
-    Some(json!({ "labels": labels, "annotations": annotations, "state": "firing", "activeAt": rfc3339(since), "value": "1e+00" }))
+    Some(json!({
+        "labels": labels,
+        "annotations": annotations,
+        "state": "firing",
+        "activeAt": rfc3339(since),
+        "value": "1e+00",
+    }))
 }

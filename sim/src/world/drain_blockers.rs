@@ -6,7 +6,9 @@ use super::config::namespace;
 use super::shape::PodRequests;
 use super::workloads::{POD_AGE, SimWorkload, deployment_drafts, pod_object, start};
 use super::{BuildContext, ObjectDraft};
-use crate::store::resources::{PDBS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, STATEFULSETS};
+use crate::store::resources::{
+    PDBS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, STATEFULSETS,
+};
 
 /// Pods without an owner.
 const BARE: &str = "scratch";
@@ -35,7 +37,11 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>, nodes: &[&String]) -> Vec<Obje
         (DOUBLE, shape.doubly_guarded),
         (UNSYNCED, shape.add_ons.unsynced_budgets),
     ];
-    let mut all: Vec<ObjectDraft> = wanted.iter().filter(|(_, n)| *n > 0).map(|(ns, _)| namespace(ns)).collect();
+    let mut all: Vec<ObjectDraft> = wanted
+        .iter()
+        .filter(|(_, n)| *n > 0)
+        .map(|(ns, _)| namespace(ns))
+        .collect();
     for (index, node) in on(shape.bare_pods) {
         all.push(bare_pod(plan, index, node));
     }
@@ -46,7 +52,11 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>, nodes: &[&String]) -> Vec<Obje
         all.extend(pinned(plan, index, node));
     }
     for (index, node) in on(shape.single_replicas) {
-        let workload = one_replica(SINGLE, &format!("journal-{index}"), Some(json!({ "minAvailable": 1 })));
+        let workload = one_replica(
+            SINGLE,
+            &format!("journal-{index}"),
+            Some(json!({ "minAvailable": 1 })),
+        );
         all.extend(deployment_drafts(plan, &workload, &[&node.to_owned()]));
     }
     for (index, node) in on(shape.doubly_guarded) {
@@ -62,11 +72,25 @@ fn one_replica(ns: &str, name: &str, budget: Option<Value>) -> SimWorkload {
     let namespace = ns.to_owned();
     let name = name.to_owned();
     let role = "worker".to_owned();
-    SimWorkload { namespace, name, replicas: 1, role, grace: 20, requests: PodRequests::default(), budget }
+    SimWorkload {
+        namespace,
+        name,
+        replicas: 1,
+        role,
+        grace: 20,
+        requests: PodRequests::default(),
+        budget,
+    }
 }
 
 fn bare_pod(plan: &BuildContext<'_>, index: usize, node: &str) -> ObjectDraft {
-    let mut pod = pod_object(BARE, &format!("one-off-{index}"), &json!({ "app": "one-off" }), "one-off", 30);
+    let mut pod = pod_object(
+        BARE,
+        &format!("one-off-{index}"),
+        &json!({ "app": "one-off" }),
+        "one-off",
+        30,
+    );
     start(&mut pod, node, &plan.ago(POD_AGE));
     ObjectDraft::new(PODS, pod).aged(POD_AGE)
 }
@@ -76,12 +100,20 @@ fn unsynced(plan: &BuildContext<'_>, index: usize, node: &str) -> [ObjectDraft; 
     let name = format!("nightly-{index}");
     let labels = json!({ "app": format!("nightly-{index}") });
     let mut pod = pod_object(UNSYNCED, &format!("{name}-4xk2p"), &labels, "nightly", 30);
-    pod["metadata"]["ownerReferences"] =
-        json!([{ "apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": plan.infra, "controller": true }]);
+    pod["metadata"]["ownerReferences"] = json!([{
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "name": name,
+        "uid": plan.infra,
+        "controller": true,
+    }]);
     start(&mut pod, node, &plan.ago(POD_AGE));
     let spec = json!({ "maxUnavailable": 1, "selector": { "matchLabels": labels } });
     let budget = json!({ "metadata": { "name": name, "namespace": UNSYNCED }, "spec": spec });
-    [ObjectDraft::new(PODS, pod).aged(POD_AGE), ObjectDraft::new(PDBS, budget)]
+    [
+        ObjectDraft::new(PODS, pod).aged(POD_AGE),
+        ObjectDraft::new(PDBS, budget),
+    ]
 }
 
 fn pinned(plan: &mut BuildContext<'_>, index: usize, node: &str) -> Vec<ObjectDraft> {
@@ -89,7 +121,11 @@ fn pinned(plan: &mut BuildContext<'_>, index: usize, node: &str) -> Vec<ObjectDr
     let mut drafts = deployment_drafts(plan, &workload, &[&node.to_owned()]);
     let selector = json!({ "kubernetes.io/hostname": node });
     for draft in &mut drafts {
-        let spec = if draft.resource == PODS { "/spec" } else { "/spec/template/spec" };
+        let spec = if draft.resource == PODS {
+            "/spec"
+        } else {
+            "/spec/template/spec"
+        };
         if let Some(spec) = draft.object.pointer_mut(spec) {
             spec["nodeSelector"] = selector.clone();
         }
@@ -98,8 +134,14 @@ fn pinned(plan: &mut BuildContext<'_>, index: usize, node: &str) -> Vec<ObjectDr
 }
 
 fn doubly_guarded(plan: &mut BuildContext<'_>, index: usize, node: &str) -> Vec<ObjectDraft> {
-    let workload =
-        SimWorkload { replicas: 2, ..one_replica(DOUBLE, &format!("vault-{index}"), Some(json!({ "maxUnavailable": 1 }))) };
+    let workload = SimWorkload {
+        replicas: 2,
+        ..one_replica(
+            DOUBLE,
+            &format!("vault-{index}"),
+            Some(json!({ "maxUnavailable": 1 })),
+        )
+    };
     let mut drafts = deployment_drafts(plan, &workload, &[&node.to_owned()]);
     let second = drafts.iter().find(|d| d.resource == PDBS).map(|d| {
         let mut object = d.object.clone();
@@ -123,30 +165,60 @@ fn local_set(plan: &BuildContext<'_>, index: usize, node: &str) -> Vec<ObjectDra
     pod["spec"]["nodeSelector"] = json!({ "node-role.kubernetes.io/worker": "" });
     let set = json!({
         "metadata": { "name": name, "namespace": LOCAL, "labels": labels },
-        "spec": { "replicas": 1, "serviceName": name, "selector": { "matchLabels": labels },
-            "template": { "metadata": { "labels": labels }, "spec": pod["spec"] } },
-        "status": { "replicas": 1, "readyReplicas": 1, "availableReplicas": 1, "currentReplicas": 1, "updatedReplicas": 1,
-            "observedGeneration": 1 },
+        "spec": {
+            "replicas": 1,
+            "serviceName": name,
+            "selector": { "matchLabels": labels },
+            "template": { "metadata": { "labels": labels }, "spec": pod["spec"] },
+        },
+        "status": {
+            "replicas": 1,
+            "readyReplicas": 1,
+            "availableReplicas": 1,
+            "currentReplicas": 1,
+            "updatedReplicas": 1,
+            "observedGeneration": 1,
+        },
     });
     start(&mut pod, node, &plan.ago(POD_AGE));
     let mut all = volume(&name, &claim, node);
     all.push(ObjectDraft::new(STATEFULSETS, set));
-    all.push(ObjectDraft::new(PODS, pod).owned_by(&STATEFULSETS, LOCAL, &name).aged(POD_AGE));
+    all.push(
+        ObjectDraft::new(PODS, pod)
+            .owned_by(&STATEFULSETS, LOCAL, &name)
+            .aged(POD_AGE),
+    );
     all
 }
 
 fn volume(name: &str, claim: &str, node: &str) -> Vec<ObjectDraft> {
     let volume = format!("local-{name}");
-    let terms = json!([{ "matchExpressions": [{ "key": "kubernetes.io/hostname", "operator": "In", "values": [node] }] }]);
+    let terms = json!([{
+        "matchExpressions": [{
+            "key": "kubernetes.io/hostname",
+            "operator": "In",
+            "values": [node],
+        }],
+    }]);
     vec![
         ObjectDraft::new(
             PERSISTENTVOLUMES,
             json!({
                 "metadata": { "name": volume },
-                "spec": { "capacity": { "storage": VOLUME_SIZE }, "accessModes": ["ReadWriteOnce"], "storageClassName": "local-disks",
-                    "persistentVolumeReclaimPolicy": "Retain", "volumeMode": "Filesystem", "local": { "path": format!("/mnt/{name}") },
-                    "claimRef": { "kind": "PersistentVolumeClaim", "namespace": LOCAL, "name": claim },
-                    "nodeAffinity": { "required": { "nodeSelectorTerms": terms } } },
+                "spec": {
+                    "capacity": { "storage": VOLUME_SIZE },
+                    "accessModes": ["ReadWriteOnce"],
+                    "storageClassName": "local-disks",
+                    "persistentVolumeReclaimPolicy": "Retain",
+                    "volumeMode": "Filesystem",
+                    "local": { "path": format!("/mnt/{name}") },
+                    "claimRef": {
+                        "kind": "PersistentVolumeClaim",
+                        "namespace": LOCAL,
+                        "name": claim,
+                    },
+                    "nodeAffinity": { "required": { "nodeSelectorTerms": terms } },
+                },
                 "status": { "phase": "Bound" },
             }),
         ),
@@ -154,9 +226,17 @@ fn volume(name: &str, claim: &str, node: &str) -> Vec<ObjectDraft> {
             PERSISTENTVOLUMECLAIMS,
             json!({
                 "metadata": { "name": claim, "namespace": LOCAL },
-                "spec": { "accessModes": ["ReadWriteOnce"], "storageClassName": "local-disks", "volumeName": volume,
-                    "resources": { "requests": { "storage": VOLUME_SIZE } } },
-                "status": { "phase": "Bound", "capacity": { "storage": VOLUME_SIZE }, "accessModes": ["ReadWriteOnce"] },
+                "spec": {
+                    "accessModes": ["ReadWriteOnce"],
+                    "storageClassName": "local-disks",
+                    "volumeName": volume,
+                    "resources": { "requests": { "storage": VOLUME_SIZE } },
+                },
+                "status": {
+                    "phase": "Bound",
+                    "capacity": { "storage": VOLUME_SIZE },
+                    "accessModes": ["ReadWriteOnce"],
+                },
             }),
         ),
     ]

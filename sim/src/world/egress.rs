@@ -1,4 +1,5 @@
-//! Egress IPs, egress firewalls and multicast: each plugin's objects, and the network operator's conversion between them.
+//! Egress IPs, egress firewalls and multicast: each plugin's objects, and the network operator's
+//! conversion between them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +11,10 @@ use super::json::{annotate, annotation, label, name, namespace, put, text};
 use super::nodes::address_of;
 use super::overlays::apply;
 use super::shape::{CniPlugin, Platform};
-use crate::store::resources::{EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, HOSTSUBNETS, NAMESPACES, NETNAMESPACES, NODES};
+use crate::store::resources::{
+    EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, HOSTSUBNETS, NAMESPACES, NETNAMESPACES,
+    NODES,
+};
 use crate::store::{ApiError, Preconditions, ResourceType, Store};
 
 /// Marks an object that the network operator fails to convert.
@@ -26,16 +30,31 @@ const RANGE: &str = "10.0.0.0/16";
 const SAVED_RANGES: &str = "networkoperator.openshift.io/sdn-to-ovn-migration";
 /// On a node in a cloud: the subnet of its interface.
 const CLOUD_RANGE: &str = "cloud.network.openshift.io/egress-ipconfig";
-/// The first minor release that finds a node's range on non-cloud platforms, and converts HostSubnets with a range but no address.
+/// The first minor release that finds a node's range on non-cloud platforms, and converts
+/// HostSubnets with a range but no address.
 const READS_RANGES_SINCE: u64 = 16;
 
 /// Sets up each feature in some namespaces, using the active plugin's kinds.
-pub(super) fn install(store: &Store, plugin: CniPlugin, platform: Platform) -> Result<(), ApiError> {
+pub(super) fn install(
+    store: &Store,
+    plugin: CniPlugin,
+    platform: Platform,
+) -> Result<(), ApiError> {
     let allow = |host: &str| json!({ "type": "Allow", "to": { "dnsName": host } });
     let deny = json!({ "type": "Deny", "to": { "cidrSelector": "0.0.0.0/0" } });
     let all = [
-        ("billing", json!(["10.0.200.1", "10.0.200.2"]), json!([allow("bank.example.com"), deny]), false),
-        ("mail", json!(["10.0.200.3"]), json!([allow("smtp.example.com"), allow("imap.example.com"), deny]), false),
+        (
+            "billing",
+            json!(["10.0.200.1", "10.0.200.2"]),
+            json!([allow("bank.example.com"), deny]),
+            false,
+        ),
+        (
+            "mail",
+            json!(["10.0.200.3"]),
+            json!([allow("smtp.example.com"), allow("imap.example.com"), deny]),
+            false,
+        ),
         ("ticker", Value::Null, Value::Null, true),
     ];
     for (name, ips, rules, has_multicast) in all {
@@ -46,15 +65,24 @@ pub(super) fn install(store: &Store, plugin: CniPlugin, platform: Platform) -> R
             has_multicast.then(|| multicast(plugin, name)),
         ];
         if plugin != CniPlugin::Kuryr {
-            objects.iter().flatten().try_for_each(|object| apply(store, object))?;
+            objects
+                .iter()
+                .flatten()
+                .try_for_each(|object| apply(store, object))?;
         }
     }
     // Workers sort last by name; a compact cluster has none.
     let nodes: Vec<Arc<Value>> = store.list(&NODES).into_iter().rev().take(2).collect();
     for node in &nodes {
         if is_cloud(platform) {
-            let interfaces = json!([{ "interface": "eth0", "ifaddr": { "ipv4": RANGE }, "capacity": { "ipv4": 14 } }]);
-            store.modify(&NODES, None, name(node), |n| annotate(n, CLOUD_RANGE, &interfaces.to_string()))?;
+            let interfaces = json!([{
+                "interface": "eth0",
+                "ifaddr": { "ipv4": RANGE },
+                "capacity": { "ipv4": 14 },
+            }]);
+            store.modify(&NODES, None, name(node), |n| {
+                annotate(n, CLOUD_RANGE, &interfaces.to_string())
+            })?;
         }
         match plugin {
             CniPlugin::Sdn => apply(store, &host_subnet(node, &json!([RANGE])))?,
@@ -65,7 +93,8 @@ pub(super) fn install(store: &Store, plugin: CniPlugin, platform: Platform) -> R
     assign(store)
 }
 
-/// One pass of the network operator over the egress objects. It stops at the first error, and is repeated while the migration lasts.
+/// One pass of the network operator over the egress objects. It stops at the first error, and is
+/// repeated while the migration lasts.
 pub(crate) struct Conversion<'a> {
     pub(crate) store: &'a Store,
     /// `spec.migration.features`.
@@ -78,26 +107,40 @@ impl Conversion<'_> {
     /// The objects to convert; none if the feature is switched off.
     fn list(&self, feature: &str, kind: &ResourceType) -> Vec<Arc<Value>> {
         let mut all = self.store.list(kind);
-        all.retain(|object| self.features[feature] != false && object["metadata"]["annotations"][LOST].is_null());
+        all.retain(|object| {
+            self.features[feature] != false && object["metadata"]["annotations"][LOST].is_null()
+        });
         all
     }
 
     /// Of several policies in a namespace, the last one wins.
     fn firewalls(&self, from: &ResourceType, to: CniPlugin) -> Result<(), ApiError> {
         let all = self.list("egressFirewall", from);
-        let last: BTreeMap<_, _> = all.iter().map(|object| (namespace(object), &object["spec"]["egress"])).collect();
-        last.into_iter().try_for_each(|(within, rules)| apply(self.store, &firewall(to, within, rules)))
+        let last: BTreeMap<_, _> = all
+            .iter()
+            .map(|object| (namespace(object), &object["spec"]["egress"]))
+            .collect();
+        last.into_iter()
+            .try_for_each(|(within, rules)| apply(self.store, &firewall(to, within, rules)))
     }
 
-    /// To OVN-Kubernetes. Egress IPs are moved, not copied: NetNamespaces and HostSubnets are emptied.
+    /// To OVN-Kubernetes. Egress IPs are moved, not copied: NetNamespaces and HostSubnets are
+    /// emptied.
     pub(crate) fn forward(&self) -> Result<(), ApiError> {
         let store = self.store;
         self.firewalls(&EGRESSNETWORKPOLICIES, CniPlugin::Ovn)?;
-        for object in self.list("multicast", &NETNAMESPACES).iter().filter(|o| annotation(o, SDN_MULTICAST) == "true") {
+        for object in self
+            .list("multicast", &NETNAMESPACES)
+            .iter()
+            .filter(|o| annotation(o, SDN_MULTICAST) == "true")
+        {
             apply(store, &multicast(CniPlugin::Ovn, name(object)))?;
         }
         let mut hosts = self.list("egressIP", &HOSTSUBNETS);
-        hosts.retain(|host| has_any(host, "egressIPs") || (self.minor >= READS_RANGES_SINCE && has_any(host, "egressCIDRs")));
+        hosts.retain(|host| {
+            has_any(host, "egressIPs")
+                || (self.minor >= READS_RANGES_SINCE && has_any(host, "egressCIDRs"))
+        });
         if hosts.is_empty() {
             return Ok(());
         }
@@ -109,51 +152,96 @@ impl Conversion<'_> {
             make_assignable(store, name(host), &host["egressCIDRs"])?;
             store.modify(&HOSTSUBNETS, None, name(host), empty)?;
         }
-        for object in self.list("egressIP", &NETNAMESPACES).iter().filter(|o| has_any(o, "egressIPs")) {
-            apply(store, &addresses(CniPlugin::Ovn, name(object), &object["egressIPs"]))?;
+        for object in self
+            .list("egressIP", &NETNAMESPACES)
+            .iter()
+            .filter(|o| has_any(o, "egressIPs"))
+        {
+            apply(
+                store,
+                &addresses(CniPlugin::Ovn, name(object), &object["egressIPs"]),
+            )?;
             store.modify(&NETNAMESPACES, None, name(object), empty)?;
         }
         Ok(())
     }
 
-    /// To OpenShift SDN. Only firewalls can be converted before it runs and has created its NetNamespaces and HostSubnets.
+    /// To OpenShift SDN. Only firewalls can be converted before it runs and has created its
+    /// NetNamespaces and HostSubnets.
     pub(crate) fn back(&self, sdn_runs: bool) -> Result<(), ApiError> {
         let store = self.store;
         self.firewalls(&EGRESSFIREWALLS, CniPlugin::Sdn)?;
         if !sdn_runs {
             return Ok(());
         }
-        for node in store.list(&NODES).iter().filter(|node| store.get(&HOSTSUBNETS, None, name(node)).is_none()) {
+        for node in store
+            .list(&NODES)
+            .iter()
+            .filter(|node| store.get(&HOSTSUBNETS, None, name(node)).is_none())
+        {
             let mut host = host_subnet(node, &Value::Null);
             put(&mut host, "egressCIDRs", Value::Null);
             store.create(&HOSTSUBNETS, host)?;
         }
-        for object in self.list("multicast", &NAMESPACES).iter().filter(|o| annotation(o, OVN_MULTICAST) == "true") {
+        for object in self
+            .list("multicast", &NAMESPACES)
+            .iter()
+            .filter(|o| annotation(o, OVN_MULTICAST) == "true")
+        {
             apply(store, &multicast(CniPlugin::Sdn, name(object)))?;
             store.modify(&NAMESPACES, None, name(object), |n| {
-                put(&mut n["metadata"]["annotations"], OVN_MULTICAST, Value::Null);
+                put(
+                    &mut n["metadata"]["annotations"],
+                    OVN_MULTICAST,
+                    Value::Null,
+                );
             })?;
         }
         for object in self.list("egressIP", &EGRESSIPS) {
-            let selected = text(&object, "/spec/namespaceSelector/matchLabels/kubernetes.io~1metadata.name");
+            let selected = text(
+                &object,
+                "/spec/namespaceSelector/matchLabels/kubernetes.io~1metadata.name",
+            );
             if !store.has_namespace(selected) {
-                return Err(ApiError::bad_request(format!("EgressIP {} selects no namespace by name", name(&object))));
+                return Err(ApiError::bad_request(format!(
+                    "EgressIP {} selects no namespace by name",
+                    name(&object)
+                )));
             }
-            apply(store, &addresses(CniPlugin::Sdn, selected, &object["spec"]["egressIPs"]))?;
+            apply(
+                store,
+                &addresses(CniPlugin::Sdn, selected, &object["spec"]["egressIPs"]),
+            )?;
         }
         let nodes = self.list("egressIP", &NODES);
-        let mut hosts = nodes.iter().filter(|node| label(node, ASSIGNABLE).is_some());
-        let converted = hosts.try_for_each(|node| apply(store, &host_subnet(node, &self.ranges(node)?)));
+        let mut hosts = nodes
+            .iter()
+            .filter(|node| label(node, ASSIGNABLE).is_some());
+        let converted =
+            hosts.try_for_each(|node| apply(store, &host_subnet(node, &self.ranges(node)?)));
         assign(store).and(converted)
     }
 
     /// The ranges that a node may take egress IPs from.
     fn ranges(&self, node: &Value) -> Result<Value, ApiError> {
-        let read = |key, at| serde_json::from_str::<Value>(annotation(node, key)).ok()?.pointer(at).cloned();
+        let read = |key, at| {
+            serde_json::from_str::<Value>(annotation(node, key))
+                .ok()?
+                .pointer(at)
+                .cloned()
+        };
         read(SAVED_RANGES, "/EgressCIDRs")
             .or_else(|| read(CLOUD_RANGE, "/0/ifaddr/ipv4").map(|range| json!([range])))
-            .or_else(|| (is_cloud(self.platform) || self.minor >= READS_RANGES_SINCE).then(|| json!([RANGE])))
-            .ok_or_else(|| ApiError::bad_request(format!("node {} has no annotation {CLOUD_RANGE}", name(node))))
+            .or_else(|| {
+                (is_cloud(self.platform) || self.minor >= READS_RANGES_SINCE)
+                    .then(|| json!([RANGE]))
+            })
+            .ok_or_else(|| {
+                ApiError::bad_request(format!(
+                    "node {} has no annotation {CLOUD_RANGE}",
+                    name(node)
+                ))
+            })
     }
 }
 
@@ -174,7 +262,10 @@ pub(crate) fn forget(store: &Store, plugin: CniPlugin) -> Result<(), ApiError> {
 }
 
 fn is_cloud(platform: Platform) -> bool {
-    matches!(platform, Platform::Aws | Platform::Azure | Platform::Gcp | Platform::OpenStack)
+    matches!(
+        platform,
+        Platform::Aws | Platform::Azure | Platform::Gcp | Platform::OpenStack
+    )
 }
 
 fn has_any(object: &Value, key: &str) -> bool {
@@ -182,31 +273,61 @@ fn has_any(object: &Value, key: &str) -> bool {
 }
 
 fn firewall(plugin: CniPlugin, namespace: &str, rules: &Value) -> Value {
-    let resource = if plugin == CniPlugin::Sdn { &EGRESSNETWORKPOLICIES } else { &EGRESSFIREWALLS };
+    let resource = if plugin == CniPlugin::Sdn {
+        &EGRESSNETWORKPOLICIES
+    } else {
+        &EGRESSFIREWALLS
+    };
     json!({ "apiVersion": format!("{}/{}", resource.group, resource.version), "kind": resource.kind,
         "metadata": { "name": "default", "namespace": namespace }, "spec": { "egress": rules } })
 }
 
 fn addresses(plugin: CniPlugin, namespace: &str, ips: &Value) -> Value {
     if plugin == CniPlugin::Sdn {
-        return json!({ "apiVersion": "network.openshift.io/v1", "kind": "NetNamespace", "metadata": { "name": namespace },
-            "netname": namespace, "egressIPs": ips });
+        return json!({
+            "apiVersion": "network.openshift.io/v1",
+            "kind": "NetNamespace",
+            "metadata": { "name": namespace },
+            "netname": namespace,
+            "egressIPs": ips,
+        });
     }
-    json!({ "apiVersion": "k8s.ovn.org/v1", "kind": "EgressIP", "metadata": { "name": format!("egressip-{namespace}") },
-        "spec": { "egressIPs": ips, "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": namespace } } } })
+    json!({
+        "apiVersion": "k8s.ovn.org/v1",
+        "kind": "EgressIP",
+        "metadata": { "name": format!("egressip-{namespace}") },
+        "spec": {
+            "egressIPs": ips,
+            "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": namespace } },
+        },
+    })
 }
 
 fn multicast(plugin: CniPlugin, namespace: &str) -> Value {
     if plugin == CniPlugin::Sdn {
-        return json!({ "apiVersion": "network.openshift.io/v1", "kind": "NetNamespace",
-            "metadata": { "name": namespace, "annotations": { SDN_MULTICAST: "true" } }, "netname": namespace });
+        return json!({
+            "apiVersion": "network.openshift.io/v1",
+            "kind": "NetNamespace",
+            "metadata": { "name": namespace, "annotations": { SDN_MULTICAST: "true" } },
+            "netname": namespace,
+        });
     }
-    json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace, "annotations": { OVN_MULTICAST: "true" } } })
+    json!({
+        "apiVersion": "v1",
+        "kind": "Namespace",
+        "metadata": { "name": namespace, "annotations": { OVN_MULTICAST: "true" } },
+    })
 }
 
 fn host_subnet(node: &Value, ranges: &Value) -> Value {
-    json!({ "apiVersion": "network.openshift.io/v1", "kind": "HostSubnet", "metadata": { "name": name(node) },
-        "host": name(node), "hostIP": address_of(node), "egressCIDRs": ranges })
+    json!({
+        "apiVersion": "network.openshift.io/v1",
+        "kind": "HostSubnet",
+        "metadata": { "name": name(node) },
+        "host": name(node),
+        "hostIP": address_of(node),
+        "egressCIDRs": ranges,
+    })
 }
 
 /// Lets a node host OVN-Kubernetes egress IPs, and saves its old ranges for rollback.
@@ -214,20 +335,33 @@ fn make_assignable(store: &Store, node: &str, ranges: &Value) -> Result<(), ApiE
     let change = |n: &mut Value| {
         n["metadata"]["labels"][ASSIGNABLE] = json!("");
         if !ranges.is_null() && annotation(n, SAVED_RANGES).is_empty() {
-            annotate(n, SAVED_RANGES, &json!({ "EgressCIDRs": ranges }).to_string());
+            annotate(
+                n,
+                SAVED_RANGES,
+                &json!({ "EgressCIDRs": ranges }).to_string(),
+            );
         }
     };
     store.modify(&NODES, None, node, change).map(drop)
 }
 
-/// Spreads the egress IPs over the hosts that have a range, as the controller of OpenShift SDN does.
+/// Spreads the egress IPs over the hosts that have a range, as the controller of OpenShift SDN
+/// does.
 fn assign(store: &Store) -> Result<(), ApiError> {
     let namespaces = store.list(&NETNAMESPACES);
-    let ips = namespaces.iter().filter_map(|object| object["egressIPs"].as_array()).flatten();
+    let ips = namespaces
+        .iter()
+        .filter_map(|object| object["egressIPs"].as_array())
+        .flatten();
     let mut hosts = store.list(&HOSTSUBNETS);
     hosts.retain(|host| has_any(host, "egressCIDRs"));
     for (position, host) in hosts.iter().rev().enumerate() {
-        let own = ips.clone().skip(position).step_by(hosts.len()).cloned().collect();
+        let own = ips
+            .clone()
+            .skip(position)
+            .step_by(hosts.len())
+            .cloned()
+            .collect();
         store.modify(&HOSTSUBNETS, None, name(host), |h| h["egressIPs"] = own)?;
     }
     Ok(())

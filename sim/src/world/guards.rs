@@ -20,7 +20,10 @@ pub(super) fn drafts(plan: &BuildContext<'_>, masters: &[String]) -> Vec<ObjectD
         }
         let mut budget = json!({
             "metadata": { "name": budget_name(operand), "namespace": ns },
-            "spec": { "minAvailable": masters.len() - 1, "selector": { "matchLabels": { "app": "guard" } } },
+            "spec": {
+                "minAvailable": masters.len() - 1,
+                "selector": { "matchLabels": { "app": "guard" } },
+            },
         });
         crate::controllers::budgets::apply(&mut budget, masters.len(), masters.len(), plan.now);
         all.push(ObjectDraft::new(PDBS, budget));
@@ -34,10 +37,20 @@ pub(crate) fn budget_name(operand: &str) -> String {
 
 /// A pending guard on a node. It has no controller.
 pub(crate) fn guard(ns: &str, operand: &str, node: &str) -> Value {
-    let container = json!({ "name": "guard", "resources": { "requests": { "cpu": "10m", "memory": "5Mi" } } });
+    let container =
+        json!({ "name": "guard", "resources": { "requests": { "cpu": "10m", "memory": "5Mi" } } });
     json!({
-        "metadata": { "name": format!("{operand}-guard-{node}"), "namespace": ns, "labels": { "app": "guard" } },
-        "spec": { "nodeName": node, "terminationGracePeriodSeconds": 3, "tolerations": [{ "operator": "Exists" }], "containers": [container] },
+        "metadata": {
+            "name": format!("{operand}-guard-{node}"),
+            "namespace": ns,
+            "labels": { "app": "guard" },
+        },
+        "spec": {
+            "nodeName": node,
+            "terminationGracePeriodSeconds": 3,
+            "tolerations": [{ "operator": "Exists" }],
+            "containers": [container],
+        },
         "status": { "phase": "Pending" },
     })
 }

@@ -1,4 +1,5 @@
-//! Image mode: operating system images that are built on the cluster, one for each rendered config of a pool.
+//! Image mode: operating system images that are built on the cluster, one for each rendered config
+//! of a pool.
 
 use serde_json::{Value, json};
 
@@ -17,7 +18,11 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
         let rendered = pools::initial_rendered(plan, pool);
         let mut config = os_config(pool);
         let mut build = os_build(&config, &rendered, &plan.ago(super::workloads::POD_AGE));
-        succeed(&mut config, &mut build, &plan.ago(super::workloads::POD_AGE));
+        succeed(
+            &mut config,
+            &mut build,
+            &plan.ago(super::workloads::POD_AGE),
+        );
         all.push(ObjectDraft::new(MACHINEOSCONFIGS, config));
         all.push(ObjectDraft::new(MACHINEOSBUILDS, build));
     }
@@ -26,7 +31,13 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
 
 /// Puts a node on its pool's initial image.
 pub(super) fn install(plan: &BuildContext<'_>, pool: &str, node: &mut Value) {
-    if plan.shape.add_ons.image_mode.iter().any(|layered| layered == pool) {
+    if plan
+        .shape
+        .add_ons
+        .image_mode
+        .iter()
+        .any(|layered| layered == pool)
+    {
         let image = image(&os_config(pool), &pools::initial_rendered(plan, pool));
         for key in ["currentImage", "desiredImage"] {
             super::json::annotate(node, &mco(key), &image);
@@ -35,13 +46,16 @@ pub(super) fn install(plan: &BuildContext<'_>, pool: &str, node: &mut Value) {
 }
 
 fn os_config(pool: &str) -> Value {
-    let packages = "FROM configs AS final\nRUN dnf install -y site-agent && ostree container commit\n";
+    let packages =
+        "FROM configs AS final\nRUN dnf install -y site-agent && ostree container commit\n";
     json!({
         "metadata": { "name": pool },
         "spec": {
-            "machineConfigPool": { "name": pool }, "imageBuilder": { "imageBuilderType": "Job" },
+            "machineConfigPool": { "name": pool },
+            "imageBuilder": { "imageBuilderType": "Job" },
             "containerFile": [{ "containerfileArch": "NoArch", "content": packages }],
-            "renderedImagePushSecret": { "name": "os-images" }, "renderedImagePushSpec": format!("{REGISTRY}/{pool}:latest"),
+            "renderedImagePushSecret": { "name": "os-images" },
+            "renderedImagePushSpec": format!("{REGISTRY}/{pool}:latest"),
         },
         "status": { "observedGeneration": 1 },
     })
@@ -50,23 +64,40 @@ fn os_config(pool: &str) -> Value {
 /// The build name for a rendered config: a digest of all the image's inputs.
 pub(crate) fn build_name(config: &Value, rendered: &str) -> String {
     let made_of = format!("{}{rendered}", config["spec"]);
-    format!("{}-{}", name(config), &blake3::hash(made_of.as_bytes()).to_hex()[..32])
+    format!(
+        "{}-{}",
+        name(config),
+        &blake3::hash(made_of.as_bytes()).to_hex()[..32]
+    )
 }
 
 /// A build's output image, by digest.
 fn image(config: &Value, rendered: &str) -> String {
-    let repository = text(config, "/spec/renderedImagePushSpec").rsplit_once(':').map_or("", |(repository, _)| repository);
-    format!("{repository}@sha256:{}", blake3::hash(build_name(config, rendered).as_bytes()).to_hex())
+    let repository = text(config, "/spec/renderedImagePushSpec")
+        .rsplit_once(':')
+        .map_or("", |(repository, _)| repository);
+    format!(
+        "{repository}@sha256:{}",
+        blake3::hash(build_name(config, rendered).as_bytes()).to_hex()
+    )
 }
 
 /// A build that has just started.
 pub(crate) fn os_build(config: &Value, rendered: &str, now: &str) -> Value {
     json!({
-        "metadata": { "name": build_name(config, rendered), "labels": {
-            mco("machine-os-config"): name(config), mco("rendered-machine-config"): rendered,
-            mco("target-machine-config-pool"): config["spec"]["machineConfigPool"]["name"] } },
-        "spec": { "machineConfig": { "name": rendered }, "machineOSConfig": { "name": name(config) },
-            "renderedImagePushSpec": config["spec"]["renderedImagePushSpec"] },
+        "metadata": {
+            "name": build_name(config, rendered),
+            "labels": {
+                mco("machine-os-config"): name(config),
+                mco("rendered-machine-config"): rendered,
+                mco("target-machine-config-pool"): config["spec"]["machineConfigPool"]["name"],
+            },
+        },
+        "spec": {
+            "machineConfig": { "name": rendered },
+            "machineOSConfig": { "name": name(config) },
+            "renderedImagePushSpec": config["spec"]["renderedImagePushSpec"],
+        },
         "status": { "buildStart": now, "conditions": conditions("Building", now) },
     })
 }
@@ -84,8 +115,21 @@ pub(crate) fn succeed(config: &mut Value, build: &mut Value, now: &str) {
 
 fn conditions(state: &str, now: &str) -> Value {
     let condition = |kind: &str| {
-        let (status, reason) = if kind == state { ("True", state) } else { ("False", "Build") };
-        json!({ "type": kind, "status": status, "reason": reason, "message": "", "lastTransitionTime": now })
+        let (status, reason) = if kind == state {
+            ("True", state)
+        } else {
+            ("False", "Build")
+        };
+        json!({
+            "type": kind,
+            "status": status,
+            "reason": reason,
+            "message": "",
+            "lastTransitionTime": now,
+        })
     };
-    ["Prepared", "Building", "Failed", "Interrupted", "Succeeded"].map(condition).into_iter().collect()
+    ["Prepared", "Building", "Failed", "Interrupted", "Succeeded"]
+        .map(condition)
+        .into_iter()
+        .collect()
 }

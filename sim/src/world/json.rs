@@ -8,8 +8,16 @@ use crate::clock::rfc3339;
 /// The string at a pointer; empty when there is none.
 pub(crate) fn text<'a>(object: &'a Value, at: &str) -> &'a str {
     // `Value::pointer` allocates twice for each step, to undo escapes that few pointers have.
-    let step = |value: &'a Value, key: &str| value.get(key).or_else(|| value.get(key.parse::<usize>().ok()?));
-    let found = if at.contains('~') { object.pointer(at) } else { at.split('/').skip(1).try_fold(object, step) };
+    let step = |value: &'a Value, key: &str| {
+        value
+            .get(key)
+            .or_else(|| value.get(key.parse::<usize>().ok()?))
+    };
+    let found = if at.contains('~') {
+        object.pointer(at)
+    } else {
+        at.split('/').skip(1).try_fold(object, step)
+    };
     found.and_then(Value::as_str).unwrap_or_default()
 }
 
@@ -32,7 +40,9 @@ pub(crate) fn namespace(object: &Value) -> &str {
 
 /// The value of an annotation; empty when there is none.
 pub(crate) fn annotation<'a>(object: &'a Value, key: &str) -> &'a str {
-    object["metadata"]["annotations"][key].as_str().unwrap_or_default()
+    object["metadata"]["annotations"][key]
+        .as_str()
+        .unwrap_or_default()
 }
 
 /// Whether an annotation is present, with any value.
@@ -54,7 +64,9 @@ pub(crate) fn label<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
 
 /// A time written by [`rfc3339`].
 pub(crate) fn time(object: &Value, at: &str) -> Option<DateTime<Utc>> {
-    DateTime::parse_from_rfc3339(text(object, at)).ok().map(|t| t.to_utc())
+    DateTime::parse_from_rfc3339(text(object, at))
+        .ok()
+        .map(|t| t.to_utc())
 }
 
 /// A condition's status, reason and message.
@@ -67,8 +79,16 @@ pub(crate) struct ConditionValue {
 
 impl ConditionValue {
     /// `True`, `False` or `Unknown`, with its reason and message.
-    pub(crate) fn new(status: &'static str, reason: impl Into<String>, message: impl Into<String>) -> Self {
-        Self { status, reason: reason.into(), message: message.into() }
+    pub(crate) fn new(
+        status: &'static str,
+        reason: impl Into<String>,
+        message: impl Into<String>,
+    ) -> Self {
+        Self {
+            status,
+            reason: reason.into(),
+            message: message.into(),
+        }
     }
 
     /// `True` with no reason or message.
@@ -83,11 +103,18 @@ impl ConditionValue {
 }
 
 /// Sets a condition in `status.conditions`; the transition time moves only with the status.
-pub(crate) fn set_condition(object: &mut Value, kind: &str, reported: &ConditionValue, now: DateTime<Utc>) {
+pub(crate) fn set_condition(
+    object: &mut Value,
+    kind: &str,
+    reported: &ConditionValue,
+    now: DateTime<Utc>,
+) {
     if !object["status"]["conditions"].is_array() {
         object["status"]["conditions"] = json!([]);
     }
-    let Some(list) = object["status"]["conditions"].as_array_mut() else { return };
+    let Some(list) = object["status"]["conditions"].as_array_mut() else {
+        return;
+    };
     let fresh = |since: &str| {
         let mut condition = Map::new();
         condition.insert("type".into(), json!(kind));
@@ -104,7 +131,11 @@ pub(crate) fn set_condition(object: &mut Value, kind: &str, reported: &Condition
     match list.iter_mut().find(|c| c["type"] == kind) {
         Some(old) => {
             let same = old["status"] == reported.status;
-            let since = if same { text(old, "/lastTransitionTime").to_owned() } else { rfc3339(now) };
+            let since = if same {
+                text(old, "/lastTransitionTime").to_owned()
+            } else {
+                rfc3339(now)
+            };
             *old = fresh(&since);
         }
         None => list.push(fresh(&rfc3339(now))),
@@ -119,7 +150,10 @@ pub(crate) fn drop_condition(object: &mut Value, kind: &str) {
 }
 
 pub(crate) fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
-    object["status"]["conditions"].as_array()?.iter().find(|c| c["type"] == kind)
+    object["status"]["conditions"]
+        .as_array()?
+        .iter()
+        .find(|c| c["type"] == kind)
 }
 
 /// Whether the condition of this type has this status.
@@ -139,14 +173,22 @@ pub(crate) fn cordoned(node: &Value) -> bool {
 
 /// Whether a label selector (`matchLabels` and `matchExpressions`) selects these labels.
 pub(crate) fn selects(selector: &Value, labels: &Value) -> bool {
-    let equal = selector["matchLabels"].as_object().is_none_or(|m| m.iter().all(|(k, v)| labels.get(k) == Some(v)));
-    let expressions = selector["matchExpressions"].as_array().is_none_or(|all| all.iter().all(|e| expression_holds(e, labels)));
+    let equal = selector["matchLabels"]
+        .as_object()
+        .is_none_or(|m| m.iter().all(|(k, v)| labels.get(k) == Some(v)));
+    let expressions = selector["matchExpressions"]
+        .as_array()
+        .is_none_or(|all| all.iter().all(|e| expression_holds(e, labels)));
     equal && expressions
 }
 
 pub(super) fn expression_holds(expression: &Value, labels: &Value) -> bool {
     let value = labels.get(text(expression, "/key"));
-    let listed = || expression["values"].as_array().is_some_and(|all| value.is_some_and(|v| all.contains(v)));
+    let listed = || {
+        expression["values"]
+            .as_array()
+            .is_some_and(|all| value.is_some_and(|v| all.contains(v)))
+    };
     match text(expression, "/operator") {
         "In" => listed(),
         "NotIn" => !listed(),
@@ -165,10 +207,21 @@ mod tests {
         let at = |s| DateTime::from_timestamp(s, 0).expect("a valid time");
         let mut object = json!({});
         set_condition(&mut object, "Ready", &ConditionValue::yes(), at(0));
-        set_condition(&mut object, "Ready", &ConditionValue::new("True", "KubeletReady", "posting"), at(60));
-        assert_eq!(condition(&object, "Ready").map(|c| text(c, "/lastTransitionTime")), Some("1970-01-01T00:00:00Z"));
+        set_condition(
+            &mut object,
+            "Ready",
+            &ConditionValue::new("True", "KubeletReady", "posting"),
+            at(60),
+        );
+        assert_eq!(
+            condition(&object, "Ready").map(|c| text(c, "/lastTransitionTime")),
+            Some("1970-01-01T00:00:00Z")
+        );
         set_condition(&mut object, "Ready", &ConditionValue::no(), at(60));
-        assert_eq!(condition(&object, "Ready").map(|c| text(c, "/lastTransitionTime")), Some("1970-01-01T00:01:00Z"));
+        assert_eq!(
+            condition(&object, "Ready").map(|c| text(c, "/lastTransitionTime")),
+            Some("1970-01-01T00:01:00Z")
+        );
         drop_condition(&mut object, "Ready");
         assert!(condition(&object, "Ready").is_none());
     }
@@ -180,10 +233,33 @@ mod tests {
             (json!({}), true),
             (json!({ "matchLabels": { "app": "shop" } }), true),
             (json!({ "matchLabels": { "app": "bank" } }), false),
-            (json!({ "matchExpressions": [{ "key": "tier", "operator": "In", "values": ["web", "db"] }] }), true),
-            (json!({ "matchExpressions": [{ "key": "tier", "operator": "NotIn", "values": ["web"] }] }), false),
-            (json!({ "matchExpressions": [{ "key": "zone", "operator": "DoesNotExist" }] }), true),
-            (json!({ "matchLabels": { "app": "shop" }, "matchExpressions": [{ "key": "zone", "operator": "Exists" }] }), false),
+            (
+                json!({
+                    "matchExpressions": [{
+                        "key": "tier",
+                        "operator": "In",
+                        "values": ["web", "db"],
+                    }],
+                }),
+                true,
+            ),
+            (
+                json!({
+                    "matchExpressions": [{ "key": "tier", "operator": "NotIn", "values": ["web"] }],
+                }),
+                false,
+            ),
+            (
+                json!({ "matchExpressions": [{ "key": "zone", "operator": "DoesNotExist" }] }),
+                true,
+            ),
+            (
+                json!({
+                    "matchLabels": { "app": "shop" },
+                    "matchExpressions": [{ "key": "zone", "operator": "Exists" }],
+                }),
+                false,
+            ),
         ] {
             assert_eq!(selects(&selector, &labels), expected, "{selector}");
         }

@@ -54,7 +54,12 @@ type Owner = (&'static str, String, String);
 impl ObjectDraft {
     /// An object as old as the cluster.
     pub(crate) fn new(resource: ResourceType, object: Value) -> Self {
-        Self { resource, object, owner: None, age: CLUSTER_AGE }
+        Self {
+            resource,
+            object,
+            owner: None,
+            age: CLUSTER_AGE,
+        }
     }
 
     /// Sets the controlling owner, which must be drafted earlier.
@@ -99,10 +104,19 @@ impl<'a> BuildContext<'a> {
         let release = graph.release(&shape.version).cloned();
         let release = release.unwrap_or_else(|| SimRelease::unlisted(&shape.version));
         let infra = format!("harbour-{}", rng.suffix());
-        Self { shape, graph, release, now, rng, infra, suffixes: BTreeSet::new() }
+        Self {
+            shape,
+            graph,
+            release,
+            now,
+            rng,
+            infra,
+            suffixes: BTreeSet::new(),
+        }
     }
 
-    /// A unique name suffix. With thousands per cluster they can collide; like the real server, it then retries.
+    /// A unique name suffix. With thousands per cluster they can collide; like the real server, it
+    /// then retries.
     pub(crate) fn suffix(&mut self) -> String {
         loop {
             let suffix = self.rng.suffix();
@@ -114,7 +128,12 @@ impl<'a> BuildContext<'a> {
 
     /// The kubelets' client CA bundle.
     pub(crate) fn client_ca(&self) -> ClientCa {
-        ClientCa::grown(self.now - CLUSTER_AGE, self.shape.signer_days, self.release.ordinal(), self.now)
+        ClientCa::grown(
+            self.now - CLUSTER_AGE,
+            self.shape.signer_days,
+            self.release.ordinal(),
+            self.now,
+        )
     }
 
     /// A past time, formatted for objects.
@@ -124,7 +143,11 @@ impl<'a> BuildContext<'a> {
 }
 
 /// Stores every object of a cluster of this shape.
-pub(crate) fn populate(store: &Store, shape: &ClusterShape, graph: &SimGraph) -> Result<(), ApiError> {
+pub(crate) fn populate(
+    store: &Store,
+    shape: &ClusterShape,
+    graph: &SimGraph,
+) -> Result<(), ApiError> {
     let now = store.clock().now();
     let mut plan = BuildContext::new(shape, graph, now);
     let drafts = match &shape.kube_ovn {
@@ -162,19 +185,38 @@ fn openshift(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
 
 /// Overlays the shape's objects on the generated ones, visibly to the controllers.
 pub(crate) fn overlay(store: &Store, shape: &ClusterShape) -> Result<(), ApiError> {
-    shape.objects.iter().try_for_each(|object| overlays::apply(store, object))
+    shape
+        .objects
+        .iter()
+        .try_for_each(|object| overlays::apply(store, object))
 }
 
 /// Stores an object as old as the cluster, for builders that need its uid.
-fn create_aged(store: &Store, resource: &ResourceType, object: Value) -> Result<Arc<Value>, ApiError> {
+fn create_aged(
+    store: &Store,
+    resource: &ResourceType,
+    object: Value,
+) -> Result<Arc<Value>, ApiError> {
     let stored = store.create(resource, object)?;
     let ns = Some(json::namespace(&stored)).filter(|ns| !ns.is_empty());
     let born = rfc3339(store.clock().now() - CLUSTER_AGE);
-    store.modify(resource, ns, json::name(&stored), |object| object["metadata"]["creationTimestamp"] = json!(born))
+    store.modify(resource, ns, json::name(&stored), |object| {
+        object["metadata"]["creationTimestamp"] = json!(born)
+    })
 }
 
-fn write(store: &Store, draft: ObjectDraft, uids: &mut BTreeMap<Owner, Value>, now: DateTime<Utc>) -> Result<(), ApiError> {
-    let ObjectDraft { resource, mut object, owner, age } = draft;
+fn write(
+    store: &Store,
+    draft: ObjectDraft,
+    uids: &mut BTreeMap<Owner, Value>,
+    now: DateTime<Utc>,
+) -> Result<(), ApiError> {
+    let ObjectDraft {
+        resource,
+        mut object,
+        owner,
+        age,
+    } = draft;
     if let Some(owner) = owner {
         let uid = uids.get(&owner).cloned().unwrap_or_default();
         object["metadata"]["ownerReferences"] = json!([owner_reference(&owner, &uid)]);
@@ -182,10 +224,20 @@ fn write(store: &Store, draft: ObjectDraft, uids: &mut BTreeMap<Owner, Value>, n
     let stored = store.create(&resource, object)?;
     let namespace = json::namespace(&stored).to_owned();
     let name = json::name(&stored).to_owned();
-    store.modify(&resource, Some(&namespace).filter(|ns| !ns.is_empty()).map(String::as_str), &name, |o| {
-        o["metadata"]["creationTimestamp"] = json!(rfc3339(now - age));
-    })?;
-    uids.insert((resource.kind, namespace, name), stored["metadata"]["uid"].clone());
+    store.modify(
+        &resource,
+        Some(&namespace)
+            .filter(|ns| !ns.is_empty())
+            .map(String::as_str),
+        &name,
+        |o| {
+            o["metadata"]["creationTimestamp"] = json!(rfc3339(now - age));
+        },
+    )?;
+    uids.insert(
+        (resource.kind, namespace, name),
+        stored["metadata"]["uid"].clone(),
+    );
     Ok(())
 }
 
@@ -197,5 +249,12 @@ fn owner_reference((kind, _, name): &Owner, uid: &Value) -> Value {
         "MachineSet" => "machine.openshift.io/v1beta1",
         _ => "v1",
     };
-    json!({ "apiVersion": version, "kind": kind, "name": name, "uid": uid, "controller": true, "blockOwnerDeletion": true })
+    json!({
+        "apiVersion": version,
+        "kind": kind,
+        "name": name,
+        "uid": uid,
+        "controller": true,
+        "blockOwnerDeletion": true,
+    })
 }

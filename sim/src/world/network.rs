@@ -29,14 +29,22 @@ pub(crate) fn overhead(plugin: CniPlugin) -> u64 {
 
 /// The hosts' MTU in a cluster that was installed with this plugin.
 pub(crate) fn default_host_mtu(plugin: CniPlugin) -> u64 {
-    if plugin == CniPlugin::Kuryr { 1450 } else { 9001 }
+    if plugin == CniPlugin::Kuryr {
+        1450
+    } else {
+        9001
+    }
 }
 
 pub(super) fn drafts(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
     let plugin = plan.shape.network;
     let probed = json!({ "metadata": { "namespace": PROBED_MTU.0, "name": PROBED_MTU.1 },
         "data": { "mtu": default_host_mtu(plugin).to_string() } });
-    let mut all = vec![config(plugin), operator(plugin), ObjectDraft::new(CONFIGMAPS, probed)];
+    let mut all = vec![
+        config(plugin),
+        operator(plugin),
+        ObjectDraft::new(CONFIGMAPS, probed),
+    ];
     if plugin != CniPlugin::default() {
         all.push(namespace(plugin.daemon_set().0));
     }
@@ -45,31 +53,58 @@ pub(super) fn drafts(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
 
 fn config(plugin: CniPlugin) -> ObjectDraft {
     let ranges = json!([{ "cidr": "10.128.0.0/14", "hostPrefix": 23 }]);
-    let spec = json!({ "clusterNetwork": ranges, "serviceNetwork": ["172.30.0.0/16"], "networkType": plugin.name(),
-        "externalIP": { "policy": {} } });
+    let spec = json!({
+        "clusterNetwork": ranges,
+        "serviceNetwork": ["172.30.0.0/16"],
+        "networkType": plugin.name(),
+        "externalIP": { "policy": {} },
+    });
     let mtu = default_host_mtu(plugin) - overhead(plugin);
-    let status = json!({ "clusterNetwork": ranges, "serviceNetwork": ["172.30.0.0/16"], "networkType": plugin.name(),
-        "clusterNetworkMTU": mtu });
-    ObjectDraft::new(NETWORKS_CONFIG, json!({ "metadata": { "name": CLUSTER }, "spec": spec, "status": status }))
+    let status = json!({
+        "clusterNetwork": ranges,
+        "serviceNetwork": ["172.30.0.0/16"],
+        "networkType": plugin.name(),
+        "clusterNetworkMTU": mtu,
+    });
+    ObjectDraft::new(
+        NETWORKS_CONFIG,
+        json!({ "metadata": { "name": CLUSTER }, "spec": spec, "status": status }),
+    )
 }
 
 fn operator(plugin: CniPlugin) -> ObjectDraft {
     let mut default = json!({ "type": plugin.name() });
     match plugin {
         CniPlugin::Ovn => {
-            default["ovnKubernetesConfig"] = json!({ "mtu": 8901, "genevePort": 6081, "policyAuditConfig": {} });
+            default["ovnKubernetesConfig"] =
+                json!({ "mtu": 8901, "genevePort": 6081, "policyAuditConfig": {} });
         }
         CniPlugin::Sdn => {
-            default["openshiftSDNConfig"] = json!({ "mode": "NetworkPolicy", "mtu": 8951, "vxlanPort": 4789 });
+            default["openshiftSDNConfig"] =
+                json!({ "mode": "NetworkPolicy", "mtu": 8951, "vxlanPort": 4789 });
         }
         CniPlugin::Kuryr => {
-            default["kuryrConfig"] = json!({ "enablePortPoolsPrepopulation": false, "poolBatchPorts": 3, "poolMaxPorts": 0,
-                "poolMinPorts": 1, "mtu": 1450 });
+            default["kuryrConfig"] = json!({
+                "enablePortPoolsPrepopulation": false,
+                "poolBatchPorts": 3,
+                "poolMaxPorts": 0,
+                "poolMinPorts": 1,
+                "mtu": 1450,
+            });
         }
     }
-    let spec = json!({ "clusterNetwork": [{ "cidr": "10.128.0.0/14", "hostPrefix": 23 }], "serviceNetwork": ["172.30.0.0/16"],
-        "defaultNetwork": default, "managementState": "Managed", "logLevel": "Normal", "operatorLogLevel": "Normal" });
-    ObjectDraft::new(NETWORKS_OPERATOR, json!({ "metadata": { "name": CLUSTER }, "spec": spec }))
+    let spec = json!({
+        "clusterNetwork": [{ "cidr": "10.128.0.0/14", "hostPrefix": 23 }],
+        "serviceNetwork": ["172.30.0.0/16"],
+        "defaultNetwork": default,
+        "managementState": "Managed",
+        "logLevel": "Normal",
+        "operatorLogLevel": "Normal",
+    });
+    ObjectDraft::new(
+        NETWORKS_OPERATOR,
+        json!({ "metadata": { "name": CLUSTER }, "spec": spec }),
+    )
 }
 
 /// The running plugin and, during a migration, the one that nodes are being prepared for.
@@ -90,7 +125,10 @@ pub(crate) struct NodeNetworkConfig {
 
 impl From<CniPlugin> for NodeNetworkConfig {
     fn from(plugin: CniPlugin) -> Self {
-        Self { plugin, routable_mtu: None }
+        Self {
+            plugin,
+            routable_mtu: None,
+        }
     }
 }
 
@@ -98,15 +136,24 @@ impl Network {
     /// Reads the config's `status`. Missing or unknown values mean OVN-Kubernetes.
     pub(crate) fn read(store: &Store) -> Self {
         let config = store.get(&NETWORKS_CONFIG, None, CLUSTER);
-        let named = |at: &str| config.as_deref().and_then(|c: &Value| CniPlugin::named(text(c, at)));
+        let named = |at: &str| {
+            config
+                .as_deref()
+                .and_then(|c: &Value| CniPlugin::named(text(c, at)))
+        };
         Self {
             running: named("/status/networkType").unwrap_or_default(),
             prepared: named("/status/migration/networkType"),
-            routable_mtu: config.as_deref().and_then(|c| c["status"]["migration"]["mtu"]["network"]["to"].as_u64()),
+            routable_mtu: config
+                .as_deref()
+                .and_then(|c| c["status"]["migration"]["mtu"]["network"]["to"].as_u64()),
         }
     }
 
     pub(crate) fn rendered(&self) -> NodeNetworkConfig {
-        NodeNetworkConfig { plugin: self.prepared.unwrap_or(self.running), routable_mtu: self.routable_mtu }
+        NodeNetworkConfig {
+            plugin: self.prepared.unwrap_or(self.running),
+            routable_mtu: self.routable_mtu,
+        }
     }
 }

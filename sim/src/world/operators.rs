@@ -31,11 +31,21 @@ const fn op(
     namespaces: &'static [&'static str],
     config: &'static str,
 ) -> PayloadOperator {
-    PayloadOperator { name, level, pace, operands: &[], namespaces, config }
+    PayloadOperator {
+        name,
+        level,
+        pace,
+        operands: &[],
+        namespaces,
+        config,
+    }
 }
 
 const fn with(operator: PayloadOperator, operands: &'static [&'static str]) -> PayloadOperator {
-    PayloadOperator { operands, ..operator }
+    PayloadOperator {
+        operands,
+        ..operator
+    }
 }
 
 /// The operator that updates nodes, last of all.
@@ -44,7 +54,16 @@ pub(crate) const MACHINE_CONFIG: &str = "machine-config";
 /// All of them, in the order of `oc get clusteroperators`.
 pub(crate) const OPERATORS: [PayloadOperator; 33] = [
     with(
-        op("authentication", 50, 0.9, &["openshift-authentication", "openshift-authentication-operator"], "authentications"),
+        op(
+            "authentication",
+            50,
+            0.9,
+            &[
+                "openshift-authentication",
+                "openshift-authentication-operator",
+            ],
+            "authentications",
+        ),
         &["oauth-apiserver"],
     ),
     op("baremetal", 30, 0.2, &["openshift-machine-api"], ""),
@@ -52,25 +71,103 @@ pub(crate) const OPERATORS: [PayloadOperator; 33] = [
         "cloud-controller-manager",
         26,
         0.7,
-        &["openshift-cloud-controller-manager", "openshift-cloud-controller-manager-operator"],
+        &[
+            "openshift-cloud-controller-manager",
+            "openshift-cloud-controller-manager-operator",
+        ],
         "",
     ),
-    op("cloud-credential", 50, 0.4, &["openshift-cloud-credential-operator"], "cloudcredentials"),
-    op("cluster-autoscaler", 30, 0.2, &["openshift-machine-api"], ""),
-    with(op("config-operator", 10, 1.0, &["openshift-config-operator"], "configs"), &["feature-gates"]),
-    op("console", 50, 0.8, &["openshift-console", "openshift-console-operator"], "consoles"),
-    op("control-plane-machine-set", 30, 0.3, &["openshift-machine-api"], ""),
+    op(
+        "cloud-credential",
+        50,
+        0.4,
+        &["openshift-cloud-credential-operator"],
+        "cloudcredentials",
+    ),
+    op(
+        "cluster-autoscaler",
+        30,
+        0.2,
+        &["openshift-machine-api"],
+        "",
+    ),
     with(
-        op("csi-snapshot-controller", 50, 0.4, &["openshift-cluster-storage-operator"], "csisnapshotcontrollers"),
+        op(
+            "config-operator",
+            10,
+            1.0,
+            &["openshift-config-operator"],
+            "configs",
+        ),
+        &["feature-gates"],
+    ),
+    op(
+        "console",
+        50,
+        0.8,
+        &["openshift-console", "openshift-console-operator"],
+        "consoles",
+    ),
+    op(
+        "control-plane-machine-set",
+        30,
+        0.3,
+        &["openshift-machine-api"],
+        "",
+    ),
+    with(
+        op(
+            "csi-snapshot-controller",
+            50,
+            0.4,
+            &["openshift-cluster-storage-operator"],
+            "csisnapshotcontrollers",
+        ),
         &["csi-snapshot-controller"],
     ),
-    op("dns", 70, 0.8, &["openshift-dns", "openshift-dns-operator"], "dnses"),
-    with(op("etcd", 12, 1.0, &["openshift-etcd", "openshift-etcd-operator"], "etcds"), &["raw-internal", "etcd"]),
-    op("image-registry", 50, 0.6, &["openshift-image-registry"], ""),
-    op("ingress", 50, 0.9, &["openshift-ingress", "openshift-ingress-operator"], "ingresscontrollers"),
-    op("insights", 50, 0.3, &["openshift-insights"], "insightsoperators"),
+    op(
+        "dns",
+        70,
+        0.8,
+        &["openshift-dns", "openshift-dns-operator"],
+        "dnses",
+    ),
     with(
-        op("kube-apiserver", 20, 1.0, &["openshift-kube-apiserver", "openshift-kube-apiserver-operator"], "kubeapiservers"),
+        op(
+            "etcd",
+            12,
+            1.0,
+            &["openshift-etcd", "openshift-etcd-operator"],
+            "etcds",
+        ),
+        &["raw-internal", "etcd"],
+    ),
+    op("image-registry", 50, 0.6, &["openshift-image-registry"], ""),
+    op(
+        "ingress",
+        50,
+        0.9,
+        &["openshift-ingress", "openshift-ingress-operator"],
+        "ingresscontrollers",
+    ),
+    op(
+        "insights",
+        50,
+        0.3,
+        &["openshift-insights"],
+        "insightsoperators",
+    ),
+    with(
+        op(
+            "kube-apiserver",
+            20,
+            1.0,
+            &[
+                "openshift-kube-apiserver",
+                "openshift-kube-apiserver-operator",
+            ],
+            "kubeapiservers",
+        ),
         &["raw-internal"],
     ),
     with(
@@ -78,57 +175,168 @@ pub(crate) const OPERATORS: [PayloadOperator; 33] = [
             "kube-controller-manager",
             25,
             1.0,
-            &["openshift-kube-controller-manager", "openshift-kube-controller-manager-operator"],
+            &[
+                "openshift-kube-controller-manager",
+                "openshift-kube-controller-manager-operator",
+            ],
             "kubecontrollermanagers",
         ),
         &["raw-internal"],
     ),
     with(
-        op("kube-scheduler", 25, 0.8, &["openshift-kube-scheduler", "openshift-kube-scheduler-operator"], "kubeschedulers"),
+        op(
+            "kube-scheduler",
+            25,
+            0.8,
+            &[
+                "openshift-kube-scheduler",
+                "openshift-kube-scheduler-operator",
+            ],
+            "kubeschedulers",
+        ),
         &["raw-internal"],
     ),
-    op("kube-storage-version-migrator", 50, 0.3, &["openshift-kube-storage-version-migrator"], "kubestorageversionmigrators"),
+    op(
+        "kube-storage-version-migrator",
+        50,
+        0.3,
+        &["openshift-kube-storage-version-migrator"],
+        "kubestorageversionmigrators",
+    ),
     op("machine-api", 30, 0.8, &["openshift-machine-api"], ""),
-    op("machine-approver", 30, 0.3, &["openshift-cluster-machine-approver"], ""),
-    op(MACHINE_CONFIG, 80, 1.0, &["openshift-machine-config-operator"], ""),
+    op(
+        "machine-approver",
+        30,
+        0.3,
+        &["openshift-cluster-machine-approver"],
+        "",
+    ),
+    op(
+        MACHINE_CONFIG,
+        80,
+        1.0,
+        &["openshift-machine-config-operator"],
+        "",
+    ),
     op("marketplace", 50, 0.4, &["openshift-marketplace"], ""),
     op("monitoring", 50, 1.0, &["openshift-monitoring"], ""),
-    op("network", 70, 1.0, &["openshift-network-operator", "openshift-ovn-kubernetes", "openshift-multus"], "networks"),
-    op("node-tuning", 50, 0.5, &["openshift-cluster-node-tuning-operator"], ""),
+    op(
+        "network",
+        70,
+        1.0,
+        &[
+            "openshift-network-operator",
+            "openshift-ovn-kubernetes",
+            "openshift-multus",
+        ],
+        "networks",
+    ),
+    op(
+        "node-tuning",
+        50,
+        0.5,
+        &["openshift-cluster-node-tuning-operator"],
+        "",
+    ),
     with(
-        op("openshift-apiserver", 30, 1.0, &["openshift-apiserver", "openshift-apiserver-operator"], "openshiftapiservers"),
+        op(
+            "openshift-apiserver",
+            30,
+            1.0,
+            &["openshift-apiserver", "openshift-apiserver-operator"],
+            "openshiftapiservers",
+        ),
         &["openshift-apiserver"],
     ),
     op(
         "openshift-controller-manager",
         30,
         0.9,
-        &["openshift-controller-manager", "openshift-controller-manager-operator"],
+        &[
+            "openshift-controller-manager",
+            "openshift-controller-manager-operator",
+        ],
         "openshiftcontrollermanagers",
     ),
-    op("openshift-samples", 50, 0.5, &["openshift-cluster-samples-operator"], ""),
+    op(
+        "openshift-samples",
+        50,
+        0.5,
+        &["openshift-cluster-samples-operator"],
+        "",
+    ),
     with(
-        op("operator-lifecycle-manager", 50, 0.6, &["openshift-operator-lifecycle-manager"], ""),
+        op(
+            "operator-lifecycle-manager",
+            50,
+            0.6,
+            &["openshift-operator-lifecycle-manager"],
+            "",
+        ),
         &["operator-lifecycle-manager"],
     ),
     with(
-        op("operator-lifecycle-manager-catalog", 50, 0.6, &["openshift-operator-lifecycle-manager"], ""),
+        op(
+            "operator-lifecycle-manager-catalog",
+            50,
+            0.6,
+            &["openshift-operator-lifecycle-manager"],
+            "",
+        ),
         &["operator-lifecycle-manager"],
     ),
-    op("operator-lifecycle-manager-packageserver", 50, 0.7, &["openshift-operator-lifecycle-manager"], ""),
-    op("service-ca", 50, 0.5, &["openshift-service-ca", "openshift-service-ca-operator"], "servicecas"),
-    op("storage", 50, 0.8, &["openshift-cluster-csi-drivers", "openshift-cluster-storage-operator"], "storages"),
+    op(
+        "operator-lifecycle-manager-packageserver",
+        50,
+        0.7,
+        &["openshift-operator-lifecycle-manager"],
+        "",
+    ),
+    op(
+        "service-ca",
+        50,
+        0.5,
+        &["openshift-service-ca", "openshift-service-ca-operator"],
+        "servicecas",
+    ),
+    op(
+        "storage",
+        50,
+        0.8,
+        &[
+            "openshift-cluster-csi-drivers",
+            "openshift-cluster-storage-operator",
+        ],
+        "storages",
+    ),
 ];
 
-/// Each run level's share of the operators' update time. machine-config's time depends on the nodes.
-pub(crate) const LEVELS: [(u8, f64); 9] =
-    [(10, 0.02), (12, 0.2), (20, 0.26), (25, 0.1), (26, 0.05), (30, 0.12), (50, 0.15), (70, 0.1), (80, 0.0)];
+/// Each run level's share of the operators' update time. machine-config's time depends on the
+/// nodes.
+pub(crate) const LEVELS: [(u8, f64); 9] = [
+    (10, 0.02),
+    (12, 0.2),
+    (20, 0.26),
+    (25, 0.1),
+    (26, 0.05),
+    (30, 0.12),
+    (50, 0.15),
+    (70, 0.1),
+    (80, 0.0),
+];
 
 /// The ordinal of the minor release that an operator runs.
 pub(crate) fn ordinal_of(store: &Store, operator: &str) -> u64 {
     let object = store.get(&CLUSTEROPERATORS, None, operator);
-    let versions = object.iter().filter_map(|o| o["status"]["versions"].as_array()).flatten();
-    versions.filter(|v| v["name"] == "operator").map(|v| ordinal(&parse(text(v, "/version")))).next().unwrap_or(0)
+    let versions = object
+        .iter()
+        .filter_map(|o| o["status"]["versions"].as_array())
+        .flatten();
+    versions
+        .filter(|v| v["name"] == "operator")
+        .map(|v| ordinal(&parse(text(v, "/version"))))
+        .next()
+        .unwrap_or(0)
 }
 
 impl PayloadOperator {
@@ -139,9 +347,17 @@ impl PayloadOperator {
     /// `status.versions` once it runs `release`.
     pub(crate) fn versions(&self, release: &str, kubelet: &str) -> Value {
         let mut all = vec![json!({ "name": "operator", "version": release })];
-        all.extend(self.operands.iter().map(|name| json!({ "name": name, "version": release })));
+        all.extend(
+            self.operands
+                .iter()
+                .map(|name| json!({ "name": name, "version": release })),
+        );
         if self.name.starts_with("kube-") && self.level < 30 {
-            let kube = kubelet.trim_start_matches('v').split('+').next().unwrap_or_default();
+            let kube = kubelet
+                .trim_start_matches('v')
+                .split('+')
+                .next()
+                .unwrap_or_default();
             all.push(json!({ "name": self.name, "version": kube }));
         }
         Value::Array(all)
@@ -156,42 +372,75 @@ impl PayloadOperator {
                 format!("NodeInstallerProgressing: {at}"),
                 "NodeControllerDegraded: All master nodes are ready".into(),
             ],
-            MACHINE_CONFIG => {
-                [format!("Cluster has deployed [{{operator {release}}}]"), format!("Cluster version is {release}"), String::new()]
-            }
-            "monitoring" => ["Successfully rolled out the stack.".into(), String::new(), String::new()],
+            MACHINE_CONFIG => [
+                format!("Cluster has deployed [{{operator {release}}}]"),
+                format!("Cluster version is {release}"),
+                String::new(),
+            ],
+            "monitoring" => [
+                "Successfully rolled out the stack.".into(),
+                String::new(),
+                String::new(),
+            ],
             "openshift-samples" => {
                 let done = format!("Samples installation successful at {release}");
                 [done.clone(), done, String::new()]
             }
             "network" => Default::default(),
-            _ => ["All is well".into(), "All is well".into(), "All is well".into()],
+            _ => [
+                "All is well".into(),
+                "All is well".into(),
+                "All is well".into(),
+            ],
         }
     }
 
     /// Reason and message of Progressing while it rolls out `release`.
-    pub(crate) fn rolling(&self, release: &str, nodes: usize, revision: u64) -> (&'static str, String) {
+    pub(crate) fn rolling(
+        &self,
+        release: &str,
+        nodes: usize,
+        revision: u64,
+    ) -> (&'static str, String) {
         match self.name {
             "etcd" | "kube-apiserver" | "kube-controller-manager" | "kube-scheduler" => (
                 "NodeInstaller",
                 format!(
-                    "NodeInstallerProgressing: {nodes} nodes are at revision {revision}; 0 nodes have achieved new revision {}",
+                    "NodeInstallerProgressing: {nodes} nodes are at revision {revision}; 0 nodes \
+                     have achieved new revision {}",
                     revision + 1
                 ),
             ),
             MACHINE_CONFIG => ("", format!("Working towards {release}")),
-            "network" => ("Deploying", "DaemonSet \"/openshift-ovn-kubernetes/ovnkube-node\" update is rolling out".into()),
+            "network" => (
+                "Deploying",
+                "DaemonSet \"/openshift-ovn-kubernetes/ovnkube-node\" update is rolling out".into(),
+            ),
             "monitoring" => ("RollOutInProgress", "Rolling out the stack.".into()),
-            "dns" => ("DNSReportsProgressingIsTrue", "DNS \"default\" reports Progressing=True".into()),
-            name => ("_DeploymentRolledOut", format!("deployment {name} is being updated to {release}")),
+            "dns" => (
+                "DNSReportsProgressingIsTrue",
+                "DNS \"default\" reports Progressing=True".into(),
+            ),
+            name => (
+                "_DeploymentRolledOut",
+                format!("deployment {name} is being updated to {release}"),
+            ),
         }
     }
 
     /// `status.relatedObjects`.
     pub(crate) fn related(&self) -> Value {
-        let namespaces = self.namespaces.iter().map(|ns| json!({ "group": "", "resource": "namespaces", "name": ns }));
-        let config = (!self.config.is_empty())
-            .then(|| json!({ "group": "operator.openshift.io", "resource": self.config, "name": "cluster" }));
+        let namespaces = self
+            .namespaces
+            .iter()
+            .map(|ns| json!({ "group": "", "resource": "namespaces", "name": ns }));
+        let config = (!self.config.is_empty()).then(|| {
+            json!({
+                "group": "operator.openshift.io",
+                "resource": self.config,
+                "name": "cluster",
+            })
+        });
         config.into_iter().chain(namespaces).collect()
     }
 }
@@ -203,10 +452,18 @@ mod tests {
     #[test]
     fn operators_have_a_run_level_and_are_sorted_by_name() {
         assert!(OPERATORS.is_sorted_by_key(|o| o.name));
-        assert!(OPERATORS.iter().all(|o| LEVELS.iter().any(|(level, _)| *level == o.level)));
+        assert!(
+            OPERATORS
+                .iter()
+                .all(|o| LEVELS.iter().any(|(level, _)| *level == o.level))
+        );
         assert!((LEVELS.iter().map(|(_, share)| share).sum::<f64>() - 1.0).abs() < 1e-9);
         for (level, _) in LEVELS {
-            let slowest = OPERATORS.iter().filter(|o| o.level == level).map(|o| o.pace).fold(0.0, f64::max);
+            let slowest = OPERATORS
+                .iter()
+                .filter(|o| o.level == level)
+                .map(|o| o.pace)
+                .fold(0.0, f64::max);
             assert!(slowest > 0.0, "level {level} has no operator");
         }
     }

@@ -19,7 +19,8 @@ pub(crate) fn mco(key: &str) -> String {
 
 /// The label by which pools select machine configs.
 pub(crate) const ROLE: &str = "machineconfiguration.openshift.io/role";
-/// The first minor release whose pools list the kubelets' client CA certificates and get new ones without a rollout.
+/// The first minor release whose pools list the kubelets' client CA certificates and get new ones
+/// without a rollout.
 pub(crate) const CERTIFICATES_SINCE: u64 = 14;
 /// The label on pools required for a control-plane update.
 pub(crate) const REQUIRED: &str = "operator.machineconfiguration.openshift.io/required-for-upgrade";
@@ -31,15 +32,22 @@ const MTU_UNIT: &str = "mtu-migration.service";
 pub(crate) const RELEASE: &str = "machineconfiguration.openshift.io/release-image-version";
 
 pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
-    let mut all: Vec<ObjectDraft> =
-        roles(plan).iter().flat_map(|role| sources(role)).map(|mc| ObjectDraft::new(MACHINECONFIGS, mc)).collect();
+    let mut all: Vec<ObjectDraft> = roles(plan)
+        .iter()
+        .flat_map(|role| sources(role))
+        .map(|mc| ObjectDraft::new(MACHINECONFIGS, mc))
+        .collect();
     let sources: Vec<Value> = all.iter().map(|d| d.object.clone()).collect();
     let master = PoolShape::new("master", plan.shape.control_plane);
     for pool in std::iter::once(&master).chain(&plan.shape.pools) {
         let object = pool_object(plan, pool, &sources);
         let rendered = rendered_object(&object, &sources, &plan.release, plan.shape.network.into());
         all.push(ObjectDraft::new(MACHINECONFIGPOOLS, object));
-        all.push(ObjectDraft::new(MACHINECONFIGS, rendered).owned_by(&MACHINECONFIGPOOLS, "", &pool.name));
+        all.push(ObjectDraft::new(MACHINECONFIGS, rendered).owned_by(
+            &MACHINECONFIGPOOLS,
+            "",
+            &pool.name,
+        ));
     }
     all
 }
@@ -47,15 +55,29 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
 /// The config that a pool's nodes run when the simulation starts.
 pub(super) fn initial_rendered(plan: &BuildContext<'_>, pool: &str) -> String {
     let sources: Vec<Value> = roles(plan).iter().flat_map(|role| sources(role)).collect();
-    rendered_name(pool, &selected(&selector(pool), sources.iter()), &plan.release, plan.shape.network.into())
+    rendered_name(
+        pool,
+        &selected(&selector(pool), sources.iter()),
+        &plan.release,
+        plan.shape.network.into(),
+    )
 }
 
 fn roles(plan: &BuildContext<'_>) -> Vec<String> {
-    let custom = plan.shape.pools.iter().map(|p| p.name.clone()).filter(|p| p != "worker");
-    ["master".to_owned(), "worker".to_owned()].into_iter().chain(custom).collect()
+    let custom = plan
+        .shape
+        .pools
+        .iter()
+        .map(|p| p.name.clone())
+        .filter(|p| p != "worker");
+    ["master".to_owned(), "worker".to_owned()]
+        .into_iter()
+        .chain(custom)
+        .collect()
 }
 
-/// The machine configs of a role: the platform's for built-in roles, one of the administrator's for a custom one.
+/// The machine configs of a role: the platform's for built-in roles, one of the administrator's for
+/// a custom one.
 fn sources(role: &str) -> Vec<Value> {
     let names = match role {
         "master" | "worker" | ARBITER => vec![
@@ -69,35 +91,62 @@ fn sources(role: &str) -> Vec<Value> {
         ],
         custom => vec![format!("50-{custom}-tuning")],
     };
-    names.iter().map(|name| machine_config(name, role, &format!("/etc/windlass/{name}.conf"))).collect()
+    names
+        .iter()
+        .map(|name| machine_config(name, role, &format!("/etc/windlass/{name}.conf")))
+        .collect()
 }
 
 /// A machine config that writes one file.
 pub(crate) fn machine_config(name: &str, role: &str, path: &str) -> Value {
     json!({
         "metadata": { "name": name, "labels": { ROLE: role } },
-        "spec": { "config": { "ignition": { "version": "3.4.0" },
-            "storage": { "files": [{ "path": path, "mode": 420, "contents": { "source": "data:," } }] } } },
+        "spec": {
+            "config": {
+                "ignition": { "version": "3.4.0" },
+                "storage": {
+                    "files": [{ "path": path, "mode": 420, "contents": { "source": "data:," } }],
+                },
+            },
+        },
     })
 }
 
 fn selector(pool: &str) -> Value {
     match pool {
         "master" | "worker" | ARBITER => json!({ "matchLabels": { ROLE: pool } }),
-        custom => json!({ "matchExpressions": [{ "key": ROLE, "operator": "In", "values": ["worker", custom] }] }),
+        custom => {
+            json!({
+                "matchExpressions": [{
+                    "key": ROLE,
+                    "operator": "In",
+                    "values": ["worker", custom],
+                }],
+            })
+        }
     }
 }
 
 /// The machine configs that a pool selects, by name, excluding rendered ones.
-pub(crate) fn selected<'a>(selector: &Value, all: impl Iterator<Item = &'a Value>) -> Vec<&'a Value> {
-    let source = |mc: &&Value| !name(mc).starts_with("rendered-") && selects(selector, &mc["metadata"]["labels"]);
+pub(crate) fn selected<'a>(
+    selector: &Value,
+    all: impl Iterator<Item = &'a Value>,
+) -> Vec<&'a Value> {
+    let source = |mc: &&Value| {
+        !name(mc).starts_with("rendered-") && selects(selector, &mc["metadata"]["labels"])
+    };
     let mut found: Vec<&Value> = all.filter(source).collect();
     found.sort_by_key(|mc| name(mc).to_owned());
     found
 }
 
 /// The name of a pool's rendered config: a digest of its sources and the release's templates.
-pub(crate) fn rendered_name(pool: &str, sources: &[&Value], release: &SimRelease, network: NodeNetworkConfig) -> String {
+pub(crate) fn rendered_name(
+    pool: &str,
+    sources: &[&Value],
+    release: &SimRelease,
+    network: NodeNetworkConfig,
+) -> String {
     let mut hasher = blake3::Hasher::new();
     hasher.update(release.version.as_bytes());
     if network.plugin != CniPlugin::default() {
@@ -107,7 +156,9 @@ pub(crate) fn rendered_name(pool: &str, sources: &[&Value], release: &SimRelease
         hasher.update(&mtu.to_le_bytes());
     }
     for source in sources {
-        hasher.update(name(source).as_bytes()).update(source["spec"].to_string().as_bytes());
+        hasher
+            .update(name(source).as_bytes())
+            .update(source["spec"].to_string().as_bytes());
     }
     format!("rendered-{pool}-{}", &hasher.finalize().to_hex()[..32])
 }
@@ -120,8 +171,11 @@ pub(crate) fn rendered_object<'a>(
     network: NodeNetworkConfig,
 ) -> Value {
     let sources = selected(&pool["spec"]["machineConfigSelector"], all.into_iter());
-    let files: Vec<&Value> =
-        sources.iter().filter_map(|mc| mc.pointer("/spec/config/storage/files")?.as_array()).flatten().collect();
+    let files: Vec<&Value> = sources
+        .iter()
+        .filter_map(|mc| mc.pointer("/spec/config/storage/files")?.as_array())
+        .flatten()
+        .collect();
     json!({
         "metadata": {
             "name": rendered_name(name(pool), &sources, release, network),
@@ -144,17 +198,36 @@ pub(crate) fn controller_version(release: &SimRelease) -> String {
 }
 
 fn units(network: NodeNetworkConfig) -> Vec<Value> {
-    let unit = |name: &str, contents: String| json!({ "name": name, "enabled": true, "contents": contents });
-    let mut all = vec![unit("ovs-configuration.service", ovs_configuration(network.plugin))];
+    let unit = |name: &str, contents: String| {
+        json!({
+            "name": name,
+            "enabled": true,
+            "contents": contents,
+        })
+    };
+    let mut all = vec![unit(
+        "ovs-configuration.service",
+        ovs_configuration(network.plugin),
+    )];
     all.extend(network.routable_mtu.map(|mtu| {
-        unit(MTU_UNIT, format!("[Service]\nEnvironment=CNI_TARGET_MTU={mtu}\nExecStart=/usr/local/bin/mtu-migration.sh\n"))
+        unit(
+            MTU_UNIT,
+            format!(
+                "[Service]\nEnvironment=CNI_TARGET_MTU={mtu}\n\
+                 ExecStart=/usr/local/bin/mtu-migration.sh\n"
+            ),
+        )
     }));
     all
 }
 
 /// Whether a rendered config lowers the MTU of routes.
 pub(crate) fn has_routable_mtu(rendered: &Value) -> bool {
-    rendered["spec"]["config"]["systemd"]["units"].as_array().into_iter().flatten().any(|unit| unit["name"] == MTU_UNIT)
+    rendered["spec"]["config"]["systemd"]["units"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .any(|unit| unit["name"] == MTU_UNIT)
 }
 
 /// The unit that creates the host's bridges before the kubelet starts.
@@ -169,15 +242,22 @@ fn ovs_configuration(plugin: CniPlugin) -> String {
 /// The plugin that a rendered config prepares its nodes for.
 pub(crate) fn prepared_for(rendered: &Value) -> Option<CniPlugin> {
     let units = rendered.pointer("/spec/config/systemd/units")?.as_array()?;
-    let unit = units.iter().find(|unit| unit["name"] == "ovs-configuration.service")?;
+    let unit = units
+        .iter()
+        .find(|unit| unit["name"] == "ovs-configuration.service")?;
     let words = text(unit, "/contents").split_once(CONFIGURE_OVS)?.1;
     CniPlugin::named(words.split_whitespace().next()?)
 }
 
 /// A pool's `spec.configuration` for a rendered config.
 pub(crate) fn configuration(rendered: &Value, sources: &[&Value]) -> Value {
-    let source =
-        |mc: &&Value| json!({ "apiVersion": "machineconfiguration.openshift.io/v1", "kind": "MachineConfig", "name": name(mc) });
+    let source = |mc: &&Value| {
+        json!({
+            "apiVersion": "machineconfiguration.openshift.io/v1",
+            "kind": "MachineConfig",
+            "name": name(mc),
+        })
+    };
     json!({ "name": name(rendered), "source": sources.iter().map(source).collect::<Vec<_>>() })
 }
 
@@ -185,7 +265,8 @@ fn pool_object(plan: &BuildContext<'_>, shape: &PoolShape, sources: &[Value]) ->
     let pool = shape.name.as_str();
     let chosen = selected(&selector(pool), sources.iter());
     let rendered = rendered_name(pool, &chosen, &plan.release, plan.shape.network.into());
-    let mut labels = json!({ format!("pools.operator.machineconfiguration.openshift.io/{pool}"): "" });
+    let mut labels =
+        json!({ format!("pools.operator.machineconfiguration.openshift.io/{pool}"): "" });
     let is_arbiter = pool == ARBITER && plan.shape.has_arbiter();
     if matches!(pool, "master" | "worker") || is_arbiter {
         labels["machineconfiguration.openshift.io/mco-built-in"] = json!("");
@@ -202,9 +283,13 @@ fn pool_object(plan: &BuildContext<'_>, shape: &PoolShape, sources: &[Value]) ->
             "paused": shape.paused,
         },
         "status": {
-            "configuration": { "name": rendered }, "observedGeneration": 1,
-            "machineCount": shape.nodes, "updatedMachineCount": shape.nodes, "readyMachineCount": shape.nodes,
-            "unavailableMachineCount": 0, "degradedMachineCount": 0,
+            "configuration": { "name": rendered },
+            "observedGeneration": 1,
+            "machineCount": shape.nodes,
+            "updatedMachineCount": shape.nodes,
+            "readyMachineCount": shape.nodes,
+            "unavailableMachineCount": 0,
+            "degradedMachineCount": 0,
         },
     });
     if plan.release.ordinal() >= CERTIFICATES_SINCE {
@@ -212,23 +297,33 @@ fn pool_object(plan: &BuildContext<'_>, shape: &PoolShape, sources: &[Value]) ->
     }
     if shape.max_unavailable != "1" {
         let number = shape.max_unavailable.parse::<u64>();
-        object["spec"]["maxUnavailable"] = number.map_or_else(|_| json!(shape.max_unavailable), |n| json!(n));
+        object["spec"]["maxUnavailable"] =
+            number.map_or_else(|_| json!(shape.max_unavailable), |n| json!(n));
     }
     let since = plan.now - super::CLUSTER_AGE;
     for kind in ["RenderDegraded", "NodeDegraded", "Degraded"] {
         set_condition(&mut object, kind, &ConditionValue::no(), since);
     }
-    let updated = ConditionValue::new("True", "", format!("All nodes are updated with MachineConfig {rendered}"));
+    let updated = ConditionValue::new(
+        "True",
+        "",
+        format!("All nodes are updated with MachineConfig {rendered}"),
+    );
     set_condition(&mut object, "Updated", &updated, since);
     set_condition(&mut object, "Updating", &ConditionValue::no(), since);
     spell_out_conditions(&mut object);
     object
 }
 
-/// Writes out the empty reasons and messages of a pool's conditions, which its operator does not omit.
+/// Writes out the empty reasons and messages of a pool's conditions, which its operator does not
+/// omit.
 pub(crate) fn spell_out_conditions(pool: &mut Value) {
     let conditions = pool["status"]["conditions"].as_array_mut();
-    for condition in conditions.into_iter().flatten().filter_map(Value::as_object_mut) {
+    for condition in conditions
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_object_mut)
+    {
         for key in ["reason", "message"] {
             condition.entry(key).or_insert_with(|| json!(""));
         }

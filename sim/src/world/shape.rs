@@ -11,12 +11,19 @@ use super::snapshot::SnapshotFile;
 use crate::kube_ovn::shape::KubeOvnShape;
 use crate::kuryr::KuryrShape;
 pub use add_ons::AddOns;
-pub use parts::{AlertShape, CcoMode, CniPlugin, CredentialsShape, Extra, MirrorShape, NodeSize, Platform, PodRequests};
+pub use parts::{
+    AlertShape, CcoMode, CniPlugin, CredentialsShape, Extra, MirrorShape, NodeSize, Platform,
+    PodRequests,
+};
 
-/// The size, versions and options of a simulated cluster. With the scenario, it fully determines the simulation.
+/// The size, versions and options of a simulated cluster. With the scenario, it fully determines
+/// the simulation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[expect(clippy::struct_excessive_bools, reason = "each says one thing about the cluster, as its file does")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each says one thing about the cluster, as its file does"
+)]
 pub struct ClusterShape {
     /// Seeds every random choice.
     pub seed: u64,
@@ -47,7 +54,8 @@ pub struct ClusterShape {
     pub single_replicas: usize,
     /// Pods selected by two budgets, which blocks eviction.
     pub doubly_guarded: usize,
-    /// Minutes that a worker may be NotReady before its health check deletes the machine; none means no health checks.
+    /// Minutes that a worker may be NotReady before its health check deletes the machine; none
+    /// means no health checks.
     pub health_check_minutes: Option<u32>,
     /// Whether NodeHealthChecks watch the workers, too.
     pub node_health_checks: bool,
@@ -68,7 +76,8 @@ pub struct ClusterShape {
     pub extras: Vec<Extra>,
     pub platform: Platform,
     pub network: CniPlugin,
-    /// Whether namespaces have egress IPs, egress firewalls and multicast, if the plugin supports them.
+    /// Whether namespaces have egress IPs, egress firewalls and multicast, if the plugin supports
+    /// them.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub egress: bool,
     /// Applies only if the plugin is Kuryr.
@@ -76,13 +85,15 @@ pub struct ClusterShape {
     pub kuryr: KuryrShape,
     /// Where components get their cloud credentials from.
     pub credentials: CredentialsShape,
-    /// Whether the cluster has no external access: updates come only from `spec.upstream`, signatures only from ConfigMaps.
+    /// Whether the cluster has no external access: updates come only from `spec.upstream`,
+    /// signatures only from ConfigMaps.
     pub disconnected: bool,
     /// Image mirrors.
     pub mirrors: Vec<MirrorShape>,
     /// Alerts that fire regardless of cluster state.
     pub alerts: Vec<AlertShape>,
-    /// Whether each control-plane reboot causes a brief API outage. With a single node it always does.
+    /// Whether each control-plane reboot causes a brief API outage. With a single node it always
+    /// does.
     pub api_outage_on_master_reboot: bool,
     /// Components installed on top of the platform.
     #[serde(skip_serializing_if = "AddOns::is_default")]
@@ -182,9 +193,16 @@ pub struct Timing {
 }
 
 impl Default for Timing {
-    /// Three control-plane nodes add about half an hour to the operators' share: a median of 70 minutes, as measured on real clusters.
+    /// Three control-plane nodes add about half an hour to the operators' share: a median of 70
+    /// minutes, as measured on real clusters.
     fn default() -> Self {
-        Self { operators_minutes: 42.0, sigma: 0.35, heavy_tail: 0.0, write_minutes: 2.5, reboot_minutes: 4.0 }
+        Self {
+            operators_minutes: 42.0,
+            sigma: 0.35,
+            heavy_tail: 0.0,
+            write_minutes: 2.5,
+            reboot_minutes: 4.0,
+        }
     }
 }
 
@@ -245,7 +263,12 @@ impl Default for ClusterShape {
 impl PoolShape {
     /// A pool that updates one node at a time.
     pub fn new(name: &str, nodes: usize) -> Self {
-        Self { name: name.into(), nodes, max_unavailable: one(), paused: false }
+        Self {
+            name: name.into(),
+            nodes,
+            max_unavailable: one(),
+            paused: false,
+        }
     }
 }
 
@@ -259,8 +282,9 @@ impl AdminGate {
             minor,
             key: format!("ack-{release}-kube-1.{kube}-api-removals-in-{next}"),
             text: format!(
-                "Kubernetes 1.{kube} and therefore OpenShift {next} remove several APIs which require admin consideration. \
-                 Please see the knowledge article https://access.redhat.com/articles/7090000 for details and instructions."
+                "Kubernetes 1.{kube} and therefore OpenShift {next} remove several APIs which \
+                 require admin consideration. Please see the knowledge article \
+                 https://access.redhat.com/articles/7090000 for details and instructions."
             ),
         }
     }
@@ -296,7 +320,8 @@ pub(crate) const ARBITER: &str = "arbiter";
 const ARBITER_SINCE: u64 = 20;
 
 impl ClusterShape {
-    /// Sets the release and its dependent settings: the channel, the next gate, and removals in the release after next.
+    /// Sets the release and its dependent settings: the channel, the next gate, and removals in the
+    /// release after next.
     #[must_use]
     pub fn with_version(mut self, version: &str) -> Self {
         let installed = ordinal(&parse(version));
@@ -308,7 +333,10 @@ impl ClusterShape {
             api.removed_in = format!("1.{}", kubernetes(installed + 3));
         }
         for operator in &mut self.installed_operators {
-            operator.max_openshift = operator.max_openshift.take().map(|_| name_of(installed + 2));
+            operator.max_openshift = operator
+                .max_openshift
+                .take()
+                .map(|_| name_of(installed + 2));
         }
         self
     }
@@ -329,10 +357,12 @@ impl ClusterShape {
 
     /// Whether it has an arbiter pool, which is updated with the control plane.
     pub fn has_arbiter(&self) -> bool {
-        ordinal(&parse(&self.version)) >= ARBITER_SINCE && self.pools.iter().any(|pool| pool.name == ARBITER)
+        ordinal(&parse(&self.version)) >= ARBITER_SINCE
+            && self.pools.iter().any(|pool| pool.name == ARBITER)
     }
 
-    /// Sets the node counts from `3+6`; custom pools keep their size as long as workers are left over.
+    /// Sets the node counts from `3+6`; custom pools keep their size as long as workers are left
+    /// over.
     pub fn with_nodes(mut self, text: &str) -> Result<Self, ShapeError> {
         let bad = || ShapeError::Nodes(text.into());
         let (control, workers) = text.split_once('+').ok_or_else(bad)?;
@@ -342,7 +372,12 @@ impl ClusterShape {
             return Err(bad());
         }
         self.control_plane = control;
-        let custom: usize = self.pools.iter().filter(|p| p.name != "worker").map(|p| p.nodes).sum();
+        let custom: usize = self
+            .pools
+            .iter()
+            .filter(|p| p.name != "worker")
+            .map(|p| p.nodes)
+            .sum();
         if custom >= workers {
             self.pools.retain(|p| p.name == "worker");
         }
@@ -361,7 +396,10 @@ impl ClusterShape {
             let (name, nodes) = part.split_once('=').ok_or_else(bad)?;
             let name = name.trim();
             let nodes = nodes.trim().parse().map_err(|_| bad())?;
-            let well_formed = !name.is_empty() && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
+            let well_formed = !name.is_empty()
+                && name
+                    .chars()
+                    .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
             if !well_formed {
                 return Err(bad());
             }
@@ -392,19 +430,39 @@ impl ClusterShape {
     }
 
     pub fn update_graph(&self) -> SimGraph {
-        let graph = self.graph.clone().unwrap_or_else(|| SimGraph::eus(&self.version));
-        if self.has(Extra::MultiArch) { graph.for_payload(true) } else { graph }
+        let graph = self
+            .graph
+            .clone()
+            .unwrap_or_else(|| SimGraph::eus(&self.version));
+        if self.has(Extra::MultiArch) {
+            graph.for_payload(true)
+        } else {
+            graph
+        }
     }
 
-    /// Each pool with the names of its nodes, the control plane first: `master`, or `control-plane` on plain Kubernetes.
+    /// Each pool with the names of its nodes, the control plane first: `master`, or `control-plane`
+    /// on plain Kubernetes.
     pub fn nodes_by_pool(&self) -> Vec<(String, Vec<String>)> {
         if let Some(copied) = &self.copied {
             return copied.nodes_by_pool();
         }
-        let control_plane = if self.kube_ovn.is_some() { "control-plane" } else { "master" };
+        let control_plane = if self.kube_ovn.is_some() {
+            "control-plane"
+        } else {
+            "master"
+        };
         let master = (control_plane.to_owned(), self.control_plane);
-        let pools = std::iter::once(master).chain(self.pools.iter().map(|p| (p.name.clone(), p.nodes)));
-        pools.map(|(pool, n)| (pool.clone(), (0..n).map(|i| format!("{pool}-{i}")).collect())).collect()
+        let pools =
+            std::iter::once(master).chain(self.pools.iter().map(|p| (p.name.clone(), p.nodes)));
+        pools
+            .map(|(pool, n)| {
+                (
+                    pool.clone(),
+                    (0..n).map(|i| format!("{pool}-{i}")).collect(),
+                )
+            })
+            .collect()
     }
 
     /// The node of this name; `worker/0` is the first of its pool.
@@ -414,7 +472,10 @@ impl ClusterShape {
             let (_, nodes) = pools.into_iter().find(|(known, _)| known == pool)?;
             return nodes.into_iter().nth(index.parse().ok()?);
         }
-        pools.into_iter().flat_map(|(_, nodes)| nodes).find(|node| node == name)
+        pools
+            .into_iter()
+            .flat_map(|(_, nodes)| nodes)
+            .find(|node| node == name)
     }
 
     /// The control-plane topology: `SingleReplica`, `HighlyAvailable` or `HighlyAvailableArbiter`.
@@ -428,7 +489,11 @@ impl ClusterShape {
 
     /// Number of nodes that run applications.
     pub fn workers(&self) -> usize {
-        self.pools.iter().filter(|pool| pool.name != ARBITER).map(|p| p.nodes).sum()
+        self.pools
+            .iter()
+            .filter(|pool| pool.name != ARBITER)
+            .map(|p| p.nodes)
+            .sum()
     }
 }
 
@@ -439,8 +504,24 @@ mod tests {
     type Read<'a> = (usize, &'a [(&'a str, usize)]);
 
     fn check(read: Result<ClusterShape, ShapeError>, expected: Result<Read<'_>, ShapeError>) {
-        let seen = read.map(|s| (s.control_plane, s.pools.iter().map(|p| (p.name.clone(), p.nodes)).collect::<Vec<_>>()));
-        let expected = expected.map(|(c, pools)| (c, pools.iter().map(|(n, k)| ((*n).to_owned(), *k)).collect::<Vec<_>>()));
+        let seen = read.map(|s| {
+            (
+                s.control_plane,
+                s.pools
+                    .iter()
+                    .map(|p| (p.name.clone(), p.nodes))
+                    .collect::<Vec<_>>(),
+            )
+        });
+        let expected = expected.map(|(c, pools)| {
+            (
+                c,
+                pools
+                    .iter()
+                    .map(|(n, k)| ((*n).to_owned(), *k))
+                    .collect::<Vec<_>>(),
+            )
+        });
         assert_eq!(seen, expected);
     }
 
@@ -458,13 +539,31 @@ mod tests {
     #[test]
     fn pools_are_read() {
         let pools = |text| ClusterShape::default().with_pools(text);
-        check(pools("infra=2,worker=4"), Ok((3, &[("infra", 2), ("worker", 4)])));
+        check(
+            pools("infra=2,worker=4"),
+            Ok((3, &[("infra", 2), ("worker", 4)])),
+        );
         check(pools("gpu=1"), Ok((3, &[("gpu", 1), ("worker", 0)])));
-        let newer = ClusterShape::default().with_version("4.20.3").with_pools("worker=2,arbiter=1").expect("pools");
-        assert_eq!((newer.control_plane, newer.workers(), newer.topology()), (2, 2, "HighlyAvailableArbiter"));
-        check(pools("worker=2,arbiter=1"), Ok((3, &[("worker", 2), ("arbiter", 1)])));
-        check(pools("master=1"), Err(ShapeError::PoolName("master".into())));
-        check(pools("gpu=1,gpu=2"), Err(ShapeError::PoolName("gpu".into())));
+        let newer = ClusterShape::default()
+            .with_version("4.20.3")
+            .with_pools("worker=2,arbiter=1")
+            .expect("pools");
+        assert_eq!(
+            (newer.control_plane, newer.workers(), newer.topology()),
+            (2, 2, "HighlyAvailableArbiter")
+        );
+        check(
+            pools("worker=2,arbiter=1"),
+            Ok((3, &[("worker", 2), ("arbiter", 1)])),
+        );
+        check(
+            pools("master=1"),
+            Err(ShapeError::PoolName("master".into())),
+        );
+        check(
+            pools("gpu=1,gpu=2"),
+            Err(ShapeError::PoolName("gpu".into())),
+        );
         for bad in ["", "gpu", "gpu=x", "GPU=1", "=1"] {
             check(pools(bad), Err(ShapeError::Pools(bad.into())));
         }

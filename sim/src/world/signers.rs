@@ -12,7 +12,8 @@ const KUBE_CONTROLLER_MANAGER: &str = "openshift-kube-controller-manager-operato
 
 /// One CA in the bundle.
 pub(crate) struct Signer {
-    /// Namespace and name of the Secret with its current certificate; `None` for an installer-created one that never rotates.
+    /// Namespace and name of the Secret with its current certificate; `None` for an
+    /// installer-created one that never rotates.
     pub(crate) secret: Option<(&'static str, &'static str)>,
     /// The subject set by the installer; `None` if the operator also created the first certificate.
     installed: Option<&'static str>,
@@ -31,7 +32,11 @@ struct CertificateLifetime {
 }
 
 const fn terms(since: u64, days: i64, refresh_days: i64) -> CertificateLifetime {
-    CertificateLifetime { since, days, refresh_days }
+    CertificateLifetime {
+        since,
+        days,
+        refresh_days,
+    }
 }
 
 /// The signer that kubelets use to authenticate the API server.
@@ -39,8 +44,18 @@ pub(crate) const TO_KUBELET: usize = 3;
 
 /// In bundle order.
 pub(crate) const SIGNERS: [Signer; 7] = [
-    Signer { secret: None, installed: Some("admin-kubeconfig-signer"), first_days: 3650, terms: &[] },
-    Signer { secret: Some((KUBE_CONTROLLER_MANAGER, "csr-signer")), installed: None, first_days: 1, terms: &[terms(0, 30, 15)] },
+    Signer {
+        secret: None,
+        installed: Some("admin-kubeconfig-signer"),
+        first_days: 3650,
+        terms: &[],
+    },
+    Signer {
+        secret: Some((KUBE_CONTROLLER_MANAGER, "csr-signer")),
+        installed: None,
+        first_days: 1,
+        terms: &[terms(0, 30, 15)],
+    },
     Signer {
         secret: Some((KUBE_CONTROLLER_MANAGER, "csr-signer-signer")),
         installed: Some("kubelet-signer"),
@@ -59,7 +74,12 @@ pub(crate) const SIGNERS: [Signer; 7] = [
         first_days: 365,
         terms: &[terms(0, 60, 30)],
     },
-    Signer { secret: None, installed: Some("kubelet-bootstrap-kubeconfig-signer"), first_days: 3650, terms: &[] },
+    Signer {
+        secret: None,
+        installed: Some("kubelet-bootstrap-kubeconfig-signer"),
+        first_days: 3650,
+        terms: &[],
+    },
     Signer {
         secret: Some((KUBE_APISERVER, "node-system-admin-signer")),
         installed: None,
@@ -70,7 +90,11 @@ pub(crate) const SIGNERS: [Signer; 7] = [
 
 impl Signer {
     fn terms(&self, ordinal: u64) -> Option<CertificateLifetime> {
-        self.terms.iter().rev().find(|terms| terms.since <= ordinal).copied()
+        self.terms
+            .iter()
+            .rev()
+            .find(|terms| terms.since <= ordinal)
+            .copied()
     }
 
     /// The common name of a certificate issued at this time.
@@ -94,7 +118,8 @@ pub(crate) struct Certificate {
 }
 
 impl Certificate {
-    /// When it is rotated: after the release's period, or at the latest with a fifth of its lifetime left.
+    /// When it is rotated: after the release's period, or at the latest with a fifth of its
+    /// lifetime left.
     pub(crate) fn renewal(&self, ordinal: u64) -> Option<DateTime<Utc>> {
         let terms = SIGNERS[self.signer].terms(ordinal)?;
         Some((self.starts + TimeDelta::days(terms.refresh_days)).min(self.last_renewal()))
@@ -123,21 +148,42 @@ pub(crate) struct ClientCa {
 }
 
 impl ClientCa {
-    /// The bundle of a cluster installed at `installed`. Its API server signer expires in `signer_days`.
-    pub(crate) fn grown(installed: DateTime<Utc>, signer_days: i64, ordinal: u64, now: DateTime<Utc>) -> Self {
+    /// The bundle of a cluster installed at `installed`. Its API server signer expires in
+    /// `signer_days`.
+    pub(crate) fn grown(
+        installed: DateTime<Utc>,
+        signer_days: i64,
+        ordinal: u64,
+        now: DateTime<Utc>,
+    ) -> Self {
         // Certificates have one-second precision.
         let installed = installed.trunc_subsecs(0);
         let now = now.trunc_subsecs(0);
         let mut bundle = Self::default();
         for (index, signer) in SIGNERS.iter().enumerate() {
-            let starts = if index == TO_KUBELET { now + TimeDelta::days(signer_days - signer.first_days) } else { installed };
-            let subject =
-                signer.installed.map_or_else(|| format!("CN={}", signer.renewed(starts)), |cn| format!("CN={cn},OU=openshift"));
-            let first = Certificate { signer: index, subject, starts, ends: starts + TimeDelta::days(signer.first_days) };
+            let starts = if index == TO_KUBELET {
+                now + TimeDelta::days(signer_days - signer.first_days)
+            } else {
+                installed
+            };
+            let subject = signer.installed.map_or_else(
+                || format!("CN={}", signer.renewed(starts)),
+                |cn| format!("CN={cn},OU=openshift"),
+            );
+            let first = Certificate {
+                signer: index,
+                subject,
+                starts,
+                ends: starts + TimeDelta::days(signer.first_days),
+            };
             // An overdue signer has broken rotation.
             let broken = index == TO_KUBELET && first.last_renewal() <= now;
             bundle.certificates.push(first);
-            while let Some(at) = bundle.current(index).and_then(|c| c.renewal(ordinal)).filter(|at| *at <= now && !broken) {
+            while let Some(at) = bundle
+                .current(index)
+                .and_then(|c| c.renewal(ordinal))
+                .filter(|at| *at <= now && !broken)
+            {
                 bundle.renew(index, ordinal, at);
             }
         }
@@ -159,17 +205,30 @@ impl ClientCa {
 
     /// Gives a signer a new certificate; the old one stays in the bundle until it expires.
     pub(crate) fn renew(&mut self, signer: usize, ordinal: u64, now: DateTime<Utc>) {
-        let Some(terms) = SIGNERS[signer].terms(ordinal) else { return };
+        let Some(terms) = SIGNERS[signer].terms(ordinal) else {
+            return;
+        };
         let now = now.trunc_subsecs(0);
         let subject = format!("CN={}", SIGNERS[signer].renewed(now));
         let place = self.certificates.partition_point(|c| c.signer <= signer);
         let ends = now + TimeDelta::days(terms.days);
-        self.certificates.insert(place, Certificate { signer, subject, starts: now, ends });
+        self.certificates.insert(
+            place,
+            Certificate {
+                signer,
+                subject,
+                starts: now,
+                ends,
+            },
+        );
     }
 
     /// Drops expired certificates, except each signer's current one.
     pub(crate) fn forget_ended(&mut self, now: DateTime<Utc>) {
-        let successor = |all: &[Certificate], at: usize| all.get(at + 1).is_some_and(|next| next.signer == all[at].signer);
+        let successor = |all: &[Certificate], at: usize| {
+            all.get(at + 1)
+                .is_some_and(|next| next.signer == all[at].signer)
+        };
         let all = std::mem::take(&mut self.certificates);
         let keep = (0..all.len()).filter(|at| all[*at].ends > now || !successor(&all, *at));
         self.certificates = keep.map(|at| all[at].clone()).collect();
@@ -177,13 +236,22 @@ impl ClientCa {
 
     /// When the next certificate is dropped.
     pub(crate) fn next_end(&self, now: DateTime<Utc>) -> Option<DateTime<Utc>> {
-        self.certificates.iter().map(|c| c.ends).filter(|ends| *ends > now).min()
+        self.certificates
+            .iter()
+            .map(|c| c.ends)
+            .filter(|ends| *ends > now)
+            .min()
     }
 
     /// `status.certExpirys` of a pool.
     pub(crate) fn expirys(&self) -> Value {
-        let entry =
-            |c: &Certificate| json!({ "bundle": "KubeAPIServerServingCAData", "subject": c.subject, "expiry": rfc3339(c.ends) });
+        let entry = |c: &Certificate| {
+            json!({
+                "bundle": "KubeAPIServerServingCAData",
+                "subject": c.subject,
+                "expiry": rfc3339(c.ends),
+            })
+        };
         self.certificates.iter().map(entry).collect()
     }
 }
@@ -195,8 +263,12 @@ mod tests {
     fn check(ordinal: u64, signer_days: i64, name: &str, expected: &[i64]) {
         let now = DateTime::UNIX_EPOCH + TimeDelta::days(20_000);
         let bundle = ClientCa::grown(now - TimeDelta::days(115), signer_days, ordinal, now);
-        let days: Vec<i64> =
-            bundle.certificates.iter().filter(|c| c.subject.contains(name)).map(|c| (c.ends - now).num_days()).collect();
+        let days: Vec<i64> = bundle
+            .certificates
+            .iter()
+            .filter(|c| c.subject.contains(name))
+            .map(|c| (c.ends - now).num_days())
+            .collect();
         assert_eq!(days, expected, "{name} at {ordinal}");
     }
 
@@ -210,7 +282,12 @@ mod tests {
         check(16, 20, "kube-apiserver-to-kubelet-signer", &[20]);
         check(16, 20, "admin-kubeconfig-signer", &[3535]);
         // From 4.19 to 4.21 it is replaced each month.
-        check(20, 250, "kube-apiserver-to-kubelet-signer", &[250, 280, 310, 340]);
+        check(
+            20,
+            250,
+            "kube-apiserver-to-kubelet-signer",
+            &[250, 280, 310, 340],
+        );
         check(22, 250, "kube-apiserver-to-kubelet-signer", &[250]);
     }
 
@@ -219,7 +296,13 @@ mod tests {
         let start = DateTime::UNIX_EPOCH;
         let mut bundle = ClientCa::grown(start, 365, 16, start);
         let csr = 1;
-        let count = |bundle: &ClientCa| bundle.certificates.iter().filter(|c| c.signer == csr).count();
+        let count = |bundle: &ClientCa| {
+            bundle
+                .certificates
+                .iter()
+                .filter(|c| c.signer == csr)
+                .count()
+        };
         bundle.renew(csr, 16, start + TimeDelta::hours(20));
         bundle.forget_ended(start + TimeDelta::hours(23));
         assert_eq!(count(&bundle), 2);

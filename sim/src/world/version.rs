@@ -18,24 +18,42 @@ pub(crate) const STATIC_REVISION: u64 = 11;
 
 pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     let version = ObjectDraft::new(CLUSTERVERSIONS, cluster_version(plan));
-    let operators = OPERATORS.iter().map(|op| ObjectDraft::new(CLUSTEROPERATORS, cluster_operator(plan, op)));
-    let foreign = plan.shape.has(Extra::Aro).then(|| ObjectDraft::new(CLUSTEROPERATORS, aro(plan)));
-    std::iter::once(version).chain(operators.map(|d| d.owned_by(&CLUSTERVERSIONS, "", "version"))).chain(foreign).collect()
+    let operators = OPERATORS
+        .iter()
+        .map(|op| ObjectDraft::new(CLUSTEROPERATORS, cluster_operator(plan, op)));
+    let foreign = plan
+        .shape
+        .has(Extra::Aro)
+        .then(|| ObjectDraft::new(CLUSTEROPERATORS, aro(plan)));
+    std::iter::once(version)
+        .chain(operators.map(|d| d.owned_by(&CLUSTERVERSIONS, "", "version")))
+        .chain(foreign)
+        .collect()
 }
 
 fn cluster_version(plan: &mut BuildContext<'_>) -> Value {
     let channel = plan.shape.channel.clone();
     let seeded = plan.rng.uuid().to_string();
-    let mut spec = json!({ "channel": channel, "clusterID": plan.shape.cluster_id.clone().unwrap_or(seeded) });
+    let mut spec =
+        json!({ "channel": channel, "clusterID": plan.shape.cluster_id.clone().unwrap_or(seeded) });
     if plan.shape.overrides {
-        spec["overrides"] = json!([{ "group": "apps", "kind": "Deployment", "namespace": "openshift-network-operator", "name": "network-operator", "unmanaged": true }]);
+        spec["overrides"] = json!([{
+            "group": "apps",
+            "kind": "Deployment",
+            "namespace": "openshift-network-operator",
+            "name": "network-operator",
+            "unmanaged": true,
+        }]);
     }
     let mut object = json!({
         "metadata": { "name": "version" },
         "spec": spec,
         "status": {
             "availableUpdates": null,
-            "capabilities": { "enabledCapabilities": CAPABILITIES, "knownCapabilities": CAPABILITIES },
+            "capabilities": {
+                "enabledCapabilities": CAPABILITIES,
+                "knownCapabilities": CAPABILITIES,
+            },
             "desired": plan.release.reported_by(plan.release.ordinal()),
             "history": history(plan),
             "observedGeneration": 1,
@@ -51,10 +69,22 @@ fn cluster_version(plan: &mut BuildContext<'_>) -> Value {
             ConditionValue::new("False", "AsExpected", "Capabilities match configured spec"),
             installed,
         ),
-        ("ReleaseAccepted", ConditionValue::new("True", "PayloadLoaded", payload_loaded(&plan.release)), applied),
-        ("Available", ConditionValue::new("True", "", format!("Done applying {version}")), installed),
+        (
+            "ReleaseAccepted",
+            ConditionValue::new("True", "PayloadLoaded", payload_loaded(&plan.release)),
+            applied,
+        ),
+        (
+            "Available",
+            ConditionValue::new("True", "", format!("Done applying {version}")),
+            installed,
+        ),
         ("Failing", ConditionValue::no(), installed),
-        ("Progressing", ConditionValue::new("False", "", format!("Cluster version is {version}")), applied),
+        (
+            "Progressing",
+            ConditionValue::new("False", "", format!("Cluster version is {version}")),
+            applied,
+        ),
     ] {
         set_condition(&mut object, kind, &reported, since);
     }
@@ -66,7 +96,9 @@ pub(crate) fn payload_loaded(release: &SimRelease) -> String {
     let version = &release.version;
     let image = release.image();
     let architecture = release.architecture();
-    format!("Payload loaded version=\"{version}\" image=\"{image}\" architecture=\"{architecture}\"")
+    format!(
+        "Payload loaded version=\"{version}\" image=\"{image}\" architecture=\"{architecture}\""
+    )
 }
 
 /// `status.versionHash`.
@@ -94,32 +126,54 @@ const CAPABILITIES: [&str; 14] = [
 
 fn history(plan: &BuildContext<'_>) -> Value {
     let entry = |release: &SimRelease, age: TimeDelta, verified: bool| {
-        json!({ "state": "Completed", "startedTime": plan.ago(age), "completionTime": plan.ago(age - TimeDelta::minutes(64)),
-            "version": release.version, "image": release.image(), "verified": verified })
+        json!({
+            "state": "Completed",
+            "startedTime": plan.ago(age),
+            "completionTime": plan.ago(age - TimeDelta::minutes(64)),
+            "version": release.version,
+            "image": release.image(),
+            "verified": verified,
+        })
     };
-    let older = plan
-        .graph
-        .releases
-        .iter()
-        .filter(|r| r.semver() < plan.release.semver() && r.semver().minor == plan.release.semver().minor);
+    let older = plan.graph.releases.iter().filter(|r| {
+        r.semver() < plan.release.semver() && r.semver().minor == plan.release.semver().minor
+    });
     let mut all = vec![entry(&plan.release, RELEASE_AGE, true)];
-    all.extend(older.max_by_key(|r| r.semver()).map(|first| entry(first, CLUSTER_AGE, false)));
+    all.extend(
+        older
+            .max_by_key(|r| r.semver())
+            .map(|first| entry(first, CLUSTER_AGE, false)),
+    );
     Value::Array(all)
 }
 
 /// The Azure Red Hat OpenShift operator. It is not part of the release and never has its version.
 fn aro(plan: &BuildContext<'_>) -> Value {
     let commit = &blake3::hash(b"aro").to_hex()[..7];
-    let mut object = json!({ "metadata": { "name": "aro" }, "spec": {}, "status": { "versions": [{ "name": "operator", "version": commit }] } });
-    for (kind, status) in [("Available", "True"), ("Progressing", "False"), ("Degraded", "False")] {
-        set_condition(&mut object, kind, &ConditionValue::new(status, "AsExpected", ""), plan.now - CLUSTER_AGE);
+    let mut object = json!({
+        "metadata": { "name": "aro" },
+        "spec": {},
+        "status": { "versions": [{ "name": "operator", "version": commit }] },
+    });
+    for (kind, status) in [
+        ("Available", "True"),
+        ("Progressing", "False"),
+        ("Degraded", "False"),
+    ] {
+        set_condition(
+            &mut object,
+            kind,
+            &ConditionValue::new(status, "AsExpected", ""),
+            plan.now - CLUSTER_AGE,
+        );
     }
     object
 }
 
 fn cluster_operator(plan: &BuildContext<'_>, op: &PayloadOperator) -> Value {
     let version = &plan.release.version;
-    let [available, progressing, degraded] = op.healthy(version, plan.shape.control_plane, STATIC_REVISION);
+    let [available, progressing, degraded] =
+        op.healthy(version, plan.shape.control_plane, STATIC_REVISION);
     let mut object = json!({
         "metadata": { "name": op.name, "annotations": {
             "exclude.release.openshift.io/internal-openshift-hosted": "true",
@@ -133,21 +187,39 @@ fn cluster_operator(plan: &BuildContext<'_>, op: &PayloadOperator) -> Value {
             "versions": op.versions(version, &plan.release.kubelet()),
         },
     });
-    let objection = plan.shape.not_upgradeable.iter().find(|o| o.operator == op.name);
+    let objection = plan
+        .shape
+        .not_upgradeable
+        .iter()
+        .find(|o| o.operator == op.name);
     let upgradeable = match objection {
         Some(o) => ConditionValue::new("False", &o.reason, &o.message),
         None => ConditionValue::new("True", "AsExpected", "All is well"),
     };
     for (kind, reported) in [
-        ("Degraded", ConditionValue::new("False", "AsExpected", degraded)),
-        ("Progressing", ConditionValue::new("False", "AsExpected", progressing)),
-        ("Available", ConditionValue::new("True", "AsExpected", available)),
+        (
+            "Degraded",
+            ConditionValue::new("False", "AsExpected", degraded),
+        ),
+        (
+            "Progressing",
+            ConditionValue::new("False", "AsExpected", progressing),
+        ),
+        (
+            "Available",
+            ConditionValue::new("True", "AsExpected", available),
+        ),
         ("Upgradeable", upgradeable),
     ] {
         set_condition(&mut object, kind, &reported, plan.now - RELEASE_AGE);
     }
     if op.name == "etcd" && plan.release.ordinal() <= backup::LAST {
-        set_condition(&mut object, backup::CONDITION, &backup::not_asked_yet(), plan.now - RELEASE_AGE);
+        set_condition(
+            &mut object,
+            backup::CONDITION,
+            &backup::not_asked_yet(),
+            plan.now - RELEASE_AGE,
+        );
     }
     object
 }

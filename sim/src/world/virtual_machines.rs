@@ -22,17 +22,26 @@ pub(crate) const DOMAIN: &str = "kubevirt.io/domain";
 
 /// Creates the shape's VMs, one per worker.
 pub(super) fn install(store: &Store, shape: &ClusterShape) -> Result<(), ApiError> {
-    let workers = shape.nodes_by_pool().into_iter().filter(|(pool, _)| pool == "worker").flat_map(|(_, nodes)| nodes);
+    let workers = shape
+        .nodes_by_pool()
+        .into_iter()
+        .filter(|(pool, _)| pool == "worker")
+        .flat_map(|(_, nodes)| nodes);
     let since = rfc3339(store.clock().now() - CLUSTER_AGE);
     for (index, node) in workers.take(shape.add_ons.virtual_machines).enumerate() {
         if index == 0 {
             create_aged(store, &NAMESPACES, namespace(NAMESPACE).object)?;
         }
-        let condition = |kind: &str| json!({ "type": kind, "status": "True", "lastTransitionTime": since });
+        let condition =
+            |kind: &str| json!({ "type": kind, "status": "True", "lastTransitionTime": since });
         let machine = json!({
             "metadata": { "name": format!("vm-{index}"), "namespace": NAMESPACE },
             "spec": { "evictionStrategy": "LiveMigrate", "domain": {} },
-            "status": { "phase": "Running", "nodeName": node, "conditions": [condition("Ready"), condition("LiveMigratable")] },
+            "status": {
+                "phase": "Running",
+                "nodeName": node,
+                "conditions": [condition("Ready"), condition("LiveMigratable")],
+            },
         });
         let machine = create_aged(store, &VIRTUALMACHINEINSTANCES, machine)?;
         let mut pod = launcher(&machine, &format!("x{index}q7z"));
@@ -46,31 +55,58 @@ pub(super) fn install(store: &Store, shape: &ClusterShape) -> Result<(), ApiErro
 }
 
 fn owner(machine: &Value) -> Value {
-    json!([{ "apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance", "name": name(machine),
-        "uid": machine["metadata"]["uid"], "controller": true, "blockOwnerDeletion": true }])
+    json!([{
+        "apiVersion": "kubevirt.io/v1",
+        "kind": "VirtualMachineInstance",
+        "name": name(machine),
+        "uid": machine["metadata"]["uid"],
+        "controller": true,
+        "blockOwnerDeletion": true,
+    }])
 }
 
 /// A pending pod for a VM.
 pub(crate) fn launcher(machine: &Value, suffix: &str) -> Value {
     json!({
-        "metadata": { "name": format!("virt-launcher-{}-{suffix}", name(machine)), "namespace": namespace_of(machine),
-            "labels": { "kubevirt.io": "virt-launcher", CREATED_BY: machine["metadata"]["uid"], "vm.kubevirt.io/name": name(machine) },
-            "annotations": { DOMAIN: name(machine) }, "ownerReferences": owner(machine) },
-        "spec": { "nodeSelector": { "node-role.kubernetes.io/worker": "" }, "terminationGracePeriodSeconds": 60,
-            "containers": [{ "name": "compute", "resources": { "requests": { "cpu": "200m", "memory": "1Gi" } } }] },
+        "metadata": {
+            "name": format!("virt-launcher-{}-{suffix}", name(machine)),
+            "namespace": namespace_of(machine),
+            "labels": {
+                "kubevirt.io": "virt-launcher",
+                CREATED_BY: machine["metadata"]["uid"],
+                "vm.kubevirt.io/name": name(machine),
+            },
+            "annotations": { DOMAIN: name(machine) },
+            "ownerReferences": owner(machine),
+        },
+        "spec": {
+            "nodeSelector": { "node-role.kubernetes.io/worker": "" },
+            "terminationGracePeriodSeconds": 60,
+            "containers": [{
+                "name": "compute",
+                "resources": { "requests": { "cpu": "200m", "memory": "1Gi" } },
+            }],
+        },
         "status": { "phase": "Pending" },
     })
 }
 
 fn budget(machine: &Value, index: usize) -> Value {
     json!({
-        "metadata": { "name": format!("kubevirt-disruption-budget-{index}b5kx"), "namespace": namespace_of(machine),
-            "ownerReferences": owner(machine) },
-        "spec": { "minAvailable": 1, "selector": { "matchLabels": { CREATED_BY: machine["metadata"]["uid"] } } },
+        "metadata": {
+            "name": format!("kubevirt-disruption-budget-{index}b5kx"),
+            "namespace": namespace_of(machine),
+            "ownerReferences": owner(machine),
+        },
+        "spec": {
+            "minAvailable": 1,
+            "selector": { "matchLabels": { CREATED_BY: machine["metadata"]["uid"] } },
+        },
     })
 }
 
-/// Why `KubeVirt` refuses to evict a VM's pod; `None` for other pods. The refusal starts a live migration.
+/// Why `KubeVirt` refuses to evict a VM's pod; `None` for other pods. The refusal starts a live
+/// migration.
 pub(crate) fn refuse_eviction(store: &Store, pod: &Value, dry_run: bool) -> Option<String> {
     let over = matches!(text(pod, "/status/phase"), "Succeeded" | "Failed");
     if pod["metadata"]["labels"]["kubevirt.io"] != "virt-launcher" || over {
@@ -83,7 +119,9 @@ pub(crate) fn refuse_eviction(store: &Store, pod: &Value, dry_run: bool) -> Opti
     let migratable = condition_is(&object, "LiveMigratable", "True");
     match strategy {
         "LiveMigrate" if !migratable => {
-            return Some(format!("VMI {machine} is configured with an eviction strategy but is not live-migratable"));
+            return Some(format!(
+                "VMI {machine} is configured with an eviction strategy but is not live-migratable"
+            ));
         }
         "LiveMigrate" => {}
         "LiveMigrateIfPossible" if migratable => {}
@@ -98,10 +136,13 @@ pub(crate) fn refuse_eviction(store: &Store, pod: &Value, dry_run: bool) -> Opti
         return Some("Eviction request for target Pod".to_owned());
     }
     if !dry_run {
-        let marked =
-            store.modify(&VIRTUALMACHINEINSTANCES, Some(ns), machine, |m| m["status"]["evacuationNodeName"] = json!(node));
+        let marked = store.modify(&VIRTUALMACHINEINSTANCES, Some(ns), machine, |m| {
+            m["status"]["evacuationNodeName"] = json!(node)
+        });
         if let Err(error) = marked {
-            return Some(format!("kubevirt failed marking the vmi for eviction: {error}"));
+            return Some(format!(
+                "kubevirt failed marking the vmi for eviction: {error}"
+            ));
         }
     }
     Some(evacuation)

@@ -1,4 +1,5 @@
-//! Windows workers. The Windows machine-config operator configures them: they are in no pool, and run no machine-config daemon.
+//! Windows workers. The Windows machine-config operator configures them: they are in no pool, and
+//! run no machine-config daemon.
 
 use serde_json::json;
 
@@ -8,7 +9,9 @@ use super::{BuildContext, ObjectDraft};
 use crate::store::resources::NODES;
 
 pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
-    (0..plan.shape.add_ons.windows_nodes).map(|index| node(plan, index)).collect()
+    (0..plan.shape.add_ons.windows_nodes)
+        .map(|index| node(plan, index))
+        .collect()
 }
 
 fn node(plan: &mut BuildContext<'_>, index: usize) -> ObjectDraft {
@@ -18,18 +21,37 @@ fn node(plan: &mut BuildContext<'_>, index: usize) -> ObjectDraft {
     let mut object = json!({
         "metadata": {
             "name": name,
-            "labels": { "kubernetes.io/arch": "amd64", OS: "windows", "kubernetes.io/hostname": name,
-                "node-role.kubernetes.io/worker": "", "node.kubernetes.io/windows-build": "10.0.20348",
-                "node.openshift.io/os_id": "Windows", "topology.kubernetes.io/zone": zone(index) },
+            "labels": {
+                "kubernetes.io/arch": "amd64",
+                OS: "windows",
+                "kubernetes.io/hostname": name,
+                "node-role.kubernetes.io/worker": "",
+                "node.kubernetes.io/windows-build": "10.0.20348",
+                "node.openshift.io/os_id": "Windows",
+                "topology.kubernetes.io/zone": zone(index),
+            },
             "annotations": { "windowsmachineconfig.openshift.io/version": "10.16.1" },
         },
         "spec": { "taints": [{ "key": "os", "value": "Windows", "effect": "NoSchedule" }] },
         "status": {
-            "addresses": [{ "type": "InternalIP", "address": format!("10.0.200.{}", 4 + index) }, { "type": "Hostname", "address": name }],
-            "capacity": capacity(plan.shape.node_size), "allocatable": capacity(plan.shape.node_size),
-            "nodeInfo": { "architecture": "amd64", "operatingSystem": "windows", "osImage": "Windows Server 2022 Datacenter",
-                "kernelVersion": "10.0.20348.2700", "containerRuntimeVersion": "containerd://1.7.20",
-                "kubeletVersion": version, "kubeProxyVersion": version, "machineID": name, "systemUUID": plan.rng.uuid().to_string(), "bootID": "7" },
+            "addresses": [
+                { "type": "InternalIP", "address": format!("10.0.200.{}", 4 + index) },
+                { "type": "Hostname", "address": name },
+            ],
+            "capacity": capacity(plan.shape.node_size),
+            "allocatable": capacity(plan.shape.node_size),
+            "nodeInfo": {
+                "architecture": "amd64",
+                "operatingSystem": "windows",
+                "osImage": "Windows Server 2022 Datacenter",
+                "kernelVersion": "10.0.20348.2700",
+                "containerRuntimeVersion": "containerd://1.7.20",
+                "kubeletVersion": version,
+                "kubeProxyVersion": version,
+                "machineID": name,
+                "systemUUID": plan.rng.uuid().to_string(),
+                "bootID": "7",
+            },
         },
     });
     kubelet_conditions(&mut object, plan.now);

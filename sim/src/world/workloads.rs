@@ -26,7 +26,10 @@ pub(super) fn daemons(plugin: CniPlugin) -> impl Iterator<Item = (&'static str, 
 pub(crate) const STATIC_PODS: [(&str, &str); 4] = [
     ("openshift-etcd", "etcd"),
     ("openshift-kube-apiserver", "kube-apiserver"),
-    ("openshift-kube-controller-manager", "kube-controller-manager"),
+    (
+        "openshift-kube-controller-manager",
+        "kube-controller-manager",
+    ),
     ("openshift-kube-scheduler", "openshift-kube-scheduler"),
 ];
 
@@ -44,42 +47,110 @@ pub(crate) struct SimWorkload {
     pub(crate) budget: Option<Value>,
 }
 
-/// Whether pods for `wanted` run on nodes of pool `pool`: a custom pool's nodes are workers, too, and so is the control plane of a
-/// `compact` cluster.
+/// Whether pods for `wanted` run on nodes of pool `pool`: a custom pool's nodes are workers, too,
+/// and so is the control plane of a `compact` cluster.
 pub(super) fn role_runs_on(wanted: &str, pool: &str, compact: bool) -> bool {
     wanted == pool || (wanted == "worker" && pool != ARBITER && (pool != "master" || compact))
 }
 
 pub(super) fn nodes_by_role(plan: &BuildContext<'_>) -> Vec<(String, Vec<String>)> {
     let master = ("master".to_owned(), plan.shape.control_plane);
-    let pools = std::iter::once(master).chain(plan.shape.pools.iter().map(|p| (p.name.clone(), p.nodes)));
-    pools.map(|(pool, n)| (pool.clone(), (0..n).map(|i| format!("{pool}-{i}")).collect())).collect()
+    let pools =
+        std::iter::once(master).chain(plan.shape.pools.iter().map(|p| (p.name.clone(), p.nodes)));
+    pools
+        .map(|(pool, n)| {
+            (
+                pool.clone(),
+                (0..n).map(|i| format!("{pool}-{i}")).collect(),
+            )
+        })
+        .collect()
 }
 
 pub(super) fn workloads(plan: &BuildContext<'_>) -> Vec<SimWorkload> {
-    let workers = if plan.shape.workers() == 0 { plan.shape.control_plane } else { plan.shape.workers() };
-    let has_infra = plan.shape.pools.iter().any(|p| p.name == "infra" && p.nodes > 1);
+    let workers = if plan.shape.workers() == 0 {
+        plan.shape.control_plane
+    } else {
+        plan.shape.workers()
+    };
+    let has_infra = plan
+        .shape
+        .pools
+        .iter()
+        .any(|p| p.name == "infra" && p.nodes > 1);
     let infra = if has_infra { "infra" } else { "worker" };
     let two = workers.min(2);
-    let platform = |ns: &str, name: &str, replicas: usize, role: &str, grace: u64, budget: Option<Value>| SimWorkload {
-        namespace: ns.into(),
-        name: name.into(),
-        replicas,
-        role: role.into(),
-        grace,
-        requests: PodRequests::default(),
-        budget: budget.filter(|_| replicas > 1),
-    };
+    let platform =
+        |ns: &str, name: &str, replicas: usize, role: &str, grace: u64, budget: Option<Value>| {
+            SimWorkload {
+                namespace: ns.into(),
+                name: name.into(),
+                replicas,
+                role: role.into(),
+                grace,
+                requests: PodRequests::default(),
+                budget: budget.filter(|_| replicas > 1),
+            }
+        };
     let one_away = || Some(json!({ "maxUnavailable": 1 }));
     let masters = plan.shape.control_plane;
     let mut all = vec![
-        platform("openshift-console", "console", masters.min(2), "master", 20, one_away()),
-        platform("openshift-authentication", "oauth-openshift", masters.min(2), "master", 25, one_away()),
-        platform("openshift-apiserver", "apiserver", masters.min(2), "master", 30, one_away()),
-        platform("openshift-ingress", "router-default", two, infra, 45, Some(json!({ "maxUnavailable": "50%" }))),
-        platform("openshift-image-registry", "image-registry", two, infra, 25, Some(json!({ "minAvailable": 1 }))),
-        platform("openshift-monitoring", "thanos-querier", two, infra, 20, one_away()),
-        platform("openshift-monitoring", "prometheus-adapter", two, infra, 10, Some(json!({ "minAvailable": 1 }))),
+        platform(
+            "openshift-console",
+            "console",
+            masters.min(2),
+            "master",
+            20,
+            one_away(),
+        ),
+        platform(
+            "openshift-authentication",
+            "oauth-openshift",
+            masters.min(2),
+            "master",
+            25,
+            one_away(),
+        ),
+        platform(
+            "openshift-apiserver",
+            "apiserver",
+            masters.min(2),
+            "master",
+            30,
+            one_away(),
+        ),
+        platform(
+            "openshift-ingress",
+            "router-default",
+            two,
+            infra,
+            45,
+            Some(json!({ "maxUnavailable": "50%" })),
+        ),
+        platform(
+            "openshift-image-registry",
+            "image-registry",
+            two,
+            infra,
+            25,
+            Some(json!({ "minAvailable": 1 })),
+        ),
+        platform(
+            "openshift-monitoring",
+            "thanos-querier",
+            two,
+            infra,
+            20,
+            one_away(),
+        ),
+        platform(
+            "openshift-monitoring",
+            "prometheus-adapter",
+            two,
+            infra,
+            10,
+            Some(json!({ "minAvailable": 1 })),
+        ),
     ];
     // Add applications of four replicas, two of them with a budget, up to the shape's pod count.
     let pods = plan.shape.workloads_per_node * workers;
@@ -107,8 +178,15 @@ const APP_REPLICAS: usize = 4;
 
 pub(super) fn daemon_set(ns: &str, name: &str, nodes: usize) -> ObjectDraft {
     let mut object = daemon_set_object(ns, name);
-    object["status"] = json!({ "currentNumberScheduled": nodes, "desiredNumberScheduled": nodes, "numberAvailable": nodes, "numberMisscheduled": 0,
-        "numberReady": nodes, "updatedNumberScheduled": nodes, "observedGeneration": 1 });
+    object["status"] = json!({
+        "currentNumberScheduled": nodes,
+        "desiredNumberScheduled": nodes,
+        "numberAvailable": nodes,
+        "numberMisscheduled": 0,
+        "numberReady": nodes,
+        "updatedNumberScheduled": nodes,
+        "observedGeneration": 1,
+    });
     ObjectDraft::new(DAEMONSETS, object)
 }
 
@@ -116,23 +194,49 @@ pub(super) fn daemon_set(ns: &str, name: &str, nodes: usize) -> ObjectDraft {
 pub(crate) fn daemon_set_object(ns: &str, name: &str) -> Value {
     json!({
         "metadata": { "name": name, "namespace": ns, "labels": { "app": name } },
-        "spec": { "selector": { "matchLabels": { "app": name } }, "updateStrategy": { "type": "RollingUpdate", "rollingUpdate": { "maxUnavailable": "10%" } },
-            "template": daemon_template(name) },
+        "spec": {
+            "selector": { "matchLabels": { "app": name } },
+            "updateStrategy": {
+                "type": "RollingUpdate",
+                "rollingUpdate": { "maxUnavailable": "10%" },
+            },
+            "template": daemon_template(name),
+        },
     })
 }
 
 fn daemon_template(name: &str) -> Value {
-    json!({ "metadata": { "labels": { "app": name } }, "spec": { "hostNetwork": true, "nodeSelector": { "kubernetes.io/os": "linux" },
-        "containers": containers(name, PodRequests::default()), "tolerations": [{ "operator": "Exists" }] } })
+    json!({
+        "metadata": { "labels": { "app": name } },
+        "spec": {
+            "hostNetwork": true,
+            "nodeSelector": { "kubernetes.io/os": "linux" },
+            "containers": containers(name, PodRequests::default()),
+            "tolerations": [{ "operator": "Exists" }],
+        },
+    })
 }
 
-pub(super) fn daemon_pod(plan: &mut BuildContext<'_>, ns: &str, name: &str, node: &str) -> ObjectDraft {
-    let mut pod = pod_object(ns, &format!("{name}-{}", plan.suffix()), &json!({ "app": name }), name, 30);
+pub(super) fn daemon_pod(
+    plan: &mut BuildContext<'_>,
+    ns: &str,
+    name: &str,
+    node: &str,
+) -> ObjectDraft {
+    let mut pod = pod_object(
+        ns,
+        &format!("{name}-{}", plan.suffix()),
+        &json!({ "app": name }),
+        name,
+        30,
+    );
     pod["metadata"]["labels"][REVISION_HASH] = json!(template_hash(&daemon_template(name)));
     pod["spec"]["tolerations"] = json!([{ "operator": "Exists" }]);
     pod["spec"]["hostNetwork"] = json!(true);
     start(&mut pod, node, &plan.ago(POD_AGE));
-    ObjectDraft::new(PODS, pod).owned_by(&DAEMONSETS, ns, name).aged(POD_AGE)
+    ObjectDraft::new(PODS, pod)
+        .owned_by(&DAEMONSETS, ns, name)
+        .aged(POD_AGE)
 }
 
 /// A daemon set's pod on a node that joined.
@@ -150,8 +254,15 @@ pub(crate) fn daemon_pods(node: &str, plugin: CniPlugin) -> Vec<(&'static str, V
 }
 
 pub(super) fn static_pod(plan: &BuildContext<'_>, ns: &str, name: &str, node: &str) -> ObjectDraft {
-    let mut pod = pod_object(ns, &format!("{name}-{node}"), &json!({ "app": name }), name, 30);
-    pod["metadata"]["annotations"] = json!({ "kubernetes.io/config.mirror": "", "kubernetes.io/config.source": "file" });
+    let mut pod = pod_object(
+        ns,
+        &format!("{name}-{node}"),
+        &json!({ "app": name }),
+        name,
+        30,
+    );
+    pod["metadata"]["annotations"] =
+        json!({ "kubernetes.io/config.mirror": "", "kubernetes.io/config.source": "file" });
     start(&mut pod, node, &plan.ago(POD_AGE));
     ObjectDraft::new(PODS, pod).aged(POD_AGE)
 }
@@ -159,7 +270,11 @@ pub(super) fn static_pod(plan: &BuildContext<'_>, ns: &str, name: &str, node: &s
 pub(crate) const POD_AGE: TimeDelta = TimeDelta::days(38);
 
 /// The drafts of a deployment: itself, its replica set, its pods spread over `nodes`, its budget.
-pub(super) fn deployment_drafts(plan: &mut BuildContext<'_>, workload: &SimWorkload, nodes: &[&String]) -> Vec<ObjectDraft> {
+pub(super) fn deployment_drafts(
+    plan: &mut BuildContext<'_>,
+    workload: &SimWorkload,
+    nodes: &[&String],
+) -> Vec<ObjectDraft> {
     let ns = workload.namespace.as_str();
     let (deployment, set) = deployment_objects(workload);
     let set_name = super::json::name(&set).to_owned();
@@ -172,9 +287,17 @@ pub(super) fn deployment_drafts(plan: &mut BuildContext<'_>, workload: &SimWorkl
     for i in 0..workload.replicas {
         let mut pod = pod_of(&template, ns, &format!("{set_name}-{}", plan.suffix()));
         if !nodes.is_empty() {
-            start(&mut pod, nodes[(offset + i) % nodes.len()], &plan.ago(POD_AGE));
+            start(
+                &mut pod,
+                nodes[(offset + i) % nodes.len()],
+                &plan.ago(POD_AGE),
+            );
         }
-        all.push(ObjectDraft::new(PODS, pod).owned_by(&REPLICASETS, ns, &set_name).aged(POD_AGE));
+        all.push(
+            ObjectDraft::new(PODS, pod)
+                .owned_by(&REPLICASETS, ns, &set_name)
+                .aged(POD_AGE),
+        );
     }
     all.extend(budget_object(workload, plan.now).map(|b| ObjectDraft::new(PDBS, b)));
     all
@@ -182,24 +305,50 @@ pub(super) fn deployment_drafts(plan: &mut BuildContext<'_>, workload: &SimWorkl
 
 /// A deployment and its replica set, all replicas available.
 pub(crate) fn deployment_objects(workload: &SimWorkload) -> (Value, Value) {
-    let SimWorkload { namespace, name, replicas, role, grace, requests, .. } = workload;
+    let SimWorkload {
+        namespace,
+        name,
+        replicas,
+        role,
+        grace,
+        requests,
+        ..
+    } = workload;
     let labels = json!({ "app": name });
-    let mut spec = json!({ "containers": containers(name, *requests), "terminationGracePeriodSeconds": grace,
-        "nodeSelector": { format!("node-role.kubernetes.io/{role}"): "" } });
+    let mut spec = json!({
+        "containers": containers(name, *requests),
+        "terminationGracePeriodSeconds": grace,
+        "nodeSelector": { format!("node-role.kubernetes.io/{role}"): "" },
+    });
     if role == "master" {
-        spec["tolerations"] = json!([{ "key": "node-role.kubernetes.io/master", "operator": "Exists" }]);
+        spec["tolerations"] =
+            json!([{ "key": "node-role.kubernetes.io/master", "operator": "Exists" }]);
     }
-    let status =
-        json!({ "replicas": replicas, "readyReplicas": replicas, "availableReplicas": replicas, "observedGeneration": 1 });
+    let status = json!({
+        "replicas": replicas,
+        "readyReplicas": replicas,
+        "availableReplicas": replicas,
+        "observedGeneration": 1,
+    });
     let mut deployment = json!({
-        "metadata": { "name": name, "namespace": namespace, "labels": labels, "annotations": { "deployment.kubernetes.io/revision": "1" } },
-        "spec": { "replicas": replicas, "selector": { "matchLabels": labels }, "template": { "metadata": { "labels": labels }, "spec": spec } },
+        "metadata": {
+            "name": name,
+            "namespace": namespace,
+            "labels": labels,
+            "annotations": { "deployment.kubernetes.io/revision": "1" },
+        },
+        "spec": {
+            "replicas": replicas,
+            "selector": { "matchLabels": labels },
+            "template": { "metadata": { "labels": labels }, "spec": spec },
+        },
         "status": status,
     });
     deployment["status"]["updatedReplicas"] = json!(replicas);
     let hash = &blake3::hash(format!("{namespace}/{name}").as_bytes()).to_hex()[..9];
     let mut set = deployment.clone();
-    set["metadata"] = json!({ "name": format!("{name}-{hash}"), "namespace": namespace, "labels": labels });
+    set["metadata"] =
+        json!({ "name": format!("{name}-{hash}"), "namespace": namespace, "labels": labels });
     set["status"] = status;
     (deployment, set)
 }
@@ -208,28 +357,55 @@ pub(crate) fn deployment_objects(workload: &SimWorkload) -> (Value, Value) {
 pub(crate) fn budget_object(workload: &SimWorkload, now: DateTime<Utc>) -> Option<Value> {
     let mut spec = workload.budget.clone()?;
     spec["selector"] = json!({ "matchLabels": { "app": workload.name } });
-    let mut object = json!({ "metadata": { "name": workload.name, "namespace": workload.namespace }, "spec": spec });
+    let mut object = json!({
+        "metadata": { "name": workload.name, "namespace": workload.namespace },
+        "spec": spec,
+    });
     crate::controllers::budgets::apply(&mut object, workload.replicas, workload.replicas, now);
     Some(object)
 }
 
 fn containers(name: &str, requests: PodRequests) -> Value {
-    let requests = json!({ "cpu": format!("{}m", requests.cpu_millis), "memory": format!("{}Mi", requests.memory_mib) });
-    json!([{ "name": name, "image": format!("quay.io/harbour/{name}:1.0"), "resources": { "requests": requests } }])
+    let requests = json!({
+        "cpu": format!("{}m", requests.cpu_millis),
+        "memory": format!("{}Mi", requests.memory_mib),
+    });
+    json!([{
+        "name": name,
+        "image": format!("quay.io/harbour/{name}:1.0"),
+        "resources": { "requests": requests },
+    }])
 }
 
 /// A pending pod of one container.
-pub(super) fn pod_object(ns: &str, name: &str, labels: &Value, container: &str, grace: u64) -> Value {
-    let spec = json!({ "containers": containers(container, PodRequests::default()), "terminationGracePeriodSeconds": grace, "restartPolicy": "Always" });
-    json!({ "metadata": { "name": name, "namespace": ns, "labels": labels }, "spec": spec, "status": { "phase": "Pending" } })
+pub(super) fn pod_object(
+    ns: &str,
+    name: &str,
+    labels: &Value,
+    container: &str,
+    grace: u64,
+) -> Value {
+    let spec = json!({
+        "containers": containers(container, PodRequests::default()),
+        "terminationGracePeriodSeconds": grace,
+        "restartPolicy": "Always",
+    });
+    json!({
+        "metadata": { "name": name, "namespace": ns, "labels": labels },
+        "spec": spec,
+        "status": { "phase": "Pending" },
+    })
 }
 
 /// A pending pod of a template.
 pub(crate) fn pod_of(template: &Value, ns: &str, name: &str) -> Value {
     let mut spec = template["spec"].clone();
     spec["restartPolicy"] = json!("Always");
-    json!({ "metadata": { "name": name, "namespace": ns, "labels": template["metadata"]["labels"] }, "spec": spec,
-        "status": { "phase": "Pending" } })
+    json!({
+        "metadata": { "name": name, "namespace": ns, "labels": template["metadata"]["labels"] },
+        "spec": spec,
+        "status": { "phase": "Pending" },
+    })
 }
 
 /// The replica set for a deployment's current template, with no owner yet.
@@ -241,10 +417,20 @@ pub(crate) fn revision_of(deployment: &Value, status: &Value, revision: u64) -> 
     let mut selector = deployment["spec"]["selector"].clone();
     selector["matchLabels"][TEMPLATE_HASH] = json!(hash);
     json!({
-        "metadata": { "name": format!("{}-{hash}", super::json::name(deployment)), "namespace": super::json::namespace(deployment),
+        "metadata": {
+            "name": format!("{}-{hash}", super::json::name(deployment)),
+            "namespace": super::json::namespace(deployment),
             "labels": hashed["metadata"]["labels"],
-            "annotations": { DESIRED_REPLICAS: deployment["spec"]["replicas"].to_string(), REVISION: revision.to_string() } },
-        "spec": { "replicas": deployment["spec"]["replicas"], "selector": selector, "template": hashed },
+            "annotations": {
+                DESIRED_REPLICAS: deployment["spec"]["replicas"].to_string(),
+                REVISION: revision.to_string(),
+            },
+        },
+        "spec": {
+            "replicas": deployment["spec"]["replicas"],
+            "selector": selector,
+            "template": hashed,
+        },
         "status": status,
     })
 }
@@ -277,32 +463,61 @@ pub(crate) fn start(pod: &mut Value, node: &str, at: &str) {
     pod["spec"]["nodeName"] = json!(node);
     let name = pod["spec"]["containers"][0]["name"].clone();
     // A snapshot has no images.
-    let image = pod["spec"]["containers"][0]["image"].as_str().unwrap_or_default().to_owned();
-    let condition = |kind: &str| json!({ "type": kind, "status": "True", "lastTransitionTime": at });
+    let image = pod["spec"]["containers"][0]["image"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned();
+    let condition =
+        |kind: &str| json!({ "type": kind, "status": "True", "lastTransitionTime": at });
     let conditions = ["Initialized", "Ready", "ContainersReady", "PodScheduled"].map(condition);
     pod["status"] = json!({
-        "phase": "Running", "startTime": at, "hostIP": "10.0.0.1", "podIP": "10.128.0.1", "qosClass": "Burstable",
+        "phase": "Running",
+        "startTime": at,
+        "hostIP": "10.0.0.1",
+        "podIP": "10.128.0.1",
+        "qosClass": "Burstable",
         "conditions": conditions,
-        "containerStatuses": [{ "name": name, "image": image, "imageID": "", "ready": true, "started": true, "restartCount": 0,
-            "state": { "running": { "startedAt": at } } }],
+        "containerStatuses": [{
+            "name": name,
+            "image": image,
+            "imageID": "",
+            "ready": true,
+            "started": true,
+            "restartCount": 0,
+            "state": { "running": { "startedAt": at } },
+        }],
     });
 }
 
 /// Whether a pod has a readiness probe.
 pub(crate) fn is_probed(pod: &Value) -> bool {
-    pod["spec"]["containers"].as_array().is_some_and(|all| all.iter().any(|c| !c["readinessProbe"].is_null()))
+    pod["spec"]["containers"]
+        .as_array()
+        .is_some_and(|all| all.iter().any(|c| !c["readinessProbe"].is_null()))
 }
 
 /// Sets a pod's readiness, with `at` as the transition time.
 pub(crate) fn mark_ready(pod: &mut Value, ready: bool, at: DateTime<Utc>) {
     let status = if ready { "True" } else { "False" };
-    for condition in pod["status"]["conditions"].as_array_mut().into_iter().flatten() {
-        if matches!(condition["type"].as_str(), Some("Ready" | "ContainersReady")) && condition["status"] != status {
+    for condition in pod["status"]["conditions"]
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+    {
+        if matches!(
+            condition["type"].as_str(),
+            Some("Ready" | "ContainersReady")
+        ) && condition["status"] != status
+        {
             condition["status"] = json!(status);
             condition["lastTransitionTime"] = json!(rfc3339(at));
         }
     }
-    for container in pod["status"]["containerStatuses"].as_array_mut().into_iter().flatten() {
+    for container in pod["status"]["containerStatuses"]
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+    {
         if ready && container["ready"] == false {
             container["restartCount"] = json!(container["restartCount"].as_u64().unwrap_or(0) + 1);
         }

@@ -7,15 +7,21 @@ use windlass_sim::kube_ovn::OvnDb::{self, Northbound, Southbound};
 use windlass_sim::store::resources::{DAEMONSETS, PODS};
 use windlass_sim::{ClusterShape, Sim, SimClock};
 
-use crate::kube_ovn_support::{NODES, central, exec, get, id_of, kick, plain, servers, settle, status, until};
+use crate::kube_ovn_support::{
+    NODES, central, exec, get, id_of, kick, plain, servers, settle, status, until,
+};
 
 /// A cluster of three members and a worker that has this hazard.
 fn with(hazard: &str) -> Sim {
     let faults = Faults::read(hazard).expect("a hazard");
-    let mut shape = ClusterShape::default().with_nodes("3+1").expect("node counts");
+    let mut shape = ClusterShape::default()
+        .with_nodes("3+1")
+        .expect("node counts");
     faults.apply(&mut shape);
     let scenario = faults.scenario(&shape).expect("a scenario");
-    let epoch = DateTime::parse_from_rfc3339("2026-03-02T06:00:00Z").expect("a time").to_utc();
+    let epoch = DateTime::parse_from_rfc3339("2026-03-02T06:00:00Z")
+        .expect("a time")
+        .to_utc();
     Sim::start(shape, scenario, SimClock::new(epoch, 1.0)).expect("a shape that can be built")
 }
 
@@ -33,7 +39,12 @@ fn every_hazard_enables_kube_ovn() {
 async fn f50_the_databases_of_the_others_are_deleted_after_a_kick() {
     let sim = with("F50");
     settle(&sim, 1).await;
-    let file = |node: &str| central(&sim).directory(node).expect("a disk").join("ovnnb_db.db");
+    let file = |node: &str| {
+        central(&sim)
+            .directory(node)
+            .expect("a disk")
+            .join("ovnnb_db.db")
+    };
     assert!(file(NODES[0]).exists());
     let id = id_of(&sim, NODES[2], Northbound).await;
     kick(&sim, NODES[0], Northbound, &id).await.expect("a kick");
@@ -55,7 +66,11 @@ async fn f51_a_member_is_down() {
     assert!(status.contains("(->"), "its connection is lost: {status}");
     assert_eq!(servers(&status).len(), 3);
     // Only the member itself could report its state, and it does not respond.
-    let dead = tokio::time::timeout(std::time::Duration::from_secs(30), central(&sim).status(NODES[1], Northbound)).await;
+    let dead = tokio::time::timeout(
+        std::time::Duration::from_secs(30),
+        central(&sim).status(NODES[1], Northbound),
+    )
+    .await;
     assert!(dead.is_err(), "it hangs");
 }
 
@@ -69,8 +84,15 @@ async fn f52_a_members_id_changes() {
     let after = id_of(&sim, NODES[2], Southbound).await;
     assert_ne!(before, after);
     let leader = status(&sim, NODES[0], Southbound).await;
-    assert!(leader.contains(&after[..4]) && !leader.contains(&before[..4]), "{leader}");
-    assert_eq!(kick(&sim, NODES[0], Southbound, &before).await, Err("unknown server".to_owned()), "by its full id it is safe");
+    assert!(
+        leader.contains(&after[..4]) && !leader.contains(&before[..4]),
+        "{leader}"
+    );
+    assert_eq!(
+        kick(&sim, NODES[0], Southbound, &before).await,
+        Err("unknown server".to_owned()),
+        "by its full id it is safe"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -78,8 +100,12 @@ async fn f53_non_members_have_stale_files() {
     let sim = with("F53");
     let names = |node: &str| {
         let entries = std::fs::read_dir(central(&sim).directory(node).expect("a disk"));
-        let mut names: Vec<String> =
-            entries.into_iter().flatten().flatten().map(|e| e.file_name().to_string_lossy().into_owned()).collect();
+        let mut names: Vec<String> = entries
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|e| e.file_name().to_string_lossy().into_owned())
+            .collect();
         names.sort();
         names
     };
@@ -93,7 +119,13 @@ async fn f54_all_members_come_back_as_one_cluster() {
     let mut clusters = vec![];
     for node in NODES {
         let status = status(&sim, node, Northbound).await;
-        clusters.push(status.lines().find(|line| line.starts_with("Cluster ID: ")).expect("a cluster").to_owned());
+        clusters.push(
+            status
+                .lines()
+                .find(|line| line.starts_with("Cluster ID: "))
+                .expect("a cluster")
+                .to_owned(),
+        );
     }
     clusters.dedup();
     assert_eq!(clusters.len(), 1);
@@ -105,8 +137,14 @@ async fn f55_no_leader_is_elected_without_a_majority() {
     let sim = with("F55");
     settle(&sim, 60).await;
     let first = status(&sim, NODES[2], Northbound).await;
-    assert!(first.contains("Role: candidate\n") && first.contains("Leader: unknown\n"), "{first}");
-    assert!(first.contains("Status: disconnected from the cluster (election timeout)\n"), "{first}");
+    assert!(
+        first.contains("Role: candidate\n") && first.contains("Leader: unknown\n"),
+        "{first}"
+    );
+    assert!(
+        first.contains("Status: disconnected from the cluster (election timeout)\n"),
+        "{first}"
+    );
     let refused = exec(&sim, NODES[2], &["ovn-nbctl", "ls-add", "lost"]).await;
     assert_eq!(refused.code, 1);
     settle(&sim, 40 * 60).await;
@@ -123,13 +161,23 @@ async fn f56_leader_labels_are_on_the_wrong_pod() {
         .list(&PODS)
         .iter()
         .filter(|pod| {
-            pod["metadata"]["labels"]["ovn-nb-leader"] == "true" && pod["metadata"]["labels"]["ovn-sb-leader"] == "true"
+            pod["metadata"]["labels"]["ovn-nb-leader"] == "true"
+                && pod["metadata"]["labels"]["ovn-sb-leader"] == "true"
         })
-        .map(|pod| pod["spec"]["nodeName"].as_str().unwrap_or_default().to_owned())
+        .map(|pod| {
+            pod["spec"]["nodeName"]
+                .as_str()
+                .unwrap_or_default()
+                .to_owned()
+        })
         .collect();
     assert_eq!(labelled, [NODES[2]]);
     for database in OvnDb::BOTH {
-        assert!(status(&sim, NODES[0], database).await.contains("Role: leader"));
+        assert!(
+            status(&sim, NODES[0], database)
+                .await
+                .contains("Role: leader")
+        );
     }
 }
 
@@ -147,7 +195,12 @@ async fn f57_a_ghost_server_is_listed() {
     for database in OvnDb::BOTH {
         let status = status(&sim, NODES[0], database).await;
         assert_eq!(servers(&status).len(), 4, "{status}");
-        assert!(servers(&status).iter().any(|line| line.contains("172.18.255.250") && !line.contains("last msg")), "{status}");
+        assert!(
+            servers(&status)
+                .iter()
+                .any(|line| line.contains("172.18.255.250") && !line.contains("last msg")),
+            "{status}"
+        );
     }
 }
 
@@ -156,12 +209,20 @@ async fn f61_a_command_never_ends() {
     let sim = with("F61");
     settle(&sim, 1).await;
     let asked = central(&sim).status(NODES[1], Northbound);
-    assert!(tokio::time::timeout(std::time::Duration::from_secs(60), asked).await.is_err());
+    assert!(
+        tokio::time::timeout(std::time::Duration::from_secs(60), asked)
+            .await
+            .is_err()
+    );
     let status = status(&sim, NODES[0], Northbound).await;
-    assert!(status.contains("last msg"), "and the raft goes on: {status}");
+    assert!(
+        status.contains("last msg"),
+        "and the raft goes on: {status}"
+    );
 }
 
-/// An uncommitted removal is dropped if the leader loses its followers. Catches: a follower keeps entries that its new leader lacks.
+/// An uncommitted removal is dropped if the leader loses its followers. Catches: a follower keeps
+/// entries that its new leader lacks.
 #[tokio::test(start_paused = true)]
 async fn uncommitted_removal_may_be_lost_with_its_leader() {
     let sim = plain();
@@ -170,15 +231,22 @@ async fn uncommitted_removal_may_be_lost_with_its_leader() {
     for node in &NODES[1..] {
         central(&sim).cut(node, true);
     }
-    assert_eq!(kick(&sim, NODES[0], Northbound, &id).await, Ok("started removal\n".to_owned()));
+    assert_eq!(
+        kick(&sim, NODES[0], Northbound, &id).await,
+        Ok("started removal\n".to_owned())
+    );
     settle(&sim, 1).await;
     central(&sim).cut(NODES[0], true);
     for node in &NODES[1..] {
         central(&sim).cut(node, false);
     }
     until(&sim, 60, "another one leads", async |sim| {
-        status(sim, NODES[1], Northbound).await.contains("Role: leader")
-            || status(sim, NODES[2], Northbound).await.contains("Role: leader")
+        status(sim, NODES[1], Northbound)
+            .await
+            .contains("Role: leader")
+            || status(sim, NODES[2], Northbound)
+                .await
+                .contains("Role: leader")
     })
     .await;
     central(&sim).cut(NODES[0], false);

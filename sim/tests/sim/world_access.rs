@@ -1,18 +1,19 @@
-//! External requirements of an update: update service, signatures, mirrors, cloud credentials, compatible operators.
+//! External requirements of an update: update service, signatures, mirrors, cloud credentials,
+//! compatible operators.
 
 use http::Method;
 use serde_json::{Value, json};
 use windlass_sim::shape::{CcoMode, CredentialsShape, MirrorShape, OperatorShape, Platform};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{
-    AUTHENTICATIONS, CLUSTEROPERATORS, CREDENTIALSREQUESTS, IMAGECONTENTSOURCEPOLICIES, IMAGEDIGESTMIRRORSETS, INFRASTRUCTURES,
-    SECRETS,
+    AUTHENTICATIONS, CLUSTEROPERATORS, CREDENTIALSREQUESTS, IMAGECONTENTSOURCEPOLICIES,
+    IMAGEDIGESTMIRRORSETS, INFRASTRUCTURES, SECRETS,
 };
 use windlass_sim::{ClusterShape, Sim};
 
 use crate::world_support::{
-    VERSION, advance_minutes, completed, condition, condition_status, get, hop, patch, request_update, send, set_channel, start,
-    until, version,
+    VERSION, advance_minutes, completed, condition, condition_status, get, hop, patch,
+    request_update, send, set_channel, start, until, version,
 };
 
 const CREDENTIAL: &str = "/apis/operator.openshift.io/v1/cloudcredentials/cluster";
@@ -22,15 +23,27 @@ fn operator(sim: &Sim, name: &str) -> (String, String, String) {
 }
 
 fn image_of(version: &str) -> String {
-    ClusterShape::default().update_graph().release(version).expect("a release").image()
+    ClusterShape::default()
+        .update_graph()
+        .release(version)
+        .expect("a release")
+        .image()
 }
 
 async fn ask_for(sim: &Sim, image: &str) {
-    patch(sim, VERSION, json!({ "spec": { "desiredUpdate": { "version": "", "image": image } } })).await;
+    patch(
+        sim,
+        VERSION,
+        json!({ "spec": { "desiredUpdate": { "version": "", "image": image } } }),
+    )
+    .await;
 }
 
 async fn await_refusal(sim: &Sim, words: &str) {
-    until(sim, 10, "a refusal", |sim| condition_status(&version(sim), "ReleaseAccepted") == "False").await;
+    until(sim, 10, "a refusal", |sim| {
+        condition_status(&version(sim), "ReleaseAccepted") == "False"
+    })
+    .await;
     let (_, reason, message) = condition(&version(sim), "ReleaseAccepted");
     assert_eq!(reason, "RetrievePayload");
     assert!(message.contains(words), "{message}");
@@ -39,17 +52,37 @@ async fn await_refusal(sim: &Sim, words: &str) {
 
 async fn sign(sim: &Sim, digest: &str, labels: Value) {
     let name = digest.replacen(':', "-", 1);
-    let body = json!({ "metadata": { "name": name, "labels": labels }, "binaryData": { format!("{name}-1"): "b3BlbnBncA==" } });
-    send(sim, Method::POST, "/api/v1/namespaces/openshift-config-managed/configmaps", Some(body)).await;
+    let body = json!({
+        "metadata": { "name": name, "labels": labels },
+        "binaryData": { format!("{name}-1"): "b3BlbnBncA==" },
+    });
+    send(
+        sim,
+        Method::POST,
+        "/api/v1/namespaces/openshift-config-managed/configmaps",
+        Some(body),
+    )
+    .await;
 }
 
 fn disconnected(mirrors: Vec<MirrorShape>) -> Sim {
-    start(ClusterShape { disconnected: true, mirrors, ..ClusterShape::default() }, vec![])
+    start(
+        ClusterShape {
+            disconnected: true,
+            mirrors,
+            ..ClusterShape::default()
+        },
+        vec![],
+    )
 }
 
 fn mirror(policy: bool) -> MirrorShape {
     let source = "quay.io/openshift-release-dev/ocp-release".to_owned();
-    MirrorShape { source, mirrors: vec!["registry.harbour.example.com:5000/ocp/release".into()], policy }
+    MirrorShape {
+        source,
+        mirrors: vec!["registry.harbour.example.com:5000/ocp/release".into()],
+        policy,
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -58,9 +91,23 @@ async fn an_unsigned_digest_is_refused() {
     advance_minutes(&sim, 1).await;
     let unknown = format!("sha256:{}", "5e".repeat(32));
     ask_for(&sim, &format!("quay.io/somewhere/release@{unknown}")).await;
-    await_refusal(&sim, &format!("unable to verify {unknown} against keyrings")).await;
-    sign(&sim, &unknown, json!({ "release.openshift.io/verification-signatures": "" })).await;
-    until(&sim, 10, "another refusal", |sim| condition(&version(sim), "ReleaseAccepted").2.contains("DeadlineExceeded")).await;
+    await_refusal(
+        &sim,
+        &format!("unable to verify {unknown} against keyrings"),
+    )
+    .await;
+    sign(
+        &sim,
+        &unknown,
+        json!({ "release.openshift.io/verification-signatures": "" }),
+    )
+    .await;
+    until(&sim, 10, "another refusal", |sim| {
+        condition(&version(sim), "ReleaseAccepted")
+            .2
+            .contains("DeadlineExceeded")
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -68,36 +115,66 @@ async fn a_disconnected_update_needs_a_signature_and_a_mirror() {
     let registry = "registry.harbour.example.com:5000/ocp/release";
     for policy in [false, true] {
         let sim = disconnected(vec![mirror(policy)]);
-        let r = if policy { IMAGECONTENTSOURCEPOLICIES } else { IMAGEDIGESTMIRRORSETS };
+        let r = if policy {
+            IMAGECONTENTSOURCEPOLICIES
+        } else {
+            IMAGEDIGESTMIRRORSETS
+        };
         assert_eq!(sim.store().list(&r).len(), 1);
         advance_minutes(&sim, 1).await;
-        assert_eq!(condition(&version(&sim), "RetrievedUpdates").1, "RemoteFailed");
+        assert_eq!(
+            condition(&version(&sim), "RetrievedUpdates").1,
+            "RemoteFailed"
+        );
         assert!(version(&sim)["status"]["availableUpdates"].is_null());
         let image = image_of("4.17.11");
-        let digest = image.rsplit_once('@').map(|(_, d)| d.to_owned()).expect("a digest");
+        let digest = image
+            .rsplit_once('@')
+            .map(|(_, d)| d.to_owned())
+            .expect("a digest");
         let mirrored = format!("{registry}@{digest}");
         ask_for(&sim, &mirrored).await;
         await_refusal(&sim, &format!("unable to verify {digest}")).await;
-        sign(&sim, &digest, json!({ "release.openshift.io/verification-signatures": "" })).await;
+        sign(
+            &sim,
+            &digest,
+            json!({ "release.openshift.io/verification-signatures": "" }),
+        )
+        .await;
         until(&sim, 24 * 60, "the update", |sim| completed(sim, "4.17.11")).await;
         let status = version(&sim)["status"].clone();
-        assert_eq!((&status["desired"]["image"], &status["history"][0]["image"]), (&json!(mirrored), &json!(mirrored)));
+        assert_eq!(
+            (&status["desired"]["image"], &status["history"][0]["image"]),
+            (&json!(mirrored), &json!(mirrored))
+        );
         ask_for(&sim, &image).await;
         advance_minutes(&sim, 30).await;
-        assert_eq!(sim.ledger().accepted.len(), 1, "the same digest under another name is the same release");
+        assert_eq!(
+            sim.ledger().accepted.len(),
+            1,
+            "the same digest under another name is the same release"
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn unlabelled_signature_or_unmirrored_image_is_refused() {
     let image = image_of("4.17.11");
-    let digest = image.rsplit_once('@').map(|(_, d)| d.to_owned()).expect("a digest");
+    let digest = image
+        .rsplit_once('@')
+        .map(|(_, d)| d.to_owned())
+        .expect("a digest");
     let sim = disconnected(vec![mirror(false)]);
     sign(&sim, &digest, json!({})).await;
     ask_for(&sim, &image).await;
     await_refusal(&sim, "unable to verify").await;
     let sim = disconnected(vec![]);
-    sign(&sim, &digest, json!({ "release.openshift.io/verification-signatures": "" })).await;
+    sign(
+        &sim,
+        &digest,
+        json!({ "release.openshift.io/verification-signatures": "" }),
+    )
+    .await;
     ask_for(&sim, &image).await;
     await_refusal(&sim, "DeadlineExceeded").await;
 }
@@ -107,19 +184,63 @@ async fn custom_upstream_serves_a_disconnected_cluster() {
     let sim = disconnected(vec![]);
     advance_minutes(&sim, 1).await;
     let graph = "/api/upgrades_info/v1/graph?channel=stable-4.16";
-    let request = || http::Request::get(graph).body(http_body_util::Full::<bytes::Bytes>::default()).expect("a request");
-    assert_eq!(sim.service().handle(request()).await.expect("a reply").status(), 503);
-    patch(&sim, VERSION, json!({ "spec": { "upstream": "https://updates.harbour.example.com/graph" } })).await;
-    until(&sim, 2, "the updates", |sim| condition_status(&version(sim), "RetrievedUpdates") == "True").await;
-    assert!(version(&sim)["status"]["availableUpdates"].as_array().is_some_and(|all| !all.is_empty()));
-    assert_eq!(sim.service().handle(request()).await.expect("a reply").status(), 200);
-    patch(&sim, VERSION, json!({ "spec": { "upstream": "https://updates.harbour.invalid/graph" } })).await;
-    until(&sim, 2, "the failure", |sim| condition(&version(sim), "RetrievedUpdates").1 == "RemoteFailed").await;
+    let request = || {
+        http::Request::get(graph)
+            .body(http_body_util::Full::<bytes::Bytes>::default())
+            .expect("a request")
+    };
+    assert_eq!(
+        sim.service()
+            .handle(request())
+            .await
+            .expect("a reply")
+            .status(),
+        503
+    );
+    patch(
+        &sim,
+        VERSION,
+        json!({ "spec": { "upstream": "https://updates.harbour.example.com/graph" } }),
+    )
+    .await;
+    until(&sim, 2, "the updates", |sim| {
+        condition_status(&version(sim), "RetrievedUpdates") == "True"
+    })
+    .await;
+    assert!(
+        version(&sim)["status"]["availableUpdates"]
+            .as_array()
+            .is_some_and(|all| !all.is_empty())
+    );
+    assert_eq!(
+        sim.service()
+            .handle(request())
+            .await
+            .expect("a reply")
+            .status(),
+        200
+    );
+    patch(
+        &sim,
+        VERSION,
+        json!({ "spec": { "upstream": "https://updates.harbour.invalid/graph" } }),
+    )
+    .await;
+    until(&sim, 2, "the failure", |sim| {
+        condition(&version(sim), "RetrievedUpdates").1 == "RemoteFailed"
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn updates_within_a_minor_and_by_one_minor_need_no_eus_channel() {
-    let sim = start(ClusterShape { pools: vec![], ..ClusterShape::default() }, vec![]);
+    let sim = start(
+        ClusterShape {
+            pools: vec![],
+            ..ClusterShape::default()
+        },
+        vec![],
+    );
     advance_minutes(&sim, 1).await;
     hop(&sim, "4.16.25").await;
     set_channel(&sim, "stable-4.17").await;
@@ -130,13 +251,26 @@ async fn updates_within_a_minor_and_by_one_minor_need_no_eus_channel() {
 fn manual(upgradeable_to: &str) -> ClusterShape {
     let issuer = "https://harbour-oidc.s3.us-east-2.amazonaws.com".to_owned();
     let mode = CcoMode::Manual;
-    let credentials = CredentialsShape { mode, issuer, upgradeable_to: upgradeable_to.into(), ..CredentialsShape::default() };
-    ClusterShape { credentials, ..ClusterShape::default() }
+    let credentials = CredentialsShape {
+        mode,
+        issuer,
+        upgradeable_to: upgradeable_to.into(),
+        ..CredentialsShape::default()
+    };
+    ClusterShape {
+        credentials,
+        ..ClusterShape::default()
+    }
 }
 
 async fn promise(sim: &Sim, version: &str) {
     let annotations = json!({ "cloudcredential.openshift.io/upgradeable-to": version });
-    patch(sim, CREDENTIAL, json!({ "metadata": { "annotations": annotations } })).await;
+    patch(
+        sim,
+        CREDENTIAL,
+        json!({ "metadata": { "annotations": annotations } }),
+    )
+    .await;
     advance_minutes(sim, 3).await;
 }
 
@@ -145,13 +279,30 @@ async fn manual_credentials_block_each_minor_until_annotated() {
     let sim = start(manual(""), vec![]);
     advance_minutes(&sim, 3).await;
     assert_eq!(
-        get(&sim, &AUTHENTICATIONS, None, "cluster")["spec"]["serviceAccountIssuer"].as_str().map(str::is_empty),
+        get(&sim, &AUTHENTICATIONS, None, "cluster")["spec"]["serviceAccountIssuer"]
+            .as_str()
+            .map(str::is_empty),
         Some(false)
     );
-    assert!(sim.store().get(&SECRETS, Some("kube-system"), "aws-creds").is_none());
-    assert_eq!(operator(&sim, "cloud-credential").1, "MissingUpgradeableAnnotation");
-    assert_eq!(condition(&version(&sim), "Upgradeable").1, "MissingUpgradeableAnnotation");
-    for (promised, status) in [("4.16.30", "False"), ("soon", "False"), ("4.17.11", "True"), ("v4.17", "True")] {
+    assert!(
+        sim.store()
+            .get(&SECRETS, Some("kube-system"), "aws-creds")
+            .is_none()
+    );
+    assert_eq!(
+        operator(&sim, "cloud-credential").1,
+        "MissingUpgradeableAnnotation"
+    );
+    assert_eq!(
+        condition(&version(&sim), "Upgradeable").1,
+        "MissingUpgradeableAnnotation"
+    );
+    for (promised, status) in [
+        ("4.16.30", "False"),
+        ("soon", "False"),
+        ("4.17.11", "True"),
+        ("v4.17", "True"),
+    ] {
         promise(&sim, promised).await;
         assert_eq!(operator(&sim, "cloud-credential").0, status, "{promised}");
     }
@@ -159,45 +310,90 @@ async fn manual_credentials_block_each_minor_until_annotated() {
     advance_minutes(&sim, 1).await;
     hop(&sim, "4.17.11").await;
     advance_minutes(&sim, 3).await;
-    assert_eq!(operator(&sim, "cloud-credential").1, "MissingUpgradeableAnnotation", "the next minor needs its own promise");
+    assert_eq!(
+        operator(&sim, "cloud-credential").1,
+        "MissingUpgradeableAnnotation",
+        "the next minor needs its own promise"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_cloud_without_its_root_credentials_forbids_minor_updates() {
-    for (platform, secret) in
-        [(Platform::Aws, Some("aws-creds")), (Platform::VSphere, Some("vsphere-creds")), (Platform::BareMetal, None)]
-    {
-        let sim = start(ClusterShape { platform, ..ClusterShape::default() }, vec![]);
+    for (platform, secret) in [
+        (Platform::Aws, Some("aws-creds")),
+        (Platform::VSphere, Some("vsphere-creds")),
+        (Platform::BareMetal, None),
+    ] {
+        let sim = start(
+            ClusterShape {
+                platform,
+                ..ClusterShape::default()
+            },
+            vec![],
+        );
         advance_minutes(&sim, 1).await;
-        assert_eq!(get(&sim, &INFRASTRUCTURES, None, "cluster")["status"]["platform"], platform.name());
-        assert_eq!(sim.store().list(&CREDENTIALSREQUESTS).is_empty(), secret.is_none());
+        assert_eq!(
+            get(&sim, &INFRASTRUCTURES, None, "cluster")["status"]["platform"],
+            platform.name()
+        );
+        assert_eq!(
+            sim.store().list(&CREDENTIALSREQUESTS).is_empty(),
+            secret.is_none()
+        );
         assert_eq!(operator(&sim, "cloud-credential").0, "True");
         let Some(secret) = secret else { continue };
-        sim.store().delete(&SECRETS, Some("kube-system"), secret, &Preconditions::default()).expect("the secret is there");
+        sim.store()
+            .delete(
+                &SECRETS,
+                Some("kube-system"),
+                secret,
+                &Preconditions::default(),
+            )
+            .expect("the secret is there");
         advance_minutes(&sim, 3).await;
-        assert_eq!(operator(&sim, "cloud-credential").1, "MissingRootCredential");
+        assert_eq!(
+            operator(&sim, "cloud-credential").1,
+            "MissingRootCredential"
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn operators_declare_their_maximum_minor() {
-    for (max, status) in
-        [(Some("4.16"), "False"), (Some("4.17"), "True"), (Some("4.17.3"), "False"), (Some("new"), "False"), (None, "True")]
-    {
+    for (max, status) in [
+        (Some("4.16"), "False"),
+        (Some("4.17"), "True"),
+        (Some("4.17.3"), "False"),
+        (Some("new"), "False"),
+        (None, "True"),
+    ] {
         let capped = OperatorShape {
             name: "store.v1.2.3".into(),
             namespace: "openshift-storage".into(),
             max_openshift: max.map(str::to_owned),
         };
-        let sim = start(ClusterShape { installed_operators: vec![capped], ..ClusterShape::default() }, vec![]);
+        let sim = start(
+            ClusterShape {
+                installed_operators: vec![capped],
+                ..ClusterShape::default()
+            },
+            vec![],
+        );
         advance_minutes(&sim, 1).await;
         let (seen, reason, message) = operator(&sim, "operator-lifecycle-manager");
         assert_eq!(seen, status, "{max:?}");
         if status == "False" {
             assert_eq!(reason, "IncompatibleOperatorsInstalled");
             let invalid = max != Some("4.16");
-            let words = if invalid { "has invalid olm.maxOpenShiftVersion properties" } else { "is incompatible with OpenShift" };
-            assert!(message.contains(&format!("openshift-storage/store.v1.2.3 {words}")), "{message}");
+            let words = if invalid {
+                "has invalid olm.maxOpenShiftVersion properties"
+            } else {
+                "is incompatible with OpenShift"
+            };
+            assert!(
+                message.contains(&format!("openshift-storage/store.v1.2.3 {words}")),
+                "{message}"
+            );
         }
     }
     let sim = start(ClusterShape::default(), vec![]);

@@ -1,6 +1,9 @@
-//! A small program for kill tests, on the real engine and journal: many concurrent runs append lines to a file.
+//! A small program for kill tests, on the real engine and journal: many concurrent runs append
+//! lines to a file.
 //!
-//! `storm JOURNAL WORLD RUNS STEPS` starts any missing runs and drives all to completion. Each step must append its line to `WORLD/effects` exactly once. Each event is printed once it is acknowledged.
+//! `storm JOURNAL WORLD RUNS STEPS` starts any missing runs and drives all to completion. Each step
+//! must append its line to `WORLD/effects` exactly once. Each event is printed once it is
+//! acknowledged.
 
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
@@ -13,8 +16,9 @@ use serde::{Deserialize, Serialize};
 use windlass_engine::control::{Action, Request, record_offline};
 use windlass_engine::journal::{DiskJournal, Journal as _, JournalOptions};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, Clock, Effect, Json, OutcomeCheck, Registry, RunId, SystemClock,
-    Timestamp, Until, Update, Worker, WorkerOptions, WorkflowContext, WorkflowResult,
+    Activity, ActivityContext, ActivityError, ActivityName, Clock, Effect, Json, OutcomeCheck,
+    Registry, RunId, SystemClock, Timestamp, Until, Update, Worker, WorkerOptions, WorkflowContext,
+    WorkflowResult,
 };
 
 /// The file that represents external state.
@@ -37,15 +41,24 @@ impl Activity for AddLine {
     }
 
     async fn run(self, cx: ActivityContext<EffectFile>) -> Result<(), ActivityError> {
-        let file = OpenOptions::new().append(true).create(true).open(&cx.world().0);
+        let file = OpenOptions::new()
+            .append(true)
+            .create(true)
+            .open(&cx.world().0);
         let added = file.and_then(|mut file| file.write_all(format!("{}\n", self.line).as_bytes()));
         added.map_err(|error| ActivityError::unknown("file", error.to_string()))
     }
 
-    async fn check_outcome(&self, cx: ActivityContext<EffectFile>) -> Result<OutcomeCheck<()>, ActivityError> {
+    async fn check_outcome(
+        &self,
+        cx: ActivityContext<EffectFile>,
+    ) -> Result<OutcomeCheck<()>, ActivityError> {
         let text = fs::read_to_string(&cx.world().0).unwrap_or_default();
         Ok(if text.lines().any(|line| line == self.line) {
-            OutcomeCheck::Happened { output: (), evidence: "the line is there".to_owned() }
+            OutcomeCheck::Happened {
+                output: (),
+                evidence: "the line is there".to_owned(),
+            }
         } else {
             OutcomeCheck::DidNotHappen("the line is not there".to_owned())
         })
@@ -60,7 +73,11 @@ struct Input {
 
 async fn lines(ctx: WorkflowContext, input: Input) -> WorkflowResult<u64> {
     for step in 0..input.steps {
-        ctx.run(AddLine { line: format!("{} {step}", input.run) }).settle(std::time::Duration::ZERO).await?;
+        ctx.run(AddLine {
+            line: format!("{} {step}", input.run),
+        })
+        .settle(std::time::Duration::ZERO)
+        .await?;
     }
     Ok(input.steps)
 }
@@ -95,14 +112,32 @@ async fn drive(journal: &Path, world: &Path, runs: u64, steps: u64) -> anyhow::R
         let id = RunId::new(Timestamp::default(), [u8::try_from(run)?; 10]);
         if !known.contains(&id) {
             let what = start(&Input { run, steps })?;
-            record_offline(&mut journal, &Request { run: id, by: "storm".to_owned(), reason: None, what }, clock.now())??;
+            record_offline(
+                &mut journal,
+                &Request {
+                    run: id,
+                    by: "storm".to_owned(),
+                    reason: None,
+                    what,
+                },
+                clock.now(),
+            )??;
             println!("{id} 1");
         }
     }
     let world = Arc::new(EffectFile(world.join("effects")));
-    let registry = Registry::new().workflow("lines", 1, lines).activity::<AddLine>(&world);
-    let worker =
-        Worker::new(Box::new(journal), registry, clock, WorkerOptions { until: Until::Ended, ..WorkerOptions::default() });
+    let registry = Registry::new()
+        .workflow("lines", 1, lines)
+        .activity::<AddLine>(&world);
+    let worker = Worker::new(
+        Box::new(journal),
+        registry,
+        clock,
+        WorkerOptions {
+            until: Until::Ended,
+            ..WorkerOptions::default()
+        },
+    );
     let saying = tokio::spawn(print_acknowledged(worker.handle().watch()));
     worker.run().await?;
     saying.abort();

@@ -17,15 +17,22 @@ thread_local! {
     static TIME: Runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
 }
 
-/// A CLI-written snapshot in both formats, one with an object of each kind, and one with nested aliases.
+/// A CLI-written snapshot in both formats, one with an object of each kind, and one with nested
+/// aliases.
 pub fn snapshots() -> Vec<Vec<u8>> {
     let (json, yaml, small) = TIME.with(|time| {
         let _inside = time.enter();
         let snapshot = snapshot();
         let mut small = snapshot.clone();
         let mut kinds = BTreeSet::new();
-        small.objects.retain(|object| object["kind"] == "MachineConfigPool" || kinds.insert(object["kind"].to_string()));
-        (serde_json::to_vec(&snapshot).unwrap(), serde_saphyr::to_string(&snapshot).unwrap(), serde_json::to_vec(&small).unwrap())
+        small.objects.retain(|object| {
+            object["kind"] == "MachineConfigPool" || kinds.insert(object["kind"].to_string())
+        });
+        (
+            serde_json::to_vec(&snapshot).unwrap(),
+            serde_saphyr::to_string(&snapshot).unwrap(),
+            serde_json::to_vec(&small).unwrap(),
+        )
     });
     // Seven lines that expand to two million entries.
     let mut laughs = "\n- a0: &a0 [x, x, x, x, x, x, x, x]\n".to_owned();
@@ -34,7 +41,10 @@ pub fn snapshots() -> Vec<Vec<u8>> {
         laughs.extend([format!("  a{level}: &a{level} [{aliases}]\n")]);
     }
     let laughing = yaml.replace("objects:", &format!("objects:{laughs}"));
-    assert!(laughing.len() > yaml.len(), "the list of objects is where the aliases go");
+    assert!(
+        laughing.len() > yaml.len(),
+        "the list of objects is where the aliases go"
+    );
     vec![json, yaml.into_bytes(), small, laughing.into_bytes()]
 }
 
@@ -42,7 +52,10 @@ fn snapshot() -> SnapshotFile {
     let sim = start(ClusterShape::default()).unwrap();
     let mut snapshot = SnapshotFile::new("test", chrono::DateTime::UNIX_EPOCH);
     for kept in KINDS.iter().filter(|kept| kept.kind != "Pod") {
-        let (group, version) = kept.api_version.split_once('/').unwrap_or(("", kept.api_version));
+        let (group, version) = kept
+            .api_version
+            .split_once('/')
+            .unwrap_or(("", kept.api_version));
         let served = resources::find(group, version, kept.plural).unwrap();
         for object in sim.store().list(served) {
             let mut object = (*object).clone();
@@ -65,24 +78,33 @@ pub fn verify_snapshot(bytes: &[u8]) -> Result<(), String> {
     let loaded = bounded(bytes.len(), 4 << 20, 100, || SnapshotFile::load(&path))?;
     TIME.with(|time| {
         let _inside = time.enter();
-        loaded.map_or(Ok(()), |snapshot| start(snapshot.shape(1)).map_or(Ok(()), |_| Ok(())))
+        loaded.map_or(Ok(()), |snapshot| {
+            start(snapshot.shape(1)).map_or(Ok(()), |_| Ok(()))
+        })
     })
 }
 
 /// Captured database output, and fuzzer findings that caused overlong errors.
 pub fn raft_statuses() -> Vec<Vec<u8>> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../activities/src/ovn/captures");
-    let mut files: Vec<PathBuf> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut files: Vec<PathBuf> = fs::read_dir(folder)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .collect();
     files.sort();
     let captures = files.iter().map(|file| fs::read(file).unwrap());
-    captures.chain([format!("757e\nName: OVN_Nort{}erver ID: 757e", "\u{e}".repeat(72)).into_bytes()]).collect()
+    captures
+        .chain([format!("757e\nName: OVN_Nort{}erver ID: 757e", "\u{e}".repeat(72)).into_bytes()])
+        .collect()
 }
 
 /// Error messages must be short.
 pub fn verify_raft_status(bytes: &[u8]) -> Result<(), String> {
     let text = String::from_utf8_lossy(bytes);
     match bounded(text.len(), 64 << 10, 100, || RaftStatus::parse(&text))? {
-        Err(error) if error.to_string().len() > 400 => Err(format!("an error of {} bytes", error.to_string().len())),
+        Err(error) if error.to_string().len() > 400 => {
+            Err(format!("an error of {} bytes", error.to_string().len()))
+        }
         Ok(_) | Err(_) => Ok(()),
     }
 }

@@ -4,13 +4,28 @@ use windlass_engine::Event;
 
 use super::{bounded, recorded};
 
-/// Up to three of each kind that was recorded, and fields that the recorded histories happen not to have.
+/// Up to three of each kind that was recorded, and fields that the recorded histories happen not to
+/// have.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds: Vec<Vec<u8>> = Vec::new();
-    for record in recorded("eus-update-r2-windows-canary-harsh").into_iter().chain(recorded("eus-update-r1-harsh")) {
+    for record in recorded("eus-update-r2-windows-canary-harsh")
+        .into_iter()
+        .chain(recorded("eus-update-r1-harsh"))
+    {
         let text = serde_json::to_vec(&record.event).unwrap();
-        let kind = |text: &[u8]| text.iter().take_while(|byte| **byte != b':').copied().collect::<Vec<_>>();
-        if seeds.iter().filter(|seed| kind(seed) == kind(&text)).count() < 3 && text.len() < 4_000 {
+        let kind = |text: &[u8]| {
+            text.iter()
+                .take_while(|byte| **byte != b':')
+                .copied()
+                .collect::<Vec<_>>()
+        };
+        if seeds
+            .iter()
+            .filter(|seed| kind(seed) == kind(&text))
+            .count()
+            < 3
+            && text.len() < 4_000
+        {
             seeds.push(text);
         }
     }
@@ -28,8 +43,18 @@ pub fn seeds() -> Vec<Vec<u8>> {
 
 /// Any event that decodes must round-trip.
 pub fn verify(bytes: &[u8]) -> Result<(), String> {
-    let Ok(event) = bounded(bytes.len(), 64 << 10, 64, || serde_json::from_slice::<Event>(bytes))? else { return Ok(()) };
+    let Ok(event) = bounded(bytes.len(), 64 << 10, 64, || {
+        serde_json::from_slice::<Event>(bytes)
+    })?
+    else {
+        return Ok(());
+    };
     let text = serde_json::to_string(&event).map_err(|e| e.to_string())?;
-    let again: Event = serde_json::from_str(&text).map_err(|e| format!("{text} does not decode again: {e}"))?;
-    if again == event { Ok(()) } else { Err(format!("{text} decodes as another event")) }
+    let again: Event =
+        serde_json::from_str(&text).map_err(|e| format!("{text} does not decode again: {e}"))?;
+    if again == event {
+        Ok(())
+    } else {
+        Err(format!("{text} decodes as another event"))
+    }
 }

@@ -15,7 +15,8 @@ use super::{bounded, corpus};
 type ParsedExport = (Archive, Vec<Record>);
 
 /// The contents that the key signed.
-static SIGNED: LazyLock<Vec<ParsedExport>> = LazyLock::new(|| seeds().iter().map(|seed| read(seed).unwrap()).collect());
+static SIGNED: LazyLock<Vec<ParsedExport>> =
+    LazyLock::new(|| seeds().iter().map(|seed| read(seed).unwrap()).collect());
 
 fn key() -> Ed25519KeyPair {
     Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap()
@@ -33,14 +34,25 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let sign = |bytes: &[u8]| BASE64.encode(key.sign(bytes).as_ref());
     let written = |redactor: Option<Redactor>| {
         let mut text = Vec::new();
-        let export = Export { run, build: "test", journal: None, key: public(), sign: &sign, redactor };
+        let export = Export {
+            run,
+            build: "test",
+            journal: None,
+            key: public(),
+            sign: &sign,
+            redactor,
+        };
         archive::export(&journal, export, &mut text).unwrap();
         text
     };
-    vec![written(None), written(Some(Redactor::new(&["4.16".to_owned()]).unwrap()))]
+    vec![
+        written(None),
+        written(Some(Redactor::new(&["4.16".to_owned()]).unwrap())),
+    ]
 }
 
-/// Input must parse fully or fail with an error message. Anything verified must be what the key signed.
+/// Input must parse fully or fail with an error message. Anything verified must be what the key
+/// signed.
 pub fn verify(bytes: &[u8]) -> Result<(), String> {
     let signed = &*SIGNED;
     match bounded(bytes.len(), 1 << 20, 60, || read(bytes))? {

@@ -54,8 +54,13 @@ pub fn reseal(bytes: &mut [u8]) {
     bytes[72..76].copy_from_slice(&header);
     let mut at = HEADER;
     while let Some(length) = bytes.get(at..at + 4) {
-        let length = usize::try_from(u32::from_le_bytes([length[0], length[1], length[2], length[3]])).unwrap();
-        let Some(frame) = bytes.get_mut(at..at.saturating_add(FRAME).saturating_add(length)) else { return };
+        let length = usize::try_from(u32::from_le_bytes([
+            length[0], length[1], length[2], length[3],
+        ]))
+        .unwrap();
+        let Some(frame) = bytes.get_mut(at..at.saturating_add(FRAME).saturating_add(length)) else {
+            return;
+        };
         let crc = crc32c::crc32c_append(crc32c::crc32c(&frame[..4]), &frame[8..]);
         frame[4..8].copy_from_slice(&crc.to_le_bytes());
         at += frame.len();
@@ -67,15 +72,26 @@ fn read(dir: &Path, bytes: &[u8]) -> Result<(), String> {
     // The scan buffer, twice the largest record, and the report.
     bounded(bytes.len(), (4 << 20) * 2 + (1 << 20), 8, || {
         let report = journal::verify(dir);
-        let Ok(reader) = JournalReader::open(dir) else { return Ok(()) };
+        let Ok(reader) = JournalReader::open(dir) else {
+            return Ok(());
+        };
         let read = reader.records().map_while(Result::ok).count() as u64;
         let heads = reader.runs();
         match report {
-            Ok(report) if report.damage.is_none() && (report.records != read || heads.damage.is_some()) => {
-                Err(format!("verify finds {} records and no damage; {read} can be read", report.records))
+            Ok(report)
+                if report.damage.is_none()
+                    && (report.records != read || heads.damage.is_some()) =>
+            {
+                Err(format!(
+                    "verify finds {} records and no damage; {read} can be read",
+                    report.records
+                ))
             }
             // Only `verify` checks the chain.
-            Ok(report) if report.records > read => Err(format!("{} records are good, {read} can be read", report.records)),
+            Ok(report) if report.records > read => Err(format!(
+                "{} records are good, {read} can be read",
+                report.records
+            )),
             Ok(_) | Err(_) => Ok(()),
         }
     })?

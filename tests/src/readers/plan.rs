@@ -13,7 +13,8 @@ use windlass_workflows::{Plan, PlanFile, PlanFileError};
 use super::bounded;
 
 /// The plans that the key signed.
-static SIGNED: LazyLock<Vec<PlanFile>> = LazyLock::new(|| seeds().iter().map(|seed| read(seed).unwrap()).collect());
+static SIGNED: LazyLock<Vec<PlanFile>> =
+    LazyLock::new(|| seeds().iter().map(|seed| read(seed).unwrap()).collect());
 
 const NOW: Timestamp = Timestamp::from_micros(1_700_000_000_000_000);
 
@@ -32,35 +33,85 @@ fn sign(bytes: &[u8]) -> String {
 /// A fully populated plan and a minimal one.
 pub fn seeds() -> Vec<Vec<u8>> {
     let whole = json!({
-        "workflow": "eus-update", "cluster": "3874d70b", "facts": ["4.16.21 → 4.18.9"], "nodes": {"worker": ["worker-0", "worker-1"]},
+        "workflow": "eus-update",
+        "cluster": "3874d70b",
+        "facts": ["4.16.21 → 4.18.9"],
+        "nodes": {"worker": ["worker-0", "worker-1"]},
         "steps": [
-            {"summary": "pause pool worker", "class": "declare", "requests": ["PATCH /a {}"], "p50_seconds": 60, "p90_seconds": 90},
-            {"summary": "gate release", "class": "observe", "gate": "release", "p50_seconds": 0, "p90_seconds": 0,
-             "expected_at": 1_700_000_000_000_000_i64},
+            {
+                "summary": "pause pool worker",
+                "class": "declare",
+                "requests": ["PATCH /a {}"],
+                "p50_seconds": 60,
+                "p90_seconds": 90,
+            },
+            {
+                "summary": "gate release",
+                "class": "observe",
+                "gate": "release",
+                "p50_seconds": 0,
+                "p90_seconds": 0,
+                "expected_at": 1_700_000_000_000_000_i64,
+            },
         ],
-        "calendar": {"zone": "Europe/Berlin", "slots": [{"days": ["Sat"], "from": "22:00", "until": "06:00"}, {"cron": "0 22 * * SAT", "for": "8h"}]},
-        "restores": ["unpause pool worker"], "blockers": [], "warnings": ["a node is old"], "reckoned_from": ["the model"],
-        "input_digest": "d1", "digest": "",
+        "calendar": {
+            "zone": "Europe/Berlin",
+            "slots": [
+                {"days": ["Sat"], "from": "22:00", "until": "06:00"},
+                {"cron": "0 22 * * SAT", "for": "8h"},
+            ],
+        },
+        "restores": ["unpause pool worker"],
+        "blockers": [],
+        "warnings": ["a node is old"],
+        "reckoned_from": ["the model"],
+        "input_digest": "d1",
+        "digest": "",
     });
-    let bare = json!({"workflow": "w", "cluster": "c", "facts": [], "steps": [], "blockers": [], "warnings": [], "digest": ""});
+    let bare = json!({
+        "workflow": "w",
+        "cluster": "c",
+        "facts": [],
+        "steps": [],
+        "blockers": [],
+        "warnings": [],
+        "digest": "",
+    });
     let written = |plan: Value, input: Value| {
         let mut plan: Plan = serde_json::from_value(plan).unwrap();
         plan.digest = plan.digest_of_content();
-        let file = PlanFile::new(plan, &Json::of(&input).unwrap(), "ana@bastion".to_owned(), NOW, Duration::from_secs(3600));
+        let file = PlanFile::new(
+            plan,
+            &Json::of(&input).unwrap(),
+            "ana@bastion".to_owned(),
+            NOW,
+            Duration::from_secs(3600),
+        );
         file.signed(public(), &sign).unwrap().into_bytes()
     };
-    vec![written(whole, json!({"channel": "eus-4.18", "pause_days": 14, "share": 0.5})), written(bare, Value::Null)]
+    vec![
+        written(
+            whole,
+            json!({"channel": "eus-4.18", "pause_days": 14, "share": 0.5}),
+        ),
+        written(bare, Value::Null),
+    ]
 }
 
-/// Checks the bytes as a plan file, both as is and re-signed by a trusted key to get past the signature check.
+/// Checks the bytes as a plan file, both as is and re-signed by a trusted key to get past the
+/// signature check.
 pub fn verify(bytes: &[u8]) -> Result<(), String> {
     verify_unmodified(bytes)?;
-    let Some(bytes) = re_signed(bytes) else { return Ok(()) };
+    let Some(bytes) = re_signed(bytes) else {
+        return Ok(());
+    };
     match bounded(bytes.len(), 64 << 10, 100, || read(&bytes))? {
         Err(PlanFileError::Changed | PlanFileError::Unsigned | PlanFileError::Stranger { .. }) => {
             Err("a plan is refused that a trusted key signed".to_owned())
         }
-        Ok(read) if !read.plan.drift(&read.plan).is_empty() => Err("a plan drifted from itself".to_owned()),
+        Ok(read) if !read.plan.drift(&read.plan).is_empty() => {
+            Err("a plan drifted from itself".to_owned())
+        }
         Ok(_) | Err(_) => Ok(()),
     }
 }

@@ -12,10 +12,27 @@ use windlass_sim::kube_ovn::{KubeOvn, OvnDb};
 pub(super) async fn write(kube_ovn: &KubeOvn, node: &str, database: OvnDb, name: &str) -> bool {
     let address = address_of(name).to_string();
     let words: &[&str] = match database {
-        OvnDb::Northbound => &["ovn-nbctl", "--timeout=2", "--no-leader-only", "ls-add", name],
-        OvnDb::Southbound => &["ovn-sbctl", "--timeout=2", "--no-leader-only", "chassis-add", name, "geneve", &address],
+        OvnDb::Northbound => &[
+            "ovn-nbctl",
+            "--timeout=2",
+            "--no-leader-only",
+            "ls-add",
+            name,
+        ],
+        OvnDb::Southbound => &[
+            "ovn-sbctl",
+            "--timeout=2",
+            "--no-leader-only",
+            "chassis-add",
+            name,
+            "geneve",
+            &address,
+        ],
     };
-    kube_ovn.exec(node, words).await.is_some_and(|output| output.code == 0)
+    kube_ovn
+        .exec(node, words)
+        .await
+        .is_some_and(|output| output.code == 0)
 }
 
 /// No two chassis may have the same address.
@@ -32,7 +49,10 @@ pub(super) async fn rows(kube_ovn: &KubeOvn, node: &str, database: OvnDb) -> Res
         OvnDb::Northbound => &["ovn-nbctl", "--timeout=5", "--no-leader-only", "ls-list"],
         OvnDb::Southbound => &["ovn-sbctl", "--timeout=5", "--no-leader-only", "show"],
     };
-    let Output { stdout, code, .. } = kube_ovn.exec(node, words).await.with_context(|| format!("nothing runs on {node}"))?;
+    let Output { stdout, code, .. } = kube_ovn
+        .exec(node, words)
+        .await
+        .with_context(|| format!("nothing runs on {node}"))?;
     ensure!(code == 0, "{node} can't be read");
     Ok(String::from_utf8(stdout)?.replace(['(', ')', '"', '\n'], " "))
 }

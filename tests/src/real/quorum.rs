@@ -6,10 +6,20 @@ use futures::future::join_all;
 use windlass_activities::ovn::RaftStatus;
 use windlass_sim::kube_ovn::{KubeOvn, OvnDb};
 
-const NODES: [&str; 4] = ["control-plane-0", "control-plane-1", "control-plane-2", super::JOINING];
+const NODES: [&str; 4] = [
+    "control-plane-0",
+    "control-plane-1",
+    "control-plane-2",
+    super::JOINING,
+];
 
-/// Runs `doing`, and also returns each sample in which a database lacked quorum. Samples alternate between databases, so two intervals must be shorter than a pod restart.
-pub async fn watch_quorum<T>(kube_ovn: &KubeOvn, interval: Duration, doing: impl Future<Output = T>) -> (T, Vec<String>) {
+/// Runs `doing`, and also returns each sample in which a database lacked quorum. Samples alternate
+/// between databases, so two intervals must be shorter than a pod restart.
+pub async fn watch_quorum<T>(
+    kube_ovn: &KubeOvn,
+    interval: Duration,
+    doing: impl Future<Output = T>,
+) -> (T, Vec<String>) {
     let mut lapses = Vec::new();
     let watch = async {
         for database in OvnDb::BOTH.into_iter().cycle() {
@@ -26,8 +36,20 @@ pub async fn watch_quorum<T>(kube_ovn: &KubeOvn, interval: Duration, doing: impl
 
 async fn lapse(kube_ovn: &KubeOvn, database: OvnDb) -> Option<String> {
     let texts = join_all(NODES.map(|node| kube_ovn.status(node, database))).await;
-    let answers: Vec<RaftStatus> = texts.iter().flatten().filter_map(|text| RaftStatus::parse(text).ok()).collect();
-    let voters = answers.iter().max_by_key(|status| status.log.1).map(|newest| newest.servers.as_slice()).unwrap_or_default();
-    let up = voters.iter().filter(|voter| answers.iter().any(|status| status.address == voter.address)).count();
-    (up <= voters.len() / 2).then(|| format!("{database:?}: {up} of {} voters are up", voters.len()))
+    let answers: Vec<RaftStatus> = texts
+        .iter()
+        .flatten()
+        .filter_map(|text| RaftStatus::parse(text).ok())
+        .collect();
+    let voters = answers
+        .iter()
+        .max_by_key(|status| status.log.1)
+        .map(|newest| newest.servers.as_slice())
+        .unwrap_or_default();
+    let up = voters
+        .iter()
+        .filter(|voter| answers.iter().any(|status| status.address == voter.address))
+        .count();
+    (up <= voters.len() / 2)
+        .then(|| format!("{database:?}: {up} of {} voters are up", voters.len()))
 }

@@ -1,6 +1,8 @@
 //! A disk model built from a trace: its contents, and what survives a power cut.
 //!
-//! It assumes only what docs/journal.md does: syncing a file makes its data and length durable, and syncing a directory its entries. Everything else may persist in any order, in part, as zeros, or not at all.
+//! It assumes only what docs/journal.md does: syncing a file makes its data and length durable, and
+//! syncing a directory its entries. Everything else may persist in any order, in part, as zeros, or
+//! not at all.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -83,7 +85,11 @@ impl Disk {
             } else if path.is_file() {
                 let content = fs::read(&path).expect("the file can be read");
                 self.names.insert(path, Node::File(self.files.len()));
-                self.files.push(File { durable: content.clone(), content, unsynced: Vec::new() });
+                self.files.push(File {
+                    durable: content.clone(),
+                    content,
+                    unsynced: Vec::new(),
+                });
             }
         }
     }
@@ -91,7 +97,10 @@ impl Disk {
     /// Replays a trace, ignoring failed calls and paths outside the disk.
     pub fn apply(&mut self, calls: &[Call]) {
         let root = self.root.clone();
-        for call in calls.iter().filter(|call| call.error == 0 && call.path.starts_with(&root)) {
+        for call in calls
+            .iter()
+            .filter(|call| call.error == 0 && call.path.starts_with(&root))
+        {
             self.make(call);
         }
     }
@@ -104,12 +113,20 @@ impl Disk {
                 self.files.push(File::default());
                 self.rename(NameChange::Put(path.clone(), Node::File(file)));
             }
-            (Change::Create { empties: true }, Some(Node::File(file))) => self.files[file].edit(Edit::Resize(0)),
-            (Change::Write { offset, bytes }, Some(Node::File(file))) => self.files[file].edit(Edit::Put(*offset, bytes.clone())),
-            (Change::Truncate(length), Some(Node::File(file))) => self.files[file].edit(Edit::Resize(*length)),
+            (Change::Create { empties: true }, Some(Node::File(file))) => {
+                self.files[file].edit(Edit::Resize(0))
+            }
+            (Change::Write { offset, bytes }, Some(Node::File(file))) => {
+                self.files[file].edit(Edit::Put(*offset, bytes.clone()))
+            }
+            (Change::Truncate(length), Some(Node::File(file))) => {
+                self.files[file].edit(Edit::Resize(*length))
+            }
             (Change::Sync, Some(Node::File(file))) => self.files[file].sync(),
             (Change::Sync, _) => self.sync_names(path),
-            (Change::Rename(to), Some(_)) => self.rename(NameChange::Move(path.clone(), to.clone())),
+            (Change::Rename(to), Some(_)) => {
+                self.rename(NameChange::Move(path.clone(), to.clone()))
+            }
             (Change::Remove, Some(_)) => self.rename(NameChange::Drop(path.clone())),
             (Change::MakeDir, None) => self.rename(NameChange::Put(path.clone(), Node::Dir)),
             // A file unlinked while open, a directory open, or a socket removal.
@@ -149,7 +166,10 @@ impl Disk {
         }
         disk.names = disk.durable_names.clone();
         disk.durable_names.retain(|path, _| {
-            let mut folders = path.ancestors().skip(1).take_while(|folder| *folder != self.root);
+            let mut folders = path
+                .ancestors()
+                .skip(1)
+                .take_while(|folder| *folder != self.root);
             folders.all(|folder| disk.names.get(folder) == Some(&Node::Dir))
         });
         disk.names = disk.durable_names.clone();
@@ -159,7 +179,10 @@ impl Disk {
     /// File contents by path relative to the root.
     pub fn contents(&self) -> BTreeMap<PathBuf, Vec<u8>> {
         let file = |(path, node): (&PathBuf, &Node)| match node {
-            Node::File(file) => Some((self.below_root(path).to_owned(), self.files[*file].content.clone())),
+            Node::File(file) => Some((
+                self.below_root(path).to_owned(),
+                self.files[*file].content.clone(),
+            )),
             Node::Dir => None,
         };
         self.names.iter().filter_map(file).collect()
@@ -171,7 +194,9 @@ impl Disk {
 
     /// Writes the disk's contents to a directory.
     pub fn store(&self, folder: &Path) {
-        fs::remove_dir_all(folder).and_then(|()| fs::create_dir(folder)).expect("the folder can be emptied");
+        fs::remove_dir_all(folder)
+            .and_then(|()| fs::create_dir(folder))
+            .expect("the folder can be emptied");
         // Sorted, so a directory precedes its contents.
         for (path, node) in &self.names {
             let path = folder.join(self.below_root(path));
@@ -187,7 +212,9 @@ impl Disk {
 impl NameChange {
     fn is_in(&self, folder: &Path) -> bool {
         match self {
-            Self::Put(path, _) | Self::Drop(path) | Self::Move(_, path) => path.parent() == Some(folder),
+            Self::Put(path, _) | Self::Drop(path) | Self::Move(_, path) => {
+                path.parent() == Some(folder)
+            }
         }
     }
 
@@ -200,11 +227,22 @@ impl NameChange {
                 names.remove(path);
             }
             Self::Move(from, to) => {
-                let moved: Vec<PathBuf> = names.keys().filter(|name| name.starts_with(from)).cloned().collect();
+                let moved: Vec<PathBuf> = names
+                    .keys()
+                    .filter(|name| name.starts_with(from))
+                    .cloned()
+                    .collect();
                 for name in moved {
                     if let (Some(node), Ok(rest)) = (names.remove(&name), name.strip_prefix(from)) {
                         // `join` with an empty path would append a slash.
-                        names.insert(if rest.as_os_str().is_empty() { to.clone() } else { to.join(rest) }, node);
+                        names.insert(
+                            if rest.as_os_str().is_empty() {
+                                to.clone()
+                            } else {
+                                to.join(rest)
+                            },
+                            node,
+                        );
                     }
                 }
             }

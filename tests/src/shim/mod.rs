@@ -47,20 +47,42 @@ impl Shim {
         let library = folder.join("shim.so");
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("shim/shim.c");
         let mut cc = Command::new("cc");
-        cc.args(["-std=gnu11", "-Wall", "-Wextra", "-Werror", "-O1", "-fPIC", "-shared", "-o"]).arg(&library).arg(source);
-        assert!(cc.args(["-ldl", "-lpthread"]).status().expect("there is a C compiler").success(), "the library compiles");
+        cc.args([
+            "-std=gnu11",
+            "-Wall",
+            "-Wextra",
+            "-Werror",
+            "-O1",
+            "-fPIC",
+            "-shared",
+            "-o",
+        ])
+        .arg(&library)
+        .arg(source);
+        assert!(
+            cc.args(["-ldl", "-lpthread"])
+                .status()
+                .expect("there is a C compiler")
+                .success(),
+            "the library compiles"
+        );
         Self { library }
     }
 
     /// Preloads the library into a command, to trace file changes under a directory.
     pub fn watch(&self, command: &mut Command, below: &Path, trace: &Path) {
-        command.env("LD_PRELOAD", &self.library).env("SHIM_DIR", below).env("SHIM_TRACE", trace);
+        command
+            .env("LD_PRELOAD", &self.library)
+            .env("SHIM_DIR", below)
+            .env("SHIM_TRACE", trace);
     }
 
     /// Like [`Shim::watch`], but also injects a fault.
     pub fn strike(&self, command: &mut Command, below: &Path, trace: &Path, fault: &Fault) {
         self.watch(command, below, trace);
-        command.env("SHIM_AT", fault.nth.to_string()).env("SHIM_FILES", fault.files);
+        command
+            .env("SHIM_AT", fault.nth.to_string())
+            .env("SHIM_FILES", fault.files);
         if !fault.on.is_empty() {
             command.env("SHIM_ON", fault.on);
         }
@@ -69,10 +91,13 @@ impl Shim {
             FaultKind::KillBefore => command.env("SHIM_FAULT", "kill-before"),
             FaultKind::KillAfter => command.env("SHIM_FAULT", "kill-after"),
             FaultKind::FailOnce(cause) => command.env("SHIM_FAULT", errno(cause)),
-            FaultKind::Fail(cause) => command.env("SHIM_FAULT", errno(cause)).env("SHIM_STAYS", "1"),
-            FaultKind::FillUp => {
-                command.env("SHIM_FAULT", errno(rustix::io::Errno::NOSPC)).env("SHIM_STAYS", "1").env("SHIM_SHORT", "1")
-            }
+            FaultKind::Fail(cause) => command
+                .env("SHIM_FAULT", errno(cause))
+                .env("SHIM_STAYS", "1"),
+            FaultKind::FillUp => command
+                .env("SHIM_FAULT", errno(rustix::io::Errno::NOSPC))
+                .env("SHIM_STAYS", "1")
+                .env("SHIM_SHORT", "1"),
         };
     }
 }

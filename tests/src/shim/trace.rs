@@ -39,22 +39,32 @@ pub enum Change {
 
 /// Reads a trace; none was written if the process changed nothing.
 pub fn trace(path: &Path) -> Vec<Call> {
-    let Ok(file) = std::fs::File::open(path) else { return Vec::new() };
+    let Ok(file) = std::fs::File::open(path) else {
+        return Vec::new();
+    };
     let mut file = std::io::BufReader::new(file);
     let mut calls = Vec::new();
     let mut line = String::new();
     while file.read_line(&mut line).expect("the trace can be read") > 0 {
         let fields: Vec<&str> = line.trim_end_matches('\n').splitn(5, ' ').collect();
-        let [kind, error, offset, length, paths] = fields[..] else { panic!("not a line of a trace: {line:?}") };
+        let [kind, error, offset, length, paths] = fields[..] else {
+            panic!("not a line of a trace: {line:?}")
+        };
         let place = || offset.parse().expect("an offset is a number");
         let (path, to) = paths.split_once('\t').unwrap_or((paths, ""));
         let change = match kind {
-            "create" => Change::Create { empties: offset == "0" },
+            "create" => Change::Create {
+                empties: offset == "0",
+            },
             "write" => {
                 let mut bytes = vec![0; length.parse().expect("a length is a number")];
                 file.read_exact(&mut bytes).expect("a write has its bytes");
-                file.read_line(&mut String::new()).expect("a newline ends them");
-                Change::Write { offset: place(), bytes }
+                file.read_line(&mut String::new())
+                    .expect("a newline ends them");
+                Change::Write {
+                    offset: place(),
+                    bytes,
+                }
             }
             "truncate" => Change::Truncate(place()),
             "sync" => Change::Sync,
@@ -63,7 +73,11 @@ pub fn trace(path: &Path) -> Vec<Call> {
             "mkdir" => Change::MakeDir,
             other => panic!("not a call of a trace: {other}"),
         };
-        calls.push(Call { error: error.parse().expect("an errno is a number"), path: path.into(), change });
+        calls.push(Call {
+            error: error.parse().expect("an errno is a number"),
+            path: path.into(),
+            change,
+        });
         line.clear();
     }
     calls

@@ -1,8 +1,10 @@
-//! The activities that read, check and kick ovn-central servers, tested alone on modelled and real Raft.
+//! The activities that read, check and kick ovn-central servers, tested alone on modelled and real
+//! Raft.
 //!
 //! Without real servers those cases report a skip; the modelled ones always run.
 //!
-//! Catches: the kick runs in the target's own pod; the guard is skipped; a current member is treated as removed; an already removed one is not detected before the kick.
+//! Catches: the kick runs in the target's own pod; the guard is skipped; a current member is
+//! treated as removed; an already removed one is not detected before the kick.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -12,10 +14,13 @@ use serde_json::json;
 use windlass_activities::ovn::check::{CentralReport, CheckCentral};
 use windlass_activities::ovn::kick::{KickServer, ServerKicked};
 use windlass_activities::ovn::members::AwaitMembers;
-use windlass_activities::ovn::{Central, Database, MemberPlacement, OvnNamespace, Raft, RaftMember};
+use windlass_activities::ovn::{
+    Central, Database, MemberPlacement, OvnNamespace, Raft, RaftMember,
+};
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, OutcomeCheck, RunId, Timestamp,
+    Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, FailureKind, OutcomeCheck,
+    RunId, Timestamp,
 };
 use windlass_sim::kube_ovn::real::RealSettings;
 use windlass_sim::kube_ovn::{Backend, KubeOvn, KubeOvnShape};
@@ -38,7 +43,11 @@ fn node(number: u8) -> String {
 
 impl Harness {
     async fn begin(real: bool) -> Result<Option<Self>> {
-        let backend = if real { real_raft(RealSettings::default()) } else { None };
+        let backend = if real {
+            real_raft(RealSettings::default())
+        } else {
+            None
+        };
         if real && backend.is_none() {
             return Ok(None);
         }
@@ -46,33 +55,70 @@ impl Harness {
         if let Some(raft) = &backend {
             kube_ovn.address_base = raft.address(1);
         }
-        let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
-        let shape = shape.with_nodes("3+1").map_err(|error| anyhow::anyhow!("{error}"))?;
-        let time = SimClock::new(chrono::DateTime::from_timestamp(1_762_156_800, 0).context("an epoch")?, 1.0);
+        let shape = ClusterShape {
+            kube_ovn: Some(kube_ovn),
+            ..ClusterShape::default()
+        };
+        let shape = shape
+            .with_nodes("3+1")
+            .map_err(|error| anyhow::anyhow!("{error}"))?;
+        let time = SimClock::new(
+            chrono::DateTime::from_timestamp(1_762_156_800, 0).context("an epoch")?,
+            1.0,
+        );
         let sim = match backend {
-            Some(raft) => Sim::start_with(shape, Scenario::default(), time, raft as Arc<dyn Backend>)?,
+            Some(raft) => {
+                Sim::start_with(shape, Scenario::default(), time, raft as Arc<dyn Backend>)?
+            }
             None => Sim::start(shape, Scenario::default(), time)?,
         };
         let clock: Arc<dyn Clock> = Arc::new(SimulatedTime(sim.clock().clone()));
         let client = kube::Client::new(sim.service(), "default");
-        let cluster = Arc::new(Cluster::from_client(client, Settings::simulated(clock.clone())).await?);
-        let harness = Self { sim, cluster, clock, output: Arc::default() };
-        harness.until("both databases to be whole", |central| central.databases.iter().all(Raft::is_whole)).await?;
+        let cluster =
+            Arc::new(Cluster::from_client(client, Settings::simulated(clock.clone())).await?);
+        let harness = Self {
+            sim,
+            cluster,
+            clock,
+            output: Arc::default(),
+        };
+        harness
+            .until("both databases to be whole", |central| {
+                central.databases.iter().all(Raft::is_whole)
+            })
+            .await?;
         Ok(Some(harness))
     }
 
     fn cx(&self) -> ActivityContext<Cluster> {
         let output = self.output.clone();
-        let note = move |text: String| output.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(text);
-        let attempt = Attempt { run: RunId::new(Timestamp::from_micros(0), [1; 10]), command: CommandId(0), number: 1 };
-        ActivityContext::new(self.cluster.clone(), attempt, self.clock.clone(), Arc::new(note))
+        let note = move |text: String| {
+            output
+                .lock()
+                .unwrap_or_else(std::sync::PoisonError::into_inner)
+                .push(text)
+        };
+        let attempt = Attempt {
+            run: RunId::new(Timestamp::from_micros(0), [1; 10]),
+            command: CommandId(0),
+            number: 1,
+        };
+        ActivityContext::new(
+            self.cluster.clone(),
+            attempt,
+            self.clock.clone(),
+            Arc::new(note),
+        )
     }
 
     fn kube_ovn(&self) -> Result<&KubeOvn> {
         self.sim.kube_ovn().context("a Kube-OVN cluster")
     }
 
-    async fn run<A: Activity<World = Cluster>>(&self, activity: A) -> Result<A::Output, ActivityError> {
+    async fn run<A: Activity<World = Cluster>>(
+        &self,
+        activity: A,
+    ) -> Result<A::Output, ActivityError> {
         activity.run(self.cx()).await
     }
 
@@ -86,8 +132,17 @@ impl Harness {
             match Central::look(&self.cluster).await {
                 Ok(central) if holds(&central) => return Ok(central),
                 Ok(central) => {
-                    let troubles = |raft: &Raft| raft.troubles.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
-                    let each = central.databases.iter().map(|raft| format!("{} ({})", raft.describe(), troubles(raft)));
+                    let troubles = |raft: &Raft| {
+                        raft.troubles
+                            .iter()
+                            .map(ToString::to_string)
+                            .collect::<Vec<_>>()
+                            .join("; ")
+                    };
+                    let each = central
+                        .databases
+                        .iter()
+                        .map(|raft| format!("{} ({})", raft.describe(), troubles(raft)));
                     last = each.collect::<Vec<_>>().join("; ");
                 }
                 Err(error) => last = error.to_string(),
@@ -98,7 +153,13 @@ impl Harness {
     }
 
     async fn check(&self, remove: u8) -> Result<CentralReport> {
-        Ok(self.run(CheckCentral { remove: Some(node(remove).as_str().into()), add: None, add_first: false }).await?)
+        Ok(self
+            .run(CheckCentral {
+                remove: Some(node(remove).as_str().into()),
+                add: None,
+                add_first: false,
+            })
+            .await?)
     }
 
     /// Builds a kick for a member and database, pinned to the current state.
@@ -106,7 +167,11 @@ impl Harness {
         let report = self.check(number).await?;
         ensure!(report.blockers.is_empty(), "{:?}", report.blockers);
         let leaving = report.leaving.context("a member leaves")?;
-        let server = leaving.servers.iter().find(|server| server.database == database).context("a server leaves")?;
+        let server = leaving
+            .servers
+            .iter()
+            .find(|server| server.database == database)
+            .context("a server leaves")?;
         Ok(KickServer {
             database,
             cluster: server.cluster,
@@ -120,17 +185,34 @@ impl Harness {
     }
 
     async fn agree(&self, kick: &KickServer) -> Result<String> {
-        let members = kick.voters.iter().copied().filter(|member| *member != kick.address).collect();
+        let members = kick
+            .voters
+            .iter()
+            .copied()
+            .filter(|member| *member != kick.address)
+            .collect();
         let agreed = self
-            .run(AwaitMembers { database: kick.database, cluster: kick.cluster, members, namespace: OvnNamespace::default() })
+            .run(AwaitMembers {
+                database: kick.database,
+                cluster: kick.cluster,
+                members,
+                namespace: OvnNamespace::default(),
+            })
             .await?;
         Ok(agreed.evidence)
     }
 
     async fn leads(&self, database: Database) -> Result<u8> {
         let central = Central::look(&self.cluster).await?;
-        let leader = central.raft(database).and_then(|raft| raft.leader).context("there is a leader")?;
-        let at = central.node_ips.iter().position(|address| *address == leader).context("the leader is a member")?;
+        let leader = central
+            .raft(database)
+            .and_then(|raft| raft.leader)
+            .context("there is a leader")?;
+        let at = central
+            .node_ips
+            .iter()
+            .position(|address| *address == leader)
+            .context("the leader is a member")?;
         Ok(u8::try_from(at)?)
     }
 
@@ -146,27 +228,51 @@ impl Harness {
 
     fn fault(&self, effect: &str) -> Result<()> {
         let on = json!({"resource": "pods/exec", "verbs": ["create"]});
-        self.sim.faults().add(serde_json::from_value(json!({"api": [{"on": on, "when": {"times": 1}, "effect": effect}]}))?);
+        self.sim.faults().add(serde_json::from_value(
+            json!({"api": [{"on": on, "when": {"times": 1}, "effect": effect}]}),
+        )?);
         Ok(())
     }
 }
 
 async fn a_follower_goes(harness: &Harness) -> Result<()> {
-    let kick = harness.kick(Database::Northbound, harness.follows(Database::Northbound).await?).await?;
+    let kick = harness
+        .kick(
+            Database::Northbound,
+            harness.follows(Database::Northbound).await?,
+        )
+        .await?;
     let kicked: ServerKicked = harness.run(kick.clone()).await?;
     ensure!(
-        kicked.evidence.contains("said \"started removal\"") && kicked.evidence.contains("is no longer a member"),
+        kicked.evidence.contains("said \"started removal\"")
+            && kicked.evidence.contains("is no longer a member"),
         "{kicked:?}"
     );
     harness.agree(&kick).await?;
     // A repeat finds it done and sends nothing.
     let again = harness.run(kick.clone()).await?;
-    ensure!(again.evidence.starts_with("it was removed before anything was sent"), "{again:?}");
-    let OutcomeCheck::Happened { .. } = kick.check_outcome(harness.cx()).await? else { bail!("the probe does not see it") };
+    ensure!(
+        again
+            .evidence
+            .starts_with("it was removed before anything was sent"),
+        "{again:?}"
+    );
+    let OutcomeCheck::Happened { .. } = kick.check_outcome(harness.cx()).await? else {
+        bail!("the probe does not see it")
+    };
     ensure!(harness.kicks()? == 1, "{:?}", harness.kube_ovn()?.kicks());
     // The southbound database is healthy, but the membership mismatch is still detected.
-    let report = harness.check(harness.follows(Database::Southbound).await?).await?;
-    ensure!(report.blockers.iter().any(|line| line.contains("the lists of members do not match")), "{:?}", report.blockers);
+    let report = harness
+        .check(harness.follows(Database::Southbound).await?)
+        .await?;
+    ensure!(
+        report
+            .blockers
+            .iter()
+            .any(|line| line.contains("the lists of members do not match")),
+        "{:?}",
+        report.blockers
+    );
     Ok(())
 }
 
@@ -174,10 +280,18 @@ async fn the_leader_goes_past_itself(harness: &Harness) -> Result<()> {
     let leads = harness.leads(Database::Southbound).await?;
     let kick = harness.kick(Database::Southbound, leads).await?;
     let kicked = harness.run(kick.clone()).await?;
-    ensure!(kicked.evidence.contains("said \"sent removal request to leader\""), "{kicked:?}");
+    ensure!(
+        kicked
+            .evidence
+            .contains("said \"sent removal request to leader\""),
+        "{kicked:?}"
+    );
     harness.agree(&kick).await?;
     let kicks = harness.kube_ovn()?.kicks();
-    ensure!(kicks.len() == 1 && kicks[0].node != node(leads), "{kicks:?}");
+    ensure!(
+        kicks.len() == 1 && kicks[0].node != node(leads),
+        "{kicks:?}"
+    );
     Ok(())
 }
 
@@ -185,15 +299,31 @@ async fn no_kick_while_a_member_is_down(harness: &Harness) -> Result<()> {
     let follows = harness.follows(Database::Northbound).await?;
     let kick = harness.kick(Database::Northbound, follows).await?;
     let leads = harness.leads(Database::Northbound).await?;
-    let other = (0..3).find(|at| *at != follows && *at != leads).context("a third member")?;
+    let other = (0..3)
+        .find(|at| *at != follows && *at != leads)
+        .context("a third member")?;
     harness.kube_ovn()?.suspend(&node(other), true);
-    let error = harness.run(kick.clone()).await.err().context("it was kicked")?;
-    ensure!((error.kind, error.code.as_str()) == (FailureKind::Transient, "quorum-guard"), "{error:?}");
+    let error = harness
+        .run(kick.clone())
+        .await
+        .err()
+        .context("it was kicked")?;
+    ensure!(
+        (error.kind, error.code.as_str()) == (FailureKind::Transient, "quorum-guard"),
+        "{error:?}"
+    );
     ensure!(harness.kicks()? == 0);
     // The unreachable member itself may be removed, by address if it never reported its id.
     let report = harness.check(other).await?;
     ensure!(report.blockers.is_empty(), "{:?}", report.blockers);
-    ensure!(report.warnings.iter().any(|line| line.contains("is removed by its raft address")), "{:?}", report.warnings);
+    ensure!(
+        report
+            .warnings
+            .iter()
+            .any(|line| line.contains("is removed by its raft address")),
+        "{:?}",
+        report.warnings
+    );
     let away = harness.kick(Database::Northbound, other).await?;
     ensure!(away.id.is_none());
     harness.run(away.clone()).await?;
@@ -206,17 +336,40 @@ async fn no_kick_while_a_member_is_down(harness: &Harness) -> Result<()> {
 
 /// The outcome check distinguishes a kick whose response was lost from one never sent.
 async fn a_lost_answer_is_found_by_the_probe(harness: &Harness) -> Result<()> {
-    let kick = harness.kick(Database::Northbound, harness.follows(Database::Northbound).await?).await?;
+    let kick = harness
+        .kick(
+            Database::Northbound,
+            harness.follows(Database::Northbound).await?,
+        )
+        .await?;
     harness.fault("reset_before")?;
-    let error = harness.run(kick.clone()).await.err().context("the order went out")?;
+    let error = harness
+        .run(kick.clone())
+        .await
+        .err()
+        .context("the order went out")?;
     ensure!(error.kind == FailureKind::Unknown, "{error:?}");
-    let OutcomeCheck::DidNotHappen(seen) = kick.check_outcome(harness.cx()).await? else { bail!("it happened") };
-    ensure!(seen.contains("is a member, and no change is in progress") && harness.kicks()? == 0, "{seen}");
+    let OutcomeCheck::DidNotHappen(seen) = kick.check_outcome(harness.cx()).await? else {
+        bail!("it happened")
+    };
+    ensure!(
+        seen.contains("is a member, and no change is in progress") && harness.kicks()? == 0,
+        "{seen}"
+    );
     harness.fault("reset_after")?;
-    let error = harness.run(kick.clone()).await.err().context("its answer came")?;
+    let error = harness
+        .run(kick.clone())
+        .await
+        .err()
+        .context("its answer came")?;
     ensure!(error.kind == FailureKind::Unknown, "{error:?}");
-    let OutcomeCheck::Happened { evidence, .. } = kick.check_outcome(harness.cx()).await? else { bail!("it did not happen") };
-    ensure!(evidence.contains("is no longer a member") && harness.kicks()? == 1, "{evidence}");
+    let OutcomeCheck::Happened { evidence, .. } = kick.check_outcome(harness.cx()).await? else {
+        bail!("it did not happen")
+    };
+    ensure!(
+        evidence.contains("is no longer a member") && harness.kicks()? == 1,
+        "{evidence}"
+    );
     harness.agree(&kick).await?;
     Ok(())
 }
@@ -225,18 +378,35 @@ async fn a_lost_answer_is_found_by_the_probe(harness: &Harness) -> Result<()> {
 async fn one_that_left_by_itself_is_out(harness: &Harness) -> Result<()> {
     let follows = harness.follows(Database::Northbound).await?;
     let kick = harness.kick(Database::Northbound, follows).await?;
-    let words = ["ovn-appctl", "-t", Database::Northbound.control(), "cluster/leave", Database::Northbound.schema()];
-    let left = harness.kube_ovn()?.exec(&node(follows), &words).await.context("a pod")?;
+    let words = [
+        "ovn-appctl",
+        "-t",
+        Database::Northbound.control(),
+        "cluster/leave",
+        Database::Northbound.schema(),
+    ];
+    let left = harness
+        .kube_ovn()?
+        .exec(&node(follows), &words)
+        .await
+        .context("a pod")?;
     ensure!(left.code == 0, "{left:?}");
     harness.agree(&kick).await?;
     let kicked = harness.run(kick).await?;
-    ensure!(kicked.evidence.starts_with("it was removed before anything was sent"), "{kicked:?}");
+    ensure!(
+        kicked
+            .evidence
+            .starts_with("it was removed before anything was sent"),
+        "{kicked:?}"
+    );
     let kicks = harness.kube_ovn()?.kicks();
     ensure!(kicks.len() == 1 && kicks[0].server.is_empty(), "{kicks:?}");
     Ok(())
 }
 
-/// The leader dies after "started removal", before any follower responds. The removal is lost, or completed by the next leader if its socket had the entry. Either way the outcome check reports the actual state.
+/// The leader dies after "started removal", before any follower responds. The removal is lost, or
+/// completed by the next leader if its socket had the entry. Either way the outcome check reports
+/// the actual state.
 async fn a_removal_whose_leader_ends_is_told_by_what_is_so(harness: &Harness) -> Result<()> {
     let leads = harness.leads(Database::Northbound).await?;
     let kube_ovn = harness.kube_ovn()?;
@@ -246,7 +416,14 @@ async fn a_removal_whose_leader_ends_is_told_by_what_is_so(harness: &Harness) ->
         kube_ovn.cut(&node(*other), true);
     }
     let id = kick.id.context("it told its id")?.to_string();
-    let words = ["ovn-appctl", "-t", Database::Northbound.control(), "cluster/kick", Database::Northbound.schema(), &id];
+    let words = [
+        "ovn-appctl",
+        "-t",
+        Database::Northbound.control(),
+        "cluster/kick",
+        Database::Northbound.schema(),
+        &id,
+    ];
     let reported = kube_ovn.exec(&node(leads), &words).await.context("a pod")?;
     ensure!(reported.stdout == b"started removal\n", "{reported:?}");
     kube_ovn.kill(&node(leads));
@@ -254,15 +431,29 @@ async fn a_removal_whose_leader_ends_is_told_by_what_is_so(harness: &Harness) ->
         kube_ovn.cut(&node(*other), false);
     }
     let settled = |raft: &Raft| raft.leader.is_some() && raft.voters().all(RaftMember::is_live);
-    let central = harness.until("a leader and its members", |central| settled(&central.databases[0])).await?;
-    let lists_it = central.databases[0].voters().any(|server| server.id == kick.id);
+    let central = harness
+        .until("a leader and its members", |central| {
+            settled(&central.databases[0])
+        })
+        .await?;
+    let lists_it = central.databases[0]
+        .voters()
+        .any(|server| server.id == kick.id);
     match kick.check_outcome(harness.cx()).await? {
         OutcomeCheck::DidNotHappen(seen) => {
-            ensure!(lists_it && seen.contains("is a member, and no change is in progress"), "{seen}");
+            ensure!(
+                lists_it && seen.contains("is a member, and no change is in progress"),
+                "{seen}"
+            );
             harness.run(kick.clone()).await?;
         }
         OutcomeCheck::Happened { evidence, .. } => {
-            ensure!(!lists_it && kube_ovn.model().is_none() && evidence.contains("is no longer a member"), "{evidence}");
+            ensure!(
+                !lists_it
+                    && kube_ovn.model().is_none()
+                    && evidence.contains("is no longer a member"),
+                "{evidence}"
+            );
         }
         OutcomeCheck::CannotTell(seen) => bail!("it can't tell: {seen}"),
     }
@@ -274,33 +465,60 @@ async fn a_removal_whose_leader_ends_is_told_by_what_is_so(harness: &Harness) ->
 async fn one_that_founded_its_own_cluster_stops_the_wait(harness: &Harness) -> Result<()> {
     let kube_ovn = harness.kube_ovn()?;
     let before = Central::look(&harness.cluster).await?;
-    let cluster = before.raft(Database::Northbound).and_then(|raft| raft.cluster).context("a cluster")?;
+    let cluster = before
+        .raft(Database::Northbound)
+        .and_then(|raft| raft.cluster)
+        .context("a cluster")?;
     for other in 1..3 {
         kube_ovn.cut(&node(other), true);
     }
     std::fs::remove_dir_all(kube_ovn.directory(&node(0)).context("a directory")?)?;
     kube_ovn.kill(&node(0));
     let foreign = |central: &Central| {
-        let first = |raft: &Raft| raft.servers.iter().any(|server| server.address == central.node_ips[0] && server.id.is_some());
-        central.databases.iter().all(|raft| first(raft) && raft.cluster != Some(cluster))
+        let first = |raft: &Raft| {
+            raft.servers
+                .iter()
+                .any(|server| server.address == central.node_ips[0] && server.id.is_some())
+        };
+        central
+            .databases
+            .iter()
+            .all(|raft| first(raft) && raft.cluster != Some(cluster))
     };
-    harness.until("the first to found a cluster", foreign).await?;
+    harness
+        .until("the first to found a cluster", foreign)
+        .await?;
     for other in 1..3 {
         kube_ovn.cut(&node(other), false);
     }
-    let wait =
-        AwaitMembers { database: Database::Northbound, cluster, members: before.node_ips, namespace: OvnNamespace::default() };
+    let wait = AwaitMembers {
+        database: Database::Northbound,
+        cluster,
+        members: before.node_ips,
+        namespace: OvnNamespace::default(),
+    };
     let error = harness.run(wait).await.err().context("they agree")?;
-    ensure!((error.kind, error.code.as_str()) == (FailureKind::Permanent, "foreign-cluster"), "{error:?}");
+    ensure!(
+        (error.kind, error.code.as_str()) == (FailureKind::Permanent, "foreign-cluster"),
+        "{error:?}"
+    );
     ensure!(error.message.contains("it created its own"), "{error}");
     Ok(())
 }
 
 async fn harness(real: bool, case: impl AsyncFnOnce(&Harness) -> Result<()>) -> Result<()> {
-    let Some(harness) = Harness::begin(real).await? else { return Ok(()) };
-    case(&harness)
-        .await
-        .with_context(|| format!("said: {:?}", harness.output.lock().unwrap_or_else(std::sync::PoisonError::into_inner)))
+    let Some(harness) = Harness::begin(real).await? else {
+        return Ok(());
+    };
+    case(&harness).await.with_context(|| {
+        format!(
+            "said: {:?}",
+            harness
+                .output
+                .lock()
+                .unwrap_or_else(std::sync::PoisonError::into_inner)
+        )
+    })
 }
 
 macro_rules! on_both {

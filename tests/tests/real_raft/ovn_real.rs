@@ -1,4 +1,5 @@
-//! Replacing follower, leader, hung and dead ovn-central members on real Raft, under write load. Skipped with a notice if there are no database servers.
+//! Replacing follower, leader, hung and dead ovn-central members on real Raft, under write load.
+//! Skipped with a notice if there are no database servers.
 //!
 //! Catches: an ovs-ovn rollout blocked by a dead node waits indefinitely.
 
@@ -15,9 +16,13 @@ async fn exchange(leaving: LeavingMember) -> Result<()> {
 }
 
 async fn exchange_on(label: &str, leaving: LeavingMember) -> Result<()> {
-    let shape = KubeOvnShape { label: label.to_owned(), ..KubeOvnShape::default() };
-    let Some(real) =
-        RealOvnHarness::start_on(shape, leaving, RealSettings::default().restart_dead).await.context("the cluster")?
+    let shape = KubeOvnShape {
+        label: label.to_owned(),
+        ..KubeOvnShape::default()
+    };
+    let Some(real) = RealOvnHarness::start_on(shape, leaving, RealSettings::default().restart_dead)
+        .await
+        .context("the cluster")?
     else {
         return Ok(());
     };
@@ -25,32 +30,63 @@ async fn exchange_on(label: &str, leaving: LeavingMember) -> Result<()> {
     real.verify().await
 }
 
-/// The new member joins first. The vendor's order restarts a two-member cluster, which loses quorum by design.
+/// The new member joins first. The vendor's order restarts a two-member cluster, which loses quorum
+/// by design.
 async fn exchange_in_quorum(label: &str, selection: MemberSelection) -> Result<()> {
-    let shape = KubeOvnShape { label: label.to_owned(), selection: Some(selection), ..KubeOvnShape::talos() };
-    let Some(real) = RealOvnHarness::start_on(shape, LeavingMember::Follower, RealSettings::default().restart_dead).await? else {
+    let shape = KubeOvnShape {
+        label: label.to_owned(),
+        selection: Some(selection),
+        ..KubeOvnShape::talos()
+    };
+    let Some(real) = RealOvnHarness::start_on(
+        shape,
+        LeavingMember::Follower,
+        RealSettings::default().restart_dead,
+    )
+    .await?
+    else {
         return Ok(());
     };
     let (mut input, gates) = real.terms();
     input["add_first"] = true.into();
     let run = Box::pin(real.writing(real.stage.start(&input, &gates, None, None)));
-    let ((driven, written), lapses) = watch_quorum(real.kube_ovn(), Duration::from_millis(100), run).await;
+    let ((driven, written), lapses) =
+        watch_quorum(real.kube_ovn(), Duration::from_millis(100), run).await;
     driven?;
-    ensure!(lapses.is_empty() && written > 4, "{written} writes, {lapses:?}");
+    ensure!(
+        lapses.is_empty() && written > 4,
+        "{written} writes, {lapses:?}"
+    );
     real.verify().await
 }
 
 const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 
 const CASES: [Case; 8] = [
-    ("selected by the default label", || exchange_in_quorum("kube-ovn/role=master", MemberSelection::Selector).boxed_local()),
-    ("selected by the control plane's label", || exchange_in_quorum(CONTROL_PLANE, MemberSelection::Selector).boxed_local()),
-    ("selected by an affinity", || exchange_in_quorum("example.com/ovn=db", MemberSelection::Affinity).boxed_local()),
-    ("the leader of one database", || exchange(LeavingMember::NorthboundLeader).boxed_local()),
-    ("the leader of both databases", || exchange_on(CONTROL_PLANE, LeavingMember::LeaderOfBoth).boxed_local()),
-    ("a member that hangs", || exchange(LeavingMember::Hanging).boxed_local()),
-    ("a dead follower", || exchange_on(CONTROL_PLANE, LeavingMember::DeadFollower).boxed_local()),
-    ("a dead leader", || exchange(LeavingMember::DeadLeader).boxed_local()),
+    ("selected by the default label", || {
+        exchange_in_quorum("kube-ovn/role=master", MemberSelection::Selector).boxed_local()
+    }),
+    ("selected by the control plane's label", || {
+        exchange_in_quorum(CONTROL_PLANE, MemberSelection::Selector).boxed_local()
+    }),
+    ("selected by an affinity", || {
+        exchange_in_quorum("example.com/ovn=db", MemberSelection::Affinity).boxed_local()
+    }),
+    ("the leader of one database", || {
+        exchange(LeavingMember::NorthboundLeader).boxed_local()
+    }),
+    ("the leader of both databases", || {
+        exchange_on(CONTROL_PLANE, LeavingMember::LeaderOfBoth).boxed_local()
+    }),
+    ("a member that hangs", || {
+        exchange(LeavingMember::Hanging).boxed_local()
+    }),
+    ("a dead follower", || {
+        exchange_on(CONTROL_PLANE, LeavingMember::DeadFollower).boxed_local()
+    }),
+    ("a dead leader", || {
+        exchange(LeavingMember::DeadLeader).boxed_local()
+    }),
 ];
 
 #[test]

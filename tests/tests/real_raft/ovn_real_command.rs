@@ -1,4 +1,5 @@
-//! The real CLI on a served cluster with real Raft, killed at random and resumed to completion. Skipped with a notice if there are no database servers.
+//! The real CLI on a served cluster with real Raft, killed at random and resumed to completion.
+//! Skipped with a notice if there are no database servers.
 //!
 //! `WINDLASS_SOAK=N` multiplies the seeded trials by N; `WINDLASS_SEED=N` repeats one.
 
@@ -21,15 +22,25 @@ const KILLS: std::ops::Range<u64> = 6..16;
 const LONGEST_LIFE_MILLIS: u64 = 4_000;
 
 fn records(journal: &Path) -> Result<Vec<Record>> {
-    let Ok(reader) = JournalReader::open(journal) else { return Ok(Vec::new()) };
+    let Ok(reader) = JournalReader::open(journal) else {
+        return Ok(Vec::new());
+    };
     reader.records().map(|record| Ok(record?)).collect()
 }
 
 /// The command, with no stdin.
 fn command(journal: &Path, kubeconfig: &Path) -> Command {
     let mut command = Command::new(windlass());
-    command.arg("--journal").arg(journal).arg("--kubeconfig").arg(kubeconfig);
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    command
+        .arg("--journal")
+        .arg(journal)
+        .arg("--kubeconfig")
+        .arg(kubeconfig);
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true);
     command
 }
 
@@ -47,9 +58,17 @@ fn worker(journal: &Path, kubeconfig: &Path, node: &str) -> Result<Command> {
 
 async fn trial(seed: u64) -> Result<()> {
     let mut rng = Rng::new(seed);
-    let leaving = [LeavingMember::Follower, LeavingMember::NorthboundLeader, LeavingMember::LeaderOfBoth]
-        [usize::try_from(rng.range(0..3))?];
-    let Some(real) = RealOvnHarness::start(leaving).await.context("the cluster")? else { return Ok(()) };
+    let leaving = [
+        LeavingMember::Follower,
+        LeavingMember::NorthboundLeader,
+        LeavingMember::LeaderOfBoth,
+    ][usize::try_from(rng.range(0..3))?];
+    let Some(real) = RealOvnHarness::start(leaving)
+        .await
+        .context("the cluster")?
+    else {
+        return Ok(());
+    };
     let scratch = tempfile::tempdir()?;
     let journal = scratch.path().join("journal");
     let _server = real.stage.sim.serve(&scratch.path().join("sim"), 0).await?;
@@ -59,12 +78,22 @@ async fn trial(seed: u64) -> Result<()> {
         let life = Duration::from_millis(rng.range(1..LONGEST_LIFE_MILLIS));
         kill_after(worker(&journal, &kubeconfig, &real.node)?.spawn()?, life).await;
         let now = records(&journal)?;
-        ensure!(now.starts_with(&known), "an event that was on record is gone");
+        ensure!(
+            now.starts_with(&known),
+            "an event that was on record is gone"
+        );
         known = now;
     }
     let last = worker(&journal, &kubeconfig, &real.node)?.spawn()?;
-    let last = tokio::time::timeout(TIMEOUT, last.wait_with_output()).await.context("the last worker hangs")??;
-    ensure!(last.status.success(), "{}: {}", last.status, String::from_utf8_lossy(&last.stderr));
+    let last = tokio::time::timeout(TIMEOUT, last.wait_with_output())
+        .await
+        .context("the last worker hangs")??;
+    ensure!(
+        last.status.success(),
+        "{}: {}",
+        last.status,
+        String::from_utf8_lossy(&last.stderr)
+    );
     real.verify_cluster().await?;
     ensure!(verify(&journal)?.damage.is_none(), "the journal is damaged");
     assert_kicked_once(&records(&journal)?, &journal, &kubeconfig).await
@@ -73,13 +102,27 @@ async fn trial(seed: u64) -> Result<()> {
 /// The history shows each kick once, however many workers there were.
 async fn assert_kicked_once(records: &[Record], journal: &Path, kubeconfig: &Path) -> Result<()> {
     let run = records.first().context("a run")?.run.to_string();
-    let output = command(journal, kubeconfig).args(["history", &run]).output().await?;
+    let output = command(journal, kubeconfig)
+        .args(["history", &run])
+        .output()
+        .await?;
     let output = String::from_utf8_lossy(&output.stdout).into_owned();
-    let workers = records.iter().filter(|record| matches!(record.event, Event::RunResumed { .. })).count();
-    ensure!(output.contains("completed") && workers > 0, "{workers} went on: {output}");
+    let workers = records
+        .iter()
+        .filter(|record| matches!(record.event, Event::RunResumed { .. }))
+        .count();
+    ensure!(
+        output.contains("completed") && workers > 0,
+        "{workers} went on: {output}"
+    );
     for database in ["northbound", "southbound"] {
-        let kick = |line: &&str| line.contains("done:") && line.contains(&format!("from the {database} database"));
-        ensure!(output.lines().filter(kick).count() == 1, "{database}: {output}");
+        let kick = |line: &&str| {
+            line.contains("done:") && line.contains(&format!("from the {database} database"))
+        };
+        ensure!(
+            output.lines().filter(kick).count() == 1,
+            "{database}: {output}"
+        );
     }
     Ok(())
 }
@@ -87,7 +130,9 @@ async fn assert_kicked_once(records: &[Record], journal: &Path, kubeconfig: &Pat
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_command_is_killed_again_and_again_and_kicks_once() -> Result<()> {
     for seed in seeds(1) {
-        trial(seed).await.with_context(|| format!("WINDLASS_SEED={seed}"))?;
+        trial(seed)
+            .await
+            .with_context(|| format!("WINDLASS_SEED={seed}"))?;
     }
     Ok(())
 }

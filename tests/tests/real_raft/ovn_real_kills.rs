@@ -1,4 +1,5 @@
-//! Member replacement on real Raft, with workers that die at every journal boundary. Skipped with a notice if there are no database servers.
+//! Member replacement on real Raft, with workers that die at every journal boundary. Skipped with a
+//! notice if there are no database servers.
 //!
 //! Catches: after a crash, a step mistakes its own effect for an external change.
 //!
@@ -22,11 +23,19 @@ const MAX_WORKERS: u64 = 400;
 const APPENDS: std::ops::Range<u64> = 1..50;
 
 /// The member states that the guarantee covers.
-const LEAVING: [LeavingMember; 4] =
-    [LeavingMember::Follower, LeavingMember::NorthboundLeader, LeavingMember::LeaderOfBoth, LeavingMember::DeadLeader];
+const LEAVING: [LeavingMember; 4] = [
+    LeavingMember::Follower,
+    LeavingMember::NorthboundLeader,
+    LeavingMember::LeaderOfBoth,
+    LeavingMember::DeadLeader,
+];
 
 /// Drives a run to completion with successive workers, each on the journal it is given.
-async fn by_many(real: &RealOvnHarness, hook: Option<Arc<dyn AttemptHook>>, dying: impl Fn(u64) -> MemoryJournal) -> Result<u64> {
+async fn by_many(
+    real: &RealOvnHarness,
+    hook: Option<Arc<dyn AttemptHook>>,
+    dying: impl Fn(u64) -> MemoryJournal,
+) -> Result<u64> {
     for worker in 0..MAX_WORKERS {
         match real.drive(dying(worker), hook.clone()).await? {
             RunOutcome::Completed => return Ok(worker + 1),
@@ -36,19 +45,32 @@ async fn by_many(real: &RealOvnHarness, hook: Option<Arc<dyn AttemptHook>>, dyin
             }
         }
     }
-    bail!("{MAX_WORKERS} workers did not come to the end: {:?}", real.stage.ending())
+    bail!(
+        "{MAX_WORKERS} workers did not come to the end: {:?}",
+        real.stage.ending()
+    )
 }
 
 /// The number of steps in the history.
 fn steps(real: &RealOvnHarness) -> usize {
-    real.stage.history().iter().filter(|record| matches!(record.event, Event::ActivityScheduled { .. })).count()
+    real.stage
+        .history()
+        .iter()
+        .filter(|record| matches!(record.event, Event::ActivityScheduled { .. }))
+        .count()
 }
 
 /// The worker dies after each append, with the resulting effect applied but unrecorded.
 ///
-/// A resuming worker records the resume first, so every other worker advances one step and the rest none.
+/// A resuming worker records the resume first, so every other worker advances one step and the rest
+/// none.
 async fn after_every_append(leaving: LeavingMember) -> Result<()> {
-    let Some(real) = RealOvnHarness::start(leaving).await.context("the cluster")? else { return Ok(()) };
+    let Some(real) = RealOvnHarness::start(leaving)
+        .await
+        .context("the cluster")?
+    else {
+        return Ok(());
+    };
     let dying = |worker: u64| {
         let journal = real.stage.journal.reopen();
         journal.fail_after(1 + worker % 2);
@@ -56,11 +78,15 @@ async fn after_every_append(leaving: LeavingMember) -> Result<()> {
     };
     let workers = by_many(&real, None, dying).await?;
     let steps = steps(&real);
-    ensure!(workers >= 2 * steps as u64, "{workers} workers for {steps} steps");
+    ensure!(
+        workers >= 2 * steps as u64,
+        "{workers} workers for {steps} steps"
+    );
     real.verify().await
 }
 
-/// At each step's first attempt, the journal starts rejecting appends and the effect does not happen.
+/// At each step's first attempt, the journal starts rejecting appends and the effect does not
+/// happen.
 struct DieBefore {
     journal: MemoryJournal,
     met: Mutex<BTreeSet<CommandId>>,
@@ -68,33 +94,68 @@ struct DieBefore {
 
 impl AttemptHook for DieBefore {
     fn before(&self, info: &AttemptInfo) -> Before {
-        if !self.met.lock().unwrap_or_else(PoisonError::into_inner).insert(info.attempt.command) {
+        if !self
+            .met
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(info.attempt.command)
+        {
             return Before::Proceed;
         }
         self.journal.fail_after(0);
-        Before::Fail(ActivityError::unknown("crash", "the crash that was asked for"))
+        Before::Fail(ActivityError::unknown(
+            "crash",
+            "the crash that was asked for",
+        ))
     }
 }
 
 /// The worker dies between each intent and its effect.
 async fn before_every_effect(leaving: LeavingMember) -> Result<()> {
-    let Some(real) = RealOvnHarness::start(leaving).await.context("the cluster")? else { return Ok(()) };
-    let hook = Arc::new(DieBefore { journal: real.stage.journal.clone(), met: Mutex::default() });
+    let Some(real) = RealOvnHarness::start(leaving)
+        .await
+        .context("the cluster")?
+    else {
+        return Ok(());
+    };
+    let hook = Arc::new(DieBefore {
+        journal: real.stage.journal.clone(),
+        met: Mutex::default(),
+    });
     let workers = by_many(&real, Some(hook), |_| real.stage.journal.reopen()).await?;
     let steps = steps(&real);
-    ensure!(workers > steps as u64, "{workers} workers for {steps} steps");
+    ensure!(
+        workers > steps as u64,
+        "{workers} workers for {steps} steps"
+    );
     real.verify().await
 }
 
 const CASES: [Case; 8] = [
-    ("a follower, after every append", || after_every_append(LeavingMember::Follower).boxed_local()),
-    ("the leader of one, after every append", || after_every_append(LeavingMember::NorthboundLeader).boxed_local()),
-    ("the leader of both, after every append", || after_every_append(LeavingMember::LeaderOfBoth).boxed_local()),
-    ("a dead leader, after every append", || after_every_append(LeavingMember::DeadLeader).boxed_local()),
-    ("a follower, before every effect", || before_every_effect(LeavingMember::Follower).boxed_local()),
-    ("the leader of one, before every effect", || before_every_effect(LeavingMember::NorthboundLeader).boxed_local()),
-    ("the leader of both, before every effect", || before_every_effect(LeavingMember::LeaderOfBoth).boxed_local()),
-    ("a dead leader, before every effect", || before_every_effect(LeavingMember::DeadLeader).boxed_local()),
+    ("a follower, after every append", || {
+        after_every_append(LeavingMember::Follower).boxed_local()
+    }),
+    ("the leader of one, after every append", || {
+        after_every_append(LeavingMember::NorthboundLeader).boxed_local()
+    }),
+    ("the leader of both, after every append", || {
+        after_every_append(LeavingMember::LeaderOfBoth).boxed_local()
+    }),
+    ("a dead leader, after every append", || {
+        after_every_append(LeavingMember::DeadLeader).boxed_local()
+    }),
+    ("a follower, before every effect", || {
+        before_every_effect(LeavingMember::Follower).boxed_local()
+    }),
+    ("the leader of one, before every effect", || {
+        before_every_effect(LeavingMember::NorthboundLeader).boxed_local()
+    }),
+    ("the leader of both, before every effect", || {
+        before_every_effect(LeavingMember::LeaderOfBoth).boxed_local()
+    }),
+    ("a dead leader, before every effect", || {
+        before_every_effect(LeavingMember::DeadLeader).boxed_local()
+    }),
 ];
 
 #[test]
@@ -109,7 +170,12 @@ async fn a_worker_that_dies_once_kicks_once() -> Result<()> {
         let case = async {
             let mut rng = Rng::new(seed);
             let leaving = LEAVING[usize::try_from(rng.range(0..4))?];
-            let Some(real) = RealOvnHarness::start(leaving).await.context("the cluster")? else { return Ok(()) };
+            let Some(real) = RealOvnHarness::start(leaving)
+                .await
+                .context("the cluster")?
+            else {
+                return Ok(());
+            };
             let append = rng.range(APPENDS);
             let dying = |worker: u64| {
                 let journal = real.stage.journal.reopen();
@@ -118,10 +184,13 @@ async fn a_worker_that_dies_once_kicks_once() -> Result<()> {
                 }
                 journal
             };
-            by_many(&real, None, dying).await.with_context(|| format!("{leaving:?}, append {append}"))?;
+            by_many(&real, None, dying)
+                .await
+                .with_context(|| format!("{leaving:?}, append {append}"))?;
             real.verify().await
         };
-        case.await.with_context(|| format!("WINDLASS_SEED={seed}"))?;
+        case.await
+            .with_context(|| format!("WINDLASS_SEED={seed}"))?;
     }
     Ok(())
 }

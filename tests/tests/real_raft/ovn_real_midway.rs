@@ -1,6 +1,9 @@
-//! Other members are killed, hung or partitioned during a replacement on real Raft. The run changes no voter, reports what it is waiting for, and continues when they recover. Skipped with a notice if there are no database servers.
+//! Other members are killed, hung or partitioned during a replacement on real Raft. The run changes
+//! no voter, reports what it is waiting for, and continues when they recover. Skipped with a notice
+//! if there are no database servers.
 //!
-//! Catches: the quorum guard and the wait for members are missing. Also fails if a member is partitioned within an election timer of the next step, which is undetectable.
+//! Catches: the quorum guard and the wait for members are missing. Also fails if a member is
+//! partitioned within an election timer of the next step, which is undetectable.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -43,9 +46,18 @@ struct Moment {
     kicks: usize,
 }
 
-const AFTER_THE_FIRST_KICK: Moment = Moment { step: "await-ovn-members", kicks: 1 };
-const BEFORE_THE_POD_GOES: Moment = Moment { step: "remove-central-pod", kicks: 2 };
-const BEFORE_THE_PATCH: Moment = Moment { step: "set-central-members", kicks: 2 };
+const AFTER_THE_FIRST_KICK: Moment = Moment {
+    step: "await-ovn-members",
+    kicks: 1,
+};
+const BEFORE_THE_POD_GOES: Moment = Moment {
+    step: "remove-central-pod",
+    kicks: 2,
+};
+const BEFORE_THE_PATCH: Moment = Moment {
+    step: "set-central-members",
+    kicks: 2,
+};
 
 const NO_LEADER: &str = "the northbound database has had no leader";
 const SILENT: &str = "does not answer";
@@ -63,7 +75,8 @@ struct InjectFault {
 
 impl AttemptHook for InjectFault {
     fn before(&self, info: &AttemptInfo) -> Before {
-        let now = info.activity == self.moment.step && self.kube_ovn.accepted_kicks().len() == self.moment.kicks;
+        let now = info.activity == self.moment.step
+            && self.kube_ovn.accepted_kicks().len() == self.moment.kicks;
         if now && !self.struck.swap(true, Ordering::Relaxed) {
             *self.at.lock().unwrap_or_else(PoisonError::into_inner) = Some(self.clock.now());
             self.set(true);
@@ -81,24 +94,45 @@ impl InjectFault {
         match self.blow {
             MemberFault::Hang => self.kube_ovn.suspend(self.node, on),
             MemberFault::Kill if !on => {}
-            MemberFault::Kill => OvnDb::BOTH.iter().for_each(|database| self.kube_ovn.crash(self.node, *database)),
-            MemberFault::CutOff => OvnDb::BOTH.iter().for_each(|database| self.cut(*database, on)),
+            MemberFault::Kill => OvnDb::BOTH
+                .iter()
+                .for_each(|database| self.kube_ovn.crash(self.node, *database)),
+            MemberFault::CutOff => OvnDb::BOTH
+                .iter()
+                .for_each(|database| self.cut(*database, on)),
         }
     }
 
     /// Uses a separate runtime, to block the worker until it is done.
     fn cut(&self, database: OvnDb, on: bool) {
         // A new failure test replaces the previous one; this one only delays elections slightly.
-        let test = if on { "stop-raft-rpc" } else { "delay-election" };
-        let words = ["ovn-appctl", "-t", database.control(), "cluster/failure-test", test];
+        let test = if on {
+            "stop-raft-rpc"
+        } else {
+            "delay-election"
+        };
+        let words = [
+            "ovn-appctl",
+            "-t",
+            database.control(),
+            "cluster/failure-test",
+            test,
+        ];
         let reported = std::thread::scope(|scope| {
             let run = || {
-                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-                runtime.expect("a runtime can be built").block_on(self.kube_ovn.exec(self.node, &words))
+                let runtime = tokio::runtime::Builder::new_current_thread()
+                    .enable_all()
+                    .build();
+                runtime
+                    .expect("a runtime can be built")
+                    .block_on(self.kube_ovn.exec(self.node, &words))
             };
             scope.spawn(run).join().expect("it does not panic")
         });
-        assert!(reported.is_some_and(|reported| reported.code == 0), "a server can be cut off");
+        assert!(
+            reported.is_some_and(|reported| reported.code == 0),
+            "a server can be cut off"
+        );
     }
 
     fn at(&self) -> Option<DateTime<Utc>> {
@@ -107,29 +141,64 @@ impl InjectFault {
 }
 
 /// The changes and kicks in a time range.
-fn acts(audit: &Audit, kube_ovn: &KubeOvn, from: DateTime<Utc>, until: DateTime<Utc>) -> Vec<String> {
+fn acts(
+    audit: &Audit,
+    kube_ovn: &KubeOvn,
+    from: DateTime<Utc>,
+    until: DateTime<Utc>,
+) -> Vec<String> {
     let within = |at: DateTime<Utc>| from <= at && at < until;
-    let written = audit.records().into_iter().filter(|record| record.code < 300 && within(record.at));
+    let written = audit
+        .records()
+        .into_iter()
+        .filter(|record| record.code < 300 && within(record.at));
     let written = written.filter(|record| !record.path.contains("selfsubjectaccessreview"));
     let kicked = kube_ovn.kicks().into_iter().filter(|kick| within(kick.at));
     let written = written.map(|record| format!("{} {}", record.verb, record.path));
-    written.chain(kicked.map(|kick| format!("kick of {} in {}", kick.server, kick.pod))).collect()
+    written
+        .chain(kicked.map(|kick| format!("kick of {} in {}", kick.server, kick.pod)))
+        .collect()
 }
 
-/// Replaces a follower while another member fails. During the fault, the run must report what it is waiting for and that member's state.
-async fn exchange_with_fault(moment: Moment, blow: MemberFault, node: &'static str, words: (&str, &str)) -> Result<()> {
-    let Some(real) = RealOvnHarness::start_with(LeavingMember::Follower, DEAD_FOR).await.context("the cluster")? else {
+/// Replaces a follower while another member fails. During the fault, the run must report what it is
+/// waiting for and that member's state.
+async fn exchange_with_fault(
+    moment: Moment,
+    blow: MemberFault,
+    node: &'static str,
+    words: (&str, &str),
+) -> Result<()> {
+    let Some(real) = RealOvnHarness::start_with(LeavingMember::Follower, DEAD_FOR)
+        .await
+        .context("the cluster")?
+    else {
         return Ok(());
     };
     let kube_ovn = real.kube_ovn().clone();
     let clock = real.stage.sim.clock().clone();
     let struck = AtomicBool::new(false);
     let at = Mutex::default();
-    let strike = Arc::new(InjectFault { moment, blow, node, kube_ovn, clock, struck, at });
+    let strike = Arc::new(InjectFault {
+        moment,
+        blow,
+        node,
+        kube_ovn,
+        clock,
+        struck,
+        at,
+    });
     let watched = watch(&real, &strike, words);
-    let (driven, watched) = tokio::join!(real.drive(real.stage.journal.reopen(), Some(strike.clone())), watched);
+    let (driven, watched) = tokio::join!(
+        real.drive(real.stage.journal.reopen(), Some(strike.clone())),
+        watched
+    );
     watched?;
-    ensure!(driven? == RunOutcome::Completed, "{:?}: {}", real.stage.ending(), real.stage.last_failure());
+    ensure!(
+        driven? == RunOutcome::Completed,
+        "{:?}: {}",
+        real.stage.ending(),
+        real.stage.last_failure()
+    );
     real.verify().await
 }
 
@@ -139,7 +208,11 @@ async fn watch(real: &RealOvnHarness, strike: &InjectFault, words: (&str, &str))
     let address = real.address_of(strike.node)?;
     until("the run to say what it waits for", async || {
         let output = real.stage.progress().await;
-        let of_member = |output: &String| output.split("; ").any(|part| part.contains(&address) && part.contains(words.1));
+        let of_member = |output: &String| {
+            output
+                .split("; ")
+                .any(|part| part.contains(&address) && part.contains(words.1))
+        };
         let fits = |output: &String| output.contains(words.0) && of_member(output);
         ensure!(output.iter().any(fits), "of {address} it says {output:?}");
         Ok(())
@@ -161,22 +234,51 @@ async fn watch(real: &RealOvnHarness, strike: &InjectFault, words: (&str, &str))
 
 const CASES: [Case; 5] = [
     ("a follower is killed after the first kick", || {
-        exchange_with_fault(AFTER_THE_FIRST_KICK, MemberFault::Kill, "control-plane-1", (NO_LEADER, SILENT)).boxed_local()
+        exchange_with_fault(
+            AFTER_THE_FIRST_KICK,
+            MemberFault::Kill,
+            "control-plane-1",
+            (NO_LEADER, SILENT),
+        )
+        .boxed_local()
     }),
     ("the leader is killed before the pod goes", || {
         let words = ("it is not safe to delete the pod", SILENT);
-        exchange_with_fault(BEFORE_THE_POD_GOES, MemberFault::Kill, "control-plane-0", words).boxed_local()
+        exchange_with_fault(
+            BEFORE_THE_POD_GOES,
+            MemberFault::Kill,
+            "control-plane-0",
+            words,
+        )
+        .boxed_local()
     }),
     ("the leader is killed before the patch", || {
         let words = ("it is not safe to restart the members", SILENT);
-        exchange_with_fault(BEFORE_THE_PATCH, MemberFault::Kill, "control-plane-0", words).boxed_local()
+        exchange_with_fault(
+            BEFORE_THE_PATCH,
+            MemberFault::Kill,
+            "control-plane-0",
+            words,
+        )
+        .boxed_local()
     }),
     ("a follower hangs after the first kick", || {
-        exchange_with_fault(AFTER_THE_FIRST_KICK, MemberFault::Hang, "control-plane-1", (NO_LEADER, SILENT)).boxed_local()
+        exchange_with_fault(
+            AFTER_THE_FIRST_KICK,
+            MemberFault::Hang,
+            "control-plane-1",
+            (NO_LEADER, SILENT),
+        )
+        .boxed_local()
     }),
     ("a follower is cut off after the first kick", || {
-        exchange_with_fault(AFTER_THE_FIRST_KICK, MemberFault::CutOff, "control-plane-1", (NO_LEADER, "has lost its connection"))
-            .boxed_local()
+        exchange_with_fault(
+            AFTER_THE_FIRST_KICK,
+            MemberFault::CutOff,
+            "control-plane-1",
+            (NO_LEADER, "has lost its connection"),
+        )
+        .boxed_local()
     }),
 ];
 

@@ -1,4 +1,5 @@
-//! A laptop dies mid-update and another continues from the replica. Uses the real CLI over HTTPS, killed with SIGKILL.
+//! A laptop dies mid-update and another continues from the replica. Uses the real CLI over HTTPS,
+//! killed with SIGKILL.
 //!
 //! `WINDLASS_SOAK` multiplies the seeded trials; `WINDLASS_SEED` repeats one.
 
@@ -46,16 +47,29 @@ impl Harness {
     }
 
     async fn at_speed(seed: u64, times: f64, mirror: ReplicaLocation) -> Self {
-        // The build may take minutes. Do it before the cluster's clock starts, and off the runtime's threads.
-        tokio::task::spawn_blocking(windlass).await.expect("the command is built");
+        // The build may take minutes. Do it before the cluster's clock starts, and off the
+        // runtime's threads.
+        tokio::task::spawn_blocking(windlass)
+            .await
+            .expect("the command is built");
         let dir = tempfile::tempdir().expect("a temporary folder");
-        let shape = ClusterShape { seed, ..ClusterShape::default() };
+        let shape = ClusterShape {
+            seed,
+            ..ClusterShape::default()
+        };
         let clock = SimClock::new(chrono::Utc::now(), times);
         let sim = Sim::start(shape, Scenario::default(), clock).expect("the shape can be built");
         let before = ClusterBaseline::of(&sim);
         let server = serve(&sim, &dir.path().join("sim")).await;
         std::fs::create_dir(dir.path().join("share")).expect("a folder can be made");
-        Self { dir, mirror, sim, before, seed, _server: server }
+        Self {
+            dir,
+            mirror,
+            sim,
+            before,
+            seed,
+            _server: server,
+        }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -75,8 +89,13 @@ impl Harness {
         let copies = match self.mirror {
             ReplicaLocation::Share => read_directory(&self.path("share")),
             ReplicaLocation::Cluster => {
-                let connection = Connection { kubeconfig: Some(self.path("sim/kubeconfig")), context: None };
-                let cluster = Cluster::connect_with(&connection, Settings::default()).await.expect("the cluster is there");
+                let connection = Connection {
+                    kubeconfig: Some(self.path("sim/kubeconfig")),
+                    context: None,
+                };
+                let cluster = Cluster::connect_with(&connection, Settings::default())
+                    .await
+                    .expect("the cluster is there");
                 read_cluster(&cluster).await
             }
         };
@@ -85,46 +104,101 @@ impl Harness {
 
     fn command(&self, laptop: &str, args: &[&str]) -> Command {
         let mut command = Command::new(windlass());
-        command.arg("--journal").arg(self.path(laptop)).arg("--kubeconfig").arg(self.path("sim/kubeconfig")).args(args);
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        command
+            .arg("--journal")
+            .arg(self.path(laptop))
+            .arg("--kubeconfig")
+            .arg(self.path("sim/kubeconfig"))
+            .args(args);
+        command
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true);
         command
     }
 
     async fn run(&self, laptop: &str, args: &[&str]) -> Output {
         let output = tokio::time::timeout(TIMEOUT, self.command(laptop, args).output()).await;
-        output.unwrap_or_else(|_| panic!("seed {}: {args:?} hangs", self.seed)).expect("the command runs")
+        output
+            .unwrap_or_else(|_| panic!("seed {}: {args:?} hangs", self.seed))
+            .expect("the command runs")
     }
 
     /// Runs and kills the first laptop until the replica has an open run that changed the cluster.
     async fn first_laptop(&self, flags: &[&str]) -> Adoptable {
         let mut rng = Rng::new(self.seed);
         let mirror = self.mirror();
-        let start = [&["start", "eus-update", "--to", "4.18", "--yes", "--mirror", &mirror], flags].concat();
+        let start = [
+            &[
+                "start",
+                "eus-update",
+                "--to",
+                "4.18",
+                "--yes",
+                "--mirror",
+                &mirror,
+            ],
+            flags,
+        ]
+        .concat();
         for round in 1..40 {
-            let first = JournalReader::open(&self.path("a")).map_or(true, |journal| journal.runs().runs.is_empty());
+            let first = JournalReader::open(&self.path("a"))
+                .map_or(true, |journal| journal.runs().runs.is_empty());
             // The replica settings from the start are remembered.
-            let args = if first { start.as_slice() } else { &["resume", "--yes"] };
-            let mut worker = self.command("a", args).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
+            let args = if first {
+                start.as_slice()
+            } else {
+                &["resume", "--yes"]
+            };
+            let mut worker = self
+                .command("a", args)
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .spawn()
+                .expect("it starts");
             let timeout = Duration::from_millis(100 * round + rng.range(0..400));
             if tokio::time::timeout(timeout, worker.wait()).await.is_err() {
                 worker.kill().await.expect("a running child can be killed");
             }
-            let run = self.adoptable().await.into_iter().next().filter(|_| !self.writes().is_empty());
-            // An optional replica can lag by hours of cluster time and miss completed steps. The manual recovery for that is not tested here.
-            let whole = |run: &Adoptable| run.required || run.records.len() == records(&self.path("a")).len();
+            let run = self
+                .adoptable()
+                .await
+                .into_iter()
+                .next()
+                .filter(|_| !self.writes().is_empty());
+            // An optional replica can lag by hours of cluster time and miss completed steps. The
+            // manual recovery for that is not tested here.
+            let whole = |run: &Adoptable| {
+                run.required || run.records.len() == records(&self.path("a")).len()
+            };
             if let Some(run) = run.filter(whole) {
                 return run;
             }
         }
-        panic!("seed {}: no run was under way when the laptop died", self.seed);
+        panic!(
+            "seed {}: no run was under way when the laptop died",
+            self.seed
+        );
     }
 
     fn writes(&self) -> Vec<String> {
-        let writes = self.sim.audit().records().into_iter().filter(|write| write.code < 300);
+        let writes = self
+            .sim
+            .audit()
+            .records()
+            .into_iter()
+            .filter(|write| write.code < 300);
         // Lease and replica writes are not part of the maintenance.
-        let ours = ["/coordination.k8s.io/", "/api/v1/namespaces?", "/api/v1/namespaces/windlass/secrets"];
+        let ours = [
+            "/coordination.k8s.io/",
+            "/api/v1/namespaces?",
+            "/api/v1/namespaces/windlass/secrets",
+        ];
         let writes = writes.filter(|write| !ours.iter().any(|ours| write.path.contains(ours)));
-        writes.map(|write| format!("{} {} {}", write.verb, write.path, write.body)).collect()
+        writes
+            .map(|write| format!("{} {} {}", write.verb, write.path, write.body))
+            .collect()
     }
 
     /// Checks that everything completed and no step ran twice.
@@ -133,32 +207,64 @@ impl Harness {
         let audit = self.sim.audit().records();
         let hops = requested_targets(&audit);
         let hops: Vec<&str> = hops.iter().map(String::as_str).collect();
-        let asked = audit.iter().filter(|r| r.code < 300 && r.body.to_string().contains("/spec/desiredUpdate\"")).count();
+        let asked = audit
+            .iter()
+            .filter(|r| r.code < 300 && r.body.to_string().contains("/spec/desiredUpdate\""))
+            .count();
         assert_eq!(asked, 2, "seed {seed}: each hop is asked for once");
-        let violations = [self.before.check_update(&self.sim, &hops), self.before.check_reverted(&self.sim)].concat();
+        let violations = [
+            self.before.check_update(&self.sim, &hops),
+            self.before.check_reverted(&self.sim),
+        ]
+        .concat();
         assert!(violations.is_empty(), "seed {seed}: {violations:?}");
         let ours = records(&self.path("b"));
-        let events = |records: &[Record]| -> Vec<Event> { records.iter().map(|record| record.event.clone()).collect() };
+        let events = |records: &[Record]| -> Vec<Event> {
+            records.iter().map(|record| record.event.clone()).collect()
+        };
         let ours = events(&ours);
         let known = events(&mirrored.records);
-        assert!(ours.starts_with(&known), "seed {seed}: the history goes on from what the mirror had");
-        let adoptions = ours.iter().filter(|event| matches!(event, Event::RunAdopted { .. })).count();
-        assert!(adoptions == 1 && matches!(ours[known.len()], Event::RunAdopted { .. }), "seed {seed}: {:?}", ours[known.len()]);
+        assert!(
+            ours.starts_with(&known),
+            "seed {seed}: the history goes on from what the mirror had"
+        );
+        let adoptions = ours
+            .iter()
+            .filter(|event| matches!(event, Event::RunAdopted { .. }))
+            .count();
+        assert!(
+            adoptions == 1 && matches!(ours[known.len()], Event::RunAdopted { .. }),
+            "seed {seed}: {:?}",
+            ours[known.len()]
+        );
     }
 }
 
 fn records(journal: &Path) -> Vec<Record> {
     let reader = JournalReader::open(journal).expect("there is a journal");
-    reader.records().map(|record| record.expect("the journal is whole")).collect()
+    reader
+        .records()
+        .map(|record| record.expect("the journal is whole"))
+        .collect()
 }
 
 fn output_text(output: &Output) -> String {
-    format!("{}{}{}", output.status, String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
+    format!(
+        "{}{}{}",
+        output.status,
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr)
+    )
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn adoption_from_required_replica_resumes_without_repeating_steps() {
-    for (seed, mirror) in seeds(1).flat_map(|seed| [(seed, ReplicaLocation::Share), (seed, ReplicaLocation::Cluster)]) {
+    for (seed, mirror) in seeds(1).flat_map(|seed| {
+        [
+            (seed, ReplicaLocation::Share),
+            (seed, ReplicaLocation::Cluster),
+        ]
+    }) {
         let harness = Harness::new(seed, mirror).await;
         let run = harness.first_laptop(&["--mirror-required"]).await;
         assert!(run.required, "seed {seed}");
@@ -168,8 +274,23 @@ async fn adoption_from_required_replica_resumes_without_repeating_steps() {
             "seed {seed}: {}",
             output_text(&status)
         );
-        let adopted = harness.run("b", &["adopt", "--from", &harness.mirror(), "--reason", "laptop a is lost"]).await;
-        assert!(adopted.status.success(), "seed {seed}: {}", output_text(&adopted));
+        let adopted = harness
+            .run(
+                "b",
+                &[
+                    "adopt",
+                    "--from",
+                    &harness.mirror(),
+                    "--reason",
+                    "laptop a is lost",
+                ],
+            )
+            .await;
+        assert!(
+            adopted.status.success(),
+            "seed {seed}: {}",
+            output_text(&adopted)
+        );
         assert!(
             output_text(&adopted).contains("the mirror was required: it has every change"),
             "seed {seed}: {}",
@@ -181,60 +302,134 @@ async fn adoption_from_required_replica_resumes_without_repeating_steps() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn adoption_from_optional_replica_needs_manual_review() {
-    for (seed, mirror) in seeds(1).flat_map(|seed| [(seed, ReplicaLocation::Share), (seed, ReplicaLocation::Cluster)]) {
+    for (seed, mirror) in seeds(1).flat_map(|seed| {
+        [
+            (seed, ReplicaLocation::Share),
+            (seed, ReplicaLocation::Cluster),
+        ]
+    }) {
         let harness = Harness::new(seed, mirror).await;
         let run = harness.first_laptop(&[]).await;
         assert!(!run.required, "seed {seed}");
         let before = harness.writes();
         let id = run.run.to_string();
         for _ in 0..2 {
-            let adopted = harness.run("b", &["adopt", "--from", &harness.mirror(), &id]).await;
-            assert_eq!(adopted.status.code(), Some(3), "seed {seed}: {}", output_text(&adopted));
-            assert!(output_text(&adopted).contains("windlass unpause"), "seed {seed}: {}", output_text(&adopted));
+            let adopted = harness
+                .run("b", &["adopt", "--from", &harness.mirror(), &id])
+                .await;
+            assert_eq!(
+                adopted.status.code(),
+                Some(3),
+                "seed {seed}: {}",
+                output_text(&adopted)
+            );
+            assert!(
+                output_text(&adopted).contains("windlass unpause"),
+                "seed {seed}: {}",
+                output_text(&adopted)
+            );
         }
-        assert_eq!(harness.writes(), before, "seed {seed}: nothing is changed before a person has looked");
-        let unpaused = harness.run("b", &["unpause", &id, "--reason", "looked"]).await;
-        assert!(unpaused.status.success(), "seed {seed}: {}", output_text(&unpaused));
+        assert_eq!(
+            harness.writes(),
+            before,
+            "seed {seed}: nothing is changed before a person has looked"
+        );
+        let unpaused = harness
+            .run("b", &["unpause", &id, "--reason", "looked"])
+            .await;
+        assert!(
+            unpaused.status.success(),
+            "seed {seed}: {}",
+            output_text(&unpaused)
+        );
         let resumed = harness.run("b", &["resume", &id, "--yes"]).await;
-        assert!(resumed.status.success(), "seed {seed}: {}", output_text(&resumed));
+        assert!(
+            resumed.status.success(),
+            "seed {seed}: {}",
+            output_text(&resumed)
+        );
         harness.verify(&run);
     }
 }
 
-/// A third laptop finds the first one's required replica, which lacks the second one's unreplicated work. Catches: the earlier adoption's marker is not checked.
+/// A third laptop finds the first one's required replica, which lacks the second one's unreplicated
+/// work. Catches: the earlier adoption's marker is not checked.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replica_is_not_authoritative_after_another_adoption() {
     let harness = Harness::new(1, ReplicaLocation::Cluster).await;
     let run = harness.first_laptop(&["--mirror-required"]).await;
-    let adopted = harness.run("b", &["adopt", "--from", "cluster", "--no-drive"]).await;
+    let adopted = harness
+        .run("b", &["adopt", "--from", "cluster", "--no-drive"])
+        .await;
     assert!(adopted.status.success(), "{}", output_text(&adopted));
     let before = harness.writes();
-    let mark = format!("has since been adopted into journal {}", journal(&harness.path("b")));
+    let mark = format!(
+        "has since been adopted into journal {}",
+        journal(&harness.path("b"))
+    );
     for _ in 0..2 {
         let adopted = harness.run("c", &["adopt", "--from", "cluster"]).await;
         assert_eq!(adopted.status.code(), Some(3), "{}", output_text(&adopted));
         assert!(
-            output_text(&adopted).contains(&mark) && output_text(&adopted).contains("windlass unpause"),
+            output_text(&adopted).contains(&mark)
+                && output_text(&adopted).contains("windlass unpause"),
             "{}",
             output_text(&adopted)
         );
     }
     // From here on, its own replica records its work.
-    let again = harness.run("c", &["adopt", "--from", "cluster", "--mirror", "cluster", "--mirror-required"]).await;
-    assert!(output_text(&again).contains("was already adopted into this journal"), "{}", output_text(&again));
+    let again = harness
+        .run(
+            "c",
+            &[
+                "adopt",
+                "--from",
+                "cluster",
+                "--mirror",
+                "cluster",
+                "--mirror-required",
+            ],
+        )
+        .await;
+    assert!(
+        output_text(&again).contains("was already adopted into this journal"),
+        "{}",
+        output_text(&again)
+    );
     let adopted = harness.run("d", &["adopt", "--from", "cluster"]).await;
-    assert_eq!(adopted.status.code(), Some(3), "it is still paused: {}", output_text(&adopted));
-    assert!(!output_text(&adopted).contains("has since been adopted"), "{}", output_text(&adopted));
+    assert_eq!(
+        adopted.status.code(),
+        Some(3),
+        "it is still paused: {}",
+        output_text(&adopted)
+    );
+    assert!(
+        !output_text(&adopted).contains("has since been adopted"),
+        "{}",
+        output_text(&adopted)
+    );
     assert_eq!(harness.writes(), before);
-    let events: Vec<Event> = records(&harness.path("d")).into_iter().skip(run.records.len()).map(|record| record.event).collect();
-    let [Event::RunAdopted { .. }, Event::RunPaused { .. }, Event::RunAdopted { from, .. }] = events.as_slice() else {
+    let events: Vec<Event> = records(&harness.path("d"))
+        .into_iter()
+        .skip(run.records.len())
+        .map(|record| record.event)
+        .collect();
+    let [
+        Event::RunAdopted { .. },
+        Event::RunPaused { .. },
+        Event::RunAdopted { from, .. },
+    ] = events.as_slice()
+    else {
         panic!("{events:?}")
     };
     assert!(from.ends_with(&journal(&harness.path("c"))), "{from}");
 }
 
 fn journal(dir: &Path) -> String {
-    std::fs::read_to_string(dir.join("journal.id")).expect("it has a name").trim().to_owned()
+    std::fs::read_to_string(dir.join("journal.id"))
+        .expect("it has a name")
+        .trim()
+        .to_owned()
 }
 
 /// Flips a byte in a log's middle record.
@@ -246,7 +441,10 @@ fn damage(journal: &Path) {
     std::fs::write(&file, bytes).expect("it can be written");
 }
 
-/// A repair loses events that the replica has. The repaired journal must neither overwrite the replica nor drive a run alongside it. Both ways to continue suggest the adopt command, which completes the run in another journal. Catches: a replica that is ahead is treated as in sync, so the run continues.
+/// A repair loses events that the replica has. The repaired journal must neither overwrite the
+/// replica nor drive a run alongside it. Both ways to continue suggest the adopt command, which
+/// completes the run in another journal. Catches: a replica that is ahead is treated as in sync, so
+/// the run continues.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repaired_journal_behind_its_replica_must_adopt() {
     for mirror in [ReplicaLocation::Share, ReplicaLocation::Cluster] {
@@ -257,12 +455,21 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
         damage(&harness.path("a"));
         let repaired = harness.run("a", &["repair", "--yes"]).await;
         assert!(repaired.status.success(), "{}", output_text(&repaired));
-        let unpaused = harness.run("a", &["unpause", &id, "--reason", "looked"]).await;
+        let unpaused = harness
+            .run("a", &["unpause", &id, "--reason", "looked"])
+            .await;
         assert!(unpaused.status.success(), "{}", output_text(&unpaused));
         let told_to_adopt = |refused: &Output| {
             assert_eq!(refused.status.code(), Some(1), "{}", output_text(refused));
-            let next = format!("take over its runs with `windlass adopt --from {}`", harness.mirror());
-            assert!(output_text(refused).contains(&next), "{}", output_text(refused));
+            let next = format!(
+                "take over its runs with `windlass adopt --from {}`",
+                harness.mirror()
+            );
+            assert!(
+                output_text(refused).contains(&next),
+                "{}",
+                output_text(refused)
+            );
         };
         for args in [&["resume", &id, "--yes"][..], &["resume", "--yes"]] {
             told_to_adopt(&harness.run("a", args).await);
@@ -271,60 +478,146 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
             // A cluster mid-update rejects a second update anyway, so use another cluster.
             let other = Harness::new(2, mirror).await;
             let a = harness.path("a").display().to_string();
-            told_to_adopt(&other.run(&a, &["start", "eus-update", "--to", "4.18", "--yes"]).await);
+            told_to_adopt(
+                &other
+                    .run(&a, &["start", "eus-update", "--to", "4.18", "--yes"])
+                    .await,
+            );
             assert!(other.writes().is_empty(), "{:?}", other.writes());
         }
-        assert_eq!(harness.writes(), done, "nothing is changed beside the mirror");
-        let runs: BTreeSet<_> = records(&harness.path("a")).iter().map(|record| record.run).collect();
-        assert_eq!(runs, BTreeSet::from([run.run]), "a start that is refused leaves no run behind");
-        assert_eq!(harness.adoptable().await, std::slice::from_ref(&run), "the mirror is as it was");
+        assert_eq!(
+            harness.writes(),
+            done,
+            "nothing is changed beside the mirror"
+        );
+        let runs: BTreeSet<_> = records(&harness.path("a"))
+            .iter()
+            .map(|record| record.run)
+            .collect();
+        assert_eq!(
+            runs,
+            BTreeSet::from([run.run]),
+            "a start that is refused leaves no run behind"
+        );
+        assert_eq!(
+            harness.adoptable().await,
+            std::slice::from_ref(&run),
+            "the mirror is as it was"
+        );
         // The repair's record conflicts with the replica's.
-        let again = harness.run("a", &["adopt", "--from", &harness.mirror()]).await;
+        let again = harness
+            .run("a", &["adopt", "--from", &harness.mirror()])
+            .await;
         assert_eq!(again.status.code(), Some(1), "{}", output_text(&again));
-        assert!(output_text(&again).contains("to adopt into an empty one, use --journal DIR"), "{}", output_text(&again));
-        let adopted = harness.run("b", &["adopt", "--from", &harness.mirror(), "--reason", "laptop a was repaired"]).await;
+        assert!(
+            output_text(&again).contains("to adopt into an empty one, use --journal DIR"),
+            "{}",
+            output_text(&again)
+        );
+        let adopted = harness
+            .run(
+                "b",
+                &[
+                    "adopt",
+                    "--from",
+                    &harness.mirror(),
+                    "--reason",
+                    "laptop a was repaired",
+                ],
+            )
+            .await;
         assert!(adopted.status.success(), "{}", output_text(&adopted));
         harness.verify(&run);
     }
 }
 
-/// The first laptop is alive and connected. The second is refused while the lease is being renewed. After a forced takeover, the first sends nothing more, exits with code 5 and leaves the run alone. Catches: the fence always passes, so both laptops drive the run.
+/// The first laptop is alive and connected. The second is refused while the lease is being renewed.
+/// After a forced takeover, the first sends nothing more, exits with code 5 and leaves the run
+/// alone. Catches: the fence always passes, so both laptops drive the run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_live_laptops_never_drive_the_same_run() {
     // Slow enough that the first laptop loses the lease before it finishes.
     let harness = Harness::at_speed(1, 600.0, ReplicaLocation::Share).await;
     let share = harness.mirror();
-    let start = ["start", "eus-update", "--to", "4.18", "--yes", "--mirror", &share, "--mirror-required"];
+    let start = [
+        "start",
+        "eus-update",
+        "--to",
+        "4.18",
+        "--yes",
+        "--mirror",
+        &share,
+        "--mirror-required",
+    ];
     let mut first = harness.command("a", &start).spawn().expect("it starts");
     let started = async {
         while harness.writes().is_empty() {
             let ended = first.try_wait().expect("a child can be asked");
-            assert!(ended.is_none(), "the first laptop ended before it changed anything: {ended:?}");
+            assert!(
+                ended.is_none(),
+                "the first laptop ended before it changed anything: {ended:?}"
+            );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(TIMEOUT, started).await.expect("the first laptop begins");
+    tokio::time::timeout(TIMEOUT, started)
+        .await
+        .expect("the first laptop begins");
     let refused = harness.run("b", &["adopt", "--from", &share]).await;
     assert_eq!(refused.status.code(), Some(5), "{}", output_text(&refused));
-    assert!(output_text(&refused).contains("is driven by"), "{}", output_text(&refused));
-    let by_force = ["adopt", "--from", &share, "--force", "--reason", "laptop a must not go on"];
+    assert!(
+        output_text(&refused).contains("is driven by"),
+        "{}",
+        output_text(&refused)
+    );
+    let by_force = [
+        "adopt",
+        "--from",
+        &share,
+        "--force",
+        "--reason",
+        "laptop a must not go on",
+    ];
     let ends = tokio::time::timeout(TIMEOUT, first.wait_with_output());
     let (ousted, adopted) = tokio::join!(ends, harness.run("b", &by_force));
     let ousted = ousted.expect("it stops by itself").expect("it ends");
     assert_eq!(ousted.status.code(), Some(5), "{}", output_text(&ousted));
-    assert!(output_text(&ousted).contains("this worker has stopped"), "{}", output_text(&ousted));
+    assert!(
+        output_text(&ousted).contains("this worker has stopped"),
+        "{}",
+        output_text(&ousted)
+    );
     assert!(adopted.status.success(), "{}", output_text(&adopted));
     let done = harness.writes();
-    for (args, code) in [(&["resume", "latest", "--yes"][..], 5), (&["resume", "--yes"], 0)] {
+    for (args, code) in [
+        (&["resume", "latest", "--yes"][..], 5),
+        (&["resume", "--yes"], 0),
+    ] {
         let back = harness.run("a", args).await;
         assert_eq!(back.status.code(), Some(code), "{}", output_text(&back));
-        assert!(output_text(&back).contains("was adopted by"), "{}", output_text(&back));
+        assert!(
+            output_text(&back).contains("was adopted by"),
+            "{}",
+            output_text(&back)
+        );
     }
-    assert_eq!(harness.writes(), done, "the first laptop came back and changed nothing");
+    assert_eq!(
+        harness.writes(),
+        done,
+        "the first laptop came back and changed nothing"
+    );
     let asked = harness.sim.audit().records();
-    assert_eq!(requested_targets(&asked).len(), 2, "each hop is asked for once");
+    assert_eq!(
+        requested_targets(&asked).len(),
+        2,
+        "each hop is asked for once"
+    );
     let hops = requested_targets(&asked);
     let hops: Vec<&str> = hops.iter().map(String::as_str).collect();
-    let violations = [harness.before.check_update(&harness.sim, &hops), harness.before.check_reverted(&harness.sim)].concat();
+    let violations = [
+        harness.before.check_update(&harness.sim, &hops),
+        harness.before.check_reverted(&harness.sim),
+    ]
+    .concat();
     assert!(violations.is_empty(), "{violations:?}");
 }

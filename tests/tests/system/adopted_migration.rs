@@ -1,4 +1,6 @@
-//! Adopting a manually started network migration at every possible stopping point. The run continues without repeating manual steps. Each node reboots once to be prepared and once into the new plugin.
+//! Adopting a manually started network migration at every possible stopping point. The run
+//! continues without repeating manual steps. Each node reboots once to be prepared and once into
+//! the new plugin.
 
 use std::time::Duration;
 
@@ -12,8 +14,8 @@ use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{NAMESPACES, NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES, PODS};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{
-    Hooks, Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect, fail_every_activity,
-    lose_every_reply, on_paused_time,
+    Hooks, Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect,
+    fail_every_activity, lose_every_reply, on_paused_time,
 };
 
 /// Where the manual migration stopped.
@@ -37,28 +39,46 @@ const NAMESPACE: &str = "openshift-machine-config-operator";
 const DAEMON: &str = "machine-config-daemon";
 
 async fn advance_minutes(simulated: &TestCluster, minutes: u64) {
-    simulated.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
+    simulated
+        .sim
+        .clock()
+        .sleep(Duration::from_secs(60 * minutes))
+        .await;
 }
 
 fn set(simulated: &TestCluster, operator: bool, field: &[&str], value: &Value) {
-    let resource = if operator { &NETWORKS_OPERATOR } else { &NETWORKS_CONFIG };
+    let resource = if operator {
+        &NETWORKS_OPERATOR
+    } else {
+        &NETWORKS_CONFIG
+    };
     let edit = |object: &mut Value| {
         let place = field.iter().fold(object, |object, key| &mut object[key]);
         *place = value.clone();
     };
-    simulated.sim.store().modify(resource, None, "cluster", edit).expect("it is there");
+    simulated
+        .sim
+        .store()
+        .modify(resource, None, "cluster", edit)
+        .expect("it is there");
 }
 
 /// `oc rsh` into the daemon's pod, and `shutdown -r +1` on the host.
 async fn shut_down(simulated: &TestCluster, node: &str) {
     let client = kube::Client::new(simulated.sim.service(), "default");
-    let cluster =
-        Cluster::from_client(client, Settings::simulated(simulated.clock().clone())).await.expect("the cluster answers");
+    let cluster = Cluster::from_client(client, Settings::simulated(simulated.clock().clone()))
+        .await
+        .expect("the cluster answers");
     let pods = simulated.sim.store().list(&PODS);
     let daemon = |pod: &&std::sync::Arc<Value>| {
-        pod["spec"]["nodeName"] == node && pod["metadata"]["namespace"] == NAMESPACE && pod["metadata"]["labels"]["app"] == DAEMON
+        pod["spec"]["nodeName"] == node
+            && pod["metadata"]["namespace"] == NAMESPACE
+            && pod["metadata"]["labels"]["app"] == DAEMON
     };
-    let pod = pods.iter().find(daemon).expect("a daemon")["metadata"]["name"].as_str().expect("a name").to_owned();
+    let pod = pods.iter().find(daemon).expect("a daemon")["metadata"]["name"]
+        .as_str()
+        .expect("a name")
+        .to_owned();
     let words = ["chroot", "/rootfs", "shutdown", "-r", "+1"];
     let limit = Duration::from_secs(60);
     let exec = Exec {
@@ -80,18 +100,31 @@ async fn shut_down(simulated: &TestCluster, node: &str) {
 
 /// Performs the vendor's manual steps up to `stop`.
 async fn by_hand(simulated: &TestCluster, stop: Stop) {
-    set(simulated, true, &["spec", "migration"], &json!({"networkType": "OVNKubernetes"}));
+    set(
+        simulated,
+        true,
+        &["spec", "migration"],
+        &json!({"networkType": "OVNKubernetes"}),
+    );
     if stop == Stop::Rolling {
         advance_minutes(simulated, 12).await;
         let counts = simulated.sim.reboot_counts();
-        assert!(counts.values().any(|times| *times == 1) && counts.values().any(|times| *times == 0), "{counts:?}");
+        assert!(
+            counts.values().any(|times| *times == 1) && counts.values().any(|times| *times == 0),
+            "{counts:?}"
+        );
     }
     if stop <= Stop::Rolling {
         return;
     }
     advance_minutes(simulated, 12 * 60).await;
     if stop >= Stop::Switched {
-        set(simulated, false, &["spec", "networkType"], &json!("OVNKubernetes"));
+        set(
+            simulated,
+            false,
+            &["spec", "networkType"],
+            &json!("OVNKubernetes"),
+        );
         advance_minutes(simulated, 3).await;
     }
     let rebooted: &[&str] = match stop {
@@ -109,17 +142,35 @@ async fn by_hand(simulated: &TestCluster, stop: Stop) {
         set(simulated, true, &["spec", "migration"], &Value::Null);
     }
     if stop >= Stop::SettingsGone {
-        set(simulated, true, &["spec", "defaultNetwork", "openshiftSDNConfig"], &Value::Null);
+        set(
+            simulated,
+            true,
+            &["spec", "defaultNetwork", "openshiftSDNConfig"],
+            &Value::Null,
+        );
     }
     if stop >= Stop::Done {
-        simulated.sim.store().delete(&NAMESPACES, None, "openshift-sdn", &Preconditions::default()).expect("it is there");
+        simulated
+            .sim
+            .store()
+            .delete(
+                &NAMESPACES,
+                None,
+                "openshift-sdn",
+                &Preconditions::default(),
+            )
+            .expect("it is there");
     }
     advance_minutes(simulated, 3).await;
 }
 
 fn shape() -> ClusterShape {
     // A health check would replace slow-booting nodes during the manual steps.
-    let shape = ClusterShape { network: CniPlugin::Sdn, health_check_minutes: None, ..ClusterShape::default() };
+    let shape = ClusterShape {
+        network: CniPlugin::Sdn,
+        health_check_minutes: None,
+        ..ClusterShape::default()
+    };
     shape.with_nodes("3+2").expect("a shape")
 }
 
@@ -137,10 +188,18 @@ fn writes(simulated: &TestCluster) -> Vec<&'static str> {
     let known = |effect: &String| match effect {
         effect if effect.contains("/exec?") => None,
         effect if effect.contains("config.openshift.io/v1/networks") => Some("switch"),
-        effect if effect.contains("operator.openshift.io/v1/networks") && effect.contains("openshiftSDNConfig") => {
+        effect
+            if effect.contains("operator.openshift.io/v1/networks")
+                && effect.contains("openshiftSDNConfig") =>
+        {
             Some("settings")
         }
-        effect if effect.contains("operator.openshift.io/v1/networks") && effect.contains("\"migration\":null") => Some("end"),
+        effect
+            if effect.contains("operator.openshift.io/v1/networks")
+                && effect.contains("\"migration\":null") =>
+        {
+            Some("end")
+        }
         effect if effect.contains("namespaces/openshift-sdn") => Some("namespace"),
         _ => Some("something else"),
     };
@@ -149,7 +208,11 @@ fn writes(simulated: &TestCluster) -> Vec<&'static str> {
 
 /// The number of reboot requests that the run sent.
 fn rebooted_nodes(simulated: &TestCluster) -> usize {
-    simulated.effects().iter().filter(|effect| effect.contains("systemd-run")).count()
+    simulated
+        .effects()
+        .iter()
+        .filter(|effect| effect.contains("systemd-run"))
+        .count()
 }
 
 fn assert_migrated(simulated: &TestCluster) {
@@ -157,12 +220,26 @@ fn assert_migrated(simulated: &TestCluster) {
         assert_eq!(times, 2, "{node} rebooted {times} times");
     }
     let store = simulated.sim.store();
-    let config = store.get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");
-    assert!(config["status"]["networkType"] == "OVNKubernetes" && config["status"]["migration"].is_null(), "{config}");
-    let operator = store.get(&NETWORKS_OPERATOR, None, "cluster").expect("it is there");
-    assert!(operator["spec"]["migration"].is_null() && operator["spec"]["defaultNetwork"]["openshiftSDNConfig"].is_null());
+    let config = store
+        .get(&NETWORKS_CONFIG, None, "cluster")
+        .expect("it is there");
+    assert!(
+        config["status"]["networkType"] == "OVNKubernetes"
+            && config["status"]["migration"].is_null(),
+        "{config}"
+    );
+    let operator = store
+        .get(&NETWORKS_OPERATOR, None, "cluster")
+        .expect("it is there");
+    assert!(
+        operator["spec"]["migration"].is_null()
+            && operator["spec"]["defaultNetwork"]["openshiftSDNConfig"].is_null()
+    );
     assert!(store.get(&NAMESPACES, None, "openshift-sdn").is_none());
-    assert!(simulated.state().is_some_and(|state| state.held.is_empty()), "nothing is owed");
+    assert!(
+        simulated.state().is_some_and(|state| state.held.is_empty()),
+        "nothing is owed"
+    );
 }
 
 /// Catches: nodes that already rebooted are rebooted again.
@@ -175,9 +252,24 @@ fn run_continues_from_each_manual_stopping_point() {
             by_hand(&simulated, stop).await;
             let before = rebooted_nodes(&simulated);
             let approvals = ["adopt", "etcd-backup", "switch-network"].map(str::to_owned);
-            simulated.start(&input(), &approvals, None, None).await.expect("the stage works");
-            assert_eq!(simulated.ending(), RunOutcome::Completed, "{stop:?}: {}", simulated.last_failure());
-            assert_eq!((writes(&simulated).as_slice(), rebooted_nodes(&simulated) - before), (expected, left), "{stop:?}");
+            simulated
+                .start(&input(), &approvals, None, None)
+                .await
+                .expect("the stage works");
+            assert_eq!(
+                simulated.ending(),
+                RunOutcome::Completed,
+                "{stop:?}: {}",
+                simulated.last_failure()
+            );
+            assert_eq!(
+                (
+                    writes(&simulated).as_slice(),
+                    rebooted_nodes(&simulated) - before
+                ),
+                (expected, left),
+                "{stop:?}"
+            );
             assert_migrated(&simulated);
         });
     };
@@ -198,12 +290,19 @@ fn nothing_changes_before_the_findings_are_approved() {
         let simulated = test_cluster();
         by_hand(&simulated, Stop::RebootedInPart).await;
         let before = simulated.effects().len();
-        simulated.start(&input(), &[], None, None).await.expect("the stage works");
-        assert_eq!(simulated.ending(), RunOutcome::AtGates(vec!["adopt".to_owned()]));
+        simulated
+            .start(&input(), &[], None, None)
+            .await
+            .expect("the stage works");
+        assert_eq!(
+            simulated.ending(),
+            RunOutcome::AtGates(vec!["adopt".to_owned()])
+        );
         assert_eq!(simulated.effects().len(), before);
         let question = simulated.gate_text("adopt");
         for part in [
-            "network.config: spec.networkType OVNKubernetes, status.networkType OVNKubernetes, status.migration OVNKubernetes",
+            "network.config: spec.networkType OVNKubernetes, status.networkType OVNKubernetes, \
+             status.migration OVNKubernetes",
             "5 of 5 nodes are prepared for OVN-Kubernetes",
             "Already done, not repeated:",
             "- the reboot of master-1, worker-0",
@@ -223,23 +322,45 @@ fn manual_progress_during_the_gate_needs_a_new_approval() {
         let simulated = test_cluster();
         by_hand(&simulated, Stop::Prepared).await;
         simulated
-            .start(&input(), &["etcd-backup", "switch-network"].map(str::to_owned), None, None)
+            .start(
+                &input(),
+                &["etcd-backup", "switch-network"].map(str::to_owned),
+                None,
+                None,
+            )
             .await
             .expect("the stage works");
-        assert_eq!(simulated.ending(), RunOutcome::AtGates(vec!["adopt".to_owned()]));
-        set(&simulated, false, &["spec", "networkType"], &json!("OVNKubernetes"));
+        assert_eq!(
+            simulated.ending(),
+            RunOutcome::AtGates(vec!["adopt".to_owned()])
+        );
+        set(
+            &simulated,
+            false,
+            &["spec", "networkType"],
+            &json!("OVNKubernetes"),
+        );
         advance_minutes(&simulated, 3).await;
         shut_down(&simulated, "worker-1").await;
         advance_minutes(&simulated, 30).await;
         simulated.approve("adopt").await.expect("an open gate");
-        assert_eq!(simulated.ending(), RunOutcome::AtGates(vec!["adopt".to_owned()]), "it is another step now");
+        assert_eq!(
+            simulated.ending(),
+            RunOutcome::AtGates(vec!["adopt".to_owned()]),
+            "it is another step now"
+        );
         let question = simulated.gate_text("adopt");
         assert!(question.contains("- the reboot of worker-1"), "{question}");
         // The approval still holds with one node fewer to reboot.
         shut_down(&simulated, "worker-0").await;
         advance_minutes(&simulated, 30).await;
         simulated.approve("adopt").await.expect("an open gate");
-        assert_eq!(simulated.ending(), RunOutcome::Completed, "{}", simulated.last_failure());
+        assert_eq!(
+            simulated.ending(),
+            RunOutcome::Completed,
+            "{}",
+            simulated.last_failure()
+        );
         assert_eq!(writes(&simulated), ["end", "settings", "namespace"]);
         assert_migrated(&simulated);
     });
@@ -256,37 +377,77 @@ fn contradictory_or_unknown_state_blocks_plan_and_run() {
             edit(&simulated);
             advance_minutes(&simulated, 3).await;
             let before = simulated.effects().len();
-            let blockers = simulated.blockers(&input()).await.expect("a plan").join("\n");
-            assert!(blockers.contains(part), "{stop:?}, {part}: the plan says: {blockers}");
-            simulated.start(&input(), &["adopt".to_owned()], None, None).await.expect("the stage works");
-            let RunOutcome::Failed(error) = simulated.ending() else { panic!("{stop:?}: {:?}", simulated.ending()) };
+            let blockers = simulated
+                .blockers(&input())
+                .await
+                .expect("a plan")
+                .join("\n");
+            assert!(
+                blockers.contains(part),
+                "{stop:?}, {part}: the plan says: {blockers}"
+            );
+            simulated
+                .start(&input(), &["adopt".to_owned()], None, None)
+                .await
+                .expect("the stage works");
+            let RunOutcome::Failed(error) = simulated.ending() else {
+                panic!("{stop:?}: {:?}", simulated.ending())
+            };
             assert!(error.contains(part), "the run: {error}");
             assert_eq!(simulated.effects().len(), before, "{stop:?}");
         });
     };
     // Nothing was done at all.
-    check(Stop::Done, &|_| {}, "no migration to OVNKubernetes has started yet; run it with `windlass start sdn-to-ovn`");
+    check(
+        Stop::Done,
+        &|_| {},
+        "no migration to OVNKubernetes has started yet; run it with `windlass start sdn-to-ovn`",
+    );
     let end = |simulated: &TestCluster| set(simulated, true, &["spec", "migration"], &Value::Null);
-    check(Stop::RebootedInPart, &end, "the migration was ended, but master-0, master-2, worker-1 have not rebooted");
+    check(
+        Stop::RebootedInPart,
+        &end,
+        "the migration was ended, but master-0, master-2, worker-1 have not rebooted",
+    );
     check(Stop::Rolling, &end, "they are being rolled back");
     let silence = |simulated: &TestCluster| {
         let when = When::default();
-        simulated.sim.disturb(WorldFault::NodeSilent { when, node: "worker-1".to_owned(), minutes: None });
+        simulated.sim.disturb(WorldFault::NodeSilent {
+            when,
+            node: "worker-1".to_owned(),
+            minutes: None,
+        });
     };
-    check(Stop::RebootedInPart, &silence, "can't tell whether worker-1 has rebooted since the switch: it is not ready");
+    check(
+        Stop::RebootedInPart,
+        &silence,
+        "can't tell whether worker-1 has rebooted since the switch: it is not ready",
+    );
     let lose = |simulated: &TestCluster| {
         let key = "machineconfiguration.openshift.io/currentConfig";
-        let edit = |node: &mut Value| node["metadata"]["annotations"][key] = json!("rendered-worker-older");
-        simulated.sim.store().modify(&NODES, None, "worker-1", edit).expect("it is there");
+        let edit = |node: &mut Value| {
+            node["metadata"]["annotations"][key] = json!("rendered-worker-older")
+        };
+        simulated
+            .sim
+            .store()
+            .modify(&NODES, None, "worker-1", edit)
+            .expect("it is there");
     };
-    check(Stop::Switched, &lose, "it would come back from its reboot without a network");
+    check(
+        Stop::Switched,
+        &lose,
+        "it would come back from its reboot without a network",
+    );
 }
 
 fn proof(before: for<'a> fn(&'a TestCluster) -> futures::future::LocalBoxFuture<'a, ()>) -> Proof {
     Proof {
         workflow: "sdn-to-ovn",
         input: input(),
-        approvals: ["adopt", "etcd-backup", "switch-network"].map(str::to_owned).to_vec(),
+        approvals: ["adopt", "etcd-backup", "switch-network"]
+            .map(str::to_owned)
+            .to_vec(),
         shape: shape(),
         hooks: Hooks {
             before,
@@ -305,7 +466,9 @@ fn half_rebooted() -> Proof {
 #[test]
 fn adopted_migration_survives_a_crash_at_every_append() {
     crash_at_every_append(&half_rebooted());
-    crash_at_every_append(&proof(|simulated| by_hand(simulated, Stop::Rolling).boxed_local()));
+    crash_at_every_append(&proof(|simulated| {
+        by_hand(simulated, Stop::Rolling).boxed_local()
+    }));
 }
 
 #[test]
@@ -324,12 +487,18 @@ fn adopted_migration_survives_crashes_before_effects_and_lost_replies() {
 #[test]
 fn adopted_migration_is_pending_until_it_ends() {
     fail_every_activity(&half_rebooted(), |simulated, what| {
-        let held: Vec<String> = simulated.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
+        let held: Vec<String> = simulated
+            .state()
+            .map(|state| state.held.into_keys().collect())
+            .unwrap_or_default();
         let effects = writes(simulated);
         if simulated.ending() == RunOutcome::Completed {
             assert!(held.is_empty(), "{what}: {held:?}");
         } else if rebooted_nodes(simulated) > 0 && !effects.contains(&"end") {
-            assert!(held.iter().any(|key| key == "network-migration"), "{what}: {held:?}");
+            assert!(
+                held.iter().any(|key| key == "network-migration"),
+                "{what}: {held:?}"
+            );
         }
     });
 }

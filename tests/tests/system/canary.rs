@@ -1,4 +1,5 @@
-//! Canary waves on a simulated cluster: formed and dissolved without a reboot, through crashes, repeats, failures and lost replies.
+//! Canary waves on a simulated cluster: formed and dissolved without a reboot, through crashes,
+//! repeats, failures and lost replies.
 
 use serde_json::{Value, json};
 use windlass_engine::Event;
@@ -6,14 +7,20 @@ use windlass_engine::control::Action;
 use windlass_sim::store::resources::{MACHINECONFIGPOOLS, NODES};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{
-    Hooks, Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect, fail_every_activity,
-    lose_every_reply, repeat_every_activity,
+    Hooks, Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect,
+    fail_every_activity, lose_every_reply, repeat_every_activity,
 };
 
 fn proof() -> Proof {
     Proof {
         workflow: "canary-drill",
-        input: json!({"spec": {"pool": "worker", "soak_minutes": 5, "waves": [{"name": "canary", "select": {"percent": 10}}]}}),
+        input: json!({
+            "spec": {
+                "pool": "worker",
+                "soak_minutes": 5,
+                "waves": [{"name": "canary", "select": {"percent": 10}}],
+            },
+        }),
         approvals: Vec::new(),
         shape: ClusterShape::default(),
         hooks: Hooks::default(),
@@ -48,8 +55,18 @@ fn waves_survive_the_loss_of_every_reply() {
 /// A failed wave is cordoned and drained, then uncordoned once approved as healthy.
 fn failing_proof() -> Proof {
     let waves = json!([{"name": "canary", "select": {"percent": 10}}]);
-    let spec = json!({"pool": "worker", "soak_minutes": 5, "probes": failing(), "on_failure": "drain", "waves": waves});
-    Proof { input: json!({"spec": spec}), approvals: vec!["canary-canary".to_owned()], ..proof() }
+    let spec = json!({
+        "pool": "worker",
+        "soak_minutes": 5,
+        "probes": failing(),
+        "on_failure": "drain",
+        "waves": waves,
+    });
+    Proof {
+        input: json!({"spec": spec}),
+        approvals: vec!["canary-canary".to_owned()],
+        ..proof()
+    }
 }
 
 #[test]
@@ -69,36 +86,67 @@ fn a_failed_wave_survives_the_loss_of_every_reply() {
 
 /// Asserts that every unreverted change is recorded in the journal, and nothing reboots.
 fn assert_changes_recorded(cluster: &TestCluster, what: &str) {
-    let held: Vec<String> = cluster.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
+    let held: Vec<String> = cluster
+        .state()
+        .map(|state| state.held.into_keys().collect())
+        .unwrap_or_default();
     let pools = cluster.sim.store().list(&MACHINECONFIGPOOLS);
-    let waves = pools.iter().map(|pool| name(pool)).filter(|name| name.starts_with("workerpool-"));
-    let out: Vec<String> = waves.map(|pool| format!("pool/{pool}/wave")).chain(cordons(cluster)).collect();
+    let waves = pools
+        .iter()
+        .map(|pool| name(pool))
+        .filter(|name| name.starts_with("workerpool-"));
+    let out: Vec<String> = waves
+        .map(|pool| format!("pool/{pool}/wave"))
+        .chain(cordons(cluster))
+        .collect();
     // A step that failed before acting stays recorded as pending until a check finds no change.
-    assert!(out.iter().all(|change| held.contains(change)), "{what}: out on the cluster {out:?}, on record {held:?}");
+    assert!(
+        out.iter().all(|change| held.contains(change)),
+        "{what}: out on the cluster {out:?}, on record {held:?}"
+    );
     assert_eq!(cluster.sim.reboots().len(), 0, "{what}");
 }
 
 fn cordons(cluster: &TestCluster) -> Vec<String> {
     let nodes = cluster.sim.store().list(&NODES);
-    nodes.iter().filter(|node| node["spec"]["unschedulable"] == true).map(|node| format!("node/{}/cordon", name(node))).collect()
+    nodes
+        .iter()
+        .filter(|node| node["spec"]["unschedulable"] == true)
+        .map(|node| format!("node/{}/cordon", name(node)))
+        .collect()
 }
 
 fn name(object: &Value) -> String {
-    object["metadata"]["name"].as_str().unwrap_or_default().to_owned()
+    object["metadata"]["name"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned()
 }
 
 /// Summaries of the writes to pools and nodes.
 fn moves(cluster: &TestCluster) -> Vec<String> {
     let records = cluster.sim.audit().records();
-    let own =
-        records.iter().filter(|record| record.code < 300 && (record.path.contains("pools") || record.path.contains("nodes")));
+    let own = records.iter().filter(|record| {
+        record.code < 300 && (record.path.contains("pools") || record.path.contains("nodes"))
+    });
     own.map(|record| {
-        let label = |value: &Value| value["metadata"]["labels"].as_object().map(|labels| json!(labels).to_string());
-        let what = label(&record.body).filter(|_| record.verb == "patch").unwrap_or_default();
+        let label = |value: &Value| {
+            value["metadata"]["labels"]
+                .as_object()
+                .map(|labels| json!(labels).to_string())
+        };
+        let what = label(&record.body)
+            .filter(|_| record.verb == "patch")
+            .unwrap_or_default();
         format!(
             "{} {} {what}",
             record.verb,
-            record.path.rsplit('/').next().and_then(|name| name.split('?').next()).unwrap_or_default()
+            record
+                .path
+                .rsplit('/')
+                .next()
+                .and_then(|name| name.split('?').next())
+                .unwrap_or_default()
         )
         .trim_end()
         .to_owned()
@@ -108,7 +156,10 @@ fn moves(cluster: &TestCluster) -> Vec<String> {
 
 async fn driven(spec: Value, shape: ClusterShape) -> TestCluster {
     let cluster = TestCluster::new("canary-drill", shape, Scenario::default());
-    cluster.start(&json!({"spec": spec}), &[], None, None).await.expect("the stage works");
+    cluster
+        .start(&json!({"spec": spec}), &[], None, None)
+        .await
+        .expect("the stage works");
     cluster
 }
 
@@ -121,7 +172,11 @@ fn three_waves() -> Value {
 
 fn shape(workers: usize) -> ClusterShape {
     let mut shape = ClusterShape::default();
-    shape.pools.iter_mut().filter(|pool| pool.name == "worker").for_each(|pool| pool.nodes = workers);
+    shape
+        .pools
+        .iter_mut()
+        .filter(|pool| pool.name == "worker")
+        .for_each(|pool| pool.nodes = workers);
     shape
 }
 
@@ -132,7 +187,8 @@ async fn waves_are_formed_and_dissolved_without_a_reboot_and_in_the_safe_order()
     assert_eq!(cluster.sim.reboots().len(), 0);
     let canary = "node-role.kubernetes.io/workerpool-canary";
     let second = "node-role.kubernetes.io/workerpool-second";
-    let set = |node: &str, label: &str, value: &Value| format!("patch {node} {}", json!({label: value}));
+    let set =
+        |node: &str, label: &str, value: &Value| format!("patch {node} {}", json!({label: value}));
     let on = json!("");
     let off = Value::Null;
     let expect = [
@@ -155,47 +211,125 @@ async fn waves_are_formed_and_dissolved_without_a_reboot_and_in_the_safe_order()
 async fn pool_that_renders_differently_moves_no_node_and_is_reverted() {
     let cluster = TestCluster::new("canary-drill", shape(5), Scenario::default());
     let config = json!({
-        "apiVersion": "machineconfiguration.openshift.io/v1", "kind": "MachineConfig",
-        "metadata": {"name": "99-canary-extra", "labels": {"machineconfiguration.openshift.io/role": "workerpool-canary"}},
-        "spec": {"config": {"ignition": {"version": "3.4.0"}, "storage": {"files": [
-            {"path": "/etc/extra", "mode": 420, "contents": {"source": "data:,"}}]}}},
+        "apiVersion": "machineconfiguration.openshift.io/v1",
+        "kind": "MachineConfig",
+        "metadata": {
+            "name": "99-canary-extra",
+            "labels": {"machineconfiguration.openshift.io/role": "workerpool-canary"},
+        },
+        "spec": {
+            "config": {
+                "ignition": {"version": "3.4.0"},
+                "storage": {
+                    "files": [{
+                        "path": "/etc/extra",
+                        "mode": 420,
+                        "contents": {"source": "data:,"},
+                    }],
+                },
+            },
+        },
     });
-    cluster.sim.store().create(&windlass_sim::store::resources::MACHINECONFIGS, config).unwrap();
-    cluster.start(&json!({"spec": three_waves()}), &[], None, None).await.unwrap();
-    let RunOutcome::Failed(error) = cluster.ending() else { panic!("{:?}", cluster.ending()) };
-    assert!(error.contains("the contents differ, so every node that moves would reboot"), "{error}");
-    assert_eq!(moves(&cluster), ["create machineconfigpools", "delete workerpool-canary"]);
+    cluster
+        .sim
+        .store()
+        .create(&windlass_sim::store::resources::MACHINECONFIGS, config)
+        .unwrap();
+    cluster
+        .start(&json!({"spec": three_waves()}), &[], None, None)
+        .await
+        .unwrap();
+    let RunOutcome::Failed(error) = cluster.ending() else {
+        panic!("{:?}", cluster.ending())
+    };
+    assert!(
+        error.contains("the contents differ, so every node that moves would reboot"),
+        "{error}"
+    );
+    assert_eq!(
+        moves(&cluster),
+        ["create machineconfigpools", "delete workerpool-canary"]
+    );
     assert!(cluster.state().unwrap().held.is_empty());
 }
 
 #[tokio::test(start_paused = true)]
 async fn cancel_during_the_soak_reverts_the_waves() {
     let cluster = TestCluster::new("canary-drill", shape(5), Scenario::default());
-    let spec = json!({"pool": "worker", "soak_minutes": 30, "probes": failing(), "waves": [{"name": "canary", "select": {"percent": 10}}]});
-    cluster.start(&json!({"spec": spec}), &[], None, None).await.unwrap();
-    assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["canary-canary".to_owned()]));
+    let spec = json!({
+        "pool": "worker",
+        "soak_minutes": 30,
+        "probes": failing(),
+        "waves": [{"name": "canary", "select": {"percent": 10}}],
+    });
+    cluster
+        .start(&json!({"spec": spec}), &[], None, None)
+        .await
+        .unwrap();
+    assert_eq!(
+        cluster.ending(),
+        RunOutcome::AtGates(vec!["canary-canary".to_owned()])
+    );
     cluster.send(Action::Cancel).unwrap().unwrap();
     cluster.resume(None).await.unwrap();
-    assert!(matches!(cluster.ending(), RunOutcome::Failed(_)), "{:?}", cluster.ending());
+    assert!(
+        matches!(cluster.ending(), RunOutcome::Failed(_)),
+        "{:?}",
+        cluster.ending()
+    );
     assert_changes_recorded(&cluster, "cancelled");
     assert!(cluster.state().unwrap().held.is_empty());
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_alert_that_begins_to_fire_in_the_soak_stops_there_and_is_shown() {
-    let alert = json!({"name": "ShopDown", "severity": "critical", "summary": "checkout is down", "from_minutes": 15});
-    let shape = ClusterShape { alerts: serde_json::from_value(json!([alert])).unwrap(), ..shape(5) };
+    let alert = json!({
+        "name": "ShopDown",
+        "severity": "critical",
+        "summary": "checkout is down",
+        "from_minutes": 15,
+    });
+    let shape = ClusterShape {
+        alerts: serde_json::from_value(json!([alert])).unwrap(),
+        ..shape(5)
+    };
     let probes = json!({"prometheus": {"url": "http://simulated/prometheus"}});
-    let waves = json!([{"name": "canary", "select": {"percent": 10}}, {"name": "second", "select": {"percent": 10}}]);
-    let cluster = driven(json!({"pool": "worker", "soak_minutes": 30, "probes": probes, "waves": waves}), shape).await;
-    assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["canary-canary".to_owned()]));
-    let reported = |event: Event| if let Event::GateOpened { text, .. } = event { Some(text) } else { None };
-    let question = cluster.history().into_iter().find_map(|record| reported(record.event)).unwrap();
+    let waves = json!([
+        {"name": "canary", "select": {"percent": 10}},
+        {"name": "second", "select": {"percent": 10}},
+    ]);
+    let cluster = driven(
+        json!({"pool": "worker", "soak_minutes": 30, "probes": probes, "waves": waves}),
+        shape,
+    )
+    .await;
+    assert_eq!(
+        cluster.ending(),
+        RunOutcome::AtGates(vec!["canary-canary".to_owned()])
+    );
+    let reported = |event: Event| {
+        if let Event::GateOpened { text, .. } = event {
+            Some(text)
+        } else {
+            None
+        }
+    };
+    let question = cluster
+        .history()
+        .into_iter()
+        .find_map(|record| reported(record.event))
+        .unwrap();
     assert!(
-        question.starts_with("Canary wave canary failed: run the health probes for wave canary after its soak: alerts: ShopDown"),
+        question.starts_with(
+            "Canary wave canary failed: run the health probes for wave canary after its soak: \
+             alerts: ShopDown"
+        ),
         "{question}"
     );
-    assert!(question.contains("checkout is down") && question.contains("Approve to continue"), "{question}");
+    assert!(
+        question.contains("checkout is down") && question.contains("Approve to continue"),
+        "{question}"
+    );
 }
 
 /// The simulated cluster has no such address.
@@ -208,18 +342,45 @@ async fn failed_wave_is_drained_on_request_and_stays_drained_if_stopped() {
     let check = async |on_failure: &str, approve: bool, expect: &str, owed: &[&str]| {
         let cluster = TestCluster::new("canary-drill", shape(5), Scenario::default());
         let waves = json!([{"name": "canary", "select": {"nodes": ["worker-1"]}}]);
-        let spec = json!({"pool": "worker", "soak_minutes": 5, "probes": failing(), "on_failure": on_failure, "waves": waves});
-        cluster.start(&json!({"spec": spec}), &[], None, None).await.unwrap();
+        let spec = json!({
+            "pool": "worker",
+            "soak_minutes": 5,
+            "probes": failing(),
+            "on_failure": on_failure,
+            "waves": waves,
+        });
+        cluster
+            .start(&json!({"spec": spec}), &[], None, None)
+            .await
+            .unwrap();
         let gate = "canary-canary".to_owned();
         assert_eq!(cluster.ending(), RunOutcome::AtGates(vec![gate.clone()]));
-        assert_eq!(cordons(&cluster), if on_failure == "drain" { vec!["node/worker-1/cordon"] } else { vec![] });
-        let what =
-            if approve { Action::Approve { gate, in_advance: false, seen: None, plan: None } } else { Action::Reject { gate } };
+        assert_eq!(
+            cordons(&cluster),
+            if on_failure == "drain" {
+                vec!["node/worker-1/cordon"]
+            } else {
+                vec![]
+            }
+        );
+        let what = if approve {
+            Action::Approve {
+                gate,
+                in_advance: false,
+                seen: None,
+                plan: None,
+            }
+        } else {
+            Action::Reject { gate }
+        };
         cluster.send(what).unwrap().unwrap();
         cluster.resume(None).await.unwrap();
         let ending = match cluster.ending() {
             RunOutcome::Failed(error) => error,
-            other @ (RunOutcome::Completed | RunOutcome::Parked(_) | RunOutcome::AtGates(_) | RunOutcome::Stuck(_)) => {
+            other @ (RunOutcome::Completed
+            | RunOutcome::Parked(_)
+            | RunOutcome::AtGates(_)
+            | RunOutcome::Stuck(_)) => {
                 format!("{other:?}")
             }
         };
@@ -229,10 +390,22 @@ async fn failed_wave_is_drained_on_request_and_stays_drained_if_stopped() {
         assert_changes_recorded(&cluster, expect);
     };
     check("hold", true, "Completed", &[]).await;
-    check("hold", false, "tester stopped the run after canary wave canary failed", &[]).await;
+    check(
+        "hold",
+        false,
+        "tester stopped the run after canary wave canary failed",
+        &[],
+    )
+    .await;
     check("drain", true, "Completed", &[]).await;
     let owed = ["node/worker-1/cordon", "pool/workerpool-canary/wave"];
-    check("drain", false, "Still cordoned: worker-1. Once they are healthy: oc adm uncordon worker-1", &owed).await;
+    check(
+        "drain",
+        false,
+        "Still cordoned: worker-1. Once they are healthy: oc adm uncordon worker-1",
+        &owed,
+    )
+    .await;
 }
 
 /// The update itself, with one wave before the other workers.
@@ -244,19 +417,47 @@ fn update(probes: &Value) -> Value {
 
 fn approvals() -> Vec<String> {
     let pools = ["workerpool-canary", "infra", "worker"].map(|pool| format!("release-pool-{pool}"));
-    ["ack-hop-1", "ack-hop-2"].map(str::to_owned).into_iter().chain(pools).collect()
+    ["ack-hop-1", "ack-hop-2"]
+        .map(str::to_owned)
+        .into_iter()
+        .chain(pools)
+        .collect()
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_update_with_a_wave_reboots_each_worker_once_and_the_wave_first() {
     let cluster = TestCluster::new("eus-update", shape(5), Scenario::default());
-    cluster.start(&update(&json!({})), &approvals(), None, None).await.unwrap();
+    cluster
+        .start(&update(&json!({})), &approvals(), None, None)
+        .await
+        .unwrap();
     assert_eq!(cluster.ending(), RunOutcome::Completed);
-    let workers: Vec<String> =
-        cluster.sim.reboots().into_iter().map(|reboot| reboot.node).filter(|node| node.starts_with("worker")).collect();
-    assert_eq!((workers.len(), workers[0].as_str()), (5, "worker-0"), "{workers:?}");
-    assert!(cluster.sim.reboot_counts().iter().all(|(node, count)| !node.starts_with("worker") || *count == 1));
-    let pools: Vec<String> = cluster.sim.store().list(&MACHINECONFIGPOOLS).iter().map(|pool| name(pool)).collect();
+    let workers: Vec<String> = cluster
+        .sim
+        .reboots()
+        .into_iter()
+        .map(|reboot| reboot.node)
+        .filter(|node| node.starts_with("worker"))
+        .collect();
+    assert_eq!(
+        (workers.len(), workers[0].as_str()),
+        (5, "worker-0"),
+        "{workers:?}"
+    );
+    assert!(
+        cluster
+            .sim
+            .reboot_counts()
+            .iter()
+            .all(|(node, count)| !node.starts_with("worker") || *count == 1)
+    );
+    let pools: Vec<String> = cluster
+        .sim
+        .store()
+        .list(&MACHINECONFIGPOOLS)
+        .iter()
+        .map(|pool| name(pool))
+        .collect();
     assert_eq!(pools, ["infra", "master", "worker"]);
     assert!(cluster.state().unwrap().held.is_empty());
 }
@@ -264,12 +465,17 @@ async fn an_update_with_a_wave_reboots_each_worker_once_and_the_wave_first() {
 #[tokio::test(start_paused = true)]
 async fn update_stopped_at_wave_spares_workers_and_lists_pending_reverts() {
     let cluster = TestCluster::new("eus-update", shape(5), Scenario::default());
-    cluster.start(&update(&failing()), &approvals(), None, None).await.unwrap();
+    cluster
+        .start(&update(&failing()), &approvals(), None, None)
+        .await
+        .unwrap();
     let gate = "canary-canary".to_owned();
     assert_eq!(cluster.ending(), RunOutcome::AtGates(vec![gate.clone()]));
     cluster.send(Action::Reject { gate }).unwrap().unwrap();
     cluster.resume(None).await.unwrap();
-    let RunOutcome::Failed(error) = cluster.ending() else { panic!("{:?}", cluster.ending()) };
+    let RunOutcome::Failed(error) = cluster.ending() else {
+        panic!("{:?}", cluster.ending())
+    };
     for reported in [
         "stopped the run after canary wave canary failed",
         "windlass start eus-update --to 4.18",
@@ -277,9 +483,21 @@ async fn update_stopped_at_wave_spares_workers_and_lists_pending_reverts() {
     ] {
         assert!(error.contains(reported), "{reported}: {error}");
     }
-    let rebooted: Vec<String> =
-        cluster.sim.reboots().into_iter().map(|reboot| reboot.node).filter(|node| !node.starts_with("master")).collect();
+    let rebooted: Vec<String> = cluster
+        .sim
+        .reboots()
+        .into_iter()
+        .map(|reboot| reboot.node)
+        .filter(|node| !node.starts_with("master"))
+        .collect();
     assert_eq!(rebooted, ["worker-0"]);
     let held: Vec<String> = cluster.state().unwrap().held.into_keys().collect();
-    assert_eq!(held, ["pool/infra/paused", "pool/worker/paused", "pool/workerpool-canary/wave"]);
+    assert_eq!(
+        held,
+        [
+            "pool/infra/paused",
+            "pool/worker/paused",
+            "pool/workerpool-canary/wave"
+        ]
+    );
 }

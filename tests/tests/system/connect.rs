@@ -29,9 +29,17 @@ impl Harness {
     async fn new() -> Result<Self> {
         let dir = tempfile::tempdir()?;
         let epoch = chrono::DateTime::from_timestamp(1_762_156_800, 0).context("an epoch")?;
-        let sim = Sim::start(ClusterShape::default(), Scenario::default(), SimClock::new(epoch, 1.0))?;
+        let sim = Sim::start(
+            ClusterShape::default(),
+            Scenario::default(),
+            SimClock::new(epoch, 1.0),
+        )?;
         let server = sim.serve(&dir.path().join("sim"), 0).await?;
-        Ok(Self { dir, _sim: sim, server })
+        Ok(Self {
+            dir,
+            _sim: sim,
+            server,
+        })
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -54,36 +62,72 @@ impl Harness {
     fn kubeconfig(&self, user: &str) -> Result<Connection> {
         let own = fs::read_to_string(self.server.kubeconfig())?;
         let path = self.path("kubeconfig");
-        fs::write(&path, own.replace(&format!("token: {}", self.token()?), user))?;
-        Ok(Connection { kubeconfig: Some(path), context: None })
+        fs::write(
+            &path,
+            own.replace(&format!("token: {}", self.token()?), user),
+        )?;
+        Ok(Connection {
+            kubeconfig: Some(path),
+            context: None,
+        })
     }
 }
 
-/// Catches: an error leaks the plugin's environment, arguments or output; a recorded error includes its messages.
+/// Catches: an error leaks the plugin's environment, arguments or output; a recorded error includes
+/// its messages.
 #[tokio::test]
 async fn failing_plugin_shows_only_its_last_message_and_only_at_startup() -> Result<()> {
     let harness = Harness::new().await?;
     let fail = harness.path("fail");
-    let answer = format!(r#"{{"status":{{"token":"{}","expirationTimestamp":"'$(date -u +%FT%TZ)'"}}}}"#, harness.token()?);
+    let answer = format!(
+        r#"{{"status":{{"token":"{}","expirationTimestamp":"'$(date -u +%FT%TZ)'"}}}}"#,
+        harness.token()?
+    );
     let text = format!(
-        "[ -e {} ] && {{ echo MARK-OUT; echo one moment >&2; echo the session has expired, run: sso login >&2; exit 3; }}\necho '{answer}'",
+        "[ -e {} ] && {{ echo MARK-OUT; echo one moment >&2; echo the session has expired, run: \
+         sso login >&2; exit 3; }}\necho '{answer}'",
         fail.display()
     );
     let plugin = harness.program("plugin", &text)?;
-    let exec = "{apiVersion: client.authentication.k8s.io/v1, interactiveMode: Never, args: [MARK-ARG], env: [{name: KEY, value: MARK-ENV}]";
-    let connection = harness.kubeconfig(&format!("exec: {exec}, command: {}}}", plugin.display()))?;
+    let exec = "{apiVersion: client.authentication.k8s.io/v1, interactiveMode: Never, args: \
+         [MARK-ARG], env: [{name: KEY, value: MARK-ENV}]";
+    let connection =
+        harness.kubeconfig(&format!("exec: {exec}, command: {}}}", plugin.display()))?;
 
     let cluster = Cluster::connect_with(&connection, Settings::default()).await?;
-    assert!(cluster.get::<ClusterVersion>(None, "version").await?.is_some());
+    assert!(
+        cluster
+            .get::<ClusterVersion>(None, "version")
+            .await?
+            .is_some()
+    );
     fs::write(&fail, "")?;
-    let error: ActivityError = cluster.get::<ClusterVersion>(None, "version").await.expect_err("the plugin fails").into();
-    let named = format!("the login plugin {} failed (exit status: 3)", plugin.display());
+    let error: ActivityError = cluster
+        .get::<ClusterVersion>(None, "version")
+        .await
+        .expect_err("the plugin fails")
+        .into();
+    let named = format!(
+        "the login plugin {} failed (exit status: 3)",
+        plugin.display()
+    );
     assert_eq!(
         (error.code.as_str(), error.message.as_str()),
-        ("unauthorized", format!("get clusterversions/version: no credentials: {named}; log in again, then retry").as_str())
+        (
+            "unauthorized",
+            format!(
+                "get clusterversions/version: no credentials: {named}; log in again, then retry"
+            )
+            .as_str()
+        )
     );
-    let Err(error) = Cluster::connect_with(&connection, Settings::default()).await else { panic!("connected") };
-    assert_eq!(error.to_string(), format!("{named}: the session has expired, run: sso login; do what it says, then retry"));
+    let Err(error) = Cluster::connect_with(&connection, Settings::default()).await else {
+        panic!("connected")
+    };
+    assert_eq!(
+        error.to_string(),
+        format!("{named}: the session has expired, run: sso login; do what it says, then retry")
+    );
     assert!(!format!("{error:?}").contains("MARK"), "{error:?}");
     Ok(())
 }
@@ -97,8 +141,11 @@ async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
     let own = fs::read_to_string(harness.server.kubeconfig())?;
     let server = harness.server.address();
     let token = harness.token()?;
-    let field =
-        |name: &str| own.lines().find_map(|line| Some(line.trim().strip_prefix(name)?.trim().to_owned())).context("a field");
+    let field = |name: &str| {
+        own.lines()
+            .find_map(|line| Some(line.trim().strip_prefix(name)?.trim().to_owned()))
+            .context("a field")
+    };
     let authority = field("certificate-authority-data:")?;
     let pem = String::from_utf8(BASE64.decode(&authority)?)?;
     fs::write(
@@ -107,8 +154,14 @@ async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
     )?;
     fs::write(harness.path("token"), format!("{token}\n"))?;
     let (head, tail) = authority.split_at(64);
-    harness.program("json", &format!(r#"echo '{{"status": {{"token": "{token}"}}}}'"#))?;
-    harness.program("yaml", &format!("printf 'apiVersion: v1\\nstatus:\\n  token: {token}\\n'"))?;
+    harness.program(
+        "json",
+        &format!(r#"echo '{{"status": {{"token": "{token}"}}}}'"#),
+    )?;
+    harness.program(
+        "yaml",
+        &format!("printf 'apiVersion: v1\\nstatus:\\n  token: {token}\\n'"),
+    )?;
     harness.program(
         "curious",
         &format!(r#"case $KUBERNETES_EXEC_INFO in *"{server}"*) exec "$(dirname "$0")/json";; esac; exit 1"#),
@@ -117,44 +170,109 @@ async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
     let ca = format!("certificate-authority-data: {authority}");
     let exec = "apiVersion: client.authentication.k8s.io/v1beta1";
     let cases: &[(&str, String, String)] = &[
-        ("as oc login writes it", ca.clone(), format!("token: {token}")),
-        ("a token file with a newline", ca.clone(), format!("tokenFile: {}", harness.path("token").display())),
-        ("a token file beside the kubeconfig", ca.clone(), "tokenFile: token".to_owned()),
-        ("a token until its file is there", ca.clone(), format!("{{token: {token}, tokenFile: later}}")),
-        ("wrapped base64", format!("certificate-authority-data: |\n      {head}\n      {tail}"), format!("token: {token}")),
+        (
+            "as oc login writes it",
+            ca.clone(),
+            format!("token: {token}"),
+        ),
+        (
+            "a token file with a newline",
+            ca.clone(),
+            format!("tokenFile: {}", harness.path("token").display()),
+        ),
+        (
+            "a token file beside the kubeconfig",
+            ca.clone(),
+            "tokenFile: token".to_owned(),
+        ),
+        (
+            "a token until its file is there",
+            ca.clone(),
+            format!("{{token: {token}, tokenFile: later}}"),
+        ),
+        (
+            "wrapped base64",
+            format!("certificate-authority-data: |\n      {head}\n      {tail}"),
+            format!("token: {token}"),
+        ),
         (
             "a bundle with a remark and a broken certificate",
             "certificate-authority: ca.pem".to_owned(),
             format!("token: {token}"),
         ),
-        ("data wins over a file", format!("{ca}\n    certificate-authority: none.pem"), format!("token: {token}")),
+        (
+            "data wins over a file",
+            format!("{ca}\n    certificate-authority: none.pem"),
+            format!("token: {token}"),
+        ),
         (
             "empty fields",
             format!("{ca}\n    tls-server-name: ''\n    proxy-url: ''"),
             format!("{{token: {token}, tokenFile: ''}}"),
         ),
-        ("fields without a value", format!("{ca}\n    proxy-url:\n    extensions:"), format!("{{token: {token}, exec: null}}")),
-        ("a key twice", format!("certificate-authority: none.pem\n    {ca}\n    {ca}"), format!("token: {token}")),
-        ("another name in the certificate", format!("{ca}\n    tls-server-name: localhost"), format!("token: {token}")),
-        ("no look at the certificate", "insecure-skip-tls-verify: true".to_owned(), format!("token: {token}")),
-        ("a plugin beside the kubeconfig", ca.clone(), format!("exec: {{{exec}, command: ./json, args: null, env: null}}")),
-        ("a plugin that answers in YAML", ca.clone(), format!("exec: {{{exec}, command: ./yaml, interactiveMode: Always}}")),
+        (
+            "fields without a value",
+            format!("{ca}\n    proxy-url:\n    extensions:"),
+            format!("{{token: {token}, exec: null}}"),
+        ),
+        (
+            "a key twice",
+            format!("certificate-authority: none.pem\n    {ca}\n    {ca}"),
+            format!("token: {token}"),
+        ),
+        (
+            "another name in the certificate",
+            format!("{ca}\n    tls-server-name: localhost"),
+            format!("token: {token}"),
+        ),
+        (
+            "no look at the certificate",
+            "insecure-skip-tls-verify: true".to_owned(),
+            format!("token: {token}"),
+        ),
+        (
+            "a plugin beside the kubeconfig",
+            ca.clone(),
+            format!("exec: {{{exec}, command: ./json, args: null, env: null}}"),
+        ),
+        (
+            "a plugin that answers in YAML",
+            ca.clone(),
+            format!("exec: {{{exec}, command: ./yaml, interactiveMode: Always}}"),
+        ),
         (
             "a plugin that wants to know the cluster",
             ca.clone(),
             format!("exec: {{{exec}, command: ./curious, provideClusterInfo: true}}"),
         ),
-        ("a token spares the plugin", ca, format!("{{token: {token}, exec: {{{exec}, command: none}}}}")),
+        (
+            "a token spares the plugin",
+            ca,
+            format!("{{token: {token}, exec: {{{exec}, command: none}}}}"),
+        ),
     ];
     for (name, cluster, user) in cases {
         let text = format!(
-            "preferences: {{}}\ncurrent-context: lab\ncontexts:\n- {{name: old, context: {{cluster: gone}}}}\n- {{name: lab, context: {{cluster: lab, user: me}}}}\n\
-             clusters:\n- name: lab\n  cluster:\n    server: https://{server}\n    {cluster}\nusers:\n- name: me\n  user:\n    {user}\n"
+            "preferences: {{}}\ncurrent-context: lab\ncontexts:\n- {{name: old, context: \
+             {{cluster: gone}}}}\n- {{name: lab, context: {{cluster: lab, user: me}}}}\n\
+             clusters:\n- name: lab\n  cluster:\n    server: https://{server}\n    {cluster}\n\
+             users:\n- name: me\n  user:\n    {user}\n"
         );
         let path = harness.path("kubeconfig");
         fs::write(&path, text)?;
-        let connected = Cluster::connect(&Connection { kubeconfig: Some(path), context: None }).await;
-        assert!(connected.is_ok(), "{name}: {}", connected.err().map(|error| error.to_string()).unwrap_or_default());
+        let connected = Cluster::connect(&Connection {
+            kubeconfig: Some(path),
+            context: None,
+        })
+        .await;
+        assert!(
+            connected.is_ok(),
+            "{name}: {}",
+            connected
+                .err()
+                .map(|error| error.to_string())
+                .unwrap_or_default()
+        );
     }
     Ok(())
 }
@@ -163,29 +281,61 @@ async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
 async fn a_plugin_that_is_missing_is_named_with_how_to_install_it() -> Result<()> {
     let harness = Harness::new().await?;
     let check = async |hint: &str, expect: &str| {
-        let user = format!("exec: {{apiVersion: client.authentication.k8s.io/v1, command: sso-login{hint}}}");
+        let user = format!(
+            "exec: {{apiVersion: client.authentication.k8s.io/v1, command: sso-login{hint}}}"
+        );
         let connection = harness.kubeconfig(&user)?;
-        let Err(error) = Cluster::connect(&connection).await else { panic!("connected") };
-        assert_eq!(error.to_string(), format!("the login plugin sso-login is not installed; {expect}"));
+        let Err(error) = Cluster::connect(&connection).await else {
+            panic!("connected")
+        };
+        assert_eq!(
+            error.to_string(),
+            format!("the login plugin sso-login is not installed; {expect}")
+        );
         anyhow::Ok(())
     };
-    check(", installHint: \"get it with\\n  brew install sso-login\"", "get it with brew install sso-login").await?;
+    check(
+        ", installHint: \"get it with\\n  brew install sso-login\"",
+        "get it with brew install sso-login",
+    )
+    .await?;
     check("", "install it, or choose another context with --context").await
 }
 
 /// Catches: a plan is throttled by its own rate limit.
 #[tokio::test(start_paused = true)]
 async fn a_plan_for_sixty_nodes_over_a_slow_line_takes_under_three_seconds() -> Result<()> {
-    let shape = ClusterShape::default().with_pools("worker=57").map_err(anyhow::Error::msg)?;
+    let shape = ClusterShape::default()
+        .with_pools("worker=57")
+        .map_err(anyhow::Error::msg)?;
     let test_cluster = TestCluster::new("eus-update", shape, Scenario::calm());
-    test_cluster.sim.faults().add(serde_json::from_value(json!({"api": [{"effect": {"delay": {"seconds": 0.02}}}]}))?);
-    let settings = Settings { budget: Some(CallBudget::POLITE), ..Settings::simulated(test_cluster.clock().clone()) };
+    test_cluster.sim.faults().add(serde_json::from_value(
+        json!({"api": [{"effect": {"delay": {"seconds": 0.02}}}]}),
+    )?);
+    let settings = Settings {
+        budget: Some(CallBudget::POLITE),
+        ..Settings::simulated(test_cluster.clock().clone())
+    };
     let start = tokio::time::Instant::now();
     let client = kube::Client::new(test_cluster.sim.service(), "default");
     let cluster = Arc::new(Cluster::from_client(client, settings).await?);
     let input = Json::of(&json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60}))?;
-    let draft = draft(&cluster, test_cluster.clock(), "eus-update", &input, &Estimates::default()).await;
-    assert!(draft.is_ok_and(|draft| draft.preflight.is_some()), "the plan has a preflight in it");
-    assert!(start.elapsed() < Duration::from_secs(3), "{:?}", start.elapsed());
+    let draft = draft(
+        &cluster,
+        test_cluster.clock(),
+        "eus-update",
+        &input,
+        &Estimates::default(),
+    )
+    .await;
+    assert!(
+        draft.is_ok_and(|draft| draft.preflight.is_some()),
+        "the plan has a preflight in it"
+    );
+    assert!(
+        start.elapsed() < Duration::from_secs(3),
+        "{:?}",
+        start.elapsed()
+    );
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! An update that ended with pools still paused is continued by the next run, with nothing done twice.
+//! An update that ended with pools still paused is continued by the next run, with nothing done
+//! twice.
 
 use serde_json::{Value, json};
 use windlass_engine::control::Action;
@@ -12,67 +13,159 @@ fn gates(names: &[&str]) -> Vec<String> {
 }
 
 /// Drives a run to a gate and rejects it; returns the run's error.
-async fn rejected_at(cluster: &TestCluster, input: &Value, approvals: &[&str], gate: &str) -> String {
-    cluster.start(input, &gates(approvals), None, None).await.expect("the stage works");
+async fn rejected_at(
+    cluster: &TestCluster,
+    input: &Value,
+    approvals: &[&str],
+    gate: &str,
+) -> String {
+    cluster
+        .start(input, &gates(approvals), None, None)
+        .await
+        .expect("the stage works");
     assert_eq!(cluster.ending(), RunOutcome::AtGates(gates(&[gate])));
-    cluster.send(Action::Reject { gate: gate.to_owned() }).expect("the journal works").expect("the gate is open");
+    cluster
+        .send(Action::Reject {
+            gate: gate.to_owned(),
+        })
+        .expect("the journal works")
+        .expect("the gate is open");
     cluster.resume(None).await.expect("the stage works");
     let ending = cluster.ending();
-    let failed = if let RunOutcome::Failed(error) = ending { Ok(error) } else { Err(ending) };
+    let failed = if let RunOutcome::Failed(error) = ending {
+        Ok(error)
+    } else {
+        Err(ending)
+    };
     failed.expect("a rejected run fails")
 }
 
 /// Drives the follow-up run to completion.
 async fn continued(cluster: TestCluster, input: &Value, approvals: &[&str]) -> TestCluster {
-    let cluster = cluster.next_run(if input.get("target").is_some() { "eus-update" } else { "cluster-update" });
-    assert_eq!(cluster.blockers(input).await.expect("there is a plan"), Vec::<String>::new());
-    cluster.start(input, &gates(approvals), None, None).await.expect("the stage works");
-    assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
-    assert!(cluster.state().is_some_and(|state| state.held.is_empty()), "nothing is left to revert");
+    let cluster = cluster.next_run(if input.get("target").is_some() {
+        "eus-update"
+    } else {
+        "cluster-update"
+    });
+    assert_eq!(
+        cluster.blockers(input).await.expect("there is a plan"),
+        Vec::<String>::new()
+    );
+    cluster
+        .start(input, &gates(approvals), None, None)
+        .await
+        .expect("the stage works");
+    assert_eq!(
+        cluster.ending(),
+        RunOutcome::Completed,
+        "{}",
+        cluster.last_failure()
+    );
+    assert!(
+        cluster.state().is_some_and(|state| state.held.is_empty()),
+        "nothing is left to revert"
+    );
     cluster
 }
 
 fn broken(before: &ClusterBaseline, cluster: &TestCluster, releases: &[&str]) -> Vec<String> {
-    before.check_update(&cluster.sim, releases).iter().map(ToString::to_string).collect()
+    before
+        .check_update(&cluster.sim, releases)
+        .iter()
+        .map(ToString::to_string)
+        .collect()
 }
 
 #[test]
 fn pools_that_a_rejected_update_left_paused_are_updated_by_the_next_run() {
     let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
-    let check = |approved: &'static [&'static str], rejected: &'static str, left: &'static [&'static str]| {
+    let check = |approved: &'static [&'static str],
+                 rejected: &'static str,
+                 left: &'static [&'static str]| {
         on_paused_time(async {
-            let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
+            let cluster =
+                TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
             let before = ClusterBaseline::of(&cluster.sim);
             let error = rejected_at(&cluster, &input, approved, rejected).await;
-            let again = "\nTo continue with the pools that are still paused: windlass start eus-update --to 4.18";
+            let again = "\nTo continue with the pools that are still paused: windlass start \
+                 eus-update --to 4.18";
             assert!(error.ends_with(again), "{error}");
             let cluster = continued(cluster, &input, left).await;
-            assert_eq!(broken(&before, &cluster, &["4.17.11", "4.18.5"]), Vec::<String>::new(), "{rejected}");
+            assert_eq!(
+                broken(&before, &cluster, &["4.17.11", "4.18.5"]),
+                Vec::<String>::new(),
+                "{rejected}"
+            );
         });
     };
-    check(&["ack-hop-1", "ack-hop-2", "release-pool-infra"], "release-pool-worker", &["release-pool-worker"]);
-    check(&["ack-hop-1", "ack-hop-2"], "release-pool-infra", &["release-pool-infra", "release-pool-worker"]);
+    check(
+        &["ack-hop-1", "ack-hop-2", "release-pool-infra"],
+        "release-pool-worker",
+        &["release-pool-worker"],
+    );
+    check(
+        &["ack-hop-1", "ack-hop-2"],
+        "release-pool-infra",
+        &["release-pool-infra", "release-pool-worker"],
+    );
     // The control plane is halfway: its remaining second hop is now hop 1.
-    check(&["ack-hop-1"], "ack-hop-2", &["ack-hop-1", "release-pool-infra", "release-pool-worker"]);
+    check(
+        &["ack-hop-1"],
+        "ack-hop-2",
+        &["ack-hop-1", "release-pool-infra", "release-pool-worker"],
+    );
 }
 
 /// For a patch update, only the journal shows that the nodes are waiting for it.
 #[test]
 fn a_rejected_patch_update_is_continued_by_naming_its_release_again() {
     on_paused_time(async {
-        let cluster = TestCluster::new("cluster-update", ClusterShape::default(), Scenario::default());
+        let cluster = TestCluster::new(
+            "cluster-update",
+            ClusterShape::default(),
+            Scenario::default(),
+        );
         let newest = json!({"wanted": "newest", "pause_days": 14});
-        let error = rejected_at(&cluster, &newest, &["release-pool-infra"], "release-pool-worker").await;
-        let version = cluster.sim.store().get(&CLUSTERVERSIONS, None, "version").expect("it is there");
-        let release = version["status"]["desired"]["version"].as_str().expect("it has a release").to_owned();
-        assert!(error.ends_with(&format!("windlass start cluster-update --to {release}")), "{error}");
+        let error = rejected_at(
+            &cluster,
+            &newest,
+            &["release-pool-infra"],
+            "release-pool-worker",
+        )
+        .await;
+        let version = cluster
+            .sim
+            .store()
+            .get(&CLUSTERVERSIONS, None, "version")
+            .expect("it is there");
+        let release = version["status"]["desired"]["version"]
+            .as_str()
+            .expect("it has a release")
+            .to_owned();
+        assert!(
+            error.ends_with(&format!("windlass start cluster-update --to {release}")),
+            "{error}"
+        );
         let mut input = json!({"wanted": {"version": release}, "pause_days": 14});
         let cluster = cluster.next_run("cluster-update");
         let blockers = cluster.blockers(&input).await.expect("there is a plan");
-        assert!(blockers.iter().any(|line| line.starts_with("pools: pool worker is")), "{blockers:?}");
+        assert!(
+            blockers
+                .iter()
+                .any(|line| line.starts_with("pools: pool worker is")),
+            "{blockers:?}"
+        );
         input["terms"] = json!({"left_paused": ["worker"]});
         let cluster = continued(cluster, &input, &["release-pool-worker"]).await;
-        assert!(cluster.sim.reboot_counts().values().all(|count| *count == 1), "{:?}", cluster.sim.reboot_counts());
+        assert!(
+            cluster
+                .sim
+                .reboot_counts()
+                .values()
+                .all(|count| *count == 1),
+            "{:?}",
+            cluster.sim.reboot_counts()
+        );
     });
 }
 
@@ -81,19 +174,38 @@ fn a_rejected_patch_update_is_continued_by_naming_its_release_again() {
 fn canary_waves_of_a_stopped_update_are_taken_over() {
     let update = |probes: Value| {
         let waves = json!([{"name": "canary", "select": {"percent": 20}}]);
-        let canary = json!({"pool": "worker", "soak_minutes": 30, "probes": probes, "waves": waves});
-        json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": {"canary": canary}})
+        let canary =
+            json!({"pool": "worker", "soak_minutes": 30, "probes": probes, "waves": waves});
+        json!({
+            "channel": "eus-4.18",
+            "target": "4.18",
+            "pause_days": 14,
+            "terms": {"canary": canary},
+        })
     };
     on_paused_time(async {
         let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
         let before = ClusterBaseline::of(&cluster.sim);
-        let failing = update(json!({"http": [{"url": "http://shop.example.com/no-such-path", "expect_status": 200}]}));
+        let failing = update(json!({
+            "http": [{"url": "http://shop.example.com/no-such-path", "expect_status": 200}],
+        }));
         let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-workerpool-canary"];
         rejected_at(&cluster, &failing, &approvals, "canary-canary").await;
-        let cluster = continued(cluster, &update(json!({})), &["release-pool-infra", "release-pool-worker"]).await;
-        assert_eq!(broken(&before, &cluster, &["4.17.11", "4.18.5"]), Vec::<String>::new());
+        let cluster = continued(
+            cluster,
+            &update(json!({})),
+            &["release-pool-infra", "release-pool-worker"],
+        )
+        .await;
+        assert_eq!(
+            broken(&before, &cluster, &["4.17.11", "4.18.5"]),
+            Vec::<String>::new()
+        );
         let pools = cluster.sim.store().list(&MACHINECONFIGPOOLS);
-        let pools: Vec<&str> = pools.iter().filter_map(|pool| pool["metadata"]["name"].as_str()).collect();
+        let pools: Vec<&str> = pools
+            .iter()
+            .filter_map(|pool| pool["metadata"]["name"].as_str())
+            .collect();
         assert_eq!(pools, ["infra", "master", "worker"]);
     });
 }

@@ -1,4 +1,5 @@
-//! A journal is corrupted on disk between two workers. The run reaches the same result, and the repair is reported.
+//! A journal is corrupted on disk between two workers. The run reaches the same result, and the
+//! repair is reported.
 
 use std::fs;
 use std::future::Future;
@@ -8,7 +9,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::{Value, json};
 use tokio::sync::Notify;
-use windlass_engine::journal::{DiskJournal, Journal as _, JournalError, JournalOptions, RecoveryNote, verify};
+use windlass_engine::journal::{
+    DiskJournal, Journal as _, JournalError, JournalOptions, RecoveryNote, verify,
+};
 use windlass_engine::{AttemptHook, AttemptInfo, Before, Event, Record};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::TestCluster;
@@ -21,7 +24,9 @@ fn input() -> Value {
 }
 
 fn approvals() -> Vec<String> {
-    ["ack-hop-2", "release-pool-infra", "release-pool-worker"].map(str::to_owned).to_vec()
+    ["ack-hop-2", "release-pool-infra", "release-pool-worker"]
+        .map(str::to_owned)
+        .to_vec()
 }
 
 /// Notifies when a given attempt starts.
@@ -63,7 +68,10 @@ fn records(cluster: &TestCluster, dir: &Path) -> Vec<Record> {
         records.push(record);
         std::ops::ControlFlow::Continue(())
     };
-    open(cluster, dir).unwrap().replay(cluster.run_id(), keep).unwrap();
+    open(cluster, dir)
+        .unwrap()
+        .replay(cluster.run_id(), keep)
+        .unwrap();
     records
 }
 
@@ -73,13 +81,26 @@ fn baseline() -> Vec<String> {
         let dir = tempfile::tempdir().unwrap();
         let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
         let creation = cluster.creation(&input(), &approvals()).unwrap();
-        cluster.drive(Box::new(open(&cluster, dir.path()).unwrap()), Some(creation), None).await.unwrap();
+        cluster
+            .drive(
+                Box::new(open(&cluster, dir.path()).unwrap()),
+                Some(creation),
+                None,
+            )
+            .await
+            .unwrap();
         cluster.effects()
     })
 }
 
-/// Corrupts a journal midway, resumes, and compares the cluster writes; returns the recovery notes. `lossy` damage destroys acknowledged events.
-fn check(baseline: &[String], what: &str, lossy: bool, damage: impl FnOnce(&Path)) -> Vec<RecoveryNote> {
+/// Corrupts a journal midway, resumes, and compares the cluster writes; returns the recovery notes.
+/// `lossy` damage destroys acknowledged events.
+fn check(
+    baseline: &[String],
+    what: &str,
+    lossy: bool,
+    damage: impl FnOnce(&Path),
+) -> Vec<RecoveryNote> {
     on_paused_time(async {
         let dir = tempfile::tempdir().unwrap();
         let cluster = TestCluster::new("eus-update", ClusterShape::default(), Scenario::default());
@@ -91,9 +112,15 @@ fn check(baseline: &[String], what: &str, lossy: bool, damage: impl FnOnce(&Path
         let effects = cluster.effects();
         let last = records(&cluster, dir.path()).pop().unwrap();
         match last.event {
-            Event::RunCompleted { .. } => assert_eq!(effects, baseline, "{what}: the cluster saw other writes"),
-            // Lost acknowledged events can't always be reconstructed. The run then parks, and repeats nothing.
-            Event::RunParked { .. } if lossy => assert!(baseline.starts_with(&effects), "{what}: the cluster saw {effects:?}"),
+            Event::RunCompleted { .. } => {
+                assert_eq!(effects, baseline, "{what}: the cluster saw other writes")
+            }
+            // Lost acknowledged events can't always be reconstructed. The run then parks, and
+            // repeats nothing.
+            Event::RunParked { .. } if lossy => assert!(
+                baseline.starts_with(&effects),
+                "{what}: the cluster saw {effects:?}"
+            ),
             other => panic!("{what}: the run ended with {other:?}"),
         }
         assert!(verify(dir.path()).unwrap().damage.is_none(), "{what}");
@@ -102,7 +129,12 @@ fn check(baseline: &[String], what: &str, lossy: bool, damage: impl FnOnce(&Path
 }
 
 fn on_paused_time<T>(case: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap().block_on(case)
+    tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .unwrap()
+        .block_on(case)
 }
 
 fn files_below(dir: &Path) -> Vec<PathBuf> {
@@ -130,12 +162,16 @@ fn segment(dir: &Path) -> PathBuf {
 }
 
 fn rebuilt(output: &[RecoveryNote]) -> bool {
-    output.iter().any(|note| matches!(note, RecoveryNote::StoreRebuilt { .. }))
+    output
+        .iter()
+        .any(|note| matches!(note, RecoveryNote::StoreRebuilt { .. }))
 }
 
 #[test]
 fn deleted_store_is_rebuilt_and_the_run_continues() {
-    let output = check(&baseline(), "store deleted", false, |dir| fs::remove_dir_all(dir.join("store")).unwrap());
+    let output = check(&baseline(), "store deleted", false, |dir| {
+        fs::remove_dir_all(dir.join("store")).unwrap()
+    });
     assert!(rebuilt(&output), "{output:?}");
 }
 
@@ -143,14 +179,19 @@ fn deleted_store_is_rebuilt_and_the_run_continues() {
 fn a_flipped_byte_in_the_store_changes_nothing() {
     let baseline = baseline();
     for share in [0, 1, 2, 3] {
-        check(&baseline, &format!("every file of the store flipped at {share}/4"), false, |dir| {
-            for file in files_below(&dir.join("store")) {
-                let length = usize::try_from(fs::metadata(&file).unwrap().len()).unwrap();
-                if length > 0 {
-                    flip(&file, length * share / 4);
+        check(
+            &baseline,
+            &format!("every file of the store flipped at {share}/4"),
+            false,
+            |dir| {
+                for file in files_below(&dir.join("store")) {
+                    let length = usize::try_from(fs::metadata(&file).unwrap().len()).unwrap();
+                    if length > 0 {
+                        flip(&file, length * share / 4);
+                    }
                 }
-            }
-        });
+            },
+        );
     }
 }
 
@@ -160,12 +201,26 @@ fn truncated_log_resumes_from_the_remaining_records() {
     for bytes in [1, 60, 333, 1_000, 4_000] {
         // A crash can tear only the last record; anything more is data loss.
         let lossy = bytes > 400;
-        let output = check(&baseline, &format!("{bytes} bytes cut off the log"), lossy, |dir| {
-            let file = fs::OpenOptions::new().write(true).open(segment(dir)).unwrap();
-            file.set_len(file.metadata().unwrap().len() - bytes).unwrap();
-        });
-        let cut = output.iter().any(|note| matches!(note, RecoveryNote::TailCut { .. }));
-        assert!(cut || rebuilt(&output), "{bytes} bytes cut, without a recovery note: {output:?}");
+        let output = check(
+            &baseline,
+            &format!("{bytes} bytes cut off the log"),
+            lossy,
+            |dir| {
+                let file = fs::OpenOptions::new()
+                    .write(true)
+                    .open(segment(dir))
+                    .unwrap();
+                file.set_len(file.metadata().unwrap().len() - bytes)
+                    .unwrap();
+            },
+        );
+        let cut = output
+            .iter()
+            .any(|note| matches!(note, RecoveryNote::TailCut { .. }));
+        assert!(
+            cut || rebuilt(&output),
+            "{bytes} bytes cut, without a recovery note: {output:?}"
+        );
     }
 }
 
@@ -178,8 +233,14 @@ fn a_flipped_byte_in_the_log_is_named_and_no_worker_starts() {
         let whole = verify(dir.path()).unwrap();
         flip(&segment(dir.path()), 2_000);
         let found = verify(dir.path()).unwrap().damage.unwrap();
-        assert!(found.record > 1 && found.record < whole.records, "{found:?}");
+        assert!(
+            found.record > 1 && found.record < whole.records,
+            "{found:?}"
+        );
         let refused = open(&cluster, dir.path()).err();
-        assert!(matches!(&refused, Some(JournalError::Corrupt { record, .. }) if *record == found.record), "{refused:?}");
+        assert!(
+            matches!(&refused, Some(JournalError::Corrupt { record, .. }) if *record == found.record),
+            "{refused:?}"
+        );
     });
 }

@@ -9,7 +9,8 @@ use windlass_engine::Event;
 use windlass_engine::control::Action;
 use windlass_sim::hazards;
 use windlass_sim::store::resources::{
-    EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, HOSTSUBNETS, NAMESPACES, NETNAMESPACES, NETWORKS_OPERATOR,
+    EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, HOSTSUBNETS, NAMESPACES, NETNAMESPACES,
+    NETWORKS_OPERATOR,
 };
 use windlass_sim::store::{ResourceType, Store};
 use windlass_sim::{
@@ -22,45 +23,71 @@ const GATES: [&str; 3] = ["etcd-backup", "prepare-nodes", "switch-network"];
 const ALL: &str = "migrated: 3 egress IPs, 2 egress firewalls, multicast in 1 namespace";
 
 fn shape(network: CniPlugin) -> ClusterShape {
-    ClusterShape { network, egress: true, health_check_minutes: None, ..ClusterShape::default() }
-        .with_nodes("3+2")
-        .expect("a shape")
+    ClusterShape {
+        network,
+        egress: true,
+        health_check_minutes: None,
+        ..ClusterShape::default()
+    }
+    .with_nodes("3+2")
+    .expect("a shape")
 }
 
 async fn migrate(workflow: &'static str, shape: ClusterShape, input: Value) -> TestCluster {
     let cluster = TestCluster::new(workflow, shape, Scenario::default());
-    cluster.start(&input, &GATES.map(str::to_owned), None, None).await.expect("the stage works");
+    cluster
+        .start(&input, &GATES.map(str::to_owned), None, None)
+        .await
+        .expect("the stage works");
     cluster
 }
 
 /// The finished run's result.
 fn result(cluster: &TestCluster) -> String {
-    assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+    assert_eq!(
+        cluster.ending(),
+        RunOutcome::Completed,
+        "{}",
+        cluster.last_failure()
+    );
     format!("{:?}", cluster.state().expect("it is on record").ended)
 }
 
 /// The pre-migration report, as a plan shows it.
 fn report(cluster: &TestCluster) -> MigrationReport {
     let found = cluster.history().into_iter().find_map(|record| {
-        let Event::ActivityCompleted { output, .. } = record.event else { return None };
+        let Event::ActivityCompleted { output, .. } = record.event else {
+            return None;
+        };
         output.to().ok()
     });
     found.expect("it is on record")
 }
 
 fn rules(store: &Store, kind: &ResourceType, namespace: &str) -> Option<Value> {
-    store.get(kind, Some(namespace), "default").map(|firewall| firewall["spec"]["egress"].clone())
+    store
+        .get(kind, Some(namespace), "default")
+        .map(|firewall| firewall["spec"]["egress"].clone())
 }
 
 fn names(objects: &[Arc<Value>]) -> Vec<&str> {
-    objects.iter().filter_map(|object| object["metadata"]["name"].as_str()).collect()
+    objects
+        .iter()
+        .filter_map(|object| object["metadata"]["name"].as_str())
+        .collect()
 }
 
 /// The objects in the backup that a result names.
 fn copied(result: &str) -> Vec<Value> {
-    let path = result.split("copy of the network's configuration: ").nth(1).and_then(|rest| rest.split(" (sha256").next());
+    let path = result
+        .split("copy of the network's configuration: ")
+        .nth(1)
+        .and_then(|rest| rest.split(" (sha256").next());
     let text = std::fs::read_to_string(path.expect("a copy")).expect("it is there");
-    serde_json::from_str::<Value>(&text).expect("it is JSON")["items"].as_array().expect("items").clone()
+    serde_json::from_str::<Value>(&text).expect("it is JSON")["items"]
+        .as_array()
+        .expect("items")
+        .clone()
 }
 
 /// After the migration, the old objects exist only in the backup.
@@ -73,13 +100,29 @@ fn all_egress_migrates_to_ovn_kubernetes_with_a_backup() {
         let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
         let store = cluster.sim.store();
-        assert_eq!(names(&store.list(&EGRESSIPS)), ["egressip-billing", "egressip-mail"]);
-        assert_eq!((store.list(&EGRESSNETWORKPOLICIES).len(), store.list(&NETNAMESPACES).len()), (0, 0));
+        assert_eq!(
+            names(&store.list(&EGRESSIPS)),
+            ["egressip-billing", "egressip-mail"]
+        );
+        assert_eq!(
+            (
+                store.list(&EGRESSNETWORKPOLICIES).len(),
+                store.list(&NETNAMESPACES).len()
+            ),
+            (0, 0)
+        );
         let items = copied(&result);
-        let policy = |item: &&Value| item["kind"] == "EgressNetworkPolicy" && item["metadata"]["namespace"] == "mail";
+        let policy = |item: &&Value| {
+            item["kind"] == "EgressNetworkPolicy" && item["metadata"]["namespace"] == "mail"
+        };
         let policy = items.iter().find(policy).expect("the policy");
-        assert_eq!(Some(&policy["spec"]["egress"]), rules(store, &EGRESSFIREWALLS, "mail").as_ref());
-        assert!(items.iter().any(|item| item["kind"] == "NetNamespace" && item["egressIPs"] == json!(["10.0.200.3"])));
+        assert_eq!(
+            Some(&policy["spec"]["egress"]),
+            rules(store, &EGRESSFIREWALLS, "mail").as_ref()
+        );
+        assert!(items.iter().any(
+            |item| item["kind"] == "NetNamespace" && item["egressIPs"] == json!(["10.0.200.3"])
+        ));
     });
 }
 
@@ -91,8 +134,14 @@ fn all_egress_migrates_to_openshift_sdn() {
         let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
         let store = cluster.sim.store();
-        assert_eq!(names(&store.list(&NETNAMESPACES)), ["billing", "mail", "ticker"]);
-        assert!(rules(store, &EGRESSNETWORKPOLICIES, "mail").is_some() && store.list(&EGRESSFIREWALLS).is_empty());
+        assert_eq!(
+            names(&store.list(&NETNAMESPACES)),
+            ["billing", "mail", "ticker"]
+        );
+        assert!(
+            rules(store, &EGRESSNETWORKPOLICIES, "mail").is_some()
+                && store.list(&EGRESSFIREWALLS).is_empty()
+        );
     });
 }
 
@@ -126,15 +175,33 @@ fn lossy() -> ClusterShape {
 fn manually_recreated_egress_counts_as_migrated() {
     on_paused_time(async {
         let cluster = migrate("sdn-to-ovn", lossy(), json!({})).await;
-        assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["egress-differs".to_owned()]));
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::AtGates(vec!["egress-differs".to_owned()])
+        );
         let store = cluster.sim.store();
-        let was = store.get(&EGRESSNETWORKPOLICIES, Some("mail"), "default").expect("it is there until the migration is ended");
+        let was = store
+            .get(&EGRESSNETWORKPOLICIES, Some("mail"), "default")
+            .expect("it is there until the migration is ended");
         let metadata = json!({"name": "default", "namespace": "mail"});
-        store.create(&EGRESSFIREWALLS, json!({"metadata": metadata, "spec": was["spec"]})).expect("it is not there");
+        store
+            .create(
+                &EGRESSFIREWALLS,
+                json!({"metadata": metadata, "spec": was["spec"]}),
+            )
+            .expect("it is not there");
         let selector = json!({"matchLabels": {"kubernetes.io/metadata.name": "mail"}});
         let spec = json!({"egressIPs": ["10.0.200.3"], "namespaceSelector": selector});
-        store.create(&EGRESSIPS, json!({"metadata": {"name": "mail"}, "spec": spec})).expect("it is not there");
-        cluster.approve("egress-differs").await.expect("an open gate");
+        store
+            .create(
+                &EGRESSIPS,
+                json!({"metadata": {"name": "mail"}, "spec": spec}),
+            )
+            .expect("it is not there");
+        cluster
+            .approve("egress-differs")
+            .await
+            .expect("an open gate");
         let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
     });
@@ -145,9 +212,17 @@ fn manually_recreated_egress_counts_as_migrated() {
 fn accepted_egress_loss_is_listed_in_the_result() {
     on_paused_time(async {
         let cluster = migrate("sdn-to-ovn", lossy(), json!({})).await;
-        cluster.approve("egress-differs").await.expect("an open gate");
+        cluster
+            .approve("egress-differs")
+            .await
+            .expect("an open gate");
         let result = result(&cluster);
-        assert!(result.contains("not migrated, and accepted: mail no longer has an egress IP; it had 10.0.200.3"), "{result}");
+        assert!(
+            result.contains(
+                "not migrated, and accepted: mail no longer has an egress IP; it had 10.0.200.3"
+            ),
+            "{result}"
+        );
     });
 }
 
@@ -158,22 +233,54 @@ fn accepted_egress_loss_is_listed_in_the_result() {
 fn rejecting_the_gate_keeps_the_migration_open() {
     on_paused_time(async {
         let cluster = migrate("sdn-to-ovn", lossy(), json!({})).await;
-        cluster.send(Action::Reject { gate: "egress-differs".to_owned() }).expect("a journal").expect("an open gate");
+        cluster
+            .send(Action::Reject {
+                gate: "egress-differs".to_owned(),
+            })
+            .expect("a journal")
+            .expect("an open gate");
         cluster.resume(None).await.expect("the stage works");
-        assert!(matches!(cluster.ending(), RunOutcome::Failed(_)), "{:?}", cluster.ending());
+        assert!(
+            matches!(cluster.ending(), RunOutcome::Failed(_)),
+            "{:?}",
+            cluster.ending()
+        );
         let store = cluster.sim.store();
-        assert!(store.get(&NAMESPACES, None, "openshift-sdn").is_some() && !store.list(&EGRESSNETWORKPOLICIES).is_empty());
-        assert!(cluster.state().expect("it is on record").held.contains_key("network-migration"));
+        assert!(
+            store.get(&NAMESPACES, None, "openshift-sdn").is_some()
+                && !store.list(&EGRESSNETWORKPOLICIES).is_empty()
+        );
+        assert!(
+            cluster
+                .state()
+                .expect("it is on record")
+                .held
+                .contains_key("network-migration")
+        );
     });
 }
 
 /// A cluster on 4.14 whose nodes were prepared by hand.
 async fn prepared(egress: bool) -> TestCluster {
-    let shape = ClusterShape { egress, ..shape(CniPlugin::Sdn) }.with_version("4.14.20");
+    let shape = ClusterShape {
+        egress,
+        ..shape(CniPlugin::Sdn)
+    }
+    .with_version("4.14.20");
     let cluster = TestCluster::new("sdn-to-ovn", shape, Scenario::default());
-    let request = |operator: &mut Value| operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
-    cluster.sim.store().modify(&NETWORKS_OPERATOR, None, "cluster", request).expect("it is there");
-    cluster.sim.clock().sleep(Duration::from_secs(3 * 3600)).await;
+    let request = |operator: &mut Value| {
+        operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"})
+    };
+    cluster
+        .sim
+        .store()
+        .modify(&NETWORKS_OPERATOR, None, "cluster", request)
+        .expect("it is there");
+    cluster
+        .sim
+        .clock()
+        .sleep(Duration::from_secs(3 * 3600))
+        .await;
     cluster
 }
 
@@ -182,14 +289,34 @@ async fn prepared(egress: bool) -> TestCluster {
 fn moved_egress_ips_forbid_a_revert_and_are_compared_and_copied_on_adoption() {
     on_paused_time(async {
         let cluster = prepared(true).await;
-        let blockers = cluster.blockers(&json!({})).await.expect("a plan").join("\n");
-        assert!(blockers.contains("10.0.200.3") && blockers.contains("windlass adopt-procedure sdn-to-ovn"), "{blockers}");
-        cluster.start(&json!({"adopt": true}), &GATES.map(str::to_owned), None, None).await.expect("the stage works");
+        let blockers = cluster
+            .blockers(&json!({}))
+            .await
+            .expect("a plan")
+            .join("\n");
+        assert!(
+            blockers.contains("10.0.200.3")
+                && blockers.contains("windlass adopt-procedure sdn-to-ovn"),
+            "{blockers}"
+        );
+        cluster
+            .start(
+                &json!({"adopt": true}),
+                &GATES.map(str::to_owned),
+                None,
+                None,
+            )
+            .await
+            .expect("the stage works");
         cluster.approve("adopt").await.expect("an open gate");
         let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
         let items = copied(&result);
-        assert!(["EgressIP", "NetNamespace"].iter().all(|kind| items.iter().any(|item| item["kind"] == *kind)));
+        assert!(
+            ["EgressIP", "NetNamespace"]
+                .iter()
+                .all(|kind| items.iter().any(|item| item["kind"] == *kind))
+        );
     });
 }
 
@@ -197,12 +324,32 @@ fn moved_egress_ips_forbid_a_revert_and_are_compared_and_copied_on_adoption() {
 fn a_revert_is_offered_without_egress_ips_and_checked_again_after_the_gate() {
     on_paused_time(async {
         let cluster = prepared(false).await;
-        cluster.start(&json!({}), &GATES.map(str::to_owned), None, None).await.expect("the stage works");
-        assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["take-back-migration".to_owned()]));
-        let late = json!({"metadata": {"name": "late"}, "spec": {"egressIPs": ["10.0.200.9"], "namespaceSelector": {}}});
-        cluster.sim.store().create(&EGRESSIPS, late).expect("it is not there");
-        cluster.approve("take-back-migration").await.expect("an open gate");
-        assert!(cluster.last_failure().contains("10.0.200.9"), "{:?}", cluster.ending());
+        cluster
+            .start(&json!({}), &GATES.map(str::to_owned), None, None)
+            .await
+            .expect("the stage works");
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::AtGates(vec!["take-back-migration".to_owned()])
+        );
+        let late = json!({
+            "metadata": {"name": "late"},
+            "spec": {"egressIPs": ["10.0.200.9"], "namespaceSelector": {}},
+        });
+        cluster
+            .sim
+            .store()
+            .create(&EGRESSIPS, late)
+            .expect("it is not there");
+        cluster
+            .approve("take-back-migration")
+            .await
+            .expect("an open gate");
+        assert!(
+            cluster.last_failure().contains("10.0.200.9"),
+            "{:?}",
+            cluster.ending()
+        );
         assert_eq!(names(&cluster.sim.store().list(&EGRESSIPS)), ["late"]);
     });
 }
@@ -211,16 +358,45 @@ fn a_revert_is_offered_without_egress_ips_and_checked_again_after_the_gate() {
 #[test]
 fn egress_ips_that_no_node_may_host_are_not_called_migrated() {
     on_paused_time(async {
-        let shape = ClusterShape { platform: Platform::BareMetal, ..shape(CniPlugin::Ovn) };
+        let shape = ClusterShape {
+            platform: Platform::BareMetal,
+            ..shape(CniPlugin::Ovn)
+        };
         let cluster = migrate("ovn-to-sdn", shape.with_version("4.14.20"), json!({})).await;
         let warnings = report(&cluster).warnings.join("\n");
-        assert!(warnings.contains("egress IPs will not work after the switch: "), "{warnings}");
-        assert!(report(&cluster).ways.unwrap().live.join("\n").contains("a live rollback can stall"));
-        assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["egress-differs".to_owned()]), "{}", cluster.last_failure());
-        assert!(cluster.gate_text("egress-differs").contains("mail has the egress IP 10.0.200.3, but no node may host it"));
+        assert!(
+            warnings.contains("egress IPs will not work after the switch: "),
+            "{warnings}"
+        );
+        assert!(
+            report(&cluster)
+                .ways
+                .unwrap()
+                .live
+                .join("\n")
+                .contains("a live rollback can stall")
+        );
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::AtGates(vec!["egress-differs".to_owned()]),
+            "{}",
+            cluster.last_failure()
+        );
+        assert!(
+            cluster
+                .gate_text("egress-differs")
+                .contains("mail has the egress IP 10.0.200.3, but no node may host it")
+        );
         let assign = |host: &mut Value| host["egressCIDRs"] = json!(["10.0.200.0/24"]);
-        cluster.sim.store().modify(&HOSTSUBNETS, None, "worker-0", assign).expect("it is there");
-        cluster.approve("egress-differs").await.expect("an open gate");
+        cluster
+            .sim
+            .store()
+            .modify(&HOSTSUBNETS, None, "worker-0", assign)
+            .expect("it is there");
+        cluster
+            .approve("egress-differs")
+            .await
+            .expect("an open gate");
         assert!(result(&cluster).contains(ALL));
     });
 }
@@ -232,7 +408,16 @@ fn live_plan_lists_temporarily_disabled_features() {
         let plan = cluster.plan(&json!({"live": true})).await.expect("a plan");
         let warnings = plan.warnings.join("\n");
         assert_eq!(plan.blockers, [""; 0]);
-        assert!(warnings.contains("egress IPs are disabled until the live migration ends, in billing, mail"), "{warnings}");
-        assert!(warnings.contains("multicast is disabled") && !warnings.contains("preparation of the nodes"), "{warnings}");
+        assert!(
+            warnings.contains(
+                "egress IPs are disabled until the live migration ends, in billing, mail"
+            ),
+            "{warnings}"
+        );
+        assert!(
+            warnings.contains("multicast is disabled")
+                && !warnings.contains("preparation of the nodes"),
+            "{warnings}"
+        );
     });
 }

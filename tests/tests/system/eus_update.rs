@@ -1,35 +1,53 @@
-//! The EUS-to-EUS update on a simulated cluster, through crashes, repeats, failures and lost replies.
+//! The EUS-to-EUS update on a simulated cluster, through crashes, repeats, failures and lost
+//! replies.
 
 use serde_json::{Value, json};
 use windlass_sim::ClusterShape;
 use windlass_sim::store::resources;
 use windlass_tests::{
-    Hooks, Proof, TestCluster, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply,
-    repeat_every_activity,
+    Hooks, Proof, TestCluster, crash_at_every_append, crash_before_every_effect,
+    fail_every_activity, lose_every_reply, repeat_every_activity,
 };
 
-/// The smallest cluster that has everything: two pools beside `master`, health checks of both kinds, an acknowledgement after hop 1.
+/// The smallest cluster that has everything: two pools beside `master`, health checks of both
+/// kinds, an acknowledgement after hop 1.
 fn proof() -> Proof {
     Proof {
         workflow: "eus-update",
         input: json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14}),
-        approvals: ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"].map(str::to_owned).to_vec(),
-        shape: ClusterShape { node_health_checks: true, ..ClusterShape::default() },
+        approvals: [
+            "ack-hop-1",
+            "ack-hop-2",
+            "release-pool-infra",
+            "release-pool-worker",
+        ]
+        .map(str::to_owned)
+        .to_vec(),
+        shape: ClusterShape {
+            node_health_checks: true,
+            ..ClusterShape::default()
+        },
         hooks: Hooks::default(),
     }
 }
 
-/// The same with every option: a canary wave, windows, credentials, and concurrent deadline monitoring.
+/// The same with every option: a canary wave, windows, credentials, and concurrent deadline
+/// monitoring.
 fn proof_with_terms() -> Proof {
     let terms = json!({
-        "windows": {"zone": "Europe/Berlin", "slots": [{"days": ["mon", "tue", "wed"], "from": "00:00", "until": "24:00"}]},
+        "windows": {
+            "zone": "Europe/Berlin",
+            "slots": [{"days": ["mon", "tue", "wed"], "from": "00:00", "until": "24:00"}],
+        },
         "canary": {"waves": [{"name": "first", "select": {"percent": 25}}], "soak_minutes": 10},
         "credentials": {},
         "deadlines": true,
     });
     let mut proof = proof();
     proof.input["terms"] = terms;
-    proof.approvals.push("release-pool-workerpool-first".to_owned());
+    proof
+        .approvals
+        .push("release-pool-workerpool-first".to_owned());
     proof
 }
 
@@ -75,21 +93,44 @@ fn it_survives_the_loss_of_every_reply() {
 
 /// Asserts that the journal's pending reverts exactly match the cluster's unreverted changes.
 fn assert_changes_recorded(cluster: &TestCluster, what: &str) {
-    let held: Vec<String> = cluster.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
-    assert_eq!(held, temporary_changes(cluster), "{what}: held on record, and out on the cluster");
+    let held: Vec<String> = cluster
+        .state()
+        .map(|state| state.held.into_keys().collect())
+        .unwrap_or_default();
+    assert_eq!(
+        held,
+        temporary_changes(cluster),
+        "{what}: held on record, and out on the cluster"
+    );
 }
 
 fn temporary_changes(cluster: &TestCluster) -> Vec<String> {
     let store = cluster.sim.store();
-    let name = |object: &Value| object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+    let name = |object: &Value| {
+        object["metadata"]["name"]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned()
+    };
     let checks = store.list(&resources::MACHINEHEALTHCHECKS);
-    let checks = checks.iter().filter(|check| check["metadata"]["annotations"].get("cluster.x-k8s.io/paused").is_some());
+    let checks = checks.iter().filter(|check| {
+        check["metadata"]["annotations"]
+            .get("cluster.x-k8s.io/paused")
+            .is_some()
+    });
     let pools = store.list(&resources::MACHINECONFIGPOOLS);
     let pools = pools.iter().filter(|pool| pool["spec"]["paused"] == true);
     let checks = checks.map(|check| format!("machine-health-check/{}/paused", name(check)));
     let node_checks = store.list(&resources::NODEHEALTHCHECKS);
-    let requested = |check: &&Value| check["spec"]["pauseRequests"].as_array().is_some_and(|requests| !requests.is_empty());
+    let requested = |check: &&Value| {
+        check["spec"]["pauseRequests"]
+            .as_array()
+            .is_some_and(|requests| !requests.is_empty())
+    };
     let node_checks = node_checks.iter().map(|check| &**check).filter(requested);
     let node_checks = node_checks.map(|check| format!("node-health-check/{}/paused", name(check)));
-    checks.chain(node_checks).chain(pools.map(|pool| format!("pool/{}/paused", name(pool)))).collect()
+    checks
+        .chain(node_checks)
+        .chain(pools.map(|pool| format!("pool/{}/paused", name(pool))))
+        .collect()
 }

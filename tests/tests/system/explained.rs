@@ -5,13 +5,19 @@ use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, TimeZone, Utc};
 use serde_json::Value;
-use windlass_activities::update::control_plane::{AwaitControlPlane, ReadUpdateState, RequestUpdate};
+use windlass_activities::update::control_plane::{
+    AwaitControlPlane, ReadUpdateState, RequestUpdate,
+};
 use windlass_activities::update::pool::AwaitPool;
 use windlass_activities::update::release::Release;
 use windlass_cluster::{Cluster, Settings};
-use windlass_engine::{Activity, ActivityContext, Attempt, Clock, CommandId, RunId, Timestamp, TokioClock};
+use windlass_engine::{
+    Activity, ActivityContext, Attempt, Clock, CommandId, RunId, Timestamp, TokioClock,
+};
 use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
-use windlass_sim::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINES, NODES};
+use windlass_sim::store::resources::{
+    CLUSTEROPERATORS, CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINES, NODES,
+};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 
 /// The deadline for reporting a cause.
@@ -31,22 +37,51 @@ struct Harness {
 impl Harness {
     async fn new(world: Vec<WorldFault>) -> Self {
         let epoch = Utc.with_ymd_and_hms(2026, 3, 2, 6, 0, 0).unwrap();
-        let scenario = Scenario { world, ..Scenario::calm() };
+        let scenario = Scenario {
+            world,
+            ..Scenario::calm()
+        };
         // Health checks deleting the machines of unreachable nodes would be a different scenario.
-        let shape = ClusterShape { health_check_minutes: None, ..ClusterShape::default() };
+        let shape = ClusterShape {
+            health_check_minutes: None,
+            ..ClusterShape::default()
+        };
         let sim = Sim::start(shape, scenario, SimClock::new(epoch, 1.0)).unwrap();
         let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from(epoch)));
         let client = kube::Client::new(sim.service(), "default");
-        let cluster = Arc::new(Cluster::from_client(client, Settings::simulated(clock.clone())).await.unwrap());
-        Self { sim, clock, cluster, reported: ProgressLog::default() }
+        let cluster = Arc::new(
+            Cluster::from_client(client, Settings::simulated(clock.clone()))
+                .await
+                .unwrap(),
+        );
+        Self {
+            sim,
+            clock,
+            cluster,
+            reported: ProgressLog::default(),
+        }
     }
 
     fn context(&self) -> ActivityContext<Cluster> {
         let reported = self.reported.clone();
         let clock = self.clock.clone();
-        let note = move |text: String| reported.lock().unwrap().push((clock.now().to_datetime(), text));
-        let attempt = Attempt { run: RunId::from_bytes([7; 16]), command: CommandId(0), number: 1 };
-        ActivityContext::new(self.cluster.clone(), attempt, self.clock.clone(), Arc::new(note))
+        let note = move |text: String| {
+            reported
+                .lock()
+                .unwrap()
+                .push((clock.now().to_datetime(), text))
+        };
+        let attempt = Attempt {
+            run: RunId::from_bytes([7; 16]),
+            command: CommandId(0),
+            number: 1,
+        };
+        ActivityContext::new(
+            self.cluster.clone(),
+            attempt,
+            self.clock.clone(),
+            Arc::new(note),
+        )
     }
 
     /// When `fact` first held, and when a message or failure first contained `says`.
@@ -58,7 +93,10 @@ impl Harness {
     ) -> (DateTime<Utc>, DateTime<Utc>) {
         let running = async {
             if let Err(error) = wait.run(self.context()).await {
-                self.reported.lock().unwrap().push((self.clock.now().to_datetime(), error.message));
+                self.reported
+                    .lock()
+                    .unwrap()
+                    .push((self.clock.now().to_datetime(), error.message));
             }
             std::future::pending::<()>().await;
         };
@@ -66,7 +104,13 @@ impl Harness {
             let mut since = None;
             loop {
                 since = since.or_else(|| fact(&self.sim).then(|| self.clock.now().to_datetime()));
-                let output = self.reported.lock().unwrap().iter().find(|(_, text)| text.contains(expected)).map(|(at, _)| *at);
+                let output = self
+                    .reported
+                    .lock()
+                    .unwrap()
+                    .iter()
+                    .find(|(_, text)| text.contains(expected))
+                    .map(|(at, _)| *at);
                 if let (Some(since), Some(output)) = (since, output) {
                     return (since, output);
                 }
@@ -86,25 +130,57 @@ impl Harness {
 
 fn check_times((visible, reported): (DateTime<Utc>, DateTime<Utc>), expected: &str) {
     let late = reported - visible;
-    assert!(late <= SOON, "{expected:?} was visible at {visible} and told at {reported}");
+    assert!(
+        late <= SOON,
+        "{expected:?} was visible at {visible} and told at {reported}"
+    );
     // A report long before the fact would be a guess.
-    assert!(late >= TimeDelta::seconds(-10), "{expected:?} was told at {reported}, before it was visible at {visible}");
+    assert!(
+        late >= TimeDelta::seconds(-10),
+        "{expected:?} was told at {reported}, before it was visible at {visible}"
+    );
 }
 
 fn paused(scenario: impl Future<Output = ()>) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .start_paused(true)
+        .build()
+        .unwrap();
     runtime.block_on(scenario);
 }
 
 /// A pool that rolls out because a machine config was added, while something else goes wrong.
 fn rolling(faults: &[WorldFault], fact: impl Fn(&Sim) -> bool, expected: &str) {
     paused(async {
-        let mut world = vec![WorldFault::MachineConfigAdded { when: after(2.0), pool: "worker".into() }];
+        let mut world = vec![WorldFault::MachineConfigAdded {
+            when: after(2.0),
+            pool: "worker".into(),
+        }];
         world.extend_from_slice(faults);
         let harness = Harness::new(world).await;
-        let was = harness.sim.store().get(&MACHINECONFIGPOOLS, None, "worker").unwrap();
-        let was = was["spec"]["configuration"]["name"].as_str().unwrap().into();
-        check_times(harness.watch(AwaitPool { pool: "worker".into(), was: Some(was) }, &fact, expected).await, expected);
+        let was = harness
+            .sim
+            .store()
+            .get(&MACHINECONFIGPOOLS, None, "worker")
+            .unwrap();
+        let was = was["spec"]["configuration"]["name"]
+            .as_str()
+            .unwrap()
+            .into();
+        check_times(
+            harness
+                .watch(
+                    AwaitPool {
+                        pool: "worker".into(),
+                        was: Some(was),
+                    },
+                    &fact,
+                    expected,
+                )
+                .await,
+            expected,
+        );
     });
 }
 
@@ -114,31 +190,62 @@ fn updating(fault: WorldFault, fact: impl Fn(&Sim) -> bool, expected: &str) {
         let harness = Harness::new(vec![fault]).await;
         let document = harness.sim.update_document("eus-4.18");
         let nodes = document["nodes"].as_array().unwrap();
-        let node =
-            nodes.iter().find(|node| node["version"].as_str().is_some_and(|version| version.starts_with("4.17."))).unwrap();
+        let node = nodes
+            .iter()
+            .find(|node| {
+                node["version"]
+                    .as_str()
+                    .is_some_and(|version| version.starts_with("4.17."))
+            })
+            .unwrap();
         let version = node["version"].as_str().unwrap().parse().unwrap();
-        let release = Release { version, image: node["payload"].as_str().unwrap().to_owned() };
+        let release = Release {
+            version,
+            image: node["payload"].as_str().unwrap().to_owned(),
+        };
         let seen = ReadUpdateState {}.run(harness.context()).await.unwrap();
-        let request = RequestUpdate { release: release.clone(), seen, accepted_risks: Vec::new() };
+        let request = RequestUpdate {
+            release: release.clone(),
+            seen,
+            accepted_risks: Vec::new(),
+        };
         request.run(harness.context()).await.unwrap();
-        check_times(harness.watch(AwaitControlPlane { release }, &fact, expected).await, expected);
+        check_times(
+            harness
+                .watch(AwaitControlPlane { release }, &fact, expected)
+                .await,
+            expected,
+        );
     });
 }
 
 fn after(minutes: f64) -> When {
-    When { after_minutes: minutes, ..When::default() }
+    When {
+        after_minutes: minutes,
+        ..When::default()
+    }
 }
 
 fn during(minutes: f64) -> When {
-    When { update: Some(1), after_minutes: minutes, ..When::default() }
+    When {
+        update: Some(1),
+        after_minutes: minutes,
+        ..When::default()
+    }
 }
 
 fn nodes(sim: &Sim) -> Vec<Value> {
-    sim.store().list(&NODES).iter().map(|node| Value::clone(node)).collect()
+    sim.store()
+        .list(&NODES)
+        .iter()
+        .map(|node| Value::clone(node))
+        .collect()
 }
 
 fn annotation<'a>(node: &'a Value, key: &str) -> &'a str {
-    node["metadata"]["annotations"][format!("machineconfiguration.openshift.io/{key}")].as_str().unwrap_or_default()
+    node["metadata"]["annotations"][format!("machineconfiguration.openshift.io/{key}")]
+        .as_str()
+        .unwrap_or_default()
 }
 
 fn is_draining(node: &Value) -> bool {
@@ -149,45 +256,83 @@ fn is_draining(node: &Value) -> bool {
 /// Whether an object's condition has had this status for `minutes`.
 fn lasts(object: &Value, kind: &str, status: &str, minutes: i64, sim: &Sim) -> bool {
     let conditions = object["status"]["conditions"].as_array().unwrap();
-    let condition = conditions.iter().find(|condition| condition["type"] == kind && condition["status"] == status);
-    let since = condition.and_then(|condition| condition["lastTransitionTime"].as_str()?.parse::<DateTime<Utc>>().ok());
+    let condition = conditions
+        .iter()
+        .find(|condition| condition["type"] == kind && condition["status"] == status);
+    let since = condition.and_then(|condition| {
+        condition["lastTransitionTime"]
+            .as_str()?
+            .parse::<DateTime<Utc>>()
+            .ok()
+    });
     since.is_some_and(|since| sim.clock().now() - since >= TimeDelta::minutes(minutes))
 }
 
 #[test]
 fn a_drain_that_a_budget_blocks() {
-    let fault = WorldFault::DrainBlocked { when: after(0.0), node: "worker/0".into(), minutes: None };
+    let fault = WorldFault::DrainBlocked {
+        when: after(0.0),
+        node: "worker/0".into(),
+        minutes: None,
+    };
     rolling(
         &[fault],
-        |sim| nodes(sim).iter().any(|node| node["metadata"]["name"] == "worker-0" && is_draining(node)),
+        |sim| {
+            nodes(sim)
+                .iter()
+                .any(|node| node["metadata"]["name"] == "worker-0" && is_draining(node))
+        },
         "does not drain: ",
     );
 }
 
 #[test]
 fn a_node_that_does_not_come_back() {
-    let fault = WorldFault::NodeStuck { when: after(0.0), node: "worker/0".into(), minutes: None };
+    let fault = WorldFault::NodeStuck {
+        when: after(0.0),
+        node: "worker/0".into(),
+        minutes: None,
+    };
     let lost = |sim: &Sim| {
-        nodes(sim).iter().any(|node| lasts(node, "Ready", "Unknown", 20, sim) || lasts(node, "Ready", "False", 20, sim))
+        nodes(sim).iter().any(|node| {
+            lasts(node, "Ready", "Unknown", 20, sim) || lasts(node, "Ready", "False", 20, sim)
+        })
     };
     rolling(&[fault], lost, "has not come back");
 }
 
 #[test]
 fn an_external_cordon() {
-    let fault = WorldFault::NodeCordoned { when: after(3.0), node: "worker/2".into(), minutes: None };
-    let cordoned =
-        |sim: &Sim| nodes(sim).iter().any(|node| node["metadata"]["name"] == "worker-2" && node["spec"]["unschedulable"] == true);
-    rolling(&[fault], cordoned, "node worker-2 is cordoned, and not by the update");
+    let fault = WorldFault::NodeCordoned {
+        when: after(3.0),
+        node: "worker/2".into(),
+        minutes: None,
+    };
+    let cordoned = |sim: &Sim| {
+        nodes(sim).iter().any(|node| {
+            node["metadata"]["name"] == "worker-2" && node["spec"]["unschedulable"] == true
+        })
+    };
+    rolling(
+        &[fault],
+        cordoned,
+        "node worker-2 is cordoned, and not by the update",
+    );
 }
 
 #[test]
 fn a_pod_stuck_terminating() {
-    let fault = WorldFault::PodStuck { when: after(0.0), node: "worker/0".into(), minutes: None };
+    let fault = WorldFault::PodStuck {
+        when: after(0.0),
+        node: "worker/0".into(),
+        minutes: None,
+    };
     let stuck = |sim: &Sim| {
         let pods = sim.store().list(&windlass_sim::store::resources::PODS);
         pods.iter().any(|pod| {
-            let ends = pod["metadata"]["deletionTimestamp"].as_str().and_then(|at| at.parse::<DateTime<Utc>>().ok());
+            let ends = pod["metadata"]["deletionTimestamp"]
+                .as_str()
+                .and_then(|at| at.parse::<DateTime<Utc>>().ok());
             ends.is_some_and(|ends| sim.clock().now() - ends >= TimeDelta::minutes(5))
         })
     };
@@ -196,17 +341,32 @@ fn a_pod_stuck_terminating() {
 
 #[test]
 fn a_machine_that_is_deleted() {
-    let fault = WorldFault::MachineDeleted { when: after(4.0), node: "worker/0".into() };
-    let deleted =
-        |sim: &Sim| sim.store().list(&MACHINES).iter().any(|machine| !machine["metadata"]["deletionTimestamp"].is_null());
+    let fault = WorldFault::MachineDeleted {
+        when: after(4.0),
+        node: "worker/0".into(),
+    };
+    let deleted = |sim: &Sim| {
+        sim.store()
+            .list(&MACHINES)
+            .iter()
+            .any(|machine| !machine["metadata"]["deletionTimestamp"].is_null())
+    };
     rolling(&[fault], deleted, "is being deleted");
 }
 
 #[test]
 fn a_pool_that_is_degraded_with_the_nodes_own_reason() {
-    let fault =
-        WorldFault::PoolDegraded { when: after(3.0), pool: "worker".into(), reason: "disk is on fire".into(), minutes: None };
-    let degraded = |sim: &Sim| nodes(sim).iter().any(|node| annotation(node, "state") == "Degraded");
+    let fault = WorldFault::PoolDegraded {
+        when: after(3.0),
+        pool: "worker".into(),
+        reason: "disk is on fire".into(),
+        minutes: None,
+    };
+    let degraded = |sim: &Sim| {
+        nodes(sim)
+            .iter()
+            .any(|node| annotation(node, "state") == "Degraded")
+    };
     rolling(&[fault], degraded, "disk is on fire");
 }
 
@@ -220,35 +380,64 @@ fn an_operator_that_stays_degraded() {
         minutes: None,
     };
     let degraded = |sim: &Sim| {
-        let operator = sim.store().get(&CLUSTEROPERATORS, None, "monitoring").unwrap();
+        let operator = sim
+            .store()
+            .get(&CLUSTEROPERATORS, None, "monitoring")
+            .unwrap();
         lasts(&operator, "Degraded", "True", 5, sim)
     };
-    rolling(&[fault], degraded, "slow: operator monitoring is degraded: ");
+    rolling(
+        &[fault],
+        degraded,
+        "slow: operator monitoring is degraded: ",
+    );
 }
 
 #[test]
 fn an_update_that_is_refused() {
-    let fault =
-        WorldFault::UpdateRefused { when: after(0.0), reason: PayloadFailure::RetrievePayload, version: None, minutes: None };
+    let fault = WorldFault::UpdateRefused {
+        when: after(0.0),
+        reason: PayloadFailure::RetrievePayload,
+        version: None,
+        minutes: None,
+    };
     let refused = |sim: &Sim| {
         let version = sim.store().get(&CLUSTERVERSIONS, None, "version").unwrap();
         lasts(&version, "ReleaseAccepted", "False", 0, sim)
     };
-    updating(fault, refused, "the update is not accepted yet, the cluster is retrying: ");
+    updating(
+        fault,
+        refused,
+        "the update is not accepted yet, the cluster is retrying: ",
+    );
 }
 
 #[test]
 fn a_stalled_update() {
-    let fault = WorldFault::OperatorSlow { when: during(0.0), operator: "kube-apiserver".into(), minutes: 400.0 };
+    let fault = WorldFault::OperatorSlow {
+        when: during(0.0),
+        operator: "kube-apiserver".into(),
+        minutes: 400.0,
+    };
     let mut last = (String::new(), DateTime::<Utc>::MIN_UTC);
     let last = std::cell::RefCell::new(&mut last);
     let still = |sim: &Sim| {
         let version = sim.store().get(&CLUSTERVERSIONS, None, "version").unwrap();
         let conditions = version["status"]["conditions"].as_array().unwrap();
-        let reported = conditions.iter().find(|condition| condition["type"] == "Progressing" && condition["status"] == "True");
+        let reported = conditions
+            .iter()
+            .find(|condition| condition["type"] == "Progressing" && condition["status"] == "True");
         let operators = sim.store().list(&CLUSTEROPERATORS);
-        let versions: Vec<String> = operators.iter().map(|operator| operator["status"]["versions"].to_string()).collect();
-        let reported = format!("{} {versions:?}", reported.map(|reported| reported["message"].to_string()).unwrap_or_default());
+        let versions: Vec<String> = operators
+            .iter()
+            .map(|operator| operator["status"]["versions"].to_string())
+            .collect();
+        let reported = format!(
+            "{} {versions:?}",
+            reported
+                .map(|reported| reported["message"].to_string())
+                .unwrap_or_default()
+        );
         let mut last = last.borrow_mut();
         if last.0 != reported {
             **last = (reported, sim.clock().now());
@@ -260,29 +449,60 @@ fn a_stalled_update() {
 
 #[test]
 fn a_master_that_is_rebooted_twice() {
-    let fault = WorldFault::NodeRebootsTwice { when: during(0.0), node: "master/0".into() };
-    let twice = |sim: &Sim| sim.reboot_counts().get("master-0").copied().unwrap_or_default() > 1;
+    let fault = WorldFault::NodeRebootsTwice {
+        when: during(0.0),
+        node: "master/0".into(),
+    };
+    let twice = |sim: &Sim| {
+        sim.reboot_counts()
+            .get("master-0")
+            .copied()
+            .unwrap_or_default()
+            > 1
+    };
     updating(fault, twice, "was rebooted 2 times");
 }
 
 #[test]
 fn an_external_uncordon_of_a_draining_node() {
     // A stuck pod keeps the drain open long enough to be interfered with.
-    let stuck = WorldFault::PodStuck { when: after(0.0), node: "worker/0".into(), minutes: None };
-    let uncordoned = WorldFault::NodeUncordoned { when: after(6.0), node: "worker/0".into() };
-    let free = |sim: &Sim| {
-        nodes(sim).iter().any(|node| is_draining(node) && node["spec"]["unschedulable"] != true && after_minutes(sim, 6))
+    let stuck = WorldFault::PodStuck {
+        when: after(0.0),
+        node: "worker/0".into(),
+        minutes: None,
     };
-    rolling(&[stuck, uncordoned], free, "was uncordoned during its drain");
+    let uncordoned = WorldFault::NodeUncordoned {
+        when: after(6.0),
+        node: "worker/0".into(),
+    };
+    let free = |sim: &Sim| {
+        nodes(sim).iter().any(|node| {
+            is_draining(node) && node["spec"]["unschedulable"] != true && after_minutes(sim, 6)
+        })
+    };
+    rolling(
+        &[stuck, uncordoned],
+        free,
+        "was uncordoned during its drain",
+    );
 }
 
 #[test]
 fn a_machine_config_that_is_added_during_the_update() {
-    let fault = WorldFault::MachineConfigAdded { when: during(55.0), pool: "master".into() };
+    let fault = WorldFault::MachineConfigAdded {
+        when: during(55.0),
+        pool: "master".into(),
+    };
     let seen = std::cell::RefCell::new(Vec::<String>::new());
     let moved = |sim: &Sim| {
-        let pool = sim.store().get(&MACHINECONFIGPOOLS, None, "master").unwrap();
-        let target = pool["spec"]["configuration"]["name"].as_str().unwrap().to_owned();
+        let pool = sim
+            .store()
+            .get(&MACHINECONFIGPOOLS, None, "master")
+            .unwrap();
+        let target = pool["spec"]["configuration"]["name"]
+            .as_str()
+            .unwrap()
+            .to_owned();
         let mut seen = seen.borrow_mut();
         if seen.last() != Some(&target) {
             seen.push(target);

@@ -1,4 +1,5 @@
-//! Every simulated hazard must be detected: by a preflight check, or by a wait's message within a minute of becoming visible.
+//! Every simulated hazard must be detected: by a preflight check, or by a wait's message within a
+//! minute of becoming visible.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +12,14 @@ use windlass_cluster::{Cluster, Settings};
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, Json, Registry, RunId, Timestamp, TokioClock, Until,
-    Update, Worker, WorkerOptions,
+    Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, Json, Registry, RunId,
+    Timestamp, TokioClock, Until, Update, Worker, WorkerOptions,
 };
 use windlass_sim::hazards::{self, Hazard};
 use windlass_sim::store::ResourceType;
-use windlass_sim::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, MACHINECONFIGS, MACHINES, NODES, PODS};
+use windlass_sim::store::resources::{
+    CLUSTEROPERATORS, CLUSTERVERSIONS, MACHINECONFIGS, MACHINES, NODES, PODS,
+};
 use windlass_sim::{ClusterShape, Sim, SimClock};
 
 /// How a hazard is detected.
@@ -35,35 +38,96 @@ use Detector::{Check, NoWay, Way, Words};
 
 /// The detector for each hazard.
 const TABLE: &[(u8, Detector)] = &[
-    (1, Words(&["node worker-0 does not drain", "PDB legacy/till-worker-0"], |sim| drains(sim, "worker-0"))),
+    (
+        1,
+        Words(
+            &["node worker-0 does not drain", "PDB legacy/till-worker-0"],
+            |sim| drains(sim, "worker-0"),
+        ),
+    ),
     (2, Check("budgets", "image-registry-extra")),
     (3, Check("nodes", "worker-1")),
     (4, Check("cordons", "worker-1")),
-    (5, Check("certificates", "kube-apiserver-to-kubelet-signer expires in")),
-    (6, Words(&["node master-0", "was rebooted 2 times"], |sim| rebooted(sim, "master-0", 2))),
-    (7, Words(&["node worker-0 is not ready"], |sim| is_down(sim, "worker-0"))),
+    (
+        5,
+        Check(
+            "certificates",
+            "kube-apiserver-to-kubelet-signer expires in",
+        ),
+    ),
+    (
+        6,
+        Words(&["node master-0", "was rebooted 2 times"], |sim| {
+            rebooted(sim, "master-0", 2)
+        }),
+    ),
+    (
+        7,
+        Words(&["node worker-0 is not ready"], |sim| {
+            is_down(sim, "worker-0")
+        }),
+    ),
     (8, Check("images", "master-1")),
     (9, Check("signing-requests", "csr-worker-1")),
     (10, Check("nodes", "worker-1")),
     (11, Check("cordons", "worker-0")),
     (12, Check("nodes", "gpu-0 is in several custom pools")),
-    (13, Words(&["pool master has changed its target again", "99-master-added"], |sim| has_config(sim, "99-master-added"))),
+    (
+        13,
+        Words(
+            &[
+                "pool master has changed its target again",
+                "99-master-added",
+            ],
+            |sim| has_config(sim, "99-master-added"),
+        ),
+    ),
     (
         14,
         Words(&["is being deleted (node worker-1)"], |sim| {
-            any(sim, &MACHINES, |m| m["metadata"]["deletionTimestamp"].is_string())
+            any(sim, &MACHINES, |m| {
+                m["metadata"]["deletionTimestamp"].is_string()
+            })
         }),
     ),
-    (15, Words(&["node worker-0", "legacy/ledger-worker-0"], |sim| is_overdue(sim, "ledger-worker-0"))),
-    (18, Words(&["node worker-0 was uncordoned during its drain"], |sim| is_uncordoned(sim, "worker-0"))),
+    (
+        15,
+        Words(&["node worker-0", "legacy/ledger-worker-0"], |sim| {
+            is_overdue(sim, "ledger-worker-0")
+        }),
+    ),
+    (
+        18,
+        Words(&["node worker-0 was uncordoned during its drain"], |sim| {
+            is_uncordoned(sim, "worker-0")
+        }),
+    ),
     (19, Check("removed-apis", "nightly")),
     (20, Check("upgradeable", "IncompatibleOperatorsInstalled")),
     (21, NoWay("there is no update path")),
     (22, Way(&["4.17.11", "4.18.5"])),
-    (23, Words(&["the update is not accepted yet"], |sim| version_says(sim, "ReleaseAccepted", "False"))),
-    (25, Words(&["waiting on kube-apiserver"], |sim| version_waits(sim, "waiting on kube-apiserver"))),
-    (26, Words(&["operator image-registry is degraded"], |sim| is_degraded_long(sim, "image-registry"))),
-    (27, Check("upgradeable", "KubeletMinorVersionUnsupportedNextUpgrade")),
+    (
+        23,
+        Words(&["the update is not accepted yet"], |sim| {
+            version_says(sim, "ReleaseAccepted", "False")
+        }),
+    ),
+    (
+        25,
+        Words(&["waiting on kube-apiserver"], |sim| {
+            version_waits(sim, "waiting on kube-apiserver")
+        }),
+    ),
+    (
+        26,
+        Words(&["operator image-registry is degraded"], |sim| {
+            is_degraded_long(sim, "image-registry")
+        }),
+    ),
+    (
+        27,
+        Check("upgradeable", "KubeletMinorVersionUnsupportedNextUpgrade"),
+    ),
     (28, Check("pools", "pool worker is moving to")),
     (29, Check("upgradeable", "MissingUpgradeableAnnotation")),
     (30, Check("upgradeable", "ClusterVersionOverridesSet")),
@@ -74,40 +138,65 @@ const TABLE: &[(u8, Detector)] = &[
 ];
 
 fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
-    object["status"]["conditions"].as_array()?.iter().find(|condition| condition["type"] == kind)
+    object["status"]["conditions"]
+        .as_array()?
+        .iter()
+        .find(|condition| condition["type"] == kind)
 }
 
 fn any(sim: &Sim, resource: &ResourceType, verify: fn(&Value) -> bool) -> bool {
-    sim.store().list(resource).iter().any(|object| verify(object))
+    sim.store()
+        .list(resource)
+        .iter()
+        .any(|object| verify(object))
 }
 
 fn drains(sim: &Sim, node: &str) -> bool {
-    let Some(node) = sim.store().get(&NODES, None, node) else { return false };
-    let annotation = |key: &str| node["metadata"]["annotations"][format!("machineconfiguration.openshift.io/{key}")].clone();
+    let Some(node) = sim.store().get(&NODES, None, node) else {
+        return false;
+    };
+    let annotation = |key: &str| {
+        node["metadata"]["annotations"][format!("machineconfiguration.openshift.io/{key}")].clone()
+    };
     let requested = annotation("desiredDrain");
-    requested.as_str().is_some_and(|requested| requested.starts_with("drain-")) && requested != annotation("lastAppliedDrain")
+    requested
+        .as_str()
+        .is_some_and(|requested| requested.starts_with("drain-"))
+        && requested != annotation("lastAppliedDrain")
 }
 
 fn rebooted(sim: &Sim, node: &str, times: usize) -> bool {
-    sim.reboot_counts().get(node).is_some_and(|count| *count >= times)
+    sim.reboot_counts()
+        .get(node)
+        .is_some_and(|count| *count >= times)
 }
 
 fn is_down(sim: &Sim, node: &str) -> bool {
     let node = sim.store().get(&NODES, None, node);
-    node.is_some_and(|node| condition(&node, "Ready").is_some_and(|ready| ready["status"] == "Unknown"))
+    node.is_some_and(|node| {
+        condition(&node, "Ready").is_some_and(|ready| ready["status"] == "Unknown")
+    })
 }
 
 fn has_config(sim: &Sim, prefix: &str) -> bool {
     let configs = sim.store().list(&MACHINECONFIGS);
-    configs.iter().any(|config| config["metadata"]["name"].as_str().is_some_and(|name| name.starts_with(prefix)))
+    configs.iter().any(|config| {
+        config["metadata"]["name"]
+            .as_str()
+            .is_some_and(|name| name.starts_with(prefix))
+    })
 }
 
 /// Whether a pod's termination is five minutes overdue, which counts as stuck.
 fn is_overdue(sim: &Sim, prefix: &str) -> bool {
     let now = sim.clock().now();
     sim.store().list(&PODS).iter().any(|pod| {
-        let end = pod["metadata"]["deletionTimestamp"].as_str().and_then(|end| DateTime::parse_from_rfc3339(end).ok());
-        let ours = pod["metadata"]["name"].as_str().is_some_and(|name| name.starts_with(prefix));
+        let end = pod["metadata"]["deletionTimestamp"]
+            .as_str()
+            .and_then(|end| DateTime::parse_from_rfc3339(end).ok());
+        let ours = pod["metadata"]["name"]
+            .as_str()
+            .is_some_and(|name| name.starts_with(prefix));
         ours && end.is_some_and(|end| now - end.to_utc() > TimeDelta::minutes(5))
     })
 }
@@ -115,31 +204,54 @@ fn is_overdue(sim: &Sim, prefix: &str) -> bool {
 /// Whether an operator has been degraded for five minutes, which is no longer transient.
 fn is_degraded_long(sim: &Sim, operator: &str) -> bool {
     let operator = sim.store().get(&CLUSTEROPERATORS, None, operator);
-    let degraded =
-        operator.as_ref().and_then(|operator| condition(operator, "Degraded")).filter(|output| output["status"] == "True");
-    let since = degraded.and_then(|output| DateTime::parse_from_rfc3339(output["lastTransitionTime"].as_str()?).ok());
+    let degraded = operator
+        .as_ref()
+        .and_then(|operator| condition(operator, "Degraded"))
+        .filter(|output| output["status"] == "True");
+    let since = degraded.and_then(|output| {
+        DateTime::parse_from_rfc3339(output["lastTransitionTime"].as_str()?).ok()
+    });
     since.is_some_and(|since| sim.clock().now() - since.to_utc() > TimeDelta::minutes(5))
 }
 
 /// Whether a partly drained node is schedulable.
 fn is_uncordoned(sim: &Sim, node: &str) -> bool {
-    let open = sim.store().get(&NODES, None, node).is_some_and(|node| node["spec"]["unschedulable"] != true);
+    let open = sim
+        .store()
+        .get(&NODES, None, node)
+        .is_some_and(|node| node["spec"]["unschedulable"] != true);
     let applications = |pod: &Value| {
-        pod["spec"]["nodeName"] == node && pod["metadata"]["namespace"].as_str().is_some_and(|ns| ns.starts_with("shop-"))
+        pod["spec"]["nodeName"] == node
+            && pod["metadata"]["namespace"]
+                .as_str()
+                .is_some_and(|ns| ns.starts_with("shop-"))
     };
     // Every node starts with eight.
-    open && drains(sim, node) && sim.store().list(&PODS).iter().filter(|pod| applications(pod)).count() < 4
+    open && drains(sim, node)
+        && sim
+            .store()
+            .list(&PODS)
+            .iter()
+            .filter(|pod| applications(pod))
+            .count()
+            < 4
 }
 
 fn version_says(sim: &Sim, kind: &str, status: &str) -> bool {
     let version = sim.store().get(&CLUSTERVERSIONS, None, "version");
-    version.is_some_and(|version| condition(&version, kind).is_some_and(|output| output["status"] == status))
+    version.is_some_and(|version| {
+        condition(&version, kind).is_some_and(|output| output["status"] == status)
+    })
 }
 
 fn version_waits(sim: &Sim, part: &str) -> bool {
     let version = sim.store().get(&CLUSTERVERSIONS, None, "version");
-    let output = version.as_ref().and_then(|version| condition(version, "Progressing"));
-    output.and_then(|output| output["message"].as_str()).is_some_and(|message| message.contains(part))
+    let output = version
+        .as_ref()
+        .and_then(|version| condition(version, "Progressing"));
+    output
+        .and_then(|output| output["message"].as_str())
+        .is_some_and(|message| message.contains(part))
 }
 
 /// The age of pre-existing faults when the preflight runs.
@@ -162,33 +274,81 @@ impl Harness {
     async fn set(hazard: &Hazard) -> Self {
         let mut shape = ClusterShape::default();
         (hazard.apply)(&mut shape);
-        let scenario = (hazard.scenario)().resolved(&shape).expect("names of this cluster");
+        let scenario = (hazard.scenario)()
+            .resolved(&shape)
+            .expect("names of this cluster");
         let epoch = DateTime::from_timestamp(1_762_156_800, 0).unwrap_or_default();
-        let sim = Arc::new(Sim::start(shape, scenario, SimClock::new(epoch, 1.0)).expect("a shape that can be built"));
+        let sim = Arc::new(
+            Sim::start(shape, scenario, SimClock::new(epoch, 1.0))
+                .expect("a shape that can be built"),
+        );
         let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from(epoch)));
         let client = kube::Client::new(sim.service(), "default");
-        let cluster = Cluster::from_client(client, Settings::simulated(clock.clone())).await.expect("a cluster that answers");
+        let cluster = Cluster::from_client(client, Settings::simulated(clock.clone()))
+            .await
+            .expect("a cluster that answers");
         sim.clock().sleep(SETTLING).await;
-        Self { sim, cluster: Arc::new(cluster), clock }
+        Self {
+            sim,
+            cluster: Arc::new(cluster),
+            clock,
+        }
     }
 
-    async fn look<A: Activity<World = Cluster>>(&self, input: Value) -> Result<A::Output, ActivityError> {
+    async fn look<A: Activity<World = Cluster>>(
+        &self,
+        input: Value,
+    ) -> Result<A::Output, ActivityError> {
         let activity: A = serde_json::from_value(input).expect("an input");
-        let attempt = Attempt { run: RunId::from_bytes([0; 16]), command: CommandId(0), number: 1 };
-        activity.run(ActivityContext::new(self.cluster.clone(), attempt, self.clock.clone(), Arc::new(|_| {}))).await
+        let attempt = Attempt {
+            run: RunId::from_bytes([0; 16]),
+            command: CommandId(0),
+            number: 1,
+        };
+        activity
+            .run(ActivityContext::new(
+                self.cluster.clone(),
+                attempt,
+                self.clock.clone(),
+                Arc::new(|_| {}),
+            ))
+            .await
     }
 
-    /// Drives an update until the message appears. Returns its delay after the hazard became visible, or else the actual messages.
-    async fn time_to_report(&self, parts: &[&str], visible: fn(&Sim) -> bool) -> Result<Duration, String> {
+    /// Drives an update until the message appears. Returns its delay after the hazard became
+    /// visible, or else the actual messages.
+    async fn time_to_report(
+        &self,
+        parts: &[&str],
+        visible: fn(&Sim) -> bool,
+    ) -> Result<Duration, String> {
         let registry = windlass_workflows::register(Registry::new(), &self.cluster);
-        let options = WorkerOptions { until: Until::Ended, ..WorkerOptions::default() };
-        let revision = registry.revision("eus-update").expect("the workflow is registered");
-        let worker = Worker::new(Box::new(MemoryJournal::new()), registry, self.clock.clone(), options);
+        let options = WorkerOptions {
+            until: Until::Ended,
+            ..WorkerOptions::default()
+        };
+        let revision = registry
+            .revision("eus-update")
+            .expect("the workflow is registered");
+        let worker = Worker::new(
+            Box::new(MemoryJournal::new()),
+            registry,
+            self.clock.clone(),
+            options,
+        );
         let handle = worker.handle();
         let mut updates = handle.watch();
         let working = tokio::spawn(worker.run());
-        let input = Json::of(&json!({ "channel": "eus-4.18", "target": "4.18", "pause_days": 14 })).expect("an input");
-        let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"].map(str::to_owned).to_vec();
+        let input = Json::of(&json!({ "channel": "eus-4.18", "target": "4.18", "pause_days": 14 }))
+            .expect("an input");
+        let approvals = [
+            "ack-hop-1",
+            "ack-hop-2",
+            "release-pool-infra",
+            "release-pool-worker",
+        ]
+        .map(str::to_owned)
+        .to_vec();
         let what = Action::Start {
             workflow: "eus-update".to_owned(),
             revision,
@@ -199,11 +359,20 @@ impl Harness {
             plan: None,
         };
         let run = RunId::new(self.clock.now(), [7; 10]);
-        let reported = handle.send(Request { run, by: "tester".to_owned(), reason: None, what }).await;
+        let reported = handle
+            .send(Request {
+                run,
+                by: "tester".to_owned(),
+                reason: None,
+                what,
+            })
+            .await;
         reported.expect("a worker").expect("a run");
         let glances = async {
             while !visible(&self.sim) {
-                self.clock.sleep_until(self.clock.now().plus(POLL_INTERVAL)).await;
+                self.clock
+                    .sleep_until(self.clock.now().plus(POLL_INTERVAL))
+                    .await;
             }
             self.clock.now()
         };
@@ -230,7 +399,14 @@ impl Harness {
             }
         }
         working.abort();
-        Err(format!("{}; at the end it says: {output}", if shown.is_some() { "not said" } else { "there was nothing to see" }))
+        Err(format!(
+            "{}; at the end it says: {output}",
+            if shown.is_some() {
+                "not said"
+            } else {
+                "there was nothing to see"
+            }
+        ))
     }
 }
 
@@ -241,8 +417,13 @@ async fn detection_failure(hazard: &Hazard, sight: &Detector) -> Option<String> 
     let way = json!({ "channel": "eus-4.18", "target": "4.18" });
     match sight {
         Check(id, part) => {
-            let report = harness.look::<Preflight>(preflight).await.expect("a preflight");
-            let Some(check) = report.checks.iter().find(|check| check.id == *id) else { return Some(format!("no check {id}")) };
+            let report = harness
+                .look::<Preflight>(preflight)
+                .await
+                .expect("a preflight");
+            let Some(check) = report.checks.iter().find(|check| check.id == *id) else {
+                return Some(format!("no check {id}"));
+            };
             let evidence = check.evidence.join("; ");
             let seen = check.verdict >= CheckVerdict::Warn && evidence.contains(part);
             (!seen).then(|| format!("{id} says {}: {evidence}", check.verdict))
@@ -253,8 +434,12 @@ async fn detection_failure(hazard: &Hazard, sight: &Detector) -> Option<String> 
         },
         Way(versions) => {
             let path = harness.look::<ResolvePath>(way).await.expect("a way");
-            let taken: Vec<String> =
-                path.hops.iter().filter_map(|hop| hop.release.as_ref()).map(|release| release.version.to_string()).collect();
+            let taken: Vec<String> = path
+                .hops
+                .iter()
+                .filter_map(|hop| hop.release.as_ref())
+                .map(|release| release.version.to_string())
+                .collect();
             (taken != *versions).then(|| taken.join(", "))
         }
         Words(parts, visible) => match harness.time_to_report(parts, *visible).await {
@@ -265,7 +450,11 @@ async fn detection_failure(hazard: &Hazard, sight: &Detector) -> Option<String> 
 }
 
 fn on_paused_time(future: impl Future<Output = ()>) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().expect("a runtime");
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .start_paused(true)
+        .build()
+        .expect("a runtime");
     runtime.block_on(future);
 }
 
@@ -285,11 +474,22 @@ fn every_hazard_is_detected() {
 
 #[test]
 fn no_hazard_is_detected_on_a_healthy_cluster() {
-    let calm = Hazard { number: 0, title: "none", apply: |_| {}, scenario: windlass_sim::Scenario::calm };
+    let calm = Hazard {
+        number: 0,
+        title: "none",
+        apply: |_| {},
+        scenario: windlass_sim::Scenario::calm,
+    };
     // Clusters don't record their backups (F33), so that warning always appears.
-    for (number, sight) in TABLE.iter().filter(|(number, sight)| *number != 33 && matches!(sight, Check(..) | NoWay(_))) {
+    for (number, sight) in TABLE
+        .iter()
+        .filter(|(number, sight)| *number != 33 && matches!(sight, Check(..) | NoWay(_)))
+    {
         on_paused_time(async {
-            assert!(detection_failure(&calm, sight).await.is_some(), "what sees F{number} sees it on a sound cluster, too");
+            assert!(
+                detection_failure(&calm, sight).await.is_some(),
+                "what sees F{number} sees it on a sound cluster, too"
+            );
         });
     }
 }

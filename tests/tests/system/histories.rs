@@ -11,25 +11,34 @@ use windlass_sim::{ClusterShape, Scenario, Sim, SimClock};
 fn corpus() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("histories");
     let entries = std::fs::read_dir(folder).expect("the corpus is there");
-    let mut histories: Vec<PathBuf> =
-        entries.map(|entry| entry.expect("it can be listed").path()).filter(|path| path.is_dir()).collect();
+    let mut histories: Vec<PathBuf> = entries
+        .map(|entry| entry.expect("it can be listed").path())
+        .filter(|path| path.is_dir())
+        .collect();
     histories.sort();
     histories
 }
 
 /// Whether a recorded run was left unfinished, to be resumed.
 fn is_half_way(dir: &Path) -> bool {
-    dir.file_name().is_some_and(|name| name.to_string_lossy().ends_with("half-way"))
+    dir.file_name()
+        .is_some_and(|name| name.to_string_lossy().ends_with("half-way"))
 }
 
 /// The CLI's registry. Replay contacts no cluster, so any will do.
 async fn registry() -> Registry {
     let epoch = chrono::DateTime::UNIX_EPOCH;
-    let sim =
-        Sim::start(ClusterShape::default(), Scenario::default(), SimClock::new(epoch, 1.0)).expect("the shape can be built");
+    let sim = Sim::start(
+        ClusterShape::default(),
+        Scenario::default(),
+        SimClock::new(epoch, 1.0),
+    )
+    .expect("the shape can be built");
     let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from(epoch)));
     let client = kube::Client::new(sim.service(), "default");
-    let cluster = Cluster::from_client(client, Settings::simulated(clock)).await.expect("the cluster answers");
+    let cluster = Cluster::from_client(client, Settings::simulated(clock))
+        .await
+        .expect("the cluster answers");
     windlass_workflows::register(Registry::new(), &Arc::new(cluster))
 }
 
@@ -56,7 +65,10 @@ fn recorded_histories_are_immutable() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("histories");
     let known = std::fs::read_to_string(folder.join("DIGESTS")).expect("the digests are there");
     let found = digests(&folder, "").join("\n") + "\n";
-    assert!(found == known, "the corpus is append-only; if a history was added, append its line to DIGESTS:\n{found}");
+    assert!(
+        found == known,
+        "the corpus is append-only; if a history was added, append its line to DIGESTS:\n{found}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -70,10 +82,22 @@ async fn every_recorded_history_replays() {
         assert!(report.damage.is_none(), "{name}: {:?}", report.damage);
         let reader = JournalReader::open(&dir).expect("it can be opened");
         for head in reader.runs().runs {
-            let history: Vec<Record> = reader.records_of(head.run).map(|record| record.expect("it decodes")).collect();
-            let step = replay(history, &registry).unwrap_or_else(|mismatch| panic!("{name}: {mismatch}"));
-            assert!(step.asked.is_empty(), "{name}: the code asks for more than is on record: {:?}", step.asked);
-            assert_eq!(step.ended.is_some(), !is_half_way(&dir), "{name}: the run stands elsewhere than it stood");
+            let history: Vec<Record> = reader
+                .records_of(head.run)
+                .map(|record| record.expect("it decodes"))
+                .collect();
+            let step =
+                replay(history, &registry).unwrap_or_else(|mismatch| panic!("{name}: {mismatch}"));
+            assert!(
+                step.asked.is_empty(),
+                "{name}: the code asks for more than is on record: {:?}",
+                step.asked
+            );
+            assert_eq!(
+                step.ended.is_some(),
+                !is_half_way(&dir),
+                "{name}: the run stands elsewhere than it stood"
+            );
         }
     }
 }
@@ -82,14 +106,24 @@ async fn every_recorded_history_replays() {
 #[tokio::test(start_paused = true)]
 async fn migrations_replay_wherever_they_were_left() {
     let registry = registry().await;
-    let migrations =
-        corpus().into_iter().filter(|dir| dir.file_name().is_some_and(|name| name.to_string_lossy().contains("ovn")));
+    let migrations = corpus().into_iter().filter(|dir| {
+        dir.file_name()
+            .is_some_and(|name| name.to_string_lossy().contains("ovn"))
+    });
     for dir in migrations {
         let reader = JournalReader::open(&dir).unwrap();
-        let history: Vec<Record> = reader.records_of(reader.runs().runs[0].run).map(Result::unwrap).collect();
+        let history: Vec<Record> = reader
+            .records_of(reader.runs().runs[0].run)
+            .map(Result::unwrap)
+            .collect();
         for length in 1..history.len() {
             let step = replay(history[..length].to_vec(), &registry);
-            assert!(step.is_ok(), "{} after {length} events: {:?}", dir.display(), step.err());
+            assert!(
+                step.is_ok(),
+                "{} after {length} events: {:?}",
+                dir.display(),
+                step.err()
+            );
         }
     }
 }

@@ -35,9 +35,17 @@ async fn trial(seed: u64) {
         let timeout = Duration::from_millis(rng.range(1..400) * rng.range(1..8));
         kill_after(worker, timeout).await;
         let now = harness.records();
-        assert!(now.starts_with(&known), "WINDLASS_SEED={seed}: an event that was on record is gone");
+        assert!(
+            now.starts_with(&known),
+            "WINDLASS_SEED={seed}: an event that was on record is gone"
+        );
         known = now;
     }
-    harness.finish(&format!("WINDLASS_SEED={seed}, after {kills} kills")).await;
-    harness.verify(&format!("WINDLASS_SEED={seed}, after {kills} kills"), &known);
+    harness
+        .finish(&format!("WINDLASS_SEED={seed}, after {kills} kills"))
+        .await;
+    harness.verify(
+        &format!("WINDLASS_SEED={seed}, after {kills} kills"),
+        &known,
+    );
 }

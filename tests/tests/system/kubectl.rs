@@ -1,4 +1,5 @@
-//! The real kubectl against the simulated API server over HTTP; skipped, loudly, where there is no kubectl.
+//! The real kubectl against the simulated API server over HTTP; skipped, loudly, where there is no
+//! kubectl.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -12,7 +13,8 @@ use tempfile::TempDir;
 use windlass_sim::api::BudgetAllowance;
 use windlass_sim::scenario::Scenario;
 use windlass_sim::store::resources::{
-    CLUSTEROPERATORS, CLUSTERVERSIONS, CONFIGMAPS, DEPLOYMENTS, MACHINECONFIGPOOLS, NAMESPACES, NODES, PDBS, PODS,
+    CLUSTEROPERATORS, CLUSTERVERSIONS, CONFIGMAPS, DEPLOYMENTS, MACHINECONFIGPOOLS, NAMESPACES,
+    NODES, PDBS, PODS,
 };
 use windlass_sim::{ApiService, ClusterShape, Sim, SimClock, SimServer, Store};
 
@@ -34,11 +36,18 @@ struct CommandOutput {
 
 impl Harness {
     async fn start() -> Result<Option<Self>> {
-        if Command::new("kubectl").args(["version", "--client"]).output().is_err() {
+        if Command::new("kubectl")
+            .args(["version", "--client"])
+            .output()
+            .is_err()
+        {
             eprintln!("kubectl not found, skipped");
             return Ok(None);
         }
-        let clock = SimClock::new(DateTime::from_timestamp(1_750_000_000, 0).context("an epoch")?, SPEED);
+        let clock = SimClock::new(
+            DateTime::from_timestamp(1_750_000_000, 0).context("an epoch")?,
+            SPEED,
+        );
         let store = Store::new(clock, 1);
         populate(&store)?;
         let ending = store.clone();
@@ -48,25 +57,41 @@ impl Harness {
         service.set_version("v1.32.4");
         let home = tempfile::tempdir()?;
         let server = SimServer::start(service.clone(), &home.path().join("sim"), 0).await?;
-        Ok(Some(Self { store, service, server, home }))
+        Ok(Some(Self {
+            store,
+            service,
+            server,
+            home,
+        }))
     }
 
     fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new("kubectl");
-        command.args(args).arg("--request-timeout=30s").env("KUBECONFIG", self.server.kubeconfig()).env("HOME", self.home.path());
-        command.env("KUBECACHEDIR", self.home.path().join("cache")).stdin(Stdio::null());
+        command
+            .args(args)
+            .arg("--request-timeout=30s")
+            .env("KUBECONFIG", self.server.kubeconfig())
+            .env("HOME", self.home.path());
+        command
+            .env("KUBECACHEDIR", self.home.path().join("cache"))
+            .stdin(Stdio::null());
         command
     }
 
     fn run(&self, args: &[&str]) -> Result<Output> {
-        self.command(args).output().with_context(|| format!("kubectl {args:?}"))
+        self.command(args)
+            .output()
+            .with_context(|| format!("kubectl {args:?}"))
     }
 
     fn ok(&self, args: &[&str]) -> Result<CommandOutput> {
         let output = self.run(args)?;
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         ensure!(output.status.success(), "kubectl {args:?}: {stderr}");
-        Ok(CommandOutput { stdout: String::from_utf8_lossy(&output.stdout).into_owned(), stderr })
+        Ok(CommandOutput {
+            stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
+            stderr,
+        })
     }
 
     fn stdout(&self, args: &[&str]) -> Result<String> {
@@ -75,28 +100,52 @@ impl Harness {
 
     fn refused(&self, args: &[&str]) -> Result<String> {
         let output = self.run(args)?;
-        ensure!(!output.status.success(), "kubectl {args:?} should have failed: {}", String::from_utf8_lossy(&output.stdout));
+        ensure!(
+            !output.status.success(),
+            "kubectl {args:?} should have failed: {}",
+            String::from_utf8_lossy(&output.stdout)
+        );
         Ok(String::from_utf8_lossy(&output.stderr).into_owned())
     }
 
     /// Waits until this many pool watches have started.
     async fn watched(&self, watches: u64) -> Result<()> {
-        let started = || self.service.audit().read_count("watch", &MACHINECONFIGPOOLS.qualified());
+        let started = || {
+            self.service
+                .audit()
+                .read_count("watch", &MACHINECONFIGPOOLS.qualified())
+        };
         let mut reading = self.service.audit().reading();
         let until = reading.wait_for(|_| started() >= watches);
         let reached = tokio::time::timeout(Duration::from_secs(30), until).await;
-        reached.with_context(|| format!("{} of {watches} watches", started()))?.map(drop).context("the audit is gone")
+        reached
+            .with_context(|| format!("{} of {watches} watches", started()))?
+            .map(drop)
+            .context("the audit is gone")
     }
 
     fn feed(&self, args: &[&str], manifest: &Value) -> Result<Output> {
-        let mut child = self.command(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-        child.stdin.take().context("stdin")?.write_all(manifest.to_string().as_bytes())?;
+        let mut child = self
+            .command(args)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()?;
+        child
+            .stdin
+            .take()
+            .context("stdin")?
+            .write_all(manifest.to_string().as_bytes())?;
         Ok(child.wait_with_output()?)
     }
 
     fn feed_ok(&self, args: &[&str], manifest: &Value) -> Result<String> {
         let output = self.feed(args, manifest)?;
-        ensure!(output.status.success(), "kubectl {args:?}: {}", String::from_utf8_lossy(&output.stderr));
+        ensure!(
+            output.status.success(),
+            "kubectl {args:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 }
@@ -106,7 +155,11 @@ struct Follower(Child, BufReader<std::process::ChildStdout>);
 
 impl Follower {
     fn start(harness: &Harness, args: &[&str]) -> Result<Self> {
-        let mut child = harness.command(args).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+        let mut child = harness
+            .command(args)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()?;
         let stdout = child.stdout.take().context("stdout")?;
         Ok(Self(child, BufReader::new(stdout)))
     }
@@ -130,55 +183,101 @@ impl Drop for Follower {
 
 /// Collapses runs of spaces, so that column widths don't matter.
 fn squeeze(text: &str) -> String {
-    let lines: Vec<String> = text.lines().map(|l| l.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
+    let lines: Vec<String> = text
+        .lines()
+        .map(|l| l.split_whitespace().collect::<Vec<_>>().join(" "))
+        .collect();
     lines.join("\n")
 }
 
 fn conditions(of: &[(&str, &str)]) -> Value {
     of.iter()
-        .map(|(kind, status)| json!({ "type": kind, "status": status, "lastTransitionTime": "2025-06-15T14:06:40Z" }))
+        .map(|(kind, status)| {
+            json!({
+                "type": kind,
+                "status": status,
+                "lastTransitionTime": "2025-06-15T14:06:40Z",
+            })
+        })
         .collect()
 }
 
 fn populate(store: &Store) -> Result<()> {
     for ns in ["default", "openshift-config", "shop"] {
-        store.create(&NAMESPACES, json!({ "metadata": { "name": ns }, "status": { "phase": "Active" } }))?;
+        store.create(
+            &NAMESPACES,
+            json!({ "metadata": { "name": ns }, "status": { "phase": "Active" } }),
+        )?;
     }
     for name in ["worker-0", "worker-1"] {
         store.create(
             &NODES,
-            json!({ "metadata": { "name": name, "labels": { "node-role.kubernetes.io/worker": "" } }, "spec": {},
-                "status": { "conditions": conditions(&[("Ready", "True")]), "nodeInfo": { "kubeletVersion": "v1.29.6" } } }),
+            json!({
+                "metadata": { "name": name, "labels": { "node-role.kubernetes.io/worker": "" } },
+                "spec": {},
+                "status": {
+                    "conditions": conditions(&[("Ready", "True")]),
+                    "nodeInfo": { "kubeletVersion": "v1.29.6" },
+                },
+            }),
         )?;
     }
     store.create(
         &CLUSTERVERSIONS,
-        json!({ "metadata": { "name": "version" }, "spec": { "channel": "eus-4.16", "clusterID": "c" }, "status": {
-            "history": [{ "state": "Completed", "version": "4.16.3" }],
-            "conditions": conditions(&[("Available", "True"), ("Progressing", "False")]) } }),
+        json!({
+            "metadata": { "name": "version" },
+            "spec": { "channel": "eus-4.16", "clusterID": "c" },
+            "status": {
+                "history": [{ "state": "Completed", "version": "4.16.3" }],
+                "conditions": conditions(&[("Available", "True"), ("Progressing", "False")]),
+            },
+        }),
     )?;
     store.create(
         &CLUSTEROPERATORS,
-        json!({ "metadata": { "name": "etcd" }, "spec": {}, "status": { "versions": [{ "name": "operator", "version": "4.16.3" }],
-            "conditions": conditions(&[("Available", "True"), ("Progressing", "False"), ("Degraded", "False")]) } }),
+        json!({
+            "metadata": { "name": "etcd" },
+            "spec": {},
+            "status": {
+                "versions": [{ "name": "operator", "version": "4.16.3" }],
+                "conditions": conditions(&[("Available", "True"), ("Progressing", "False"), ("Degraded", "False")]),
+            },
+        }),
     )?;
     for pool in ["master", "worker"] {
         store.create(
             &MACHINECONFIGPOOLS,
-            json!({ "metadata": { "name": pool }, "spec": { "paused": false, "configuration": { "name": "rendered-1" } }, "status": {
-                "configuration": { "name": "rendered-1" }, "machineCount": 3, "readyMachineCount": 3, "updatedMachineCount": 3,
-                "degradedMachineCount": 0,
-                "conditions": conditions(&[("Updated", "True"), ("Updating", "False"), ("Degraded", "False")]) } }),
+            json!({
+                "metadata": { "name": pool },
+                "spec": { "paused": false, "configuration": { "name": "rendered-1" } },
+                "status": {
+                    "configuration": { "name": "rendered-1" },
+                    "machineCount": 3,
+                    "readyMachineCount": 3,
+                    "updatedMachineCount": 3,
+                    "degradedMachineCount": 0,
+                    "conditions": conditions(&[("Updated", "True"), ("Updating", "False"), ("Degraded", "False")]),
+                },
+            }),
         )?;
     }
-    store.create(&CONFIGMAPS, json!({ "metadata": { "name": "admin-acks", "namespace": "openshift-config" }, "data": {} }))?;
+    store.create(
+        &CONFIGMAPS,
+        json!({
+            "metadata": { "name": "admin-acks", "namespace": "openshift-config" },
+            "data": {},
+        }),
+    )?;
     for (name, node) in [("web-0", "worker-0"), ("web-1", "worker-1")] {
         pod(store, name, node)?;
     }
     let selector = json!({ "matchLabels": { "app": "web" } });
     let pdb = store.create(
         &PDBS,
-        json!({ "metadata": { "name": "web", "namespace": "shop" }, "spec": { "minAvailable": 1, "selector": selector } }),
+        json!({
+            "metadata": { "name": "web", "namespace": "shop" },
+            "spec": { "minAvailable": 1, "selector": selector },
+        }),
     )?;
     let status = BudgetAllowance::of(store, &pdb)?.status(&pdb);
     store.modify(&PDBS, Some("shop"), "web", |pdb| pdb["status"] = status)?;
@@ -189,11 +288,28 @@ fn pod(store: &Store, name: &str, node: &str) -> Result<()> {
     store.create(
         &PODS,
         json!({
-            "metadata": { "name": name, "namespace": "shop", "labels": { "app": "web" },
-                "ownerReferences": [{ "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "u", "controller": true }] },
-            "spec": { "nodeName": node, "containers": [{ "name": "web", "image": "web:1" }], "terminationGracePeriodSeconds": 30 },
-            "status": { "phase": "Running", "conditions": conditions(&[("Ready", "True")]),
-                "containerStatuses": [{ "name": "web", "ready": true, "restartCount": 0 }] },
+            "metadata": {
+                "name": name,
+                "namespace": "shop",
+                "labels": { "app": "web" },
+                "ownerReferences": [{
+                    "apiVersion": "apps/v1",
+                    "kind": "ReplicaSet",
+                    "name": "web",
+                    "uid": "u",
+                    "controller": true,
+                }],
+            },
+            "spec": {
+                "nodeName": node,
+                "containers": [{ "name": "web", "image": "web:1" }],
+                "terminationGracePeriodSeconds": 30,
+            },
+            "status": {
+                "phase": "Running",
+                "conditions": conditions(&[("Ready", "True")]),
+                "containerStatuses": [{ "name": "web", "ready": true, "restartCount": 0 }],
+            },
         }),
     )?;
     Ok(())
@@ -201,33 +317,78 @@ fn pod(store: &Store, name: &str, node: &str) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tables_and_other_outputs() -> Result<()> {
-    let Some(harness) = Harness::start().await? else { return Ok(()) };
-    let columns =
-        "NAME CONFIG UPDATED UPDATING DEGRADED MACHINECOUNT READYMACHINECOUNT UPDATEDMACHINECOUNT DEGRADEDMACHINECOUNT AGE";
+    let Some(harness) = Harness::start().await? else {
+        return Ok(());
+    };
+    let columns = "NAME CONFIG UPDATED UPDATING DEGRADED MACHINECOUNT READYMACHINECOUNT \
+         UPDATEDMACHINECOUNT DEGRADEDMACHINECOUNT AGE";
     let pools = squeeze(&harness.stdout(&["get", "mcp"])?);
-    ensure!(pools.starts_with(&format!("{columns}\nmaster rendered-1 True False False 3 3 3 0 ")), "{pools}");
+    ensure!(
+        pools.starts_with(&format!(
+            "{columns}\nmaster rendered-1 True False False 3 3 3 0 "
+        )),
+        "{pools}"
+    );
     let operators = squeeze(&harness.stdout(&["get", "co"])?);
     ensure!(
-        operators.starts_with("NAME VERSION AVAILABLE PROGRESSING DEGRADED SINCE MESSAGE\netcd 4.16.3 True False False "),
+        operators.starts_with(
+            "NAME VERSION AVAILABLE PROGRESSING DEGRADED SINCE MESSAGE\netcd 4.16.3 True False \
+             False "
+        ),
         "{operators}"
     );
     let version = squeeze(&harness.stdout(&["get", "clusterversion"])?);
-    ensure!(version.starts_with("NAME VERSION AVAILABLE PROGRESSING SINCE STATUS\nversion 4.16.3 True False "), "{version}");
+    ensure!(
+        version.starts_with(
+            "NAME VERSION AVAILABLE PROGRESSING SINCE STATUS\nversion 4.16.3 True False "
+        ),
+        "{version}"
+    );
     let nodes = squeeze(&harness.stdout(&["get", "nodes", "-o", "wide"])?);
-    ensure!(nodes.starts_with("NAME STATUS ROLES AGE VERSION INTERNAL-IP EXTERNAL-IP OS-IMAGE"), "{nodes}");
+    ensure!(
+        nodes.starts_with("NAME STATUS ROLES AGE VERSION INTERNAL-IP EXTERNAL-IP OS-IMAGE"),
+        "{nodes}"
+    );
     ensure!(nodes.contains("worker-0 Ready worker "), "{nodes}");
-    let pods = squeeze(&harness.stdout(&["get", "pods", "-A", "-l", "app=web", "--field-selector", "spec.nodeName=worker-1"])?);
-    ensure!(pods.starts_with("NAMESPACE NAME READY STATUS RESTARTS AGE\nshop web-1 1/1 Running 0 "), "{pods}");
+    let pods = squeeze(&harness.stdout(&[
+        "get",
+        "pods",
+        "-A",
+        "-l",
+        "app=web",
+        "--field-selector",
+        "spec.nodeName=worker-1",
+    ])?);
+    ensure!(
+        pods.starts_with("NAMESPACE NAME READY STATUS RESTARTS AGE\nshop web-1 1/1 Running 0 "),
+        "{pods}"
+    );
     let budgets = squeeze(&harness.stdout(&["get", "pdb", "-n", "shop"])?);
-    ensure!(budgets.starts_with("NAME MIN AVAILABLE MAX UNAVAILABLE ALLOWED DISRUPTIONS AGE\nweb 1 N/A 1 "), "{budgets}");
-    let json: Value = serde_json::from_str(&harness.stdout(&["get", "node", "worker-0", "-o", "json"])?)?;
-    ensure!(json["kind"] == "Node" && json["status"]["nodeInfo"]["kubeletVersion"] == "v1.29.6", "{json}");
+    ensure!(
+        budgets.starts_with(
+            "NAME MIN AVAILABLE MAX UNAVAILABLE ALLOWED DISRUPTIONS AGE\nweb 1 N/A 1 "
+        ),
+        "{budgets}"
+    );
+    let json: Value =
+        serde_json::from_str(&harness.stdout(&["get", "node", "worker-0", "-o", "json"])?)?;
+    ensure!(
+        json["kind"] == "Node" && json["status"]["nodeInfo"]["kubeletVersion"] == "v1.29.6",
+        "{json}"
+    );
     let path = "jsonpath={.status.conditions[?(@.type==\"Updated\")].status}";
     ensure!(harness.stdout(&["get", "mcp", "worker", "-o", path])? == "True");
-    let raw: Value =
-        serde_json::from_str(&harness.stdout(&["get", "--raw", "/apis/config.openshift.io/v1/clusterversions/version"])?)?;
+    let raw: Value = serde_json::from_str(&harness.stdout(&[
+        "get",
+        "--raw",
+        "/apis/config.openshift.io/v1/clusterversions/version",
+    ])?)?;
     ensure!(raw["spec"]["channel"] == "eus-4.16", "{raw}");
-    ensure!(harness.stdout(&["version"])?.contains("Server Version: v1.32.4"));
+    ensure!(
+        harness
+            .stdout(&["version"])?
+            .contains("Server Version: v1.32.4")
+    );
     ensure!(harness.stdout(&["auth", "can-i", "patch", "nodes"])?.trim() == "yes");
     ensure!(
         harness
@@ -236,7 +397,12 @@ async fn tables_and_other_outputs() -> Result<()> {
     );
     ensure!(
         harness
-            .stdout(&["api-resources", "--api-group=config.openshift.io", "-o", "name"])?
+            .stdout(&[
+                "api-resources",
+                "--api-group=config.openshift.io",
+                "-o",
+                "name"
+            ])?
             .contains("clusteroperators.config.openshift.io")
     );
     Ok(())
@@ -244,8 +410,17 @@ async fn tables_and_other_outputs() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn patches_labels_and_annotations() -> Result<()> {
-    let Some(harness) = Harness::start().await? else { return Ok(()) };
-    harness.ok(&["patch", "mcp", "worker", "--type=merge", "-p", r#"{"spec":{"paused":true}}"#])?;
+    let Some(harness) = Harness::start().await? else {
+        return Ok(());
+    };
+    harness.ok(&[
+        "patch",
+        "mcp",
+        "worker",
+        "--type=merge",
+        "-p",
+        r#"{"spec":{"paused":true}}"#,
+    ])?;
     harness.ok(&[
         "patch",
         "clusterversion",
@@ -254,88 +429,230 @@ async fn patches_labels_and_annotations() -> Result<()> {
         "-p",
         r#"[{"op":"replace","path":"/spec/channel","value":"eus-4.18"}]"#,
     ])?;
-    harness.ok(&["patch", "node", "worker-0", "-p", r#"{"spec":{"taints":[{"key":"a","effect":"NoSchedule"}]}}"#])?;
+    harness.ok(&[
+        "patch",
+        "node",
+        "worker-0",
+        "-p",
+        r#"{"spec":{"taints":[{"key":"a","effect":"NoSchedule"}]}}"#,
+    ])?;
     harness.ok(&["label", "node", "worker-0", "zone=a"])?;
     harness.ok(&["annotate", "mcp", "worker", "note=held"])?;
     harness.ok(&["cordon", "worker-0"])?;
-    let cordoned = harness.store.get(&NODES, None, "worker-0").context("node")?;
-    ensure!(cordoned["spec"]["unschedulable"] == true && cordoned["spec"]["taints"][0]["key"] == "a", "{cordoned}");
+    let cordoned = harness
+        .store
+        .get(&NODES, None, "worker-0")
+        .context("node")?;
+    ensure!(
+        cordoned["spec"]["unschedulable"] == true && cordoned["spec"]["taints"][0]["key"] == "a",
+        "{cordoned}"
+    );
     ensure!(cordoned["metadata"]["labels"]["zone"] == "a");
     harness.ok(&["uncordon", "worker-0"])?;
-    let node = harness.store.get(&NODES, None, "worker-0").context("node")?;
-    ensure!(node["spec"].get("unschedulable").is_none_or(|u| u == false), "{node}");
-    let pool = harness.store.get(&MACHINECONFIGPOOLS, None, "worker").context("pool")?;
-    ensure!(pool["spec"]["paused"] == true && pool["metadata"]["annotations"]["note"] == "held", "{pool}");
+    let node = harness
+        .store
+        .get(&NODES, None, "worker-0")
+        .context("node")?;
+    ensure!(
+        node["spec"].get("unschedulable").is_none_or(|u| u == false),
+        "{node}"
+    );
+    let pool = harness
+        .store
+        .get(&MACHINECONFIGPOOLS, None, "worker")
+        .context("pool")?;
+    ensure!(
+        pool["spec"]["paused"] == true && pool["metadata"]["annotations"]["note"] == "held",
+        "{pool}"
+    );
     ensure!(pool["metadata"]["generation"] == 2, "{pool}");
-    let version = harness.store.get(&CLUSTERVERSIONS, None, "version").context("version")?;
+    let version = harness
+        .store
+        .get(&CLUSTERVERSIONS, None, "version")
+        .context("version")?;
     ensure!(version["spec"]["channel"] == "eus-4.18");
-    let wrong = harness.refused(&["patch", "mcp", "worker", "--type=merge", "-p", r#"{"spec":{"paused":"yes"}}"#])?;
-    ensure!(wrong.contains("spec.paused in body must be of type boolean"), "{wrong}");
-    let strategic = harness.refused(&["patch", "mcp", "worker", "-p", r#"{"spec":{"paused":true}}"#])?;
+    let wrong = harness.refused(&[
+        "patch",
+        "mcp",
+        "worker",
+        "--type=merge",
+        "-p",
+        r#"{"spec":{"paused":"yes"}}"#,
+    ])?;
+    ensure!(
+        wrong.contains("spec.paused in body must be of type boolean"),
+        "{wrong}"
+    );
+    let strategic = harness.refused(&[
+        "patch",
+        "mcp",
+        "worker",
+        "-p",
+        r#"{"spec":{"paused":true}}"#,
+    ])?;
     ensure!(strategic.contains("media types"), "{strategic}");
     let ack = r#"{"data":{"ack-4.16-x":"true"}}"#;
-    harness.ok(&["patch", "cm", "admin-acks", "-n", "openshift-config", "--type=merge", "-p", ack, "--dry-run=server"])?;
-    ensure!(harness.store.get(&CONFIGMAPS, Some("openshift-config"), "admin-acks").context("acks")?["data"] == json!({}));
-    let agents: Vec<String> = harness.service.audit().records().into_iter().map(|r| format!("{} {}", r.verb, r.code)).collect();
-    ensure!(agents.contains(&"patch 200".to_owned()) && agents.contains(&"patch 422".to_owned()), "{agents:?}");
+    harness.ok(&[
+        "patch",
+        "cm",
+        "admin-acks",
+        "-n",
+        "openshift-config",
+        "--type=merge",
+        "-p",
+        ack,
+        "--dry-run=server",
+    ])?;
+    ensure!(
+        harness
+            .store
+            .get(&CONFIGMAPS, Some("openshift-config"), "admin-acks")
+            .context("acks")?["data"]
+            == json!({})
+    );
+    let agents: Vec<String> = harness
+        .service
+        .audit()
+        .records()
+        .into_iter()
+        .map(|r| format!("{} {}", r.verb, r.code))
+        .collect();
+    ensure!(
+        agents.contains(&"patch 200".to_owned()) && agents.contains(&"patch 422".to_owned()),
+        "{agents:?}"
+    );
     let file = std::fs::read_to_string(harness.home.path().join("sim/audit.jsonl"))?;
-    ensure!(file.lines().count() == harness.service.audit().records().len() && file.contains("kubectl/v1"), "{file}");
+    ensure!(
+        file.lines().count() == harness.service.audit().records().len()
+            && file.contains("kubectl/v1"),
+        "{file}"
+    );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn watches_and_waits() -> Result<()> {
-    let Some(harness) = Harness::start().await? else { return Ok(()) };
+    let Some(harness) = Harness::start().await? else {
+        return Ok(());
+    };
     let mut follower = Follower::start(&harness, &["get", "mcp", "worker", "-w"])?;
     ensure!(follower.line()?.starts_with("NAME CONFIG UPDATED"));
     ensure!(follower.line()?.starts_with("worker rendered-1 True"));
     let update = |name: &str, status: &str| {
-        harness.store.modify(&MACHINECONFIGPOOLS, None, name, |pool| {
-            pool["status"]["conditions"] = conditions(&[("Updated", status), ("Updating", "True"), ("Degraded", "False")]);
-        })
+        harness
+            .store
+            .modify(&MACHINECONFIGPOOLS, None, name, |pool| {
+                pool["status"]["conditions"] = conditions(&[
+                    ("Updated", status),
+                    ("Updating", "True"),
+                    ("Degraded", "False"),
+                ]);
+            })
     };
-    // kubectl shows the first event of a watch on one object only if the object changed after the watch began.
+    // kubectl shows the first event of a watch on one object only if the object changed after the
+    // watch began.
     harness.watched(1).await?;
     update("master", "False")?;
     update("worker", "False")?;
     let changed = follower.line()?;
-    ensure!(changed.starts_with("worker rendered-1 False True False"), "{changed}");
+    ensure!(
+        changed.starts_with("worker rendered-1 False True False"),
+        "{changed}"
+    );
     drop(follower);
 
-    let waiting = Follower::start(&harness, &["wait", "--for=condition=Updated", "mcp/worker", "--timeout=30s"])?;
-    let other = Follower::start(&harness, &["wait", "--for=jsonpath={.spec.paused}=true", "mcp/worker", "--timeout=30s"])?;
+    let waiting = Follower::start(
+        &harness,
+        &[
+            "wait",
+            "--for=condition=Updated",
+            "mcp/worker",
+            "--timeout=30s",
+        ],
+    )?;
+    let other = Follower::start(
+        &harness,
+        &[
+            "wait",
+            "--for=jsonpath={.spec.paused}=true",
+            "mcp/worker",
+            "--timeout=30s",
+        ],
+    )?;
     harness.watched(3).await?;
     update("worker", "True")?;
-    harness.store.modify(&MACHINECONFIGPOOLS, None, "worker", |pool| pool["spec"]["paused"] = json!(true))?;
+    harness
+        .store
+        .modify(&MACHINECONFIGPOOLS, None, "worker", |pool| {
+            pool["spec"]["paused"] = json!(true)
+        })?;
     for mut waiter in [waiting, other] {
-        ensure!(waiter.line()? == "machineconfigpool.machineconfiguration.openshift.io/worker condition met");
+        ensure!(
+            waiter.line()?
+                == "machineconfigpool.machineconfiguration.openshift.io/worker condition met"
+        );
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn client_side_and_server_side_apply() -> Result<()> {
-    let Some(harness) = Harness::start().await? else { return Ok(()) };
+    let Some(harness) = Harness::start().await? else {
+        return Ok(());
+    };
     let deployment = |image: &str, env: Value| {
-        json!({ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": "web", "namespace": "shop" }, "spec": {
-            "replicas": 2, "selector": { "matchLabels": { "app": "web" } }, "template": { "metadata": { "labels": { "app": "web" } },
-            "spec": { "containers": [{ "name": "web", "image": image, "env": env }] } } } })
+        json!({
+            "apiVersion": "apps/v1",
+            "kind": "Deployment",
+            "metadata": { "name": "web", "namespace": "shop" },
+            "spec": {
+                "replicas": 2,
+                "selector": { "matchLabels": { "app": "web" } },
+                "template": {
+                    "metadata": { "labels": { "app": "web" } },
+                    "spec": { "containers": [{ "name": "web", "image": image, "env": env }] },
+                },
+            },
+        })
     };
     let apply = ["apply", "-f", "-"];
     ensure!(
         harness
-            .feed_ok(&apply, &deployment("web:1", json!([{ "name": "A", "value": "1" }, { "name": "B", "value": "2" }])))?
+            .feed_ok(
+                &apply,
+                &deployment(
+                    "web:1",
+                    json!([{ "name": "A", "value": "1" }, { "name": "B", "value": "2" }])
+                )
+            )?
             .contains("created")
     );
     harness
         .store
-        .modify(&DEPLOYMENTS, Some("shop"), "web", |d| d["spec"]["template"]["spec"]["containers"][0]["stdin"] = json!(true))?;
-    ensure!(harness.feed_ok(&apply, &deployment("web:2", json!([{ "name": "B", "value": "3" }])))?.contains("configured"));
-    let container =
-        harness.store.get(&DEPLOYMENTS, Some("shop"), "web").context("deployment")?["spec"]["template"]["spec"]["containers"][0]
-            .clone();
-    ensure!(container["stdin"] == true && container["image"] == "web:2", "{container}");
-    ensure!(container["env"] == json!([{ "name": "B", "value": "3" }]), "{container}");
+        .modify(&DEPLOYMENTS, Some("shop"), "web", |d| {
+            d["spec"]["template"]["spec"]["containers"][0]["stdin"] = json!(true)
+        })?;
+    ensure!(
+        harness
+            .feed_ok(
+                &apply,
+                &deployment("web:2", json!([{ "name": "B", "value": "3" }]))
+            )?
+            .contains("configured")
+    );
+    let container = harness
+        .store
+        .get(&DEPLOYMENTS, Some("shop"), "web")
+        .context("deployment")?["spec"]["template"]["spec"]["containers"][0]
+        .clone();
+    ensure!(
+        container["stdin"] == true && container["image"] == "web:2",
+        "{container}"
+    );
+    ensure!(
+        container["env"] == json!([{ "name": "B", "value": "3" }]),
+        "{container}"
+    );
     let pool = |paused: bool| {
         json!({ "apiVersion": "machineconfiguration.openshift.io/v1", "kind": "MachineConfigPool",
         "metadata": { "name": "infra" }, "spec": { "paused": paused } })
@@ -345,50 +662,130 @@ async fn client_side_and_server_side_apply() -> Result<()> {
     ensure!(harness.feed_ok(&apply, &pool(true))?.contains("unchanged"));
 
     let acks = |value: &str| {
-        json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "mine", "namespace": "openshift-config" },
-        "data": { "a": value } })
+        json!({
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": { "name": "mine", "namespace": "openshift-config" },
+            "data": { "a": value },
+        })
     };
     let side = ["apply", "--server-side", "-f", "-", "--field-manager=one"];
-    ensure!(harness.feed_ok(&side, &acks("1"))?.contains("serverside-applied"));
+    ensure!(
+        harness
+            .feed_ok(&side, &acks("1"))?
+            .contains("serverside-applied")
+    );
     let other = ["apply", "--server-side", "-f", "-", "--field-manager=two"];
     let conflict = harness.feed(&other, &acks("2"))?;
     let stderr = String::from_utf8_lossy(&conflict.stderr).into_owned();
-    ensure!(!conflict.status.success() && stderr.contains("conflict with \"one\""), "{stderr}");
-    harness.feed_ok(&[other.as_slice(), &["--force-conflicts"]].concat(), &acks("2"))?;
-    ensure!(harness.store.get(&CONFIGMAPS, Some("openshift-config"), "mine").context("applied")?["data"]["a"] == "2");
-    ensure!(harness.stdout(&["delete", "cm", "mine", "-n", "openshift-config"])?.contains("deleted"));
-    harness.ok(&["create", "configmap", "typed", "-n", "shop", "--from-literal=a=b"])?;
-    ensure!(harness.store.get(&CONFIGMAPS, Some("shop"), "typed").context("created")?["data"] == json!({ "a": "b" }));
+    ensure!(
+        !conflict.status.success() && stderr.contains("conflict with \"one\""),
+        "{stderr}"
+    );
+    harness.feed_ok(
+        &[other.as_slice(), &["--force-conflicts"]].concat(),
+        &acks("2"),
+    )?;
+    ensure!(
+        harness
+            .store
+            .get(&CONFIGMAPS, Some("openshift-config"), "mine")
+            .context("applied")?["data"]["a"]
+            == "2"
+    );
+    ensure!(
+        harness
+            .stdout(&["delete", "cm", "mine", "-n", "openshift-config"])?
+            .contains("deleted")
+    );
+    harness.ok(&[
+        "create",
+        "configmap",
+        "typed",
+        "-n",
+        "shop",
+        "--from-literal=a=b",
+    ])?;
+    ensure!(
+        harness
+            .store
+            .get(&CONFIGMAPS, Some("shop"), "typed")
+            .context("created")?["data"]
+            == json!({ "a": "b" })
+    );
     harness.ok(&["create", "namespace", "more"])?;
-    ensure!(harness.stdout(&["scale", "deployment/web", "-n", "shop", "--replicas=5"])?.contains("scaled"));
-    ensure!(harness.stdout(&["get", "deployment", "web", "-n", "shop", "-o", "jsonpath={.spec.replicas}"])? == "5");
+    ensure!(
+        harness
+            .stdout(&["scale", "deployment/web", "-n", "shop", "--replicas=5"])?
+            .contains("scaled")
+    );
+    ensure!(
+        harness.stdout(&[
+            "get",
+            "deployment",
+            "web",
+            "-n",
+            "shop",
+            "-o",
+            "jsonpath={.spec.replicas}"
+        ])? == "5"
+    );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drain_waits_for_the_budget() -> Result<()> {
-    let Some(harness) = Harness::start().await? else { return Ok(()) };
+    let Some(harness) = Harness::start().await? else {
+        return Ok(());
+    };
     // One of two pods is not ready, so the budget of one leaves nothing to evict.
     let ready = |status: &str| {
-        harness.store.modify(&PODS, Some("shop"), "web-1", |p| p["status"]["conditions"] = conditions(&[("Ready", status)]))
+        harness.store.modify(&PODS, Some("shop"), "web-1", |p| {
+            p["status"]["conditions"] = conditions(&[("Ready", status)])
+        })
     };
     ready("False")?;
-    let drain = ["drain", "worker-0", "--ignore-daemonsets", "--force", "--delete-emptydir-data"];
+    let drain = [
+        "drain",
+        "worker-0",
+        "--ignore-daemonsets",
+        "--force",
+        "--delete-emptydir-data",
+    ];
     let blocked = harness.refused(&[drain.as_slice(), &["--timeout=2s"]].concat())?;
-    ensure!(blocked.contains("Cannot evict pod as it would violate the pod's disruption budget"), "{blocked}");
+    ensure!(
+        blocked.contains("Cannot evict pod as it would violate the pod's disruption budget"),
+        "{blocked}"
+    );
     ready("True")?;
     let drained = harness.ok(&[drain.as_slice(), &["--timeout=25s"]].concat())?;
-    ensure!(drained.stdout.contains("node/worker-0 drained"), "{} {}", drained.stdout, drained.stderr);
+    ensure!(
+        drained.stdout.contains("node/worker-0 drained"),
+        "{} {}",
+        drained.stdout,
+        drained.stderr
+    );
     ensure!(harness.store.get(&PODS, Some("shop"), "web-0").is_none());
-    ensure!(harness.store.get(&NODES, None, "worker-0").context("node")?["spec"]["unschedulable"] == true);
+    ensure!(
+        harness
+            .store
+            .get(&NODES, None, "worker-0")
+            .context("node")?["spec"]["unschedulable"]
+            == true
+    );
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_token_is_refused() -> Result<()> {
-    let Some(harness) = Harness::start().await? else { return Ok(()) };
+    let Some(harness) = Harness::start().await? else {
+        return Ok(());
+    };
     let reported = harness.refused(&["get", "nodes", "--token=wrong"])?;
-    ensure!(reported.contains("Unauthorized") || reported.contains("provide credentials"), "{reported}");
+    ensure!(
+        reported.contains("Unauthorized") || reported.contains("provide credentials"),
+        "{reported}"
+    );
     let mode = |path: &Path| {
         use std::os::unix::fs::PermissionsExt;
         std::fs::metadata(path).map(|m| m.permissions().mode() & 0o777)
@@ -400,20 +797,42 @@ async fn a_wrong_token_is_refused() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_default_cluster_looks_realistic() -> Result<()> {
-    let Some(harness) = Harness::start().await? else { return Ok(()) };
-    let clock = SimClock::new(DateTime::from_timestamp(1_750_000_000, 0).context("an epoch")?, SPEED);
+    let Some(harness) = Harness::start().await? else {
+        return Ok(());
+    };
+    let clock = SimClock::new(
+        DateTime::from_timestamp(1_750_000_000, 0).context("an epoch")?,
+        SPEED,
+    );
     let sim = Sim::start(ClusterShape::default(), Scenario::default(), clock)?;
     let server = sim.serve(&harness.home.path().join("default"), 0).await?;
     let kubeconfig = format!("--kubeconfig={}", server.kubeconfig().display());
     let rows = |resource: &str| -> Result<usize> {
-        Ok(harness.stdout(&[&kubeconfig, "get", resource, "--no-headers"])?.lines().count())
+        Ok(harness
+            .stdout(&[&kubeconfig, "get", resource, "--no-headers"])?
+            .lines()
+            .count())
     };
     ensure!(rows("nodes")? == sim.store().list(&NODES).len() && rows("nodes")? == 9);
     ensure!(rows("co")? == 33);
     ensure!(rows("mcp")? == 3);
-    let updated = harness.stdout(&[&kubeconfig, "wait", "mcp", "--all", "--for=condition=Updated", "--timeout=20s"])?;
+    let updated = harness.stdout(&[
+        &kubeconfig,
+        "wait",
+        "mcp",
+        "--all",
+        "--for=condition=Updated",
+        "--timeout=20s",
+    ])?;
     ensure!(updated.lines().count() == 3, "{updated}");
-    let channel = harness.stdout(&[&kubeconfig, "get", "clusterversion", "version", "-o", "jsonpath={.spec.channel}"])?;
+    let channel = harness.stdout(&[
+        &kubeconfig,
+        "get",
+        "clusterversion",
+        "version",
+        "-o",
+        "jsonpath={.spec.channel}",
+    ])?;
     ensure!(channel.contains("4.1"), "{channel}");
     Ok(())
 }

@@ -1,4 +1,6 @@
-//! The Kuryr to OVN-Kubernetes migration on a simulated cluster and cloud, through crashes, repeats, failures and lost replies. Each node reboots twice, Kuryr's resources are deleted or reported, and no others are touched.
+//! The Kuryr to OVN-Kubernetes migration on a simulated cluster and cloud, through crashes,
+//! repeats, failures and lost replies. Each node reboots twice, Kuryr's resources are deleted or
+//! reported, and no others are touched.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +15,8 @@ use windlass_sim::store::resources::{KURYRNETWORKS, NETWORKS_CONFIG, NETWORKS_OP
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::migration::{assert_cleaned_up, assert_migrated_from_kuryr, from_kuryr};
 use windlass_tests::{
-    Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply,
-    on_paused_time, repeat_every_activity,
+    Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect,
+    fail_every_activity, lose_every_reply, on_paused_time, repeat_every_activity,
 };
 
 fn cloud(cluster: &TestCluster) -> &OpenStack {
@@ -22,7 +24,10 @@ fn cloud(cluster: &TestCluster) -> &OpenStack {
 }
 
 fn assert_migrated(cluster: &TestCluster) {
-    assert_migrated_from_kuryr(&cluster.sim, cluster.cloud.as_ref().expect("it was looked at"));
+    assert_migrated_from_kuryr(
+        &cluster.sim,
+        cluster.cloud.as_ref().expect("it was looked at"),
+    );
 }
 
 #[test]
@@ -45,12 +50,23 @@ fn it_survives_the_failure_of_every_activity() {
     fail_every_activity(&from_kuryr(), |cluster, what| {
         let then = cluster.cloud.as_ref().expect("it was looked at");
         assert_eq!(then.check_others(cloud(cluster)), Vec::new(), "{what}");
-        let held: Vec<String> = cluster.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
-        let config = cluster.sim.store().get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");
-        let is_over = config["status"]["networkType"] == "OVNKubernetes" && config["status"]["migration"].is_null();
+        let held: Vec<String> = cluster
+            .state()
+            .map(|state| state.held.into_keys().collect())
+            .unwrap_or_default();
+        let config = cluster
+            .sim
+            .store()
+            .get(&NETWORKS_CONFIG, None, "cluster")
+            .expect("it is there");
+        let is_over = config["status"]["networkType"] == "OVNKubernetes"
+            && config["status"]["migration"].is_null();
         if is_over && !CloudBaseline::left_of_kuryr(cloud(cluster)).is_empty() {
             let named = |key: &&String| *key == "kuryr-clean-up" || *key == "network-migration";
-            assert!(held.iter().any(|key| named(&key)), "{what}: Kuryr's objects are left, and not on record: {held:?}");
+            assert!(
+                held.iter().any(|key| named(&key)),
+                "{what}: Kuryr's objects are left, and not on record: {held:?}"
+            );
         }
     });
 }
@@ -65,14 +81,28 @@ fn it_survives_the_loss_of_every_reply() {
 fn it_survives_the_loss_of_every_reply_of_the_cloud() {
     let run = |lost: Option<usize>| {
         on_paused_time(async {
-            let Proof { workflow, input, approvals, shape, .. } = from_kuryr();
+            let Proof {
+                workflow,
+                input,
+                approvals,
+                shape,
+                ..
+            } = from_kuryr();
             let cluster = TestCluster::new(workflow, shape, Scenario::default());
             cloud(&cluster).audit();
             if let Some(nth) = lost {
                 cloud(&cluster).lose_reply(nth);
             }
-            cluster.start(&input, &approvals, None, None).await.expect("the stage works");
-            assert_eq!(cluster.ending(), RunOutcome::Completed, "reply {lost:?}: {}", cluster.last_failure());
+            cluster
+                .start(&input, &approvals, None, None)
+                .await
+                .expect("the stage works");
+            assert_eq!(
+                cluster.ending(),
+                RunOutcome::Completed,
+                "reply {lost:?}: {}",
+                cluster.last_failure()
+            );
             assert_migrated(&cluster);
             cloud(&cluster).audit().len()
         })
@@ -89,13 +119,30 @@ fn it_survives_the_loss_of_every_reply_of_the_cloud() {
 /// Catches: the cloud is not passed to the wait.
 #[test]
 fn nova_status_is_reported_in_api_outage_with_any_reboot_method() {
-    for way in [json!("daemon"), json!({"openstack": {"cloud": "openstack"}})] {
+    for way in [
+        json!("daemon"),
+        json!({"openstack": {"cloud": "openstack"}}),
+    ] {
         on_paused_time(async {
-            let Proof { workflow, mut input, approvals, shape, .. } = from_kuryr();
+            let Proof {
+                workflow,
+                mut input,
+                approvals,
+                shape,
+                ..
+            } = from_kuryr();
             input["migration"] = json!({"reboot_by": way});
             let cluster = TestCluster::new(workflow, shape, Scenario::default());
-            cluster.start(&input, &approvals, None, None).await.expect("the stage works");
-            assert_eq!(cluster.ending(), RunOutcome::Completed, "{way}: {}", cluster.last_failure());
+            cluster
+                .start(&input, &approvals, None, None)
+                .await
+                .expect("the stage works");
+            assert_eq!(
+                cluster.ending(),
+                RunOutcome::Completed,
+                "{way}: {}",
+                cluster.last_failure()
+            );
             assert_migrated(&cluster);
             assert!(
                 cluster.progress_log().iter().any(|reported| reported.contains("; cloud openstack: 5 of 5 servers ACTIVE; ")),
@@ -114,27 +161,54 @@ struct Obstacle {
 }
 
 fn ours(cluster: &TestCluster, kind: CloudKind) -> CloudObject {
-    let found =
-        cloud(cluster).objects().into_iter().find(|object| object.kind == kind && object.owner == Some(CloudOwner::Kuryr));
+    let found = cloud(cluster)
+        .objects()
+        .into_iter()
+        .find(|object| object.kind == kind && object.owner == Some(CloudOwner::Kuryr));
     found.expect("Kuryr has one of each kind")
 }
 
 async fn approve(cluster: &TestCluster, gates: Vec<String>) {
     for gate in gates {
-        let approve = Action::Approve { gate, in_advance: false, seen: None, plan: None };
-        cluster.send(approve).expect("the journal works").expect("the gate is open");
+        let approve = Action::Approve {
+            gate,
+            in_advance: false,
+            seen: None,
+            plan: None,
+        };
+        cluster
+            .send(approve)
+            .expect("the journal works")
+            .expect("the gate is open");
     }
     cluster.resume(None).await.expect("the stage works");
 }
 
 /// Drives a run to its clean-up gate.
 async fn at_the_gate(shape: ClusterShape) -> TestCluster {
-    let Proof { workflow, input, mut approvals, .. } = from_kuryr();
+    let Proof {
+        workflow,
+        input,
+        mut approvals,
+        ..
+    } = from_kuryr();
     let cluster = TestCluster::new(workflow, shape, Scenario::default());
     approvals.retain(|gate| gate != "clean-up-kuryr");
-    cluster.start(&input, &approvals, None, None).await.expect("the stage works");
-    assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["clean-up-kuryr".to_owned()]), "{}", cluster.last_failure());
-    assert_eq!(cloud(&cluster).audit(), [], "nothing in the cloud is changed before");
+    cluster
+        .start(&input, &approvals, None, None)
+        .await
+        .expect("the stage works");
+    assert_eq!(
+        cluster.ending(),
+        RunOutcome::AtGates(vec!["clean-up-kuryr".to_owned()]),
+        "{}",
+        cluster.last_failure()
+    );
+    assert_eq!(
+        cloud(&cluster).audit(),
+        [],
+        "nothing in the cloud is changed before"
+    );
     cluster
 }
 
@@ -146,15 +220,29 @@ fn check_obstacle(obstacle: &Obstacle) {
         if let Some(words) = obstacle.asks {
             let gates = match cluster.ending() {
                 RunOutcome::AtGates(gates) => gates,
-                RunOutcome::Completed | RunOutcome::Failed(_) | RunOutcome::Parked(_) | RunOutcome::Stuck(_) => Vec::new(),
+                RunOutcome::Completed
+                | RunOutcome::Failed(_)
+                | RunOutcome::Parked(_)
+                | RunOutcome::Stuck(_) => Vec::new(),
             };
             let reported: Vec<String> = gates.iter().map(|gate| cluster.gate_text(gate)).collect();
-            assert!(reported.iter().any(|reported| reported.contains(words)), "{reported:?} does not say {words:?}");
+            assert!(
+                reported.iter().any(|reported| reported.contains(words)),
+                "{reported:?} does not say {words:?}"
+            );
             (obstacle.fix)(&cluster);
             approve(&cluster, gates).await;
         }
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
-        assert_cleaned_up(&cluster.sim, cluster.cloud.as_ref().expect("it was looked at"));
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
+        assert_cleaned_up(
+            &cluster.sim,
+            cluster.cloud.as_ref().expect("it was looked at"),
+        );
     });
 }
 
@@ -162,23 +250,42 @@ fn check_obstacle(obstacle: &Obstacle) {
 #[test]
 fn a_load_balancer_that_is_being_changed_is_waited_for() {
     let hold = |cluster: &TestCluster| {
-        cloud(cluster).hold_load_balancer(&ours(cluster, CloudKind::LoadBalancer).id, Duration::from_secs(20 * 60))
+        cloud(cluster).hold_load_balancer(
+            &ours(cluster, CloudKind::LoadBalancer).id,
+            Duration::from_secs(20 * 60),
+        )
     };
-    check_obstacle(&Obstacle { cluster: hold, asks: None, fix: |_| {} });
+    check_obstacle(&Obstacle {
+        cluster: hold,
+        asks: None,
+        fix: |_| {},
+    });
 }
 
 /// F47. Catches: the state is not checked after the deletion.
 #[test]
 fn failed_load_balancer_deletion_opens_a_gate() {
-    let fail = |cluster: &TestCluster| cloud(cluster).fail_deletion(&ours(cluster, CloudKind::LoadBalancer).id);
-    check_obstacle(&Obstacle { cluster: fail, asks: Some("went into ERROR instead of being deleted"), fix: |_| {} });
+    let fail = |cluster: &TestCluster| {
+        cloud(cluster).fail_deletion(&ours(cluster, CloudKind::LoadBalancer).id)
+    };
+    check_obstacle(&Obstacle {
+        cluster: fail,
+        asks: Some("went into ERROR instead of being deleted"),
+        fix: |_| {},
+    });
 }
 
 /// Octavia then returns it without tags. Catches: the tag is checked before the state.
 #[test]
 fn load_balancer_that_vanishes_mid_read_counts_as_deleted() {
-    let cluster = |cluster: &TestCluster| cloud(cluster).go_while_read(&ours(cluster, CloudKind::LoadBalancer).id);
-    check_obstacle(&Obstacle { cluster, asks: None, fix: |_| {} });
+    let cluster = |cluster: &TestCluster| {
+        cloud(cluster).go_while_read(&ours(cluster, CloudKind::LoadBalancer).id)
+    };
+    check_obstacle(&Obstacle {
+        cluster,
+        asks: None,
+        fix: |_| {},
+    });
 }
 
 /// A user attached a machine to a Kuryr network. Catches: port tags are not checked.
@@ -190,44 +297,88 @@ fn foreign_port_in_a_kuryr_network_opens_a_gate() {
                 && object.owner == Some(CloudOwner::Kuryr)
                 && object.object["device_owner"] == "trunk:subport"
         };
-        let port = cloud(cluster).objects().iter().find(is_pods).expect("a pod has a port").clone();
-        cloud(cluster).change(CloudKind::Port, &port.id, |port| port["tags"] = json!(["other-team"]));
+        let port = cloud(cluster)
+            .objects()
+            .iter()
+            .find(is_pods)
+            .expect("a pod has a port")
+            .clone();
+        cloud(cluster).change(CloudKind::Port, &port.id, |port| {
+            port["tags"] = json!(["other-team"])
+        });
     };
     let fix = |cluster: &TestCluster| {
         let tags = ours(cluster, CloudKind::Network).object["tags"].clone();
-        for port in cloud(cluster).objects().into_iter().filter(|object| object.object["tags"] == json!(["other-team"])) {
-            cloud(cluster).change(CloudKind::Port, &port.id, |port| port["tags"] = tags.clone());
+        for port in cloud(cluster)
+            .objects()
+            .into_iter()
+            .filter(|object| object.object["tags"] == json!(["other-team"]))
+        {
+            cloud(cluster).change(CloudKind::Port, &port.id, |port| {
+                port["tags"] = tags.clone()
+            });
         }
     };
-    check_obstacle(&Obstacle { cluster, asks: Some("do not have the tag"), fix });
+    check_obstacle(&Obstacle {
+        cluster,
+        asks: Some("do not have the tag"),
+        fix,
+    });
 }
 
-/// A user took over a security group after it was captured. Catches: the tag is checked only at capture time.
+/// A user took over a security group after it was captured. Catches: the tag is checked only at
+/// capture time.
 #[test]
 fn resource_untagged_since_capture_is_not_deleted() {
     let cluster = |cluster: &TestCluster| {
         let group = ours(cluster, CloudKind::SecurityGroup);
-        cloud(cluster).change(CloudKind::SecurityGroup, &group.id, |group| group["tags"] = json!(["other-team"]));
+        cloud(cluster).change(CloudKind::SecurityGroup, &group.id, |group| {
+            group["tags"] = json!(["other-team"])
+        });
     };
     let fix = |cluster: &TestCluster| {
         let tags = ours(cluster, CloudKind::SubnetPool).object["tags"].clone();
-        for group in cloud(cluster).objects().into_iter().filter(|object| object.object["tags"] == json!(["other-team"])) {
-            cloud(cluster).change(CloudKind::SecurityGroup, &group.id, |group| group["tags"] = tags.clone());
+        for group in cloud(cluster)
+            .objects()
+            .into_iter()
+            .filter(|object| object.object["tags"] == json!(["other-team"]))
+        {
+            cloud(cluster).change(CloudKind::SecurityGroup, &group.id, |group| {
+                group["tags"] = tags.clone()
+            });
         }
     };
-    check_obstacle(&Obstacle { cluster, asks: Some("does not have the tag"), fix });
+    check_obstacle(&Obstacle {
+        cluster,
+        asks: Some("does not have the tag"),
+        fix,
+    });
 }
 
-/// F48: the vendor's clean-up reads ids from objects that it deletes midway. Catches: the first list of ids is discarded.
+/// F48: the vendor's clean-up reads ids from objects that it deletes midway. Catches: the first
+/// list of ids is discarded.
 #[test]
 fn networks_are_deleted_even_if_no_longer_referenced() {
     on_paused_time(async {
-        let Proof { workflow, input, mut approvals, shape, .. } = from_kuryr();
+        let Proof {
+            workflow,
+            input,
+            mut approvals,
+            shape,
+            ..
+        } = from_kuryr();
         let cluster = TestCluster::new(workflow, shape, Scenario::default());
         approvals.retain(|gate| gate != "switch-network" && gate != "clean-up-kuryr");
-        cluster.start(&input, &approvals, None, None).await.expect("the stage works");
-        assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["switch-network".to_owned()]));
-        // The cluster's objects are gone, and the networks are renamed and have no pool. Only the first list has them.
+        cluster
+            .start(&input, &approvals, None, None)
+            .await
+            .expect("the stage works");
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::AtGates(vec!["switch-network".to_owned()])
+        );
+        // The cluster's objects are gone, and the networks are renamed and have no pool. Only the
+        // first list has them.
         let is_namespaces = |object: &CloudObject| {
             object.kind == CloudKind::Network
                 && object.owner == Some(CloudOwner::Kuryr)
@@ -235,40 +386,81 @@ fn networks_are_deleted_even_if_no_longer_referenced() {
         };
         assert!(cloud(&cluster).objects().iter().any(is_namespaces));
         for network in cloud(&cluster).objects().into_iter().filter(is_namespaces) {
-            cloud(&cluster).change(CloudKind::Network, &network.id, |network| network["name"] = json!("renamed"));
-            cloud(&cluster)
-                .change(CloudKind::Subnet, text(&network.object["subnets"][0]), |subnet| subnet["subnetpool_id"] = Value::Null);
+            cloud(&cluster).change(CloudKind::Network, &network.id, |network| {
+                network["name"] = json!("renamed")
+            });
+            cloud(&cluster).change(
+                CloudKind::Subnet,
+                text(&network.object["subnets"][0]),
+                |subnet| subnet["subnetpool_id"] = Value::Null,
+            );
         }
         let store = cluster.sim.store();
         for network in store.list(&KURYRNETWORKS) {
             let namespace = network["metadata"]["namespace"].as_str();
             let name = network["metadata"]["name"].as_str().expect("a name");
-            let strip = |object: &mut serde_json::Value| object["metadata"]["finalizers"] = json!([]);
-            store.modify(&KURYRNETWORKS, namespace, name, strip).expect("it is there");
-            store.delete(&KURYRNETWORKS, namespace, name, &Preconditions::default()).expect("it is there");
+            let strip =
+                |object: &mut serde_json::Value| object["metadata"]["finalizers"] = json!([]);
+            store
+                .modify(&KURYRNETWORKS, namespace, name, strip)
+                .expect("it is there");
+            store
+                .delete(&KURYRNETWORKS, namespace, name, &Preconditions::default())
+                .expect("it is there");
         }
         approve(&cluster, vec!["switch-network".to_owned()]).await;
         approve(&cluster, vec!["clean-up-kuryr".to_owned()]).await;
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
         assert_migrated(&cluster);
     });
 }
 
-/// The cloud's firewall blocks the new plugin's tunnels. Catches: every port is assumed to have no security group.
+/// The cloud's firewall blocks the new plugin's tunnels. Catches: every port is assumed to have no
+/// security group.
 #[test]
 fn blocked_tunnels_stop_the_migration_before_any_change() {
     on_paused_time(async {
-        let Proof { workflow, input, approvals, shape, .. } = from_kuryr();
+        let Proof {
+            workflow,
+            input,
+            approvals,
+            shape,
+            ..
+        } = from_kuryr();
         let cluster = TestCluster::new(workflow, shape, Scenario::default());
-        for group in cloud(&cluster).objects().into_iter().filter(|object| object.kind == CloudKind::SecurityGroup) {
-            cloud(&cluster).change(CloudKind::SecurityGroup, &group.id, |group| group["security_group_rules"] = json!([]));
+        for group in cloud(&cluster)
+            .objects()
+            .into_iter()
+            .filter(|object| object.kind == CloudKind::SecurityGroup)
+        {
+            cloud(&cluster).change(CloudKind::SecurityGroup, &group.id, |group| {
+                group["security_group_rules"] = json!([])
+            });
         }
-        let words = "cloud openstack blocks UDP 6081 to master-0, master-1, master-2, worker-0, worker-1";
-        let planned = cluster.plan(&input).await.expect("a plan").blockers.join("; ");
+        let words =
+            "cloud openstack blocks UDP 6081 to master-0, master-1, master-2, worker-0, worker-1";
+        let planned = cluster
+            .plan(&input)
+            .await
+            .expect("a plan")
+            .blockers
+            .join("; ");
         assert!(planned.contains(words), "{planned}");
-        cluster.start(&input, &approvals, None, None).await.expect("the stage works");
+        cluster
+            .start(&input, &approvals, None, None)
+            .await
+            .expect("the stage works");
         let ending = cluster.ending();
-        assert!(matches!(&ending, RunOutcome::Failed(why) if why.contains(words)) && cluster.effects().is_empty(), "{ending:?}");
+        assert!(
+            matches!(&ending, RunOutcome::Failed(why) if why.contains(words))
+                && cluster.effects().is_empty(),
+            "{ending:?}"
+        );
     });
 }
 
@@ -279,35 +471,70 @@ fn the_installers_router_stays() {
         let Proof { mut shape, .. } = from_kuryr();
         shape.kuryr.own_router = false;
         let cluster = at_the_gate(shape).await;
-        let routers = || cloud(&cluster).objects().into_iter().filter(|object| object.kind == CloudKind::Router).count();
+        let routers = || {
+            cloud(&cluster)
+                .objects()
+                .into_iter()
+                .filter(|object| object.kind == CloudKind::Router)
+                .count()
+        };
         let before = routers();
         assert!(
-            cluster.gate_text("clean-up-kuryr").contains("the installer created it"),
+            cluster
+                .gate_text("clean-up-kuryr")
+                .contains("the installer created it"),
             "{}",
             cluster.gate_text("clean-up-kuryr")
         );
         approve(&cluster, vec!["clean-up-kuryr".to_owned()]).await;
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
         assert_eq!(routers(), before);
         assert_migrated(&cluster);
     });
 }
 
-/// Kuryr's router was replaced, but a cluster object still references the old one. Catches: referenced routers are counted even if they don't exist.
+/// Kuryr's router was replaced, but a cluster object still references the old one. Catches:
+/// referenced routers are counted even if they don't exist.
 #[test]
 fn deleted_router_does_not_count_as_a_second_router() {
     on_paused_time(async {
-        let Proof { workflow, input, approvals, shape, .. } = from_kuryr();
+        let Proof {
+            workflow,
+            input,
+            approvals,
+            shape,
+            ..
+        } = from_kuryr();
         let cluster = TestCluster::new(workflow, shape, Scenario::default());
         let store = cluster.sim.store();
-        let network = store.list(&KURYRNETWORKS).first().expect("a namespace has one").clone();
+        let network = store
+            .list(&KURYRNETWORKS)
+            .first()
+            .expect("a namespace has one")
+            .clone();
         let namespace = network["metadata"]["namespace"].as_str();
         let name = network["metadata"]["name"].as_str().expect("a name");
-        let rename =
-            |object: &mut serde_json::Value| object["status"]["routerId"] = json!("00000000-1111-4222-8333-444444444444");
-        store.modify(&KURYRNETWORKS, namespace, name, rename).expect("it is there");
-        cluster.start(&input, &approvals, None, None).await.expect("the stage works");
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        let rename = |object: &mut serde_json::Value| {
+            object["status"]["routerId"] = json!("00000000-1111-4222-8333-444444444444")
+        };
+        store
+            .modify(&KURYRNETWORKS, namespace, name, rename)
+            .expect("it is there");
+        cluster
+            .start(&input, &approvals, None, None)
+            .await
+            .expect("the stage works");
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
         assert_migrated(&cluster);
     });
 }
@@ -317,24 +544,49 @@ fn deleted_router_does_not_count_as_a_second_router() {
 fn manually_started_migration_is_adopted() {
     for is_switched in [false, true] {
         on_paused_time(async {
-            let Proof { workflow, mut input, approvals, mut shape, .. } = from_kuryr();
+            let Proof {
+                workflow,
+                mut input,
+                approvals,
+                mut shape,
+                ..
+            } = from_kuryr();
             // A health check would replace slow-booting nodes during the manual steps.
             shape.health_check_minutes = None;
             input["migration"] = json!({"adopt": true});
             let cluster = TestCluster::new(workflow, shape, Scenario::default());
             let store = cluster.sim.store();
-            let desired =
-                |operator: &mut serde_json::Value| operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
-            store.modify(&NETWORKS_OPERATOR, None, "cluster", desired).expect("it is there");
-            cluster.sim.clock().sleep(Duration::from_secs(12 * 3600)).await;
+            let desired = |operator: &mut serde_json::Value| {
+                operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"})
+            };
+            store
+                .modify(&NETWORKS_OPERATOR, None, "cluster", desired)
+                .expect("it is there");
+            cluster
+                .sim
+                .clock()
+                .sleep(Duration::from_secs(12 * 3600))
+                .await;
             if is_switched {
-                let switch = |network: &mut serde_json::Value| network["spec"]["networkType"] = json!("OVNKubernetes");
-                store.modify(&NETWORKS_CONFIG, None, "cluster", switch).expect("it is there");
+                let switch = |network: &mut serde_json::Value| {
+                    network["spec"]["networkType"] = json!("OVNKubernetes")
+                };
+                store
+                    .modify(&NETWORKS_CONFIG, None, "cluster", switch)
+                    .expect("it is there");
                 cluster.sim.clock().sleep(Duration::from_secs(180)).await;
             }
             let gates = [vec!["adopt".to_owned()], approvals].concat();
-            cluster.start(&input, &gates, None, None).await.expect("the stage works");
-            assert_eq!(cluster.ending(), RunOutcome::Completed, "switched {is_switched}: {}", cluster.last_failure());
+            cluster
+                .start(&input, &gates, None, None)
+                .await
+                .expect("the stage works");
+            assert_eq!(
+                cluster.ending(),
+                RunOutcome::Completed,
+                "switched {is_switched}: {}",
+                cluster.last_failure()
+            );
             assert_migrated(&cluster);
         });
     }
@@ -350,49 +602,93 @@ fn assert_contains(text: &str, words: &str) {
 }
 
 fn cluster_with(edit: impl FnOnce(&mut ClusterShape)) -> TestCluster {
-    let Proof { workflow, mut shape, .. } = from_kuryr();
+    let Proof {
+        workflow,
+        mut shape,
+        ..
+    } = from_kuryr();
     edit(&mut shape);
     TestCluster::new(workflow, shape, Scenario::default())
 }
 
 async fn warnings(cluster: &TestCluster) -> String {
-    cluster.plan(&from_kuryr().input).await.expect("a plan").warnings.join("\n")
+    cluster
+        .plan(&from_kuryr().input)
+        .await
+        .expect("a plan")
+        .warnings
+        .join("\n")
 }
 
 /// Runs with every gate approved.
 async fn run(cluster: &TestCluster, hook: Option<Arc<dyn AttemptHook>>) {
-    let Proof { input, approvals, .. } = from_kuryr();
-    cluster.start(&input, &approvals, None, hook).await.expect("the stage works");
+    let Proof {
+        input, approvals, ..
+    } = from_kuryr();
+    cluster
+        .start(&input, &approvals, None, hook)
+        .await
+        .expect("the stage works");
 }
 
 /// The completed run's manual follow-up tasks.
 fn follow_up(cluster: &TestCluster) -> String {
-    assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
-    let Some(RunEnd::Completed(output)) = cluster.state().and_then(|state| state.ended) else { return String::new() };
-    output.to_value()["follow_up"].as_array().into_iter().flatten().map(text).collect::<Vec<_>>().join("\n")
+    assert_eq!(
+        cluster.ending(),
+        RunOutcome::Completed,
+        "{}",
+        cluster.last_failure()
+    );
+    let Some(RunEnd::Completed(output)) = cluster.state().and_then(|state| state.ended) else {
+        return String::new();
+    };
+    output.to_value()["follow_up"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(text)
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 fn address(cluster: &TestCluster, service: &str) -> String {
-    let service = cluster.sim.store().get(&SERVICES, Some("shop-0"), service).expect("it is there");
+    let service = cluster
+        .sim
+        .store()
+        .get(&SERVICES, Some("shop-0"), service)
+        .expect("it is there");
     text(&service["status"]["loadBalancer"]["ingress"][0]["ip"]).to_owned()
 }
 
 fn request_address(cluster: &TestCluster, service: &str, address: &str) {
     let request = |service: &mut Value| service["spec"]["loadBalancerIP"] = json!(address);
-    cluster.sim.store().modify(&SERVICES, Some("shop-0"), service, request).expect("it is there");
+    cluster
+        .sim
+        .store()
+        .modify(&SERVICES, Some("shop-0"), service, request)
+        .expect("it is there");
 }
 
 #[test]
 fn each_node_reboots_as_often_as_the_plan_says() {
     for (nodes, count) in [("3+6", 9), ("3+60", 63)] {
         on_paused_time(async {
-            let cluster = cluster_with(|shape| *shape = shape.clone().with_nodes(nodes).expect("a shape"));
+            let cluster =
+                cluster_with(|shape| *shape = shape.clone().with_nodes(nodes).expect("a shape"));
             let plan = cluster.plan(&from_kuryr().input).await.expect("a plan");
             run(&cluster, None).await;
-            assert_eq!(cluster.ending(), RunOutcome::Completed, "{nodes}: {}", cluster.last_failure());
+            assert_eq!(
+                cluster.ending(),
+                RunOutcome::Completed,
+                "{nodes}: {}",
+                cluster.last_failure()
+            );
             assert_eq!(cluster.sim.reboot_counts().len(), count);
             for reboots in cluster.sim.reboot_counts().values() {
-                assert_contains(&plan.facts.join("\n"), &format!("reboots: {reboots} per node"));
+                assert_contains(
+                    &plan.facts.join("\n"),
+                    &format!("reboots: {reboots} per node"),
+                );
             }
             assert_migrated(&cluster);
         });
@@ -401,7 +697,12 @@ fn each_node_reboots_as_often_as_the_plan_says() {
 
 #[test]
 fn the_plan_says_that_it_is_a_technology_preview() {
-    on_paused_time(async { assert_contains(&warnings(&cluster_with(|_| {})).await, "is a technology preview") });
+    on_paused_time(async {
+        assert_contains(
+            &warnings(&cluster_with(|_| {})).await,
+            "is a technology preview",
+        )
+    });
 }
 
 /// upstream: balancers-after-kuryr, pinned-address-must-be-free
@@ -411,16 +712,28 @@ fn addresses_of_services_are_in_the_plan_at_the_gate_and_at_the_end() {
         let cluster = cluster_with(|shape| shape.kuryr.fixed_address = true);
         let web = address(&cluster, "web");
         let fixed = address(&cluster, "fixed");
-        let waits = format!("shop-0/fixed ({fixed}) keeps its address, but is unreachable from the switch until the clean-up");
+        let waits = format!(
+            "shop-0/fixed ({fixed}) keeps its address, but is unreachable from the switch until \
+             the clean-up"
+        );
         let planned = warnings(&cluster).await;
-        assert_contains(&planned, &format!("shop-0/web ({web}) will get a new address"));
+        assert_contains(
+            &planned,
+            &format!("shop-0/web ({web}) will get a new address"),
+        );
         assert_contains(&planned, &waits);
         run(&cluster, None).await;
-        let moved = format!("shop-0/web moved from {web} to {}", address(&cluster, "web"));
+        let moved = format!(
+            "shop-0/web moved from {web} to {}",
+            address(&cluster, "web")
+        );
         assert_contains(&cluster.gate_text("clean-up-kuryr"), &moved);
         assert_contains(&cluster.gate_text("clean-up-kuryr"), &waits);
         assert_contains(&follow_up(&cluster), &moved);
-        assert_contains(&follow_up(&cluster), &format!("shop-0/fixed kept its address {fixed}"));
+        assert_contains(
+            &follow_up(&cluster),
+            &format!("shop-0/fixed kept its address {fixed}"),
+        );
         assert_migrated(&cluster);
     });
 }
@@ -435,7 +748,13 @@ fn an_address_that_was_pinned_before_the_switch_is_kept() {
         run(&cluster, None).await;
         let end = follow_up(&cluster);
         assert_contains(&end, &format!("shop-0/web kept its address {web}"));
-        assert!(!end.contains("floating ip delete") && !cluster.gate_text("clean-up-kuryr").contains("stays allocated"), "{end}");
+        assert!(
+            !end.contains("floating ip delete")
+                && !cluster
+                    .gate_text("clean-up-kuryr")
+                    .contains("stays allocated"),
+            "{end}"
+        );
     });
 }
 
@@ -447,24 +766,53 @@ fn a_service_that_gets_no_address_is_named_at_the_end() {
         let web = address(&cluster, "web");
         request_address(&cluster, "web", &address(&cluster, "fixed"));
         run(&cluster, None).await;
-        assert_contains(&follow_up(&cluster), &format!("shop-0/web has no working external address (it had {web})"));
+        assert_contains(
+            &follow_up(&cluster),
+            &format!("shop-0/web has no working external address (it had {web})"),
+        );
         assert_contains(&follow_up(&cluster), "oc describe service -n shop-0 web");
     });
 }
 
-/// The commands name exactly Kuryr's floating IPs and rules: not another cluster's, and not the rules that etcd depends on.
+/// The commands name exactly Kuryr's floating IPs and rules: not another cluster's, and not the
+/// rules that etcd depends on.
 fn assert_names_remaining(cluster: &TestCluster) {
     let end = follow_up(cluster);
     let ip = ours(cluster, CloudKind::FloatingIp);
-    assert_contains(&end, &format!("openstack --os-cloud openstack floating ip delete {}", ip.id));
-    assert_contains(&end, "openstack --os-cloud openstack security group rule delete ");
+    assert_contains(
+        &end,
+        &format!(
+            "openstack --os-cloud openstack floating ip delete {}",
+            ip.id
+        ),
+    );
+    assert_contains(
+        &end,
+        "openstack --os-cloud openstack security group rule delete ",
+    );
     for one in cloud(cluster).objects() {
         if one.kind == CloudKind::FloatingIp {
-            assert_eq!(end.contains(&one.id), one.owner == Some(CloudOwner::Kuryr), "{}: {end}", one.object);
+            assert_eq!(
+                end.contains(&one.id),
+                one.owner == Some(CloudOwner::Kuryr),
+                "{}: {end}",
+                one.object
+            );
         }
-        for rule in one.object["security_group_rules"].as_array().into_iter().flatten() {
-            let from_kuryr = matches!(rule["remote_ip_prefix"].as_str(), Some("10.128.0.0/14" | "172.30.0.0/15"));
-            assert_eq!(end.contains(text(&rule["id"])), from_kuryr && one.object["tags"] == ip.object["tags"], "{rule}: {end}");
+        for rule in one.object["security_group_rules"]
+            .as_array()
+            .into_iter()
+            .flatten()
+        {
+            let from_kuryr = matches!(
+                rule["remote_ip_prefix"].as_str(),
+                Some("10.128.0.0/14" | "172.30.0.0/15")
+            );
+            assert_eq!(
+                end.contains(text(&rule["id"])),
+                from_kuryr && one.object["tags"] == ip.object["tags"],
+                "{rule}: {end}"
+            );
         }
     }
 }
@@ -474,11 +822,22 @@ fn assert_names_remaining(cluster: &TestCluster) {
 fn floating_ips_and_rules_that_stay_are_named_with_their_commands() {
     on_paused_time(async {
         let cluster = cluster_with(|_| {});
-        let Proof { mut input, approvals, .. } = from_kuryr();
-        input["migration"]["cluster_network"] = json!([{"cidr": "10.200.0.0/14", "hostPrefix": 23}]);
-        cluster.start(&input, &approvals, None, None).await.expect("the stage works");
+        let Proof {
+            mut input,
+            approvals,
+            ..
+        } = from_kuryr();
+        input["migration"]["cluster_network"] =
+            json!([{"cidr": "10.200.0.0/14", "hostPrefix": 23}]);
+        cluster
+            .start(&input, &approvals, None, None)
+            .await
+            .expect("the stage works");
         assert_names_remaining(&cluster);
-        assert_contains(&cluster.gate_text("clean-up-kuryr"), &ours(&cluster, CloudKind::FloatingIp).id);
+        assert_contains(
+            &cluster.gate_text("clean-up-kuryr"),
+            &ours(&cluster, CloudKind::FloatingIp).id,
+        );
         assert!(!format!("{:?}", cluster.history()).contains("nothing of Kuryr"));
     });
 }
@@ -489,7 +848,12 @@ fn the_ports_of_a_distributed_router_do_not_stop_the_clean_up() {
     on_paused_time(async {
         let cluster = cluster_with(|shape| shape.kuryr.distributed_router = true);
         run(&cluster, None).await;
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
         assert_migrated(&cluster);
     });
 }
@@ -503,14 +867,24 @@ fn a_network_without_its_object_is_found_by_its_pool_or_its_name() {
         (CloudKind::Subnet, "subnetpool_id", true),
     ] {
         on_paused_time(async {
-            let cluster = cluster_with(|shape| (shape.kuryr.forgotten_network, shape.kuryr.old_names) = (true, old_names));
+            let cluster = cluster_with(|shape| {
+                (shape.kuryr.forgotten_network, shape.kuryr.old_names) = (true, old_names)
+            });
             for one in cloud(&cluster).objects() {
-                if one.kind == kind && one.owner == Some(CloudOwner::Kuryr) && text(&one.object["name"]).contains('/') {
+                if one.kind == kind
+                    && one.owner == Some(CloudOwner::Kuryr)
+                    && text(&one.object["name"]).contains('/')
+                {
                     cloud(&cluster).change(kind, &one.id, |object| object[field] = Value::Null);
                 }
             }
             run(&cluster, None).await;
-            assert_eq!(cluster.ending(), RunOutcome::Completed, "without {field}: {}", cluster.last_failure());
+            assert_eq!(
+                cluster.ending(),
+                RunOutcome::Completed,
+                "without {field}: {}",
+                cluster.last_failure()
+            );
             assert_migrated(&cluster);
         });
     }
@@ -520,12 +894,19 @@ fn a_network_without_its_object_is_found_by_its_pool_or_its_name() {
 struct EarlierRelease(fn(&mut Value));
 
 impl AttemptHook for EarlierRelease {
-    fn after(&self, info: &AttemptInfo, result: Result<Json, ActivityError>) -> Result<Json, ActivityError> {
+    fn after(
+        &self,
+        info: &AttemptInfo,
+        result: Result<Json, ActivityError>,
+    ) -> Result<Json, ActivityError> {
         if info.activity != "capture-kuryr" {
             return result;
         }
         let mut inventory = result?.to_value();
-        inventory.as_object_mut().expect("an object").retain(|field, _| field != "remains" && field != "pod_ranges");
+        inventory
+            .as_object_mut()
+            .expect("an object")
+            .retain(|field, _| field != "remains" && field != "pod_ranges");
         self.0(&mut inventory);
         Ok(Json::of(&inventory).expect("it is JSON"))
     }
@@ -535,14 +916,27 @@ impl AttemptHook for EarlierRelease {
 /// upstream: kuryr-router-has-the-nodes
 #[test]
 fn the_router_of_the_nodes_stays() {
-    let earlier: Arc<dyn AttemptHook> = Arc::new(EarlierRelease(|inventory| inventory["router"]["stays"] = Value::Null));
+    let earlier: Arc<dyn AttemptHook> = Arc::new(EarlierRelease(|inventory| {
+        inventory["router"]["stays"] = Value::Null
+    }));
     for hook in [None, Some(earlier)] {
         on_paused_time(async {
             let cluster = cluster_with(|_| {});
-            assert_contains(&warnings(&cluster).await, "stays: it connects other networks");
+            assert_contains(
+                &warnings(&cluster).await,
+                "stays: it connects other networks",
+            );
             run(&cluster, hook).await;
-            assert_contains(&follow_up(&cluster), "the nodes may depend on; leave them attached");
-            assert!(!cloud(&cluster).audit().iter().any(|call| call.method == "DELETE" && call.path.contains("routers")));
+            assert_contains(
+                &follow_up(&cluster),
+                "the nodes may depend on; leave them attached",
+            );
+            assert!(
+                !cloud(&cluster)
+                    .audit()
+                    .iter()
+                    .any(|call| call.method == "DELETE" && call.path.contains("routers"))
+            );
             assert_names_remaining(&cluster);
             assert_migrated(&cluster);
         });
@@ -553,15 +947,31 @@ fn the_router_of_the_nodes_stays() {
 fn a_network_that_an_earlier_release_missed_is_named_and_the_advice_works() {
     on_paused_time(async {
         let cluster = cluster_with(|_| {});
-        let miss_one = |inventory: &mut Value| drop(inventory["networks"].as_array_mut().expect("a list").pop());
+        let miss_one = |inventory: &mut Value| {
+            drop(inventory["networks"].as_array_mut().expect("a list").pop())
+        };
         run(&cluster, Some(Arc::new(EarlierRelease(miss_one)))).await;
-        assert_contains(&cluster.last_failure(), &ours(&cluster, CloudKind::Network).id);
-        assert_contains(&cluster.last_failure(), "windlass adopt-procedure kuryr-to-ovn");
-        let Proof { workflow, mut input, mut approvals, .. } = from_kuryr();
+        assert_contains(
+            &cluster.last_failure(),
+            &ours(&cluster, CloudKind::Network).id,
+        );
+        assert_contains(
+            &cluster.last_failure(),
+            "windlass adopt-procedure kuryr-to-ovn",
+        );
+        let Proof {
+            workflow,
+            mut input,
+            mut approvals,
+            ..
+        } = from_kuryr();
         input["migration"]["adopt"] = json!(true);
         approvals.push("adopt".to_owned());
         let cluster = cluster.next_run(workflow);
-        cluster.start(&input, &approvals, None, None).await.expect("the stage works");
+        cluster
+            .start(&input, &approvals, None, None)
+            .await
+            .expect("the stage works");
         assert_names_remaining(&cluster);
         assert_migrated(&cluster);
     });
@@ -575,8 +985,10 @@ fn the_tag_alone_does_not_get_a_load_balancer_or_a_pool_deleted() {
         let mut cluster = cluster_with(|_| {});
         let tags = ours(&cluster, CloudKind::SubnetPool).object["tags"].clone();
         let tagged = [CloudKind::LoadBalancer, CloudKind::SubnetPool].map(|kind| {
-            let other =
-                cloud(&cluster).objects().into_iter().find(|one| one.kind == kind && one.owner != Some(CloudOwner::Kuryr));
+            let other = cloud(&cluster)
+                .objects()
+                .into_iter()
+                .find(|one| one.kind == kind && one.owner != Some(CloudOwner::Kuryr));
             let id = other.expect("the project has others").id;
             cloud(&cluster).change(kind, &id, |object| object["tags"] = tags.clone());
             id
@@ -595,12 +1007,25 @@ fn a_router_that_only_kuryr_uses_is_deleted() {
     on_paused_time(async {
         let cluster = cluster_with(|_| {});
         for port in cloud(&cluster).objects() {
-            if port.owner == Some(CloudOwner::Cluster) && port.object["device_owner"] == "network:router_interface" {
-                cloud(&cluster).change(CloudKind::Port, &port.id, |port| port["device_id"] = json!("another-router"));
+            if port.owner == Some(CloudOwner::Cluster)
+                && port.object["device_owner"] == "network:router_interface"
+            {
+                cloud(&cluster).change(CloudKind::Port, &port.id, |port| {
+                    port["device_id"] = json!("another-router")
+                });
             }
         }
         run(&cluster, None).await;
-        assert!(!follow_up(&cluster).contains("router"), "{}", follow_up(&cluster));
-        assert!(cloud(&cluster).audit().iter().any(|call| call.path.contains("routers") && call.status == 204));
+        assert!(
+            !follow_up(&cluster).contains("router"),
+            "{}",
+            follow_up(&cluster)
+        );
+        assert!(
+            cloud(&cluster)
+                .audit()
+                .iter()
+                .any(|call| call.path.contains("routers") && call.status == 204)
+        );
     });
 }

@@ -11,10 +11,14 @@ use chrono::{DateTime, TimeDelta};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use tower::ServiceExt as _;
-use windlass_cluster::lease::{self, AcquireMode, Claim, Holder, LeaseError, LeaseGuard, ReleaseOutcome};
+use windlass_cluster::lease::{
+    self, AcquireMode, Claim, Holder, LeaseError, LeaseGuard, ReleaseOutcome,
+};
 use windlass_cluster::views::MachineConfigPool;
 use windlass_cluster::{Cluster, Patch, Settings};
-use windlass_engine::{ActivityError, Clock, Event, Registry, RunId, Timestamp, Until, Worker, WorkerOptions};
+use windlass_engine::{
+    ActivityError, Clock, Event, Registry, RunId, Timestamp, Until, Worker, WorkerOptions,
+};
 use windlass_sim::faults::{ApiFault, FaultEffect, FaultTrigger, Match};
 use windlass_sim::store::resources::{LEASES, MACHINECONFIGPOOLS};
 use windlass_sim::{ClusterShape, FaultScript, Rng, Scenario, Sim, SimClock};
@@ -62,8 +66,12 @@ impl Laptop {
                 if switch.load(Ordering::Acquire) {
                     return Err(std::io::Error::from(std::io::ErrorKind::ConnectionRefused));
                 }
-                let is_look = request.method() == "GET" && request.uri().path().ends_with("/leases/windlass");
-                let answer = service.oneshot(request).await.map_err(std::io::Error::other);
+                let is_look =
+                    request.method() == "GET" && request.uri().path().ends_with("/leases/windlass");
+                let answer = service
+                    .oneshot(request)
+                    .await
+                    .map_err(std::io::Error::other);
                 let surprise = hook.lock().expect("no panic").take_if(|_| is_look);
                 if let Some(surprise) = surprise {
                     surprise();
@@ -71,16 +79,40 @@ impl Laptop {
                 answer
             }
         });
-        let clock = SkewedClock { clock: sim.clock().clone(), ahead: TimeDelta::hours(skew_hours) };
+        let clock = SkewedClock {
+            clock: sim.clock().clone(),
+            ahead: TimeDelta::hours(skew_hours),
+        };
         let settings = Settings::simulated(Arc::new(clock));
         let client = kube::Client::new(network, "default");
-        let cluster = Arc::new(Cluster::from_client(client, settings).await.expect("the cluster is there"));
+        let cluster = Arc::new(
+            Cluster::from_client(client, settings)
+                .await
+                .expect("the cluster is there"),
+        );
         let (user, host) = who.split_once('@').expect("user@host");
-        let holder = Holder { home: format!("{host}.1"), journal: format!("journal-of-{user}"), start: "s1".to_owned() };
-        Self { cluster, claim: Claim { holder, who: who.to_owned(), pid: 4242 }, offline, surprise }
+        let holder = Holder {
+            home: format!("{host}.1"),
+            journal: format!("journal-of-{user}"),
+            start: "s1".to_owned(),
+        };
+        Self {
+            cluster,
+            claim: Claim {
+                holder,
+                who: who.to_owned(),
+                pid: 4242,
+            },
+            offline,
+            surprise,
+        }
     }
 
-    async fn take(&self, taking: &AcquireMode, adopting: &[RunId]) -> Result<LeaseGuard, LeaseError> {
+    async fn take(
+        &self,
+        taking: &AcquireMode,
+        adopting: &[RunId],
+    ) -> Result<LeaseGuard, LeaseError> {
         lease::take(&self.cluster, &self.claim, taking, adopting, &|_| ()).await
     }
 
@@ -89,7 +121,14 @@ impl Laptop {
     }
 
     async fn adopt(&self, force: bool, runs: &[RunId]) -> Result<LeaseGuard, LeaseError> {
-        self.take(&AcquireMode::TakeOver { reason: "laptop lost".to_owned(), force }, runs).await
+        self.take(
+            &AcquireMode::TakeOver {
+                reason: "laptop lost".to_owned(),
+                force,
+            },
+            runs,
+        )
+        .await
     }
 
     /// A write to the cluster.
@@ -104,32 +143,55 @@ impl Laptop {
 
 async fn write(cluster: &Cluster, note: &str) -> Result<(), ActivityError> {
     let patch = Patch::Merge(json!({"metadata": {"annotations": {"note": note}}}));
-    Ok(cluster.patch::<MachineConfigPool>(None, "worker", &patch).await.map(drop)?)
+    Ok(cluster
+        .patch::<MachineConfigPool>(None, "worker", &patch)
+        .await
+        .map(drop)?)
 }
 
 fn healthy_sim() -> Sim {
     let epoch = DateTime::from_timestamp(1_772_431_200, 0).expect("a time");
-    Sim::start(ClusterShape::default(), Scenario::calm(), SimClock::new(epoch, 1.0)).expect("the shape can be built")
+    Sim::start(
+        ClusterShape::default(),
+        Scenario::calm(),
+        SimClock::new(epoch, 1.0),
+    )
+    .expect("the shape can be built")
 }
 
 /// The notes that reached the cluster, in order.
 fn notes(sim: &Sim) -> Vec<String> {
-    let pools = sim.audit().records().into_iter().filter(|record| record.path.contains(MACHINECONFIGPOOLS.plural));
-    pools.filter_map(|record| record.body["metadata"]["annotations"]["note"].as_str().map(str::to_owned)).collect()
+    let pools = sim
+        .audit()
+        .records()
+        .into_iter()
+        .filter(|record| record.path.contains(MACHINECONFIGPOOLS.plural));
+    pools
+        .filter_map(|record| {
+            record.body["metadata"]["annotations"]["note"]
+                .as_str()
+                .map(str::to_owned)
+        })
+        .collect()
 }
 
 fn lease_of(sim: &Sim) -> Value {
-    sim.store().get(&LEASES, Some("windlass"), "windlass").map(|lease| (*lease).clone()).unwrap_or_default()
+    sim.store()
+        .get(&LEASES, Some("windlass"), "windlass")
+        .map(|lease| (*lease).clone())
+        .unwrap_or_default()
 }
 
 /// Another holder takes the lease, by any means.
 fn seize(sim: &windlass_sim::Store, holder: &str) {
     let edit = |lease: &mut Value| {
         lease["spec"]["holderIdentity"] = json!(holder);
-        lease["spec"]["leaseTransitions"] = json!(lease["spec"]["leaseTransitions"].as_i64().unwrap_or(0) + 1);
+        lease["spec"]["leaseTransitions"] =
+            json!(lease["spec"]["leaseTransitions"].as_i64().unwrap_or(0) + 1);
         lease["metadata"]["annotations"]["windlass.dev/who"] = json!("bo@laptop-2");
     };
-    sim.modify(&LEASES, Some("windlass"), "windlass", edit).expect("the lease is there");
+    sim.modify(&LEASES, Some("windlass"), "windlass", edit)
+        .expect("the lease is there");
 }
 
 fn run(number: u8) -> RunId {
@@ -140,7 +202,9 @@ fn sleep(seconds: u64) -> tokio::time::Sleep {
     tokio::time::sleep(Duration::from_secs(seconds))
 }
 
-/// Holds regardless of clock skew. Catches: missing renewals; the renewal time is compared with the local clock (a laptop two hours ahead evicts a live holder, one two hours behind waits for a dead one).
+/// Holds regardless of clock skew. Catches: missing renewals; the renewal time is compared with the
+/// local clock (a laptop two hours ahead evicts a live holder, one two hours behind waits for a
+/// dead one).
 #[tokio::test(start_paused = true)]
 async fn second_worker_is_refused_only_while_the_first_is_alive() {
     for (of_ana, of_bo) in [(0, 0), (-2, 0), (2, 0), (0, -2), (0, 2), (-2, 2), (2, -2)] {
@@ -154,10 +218,19 @@ async fn second_worker_is_refused_only_while_the_first_is_alive() {
         let error = bo.start().await.err().expect("ana lives");
         let text = error.to_string();
         assert!(
-            text.starts_with(&format!("cluster {} is driven by ana@laptop-1 (windlass pid 4242, since ", sim.cluster_id())),
+            text.starts_with(&format!(
+                "cluster {} is driven by ana@laptop-1 (windlass pid 4242, since ",
+                sim.cluster_id()
+            )),
             "{text}"
         );
-        assert!(matches!(bo.adopt(false, &[run(1)]).await, Err(LeaseError::Driven { .. })), "{what}");
+        assert!(
+            matches!(
+                bo.adopt(false, &[run(1)]).await,
+                Err(LeaseError::Driven { .. })
+            ),
+            "{what}"
+        );
         ana.write("ana").await.expect("it is ana's");
         // Her process is killed.
         drop(held);
@@ -167,7 +240,12 @@ async fn second_worker_is_refused_only_while_the_first_is_alive() {
         assert!((60 + 90..60 + 90 + 20).contains(&took), "{what}: {took} s");
         assert_eq!(held.epoch(), 2);
         bo.write("bo").await.expect("it is bo's");
-        assert!(ana.write("late").await.is_err_and(|error| error.code == ActivityError::FENCED), "{what}");
+        assert!(
+            ana.write("late")
+                .await
+                .is_err_and(|error| error.code == ActivityError::FENCED),
+            "{what}"
+        );
         assert_eq!(notes(&sim), ["ana", "bo"], "{what}");
     }
 }
@@ -183,17 +261,24 @@ async fn worker_that_lost_the_lease_cannot_write() {
     seize(sim.store(), "laptop-2.1/journal-of-bo/s0");
     let error = ana.write("after").await.expect_err("it is no longer ana's");
     assert_eq!(error.code, ActivityError::FENCED);
-    assert!(error.message.contains("is now driven by bo@laptop-2"), "{error}");
+    assert!(
+        error.message.contains("is now driven by bo@laptop-2"),
+        "{error}"
+    );
     assert!(of_ana.lost().borrow().is_some());
     // A lost lease stays lost, whatever the Lease object shows later.
     seize(sim.store(), &ana.claim.holder.to_string());
     assert!(ana.write("again").await.is_err());
-    assert!(matches!(of_ana.release().await, Ok(ReleaseOutcome::Lost(_))));
+    assert!(matches!(
+        of_ana.release().await,
+        Ok(ReleaseOutcome::Lost(_))
+    ));
     assert_eq!(notes(&sim), ["before"]);
     drop(bo);
 }
 
-/// Two connections of one process: the older must not write under the newer one's lease, nor after a backup is restored. Catches: the epoch is not compared.
+/// Two connections of one process: the older must not write under the newer one's lease, nor after
+/// a backup is restored. Catches: the epoch is not compared.
 #[tokio::test(start_paused = true)]
 async fn an_older_epoch_of_the_same_holder_is_refused() {
     let sim = healthy_sim();
@@ -203,7 +288,10 @@ async fn an_older_epoch_of_the_same_holder_is_refused() {
     let of_second = second.start().await.expect("it is the same journal");
     assert_eq!((of_first.epoch(), of_second.epoch()), (1, 2));
     assert!(first.write("first").await.is_err());
-    second.write("second").await.expect("it holds the younger epoch");
+    second
+        .write("second")
+        .await
+        .expect("it holds the younger epoch");
     assert_eq!(notes(&sim), ["second"]);
 }
 
@@ -214,18 +302,37 @@ async fn a_takeover_waits_until_the_last_write_of_the_other_has_landed() {
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let bo = Laptop::new(&sim, "bo@laptop-2", 0).await;
     let held = ana.start().await.expect("it is free");
-    let slow = Match { resource: Some(MACHINECONFIGPOOLS.qualified()), ..Match::default() };
-    let once = FaultTrigger { times: Some(1), ..FaultTrigger::default() };
-    sim.faults().add(FaultScript { api: vec![ApiFault { on: slow, when: once, effect: FaultEffect::Delay { seconds: 29.0 } }] });
+    let slow = Match {
+        resource: Some(MACHINECONFIGPOOLS.qualified()),
+        ..Match::default()
+    };
+    let once = FaultTrigger {
+        times: Some(1),
+        ..FaultTrigger::default()
+    };
+    sim.faults().add(FaultScript {
+        api: vec![ApiFault {
+            on: slow,
+            when: once,
+            effect: FaultEffect::Delay { seconds: 29.0 },
+        }],
+    });
     let cluster = ana.cluster.clone();
     let writing = tokio::spawn(async move { write(&cluster, "ana").await });
     sleep(1).await;
     let began = Instant::now();
     let of_bo = bo.adopt(true, &[]).await.expect("by force");
-    assert_eq!(notes(&sim), ["ana"], "it was on its way and must be there before bo begins");
+    assert_eq!(
+        notes(&sim),
+        ["ana"],
+        "it was on its way and must be there before bo begins"
+    );
     assert_eq!(began.elapsed().as_secs(), 90);
     assert!(writing.await.expect("no panic").is_ok());
-    assert!(held.lost().borrow().is_some(), "the renewals find out, without a write");
+    assert!(
+        held.lost().borrow().is_some(),
+        "the renewals find out, without a write"
+    );
     assert_eq!(of_bo.epoch(), 2);
 }
 
@@ -238,18 +345,29 @@ async fn exactly_one_worker_continues_after_a_shared_outage() {
     let held = ana.start().await.expect("it is free");
     sleep(16).await;
     let cluster = (bo.cluster.clone(), bo.claim.clone());
-    let taking = tokio::spawn(async move { lease::take(&cluster.0, &cluster.1, &AcquireMode::IfFree, &[], &|_| ()).await });
+    let taking = tokio::spawn(async move {
+        lease::take(&cluster.0, &cluster.1, &AcquireMode::IfFree, &[], &|_| ()).await
+    });
     sleep(1).await;
     for laptop in [&ana, &bo] {
         laptop.offline.store(true, Ordering::Release);
     }
-    assert_eq!(ana.write("away").await.expect_err("the API is away").code, "unreachable");
+    assert_eq!(
+        ana.write("away").await.expect_err("the API is away").code,
+        "unreachable"
+    );
     sleep(45).await;
     bo.offline.store(false, Ordering::Release);
     // The reverse order is worse for ana: her network recovers later.
     sleep(20).await;
     ana.offline.store(false, Ordering::Release);
-    assert!(matches!(taking.await.expect("no panic"), Err(LeaseError::Driven { .. })), "ana lives");
+    assert!(
+        matches!(
+            taking.await.expect("no panic"),
+            Err(LeaseError::Driven { .. })
+        ),
+        "ana lives"
+    );
     ana.write("ana").await.expect("it is still hers");
     assert_eq!((held.epoch(), notes(&sim)), (1, vec!["ana".to_owned()]));
     sleep(600).await;
@@ -261,19 +379,50 @@ async fn a_lease_that_can_not_be_read_stops_writes_and_nothing_else() {
     let sim = healthy_sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let held = ana.start().await.expect("it is free");
-    let looks = Match { resource: Some(LEASES.qualified()), ..Match::default() };
-    let busy = FaultEffect::Status { code: 503, retry_after_seconds: None, applied: false };
-    sim.faults().add(FaultScript { api: vec![ApiFault { on: looks, when: FaultTrigger::default(), effect: busy }] });
-    let error = ana.write("unknown").await.expect_err("its holder is unknown");
-    assert_eq!((error.code.as_str(), error.kind), ("unreachable", windlass_engine::FailureKind::Transient), "{error}");
-    assert!(ana.cluster.get::<MachineConfigPool>(None, "worker").await.is_ok(), "reads need no lease");
+    let looks = Match {
+        resource: Some(LEASES.qualified()),
+        ..Match::default()
+    };
+    let busy = FaultEffect::Status {
+        code: 503,
+        retry_after_seconds: None,
+        applied: false,
+    };
+    sim.faults().add(FaultScript {
+        api: vec![ApiFault {
+            on: looks,
+            when: FaultTrigger::default(),
+            effect: busy,
+        }],
+    });
+    let error = ana
+        .write("unknown")
+        .await
+        .expect_err("its holder is unknown");
+    assert_eq!(
+        (error.code.as_str(), error.kind),
+        ("unreachable", windlass_engine::FailureKind::Transient),
+        "{error}"
+    );
+    assert!(
+        ana.cluster
+            .get::<MachineConfigPool>(None, "worker")
+            .await
+            .is_ok(),
+        "reads need no lease"
+    );
     sleep(200).await;
     sim.faults().clear();
     ana.write("known").await.expect("it was hers all the time");
     assert!(held.lost().borrow().is_none());
     let empty = windlass_sim::store::Preconditions::default();
-    sim.store().delete(&LEASES, Some("windlass"), "windlass", &empty).expect("it is there");
-    assert_eq!(ana.write("deleted").await.expect_err("it is free").code, ActivityError::FENCED);
+    sim.store()
+        .delete(&LEASES, Some("windlass"), "windlass", &empty)
+        .expect("it is there");
+    assert_eq!(
+        ana.write("deleted").await.expect_err("it is free").code,
+        ActivityError::FENCED
+    );
     assert_eq!(notes(&sim), ["known"]);
 }
 
@@ -309,7 +458,10 @@ async fn run_adopted_elsewhere_cannot_be_resumed() {
     let eve = Laptop::new(&sim, eve, 0).await;
     drop(ana.start().await.expect("it is free"));
     let of_bo = bo.adopt(true, &[run(1)]).await.expect("by force");
-    assert!(of_bo.adopted_elsewhere(run(1)).is_none(), "it is bo's own now");
+    assert!(
+        of_bo.adopted_elsewhere(run(1)).is_none(),
+        "it is bo's own now"
+    );
     assert_eq!(of_bo.release().await.ok(), Some(ReleaseOutcome::Released));
     let of_eve = eve.start().await.expect("it was given back");
     assert_eq!(of_eve.release().await.ok(), Some(ReleaseOutcome::Released));
@@ -318,7 +470,10 @@ async fn run_adopted_elsewhere_cannot_be_resumed() {
     let of_ana = ana.start().await.expect("it was given back");
     assert_eq!(began.elapsed(), Duration::ZERO, "there is no wait");
     let adopter = of_ana.adopted_elsewhere(run(1)).expect("bo has it");
-    assert_eq!((adopter.journal.as_str(), adopter.who.as_str()), ("journal-of-bo", "bo@laptop-2"));
+    assert_eq!(
+        (adopter.journal.as_str(), adopter.who.as_str()),
+        ("journal-of-bo", "bo@laptop-2")
+    );
     assert!(of_ana.adopted_elsewhere(run(2)).is_none());
     assert_eq!(of_ana.epoch(), 4);
     drop(of_ana);
@@ -338,7 +493,10 @@ async fn same_journal_reacquires_immediately_but_a_copy_does_not() {
     assert_eq!((held.epoch(), began.elapsed()), (2, Duration::ZERO));
     let mut copy = Laptop::new(&sim, "ana@laptop-1", 0).await;
     copy.claim.holder.home = "laptop-2.1".to_owned();
-    assert!(matches!(copy.start().await, Err(LeaseError::Driven { .. })), "the journal was copied");
+    assert!(
+        matches!(copy.start().await, Err(LeaseError::Driven { .. })),
+        "the journal was copied"
+    );
 }
 
 /// Catches: the lease is always released.
@@ -347,13 +505,32 @@ async fn lease_is_not_released_while_a_write_may_still_land() {
     let sim = healthy_sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let cut = |effect| {
-        let on = Match { resource: Some(MACHINECONFIGPOOLS.qualified()), ..Match::default() };
-        FaultScript { api: vec![ApiFault { on, when: FaultTrigger { times: Some(1), ..FaultTrigger::default() }, effect }] }
+        let on = Match {
+            resource: Some(MACHINECONFIGPOOLS.qualified()),
+            ..Match::default()
+        };
+        FaultScript {
+            api: vec![ApiFault {
+                on,
+                when: FaultTrigger {
+                    times: Some(1),
+                    ..FaultTrigger::default()
+                },
+                effect,
+            }],
+        }
     };
     for (effect, expect) in [
         (FaultEffect::ResetBefore, ReleaseOutcome::LeftToExpire),
         (FaultEffect::ResetAfter, ReleaseOutcome::LeftToExpire),
-        (FaultEffect::Status { code: 409, retry_after_seconds: None, applied: false }, ReleaseOutcome::Released),
+        (
+            FaultEffect::Status {
+                code: 409,
+                retry_after_seconds: None,
+                applied: false,
+            },
+            ReleaseOutcome::Released,
+        ),
     ] {
         let held = ana.start().await.expect("it is hers");
         sim.faults().add(cut(effect.clone()));
@@ -372,33 +549,69 @@ async fn lease_is_not_released_while_a_write_may_still_land() {
 async fn a_missing_permission_is_named() {
     let sim = healthy_sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
-    let on = Match { resource: Some(LEASES.qualified()), verbs: vec![windlass_sim::api::Verb::Create], ..Match::default() };
-    sim.faults().add(FaultScript { api: vec![ApiFault { on, when: FaultTrigger::default(), effect: FaultEffect::Forbidden }] });
+    let on = Match {
+        resource: Some(LEASES.qualified()),
+        verbs: vec![windlass_sim::api::Verb::Create],
+        ..Match::default()
+    };
+    sim.faults().add(FaultScript {
+        api: vec![ApiFault {
+            on,
+            when: FaultTrigger::default(),
+            effect: FaultEffect::Forbidden,
+        }],
+    });
     let error = ana.start().await.err().expect("she may not");
-    assert_eq!(error.to_string(), "permission missing: create leases.coordination.k8s.io in namespace windlass");
+    assert_eq!(
+        error.to_string(),
+        "permission missing: create leases.coordination.k8s.io in namespace windlass"
+    );
 }
 
 /// Drives the run as far as possible over a laptop's connection.
 async fn drive(test_cluster: &TestCluster, laptop: &Laptop, held: &LeaseGuard, begins: bool) {
-    let leave: BTreeSet<RunId> =
-        [test_cluster.run_id()].into_iter().filter(|run| held.adopted_elsewhere(*run).is_some()).collect();
-    let options = WorkerOptions { until: Until::Settled, epoch: Some(held.epoch()), leave, ..WorkerOptions::default() };
+    let leave: BTreeSet<RunId> = [test_cluster.run_id()]
+        .into_iter()
+        .filter(|run| held.adopted_elsewhere(*run).is_some())
+        .collect();
+    let options = WorkerOptions {
+        until: Until::Settled,
+        epoch: Some(held.epoch()),
+        leave,
+        ..WorkerOptions::default()
+    };
     let registry = windlass_workflows::register(Registry::new(), &laptop.cluster);
-    let worker = Worker::new(Box::new(test_cluster.journal.reopen()), registry, test_cluster.clock().clone(), options);
+    let worker = Worker::new(
+        Box::new(test_cluster.journal.reopen()),
+        registry,
+        test_cluster.clock().clone(),
+        options,
+    );
     let handle = worker.handle();
     let reported = async {
         if begins {
-            let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-worker", "release-pool-infra"].map(str::to_owned);
+            let approvals = [
+                "ack-hop-1",
+                "ack-hop-2",
+                "release-pool-worker",
+                "release-pool-infra",
+            ]
+            .map(str::to_owned);
             let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60});
             let creation = test_cluster.creation(&input, &approvals).expect("an input");
-            handle.send(creation).await.expect("the worker lives").expect("it is new");
+            handle
+                .send(creation)
+                .await
+                .expect("the worker lives")
+                .expect("it is new");
         }
     };
     let ((), report) = futures::future::join(reported, worker.run()).await;
     report.expect("the journal works");
 }
 
-/// A worker loses its lease mid-update. It stops without a failure, and the next worker finishes normally. Catches: a fenced attempt is retried, which parks the run.
+/// A worker loses its lease mid-update. It stops without a failure, and the next worker finishes
+/// normally. Catches: a fenced attempt is retried, which parks the run.
 #[tokio::test(start_paused = true)]
 async fn fenced_worker_stops_and_its_successor_finishes() {
     let shape = ClusterShape::default();
@@ -419,17 +632,33 @@ async fn fenced_worker_stops_and_its_successor_finishes() {
         let service = test_cluster.sim.service();
         let taking = tokio::spawn(async move {
             let mut reading = service.audit().reading();
-            let written =
-                || service.audit().records().iter().filter(|record| is_effect(&record.path, record.code)).count() as u64;
-            reading.wait_for(|_| written() >= after).await.expect("the audit lives");
+            let written = || {
+                service
+                    .audit()
+                    .records()
+                    .iter()
+                    .filter(|record| is_effect(&record.path, record.code))
+                    .count() as u64
+            };
+            reading
+                .wait_for(|_| written() >= after)
+                .await
+                .expect("the audit lives");
             adopting.adopt(true, &[run]).await
         });
         drive(&test_cluster, &ana, &of_ana, true).await;
         assert!(of_ana.lost().borrow().is_some(), "after {after} writes");
-        let blamed =
-            |event: &Event| matches!(event, Event::ActivityFailed { .. } | Event::RunParked { .. } | Event::RunFailed { .. });
+        let blamed = |event: &Event| {
+            matches!(
+                event,
+                Event::ActivityFailed { .. } | Event::RunParked { .. } | Event::RunFailed { .. }
+            )
+        };
         assert!(
-            !test_cluster.history().iter().any(|record| blamed(&record.event)),
+            !test_cluster
+                .history()
+                .iter()
+                .any(|record| blamed(&record.event)),
             "after {after} writes: {:?}",
             test_cluster.history().last()
         );
@@ -440,13 +669,21 @@ async fn fenced_worker_stops_and_its_successor_finishes() {
             (RunOutcome::Completed, expect.clone()),
             "after {after} writes"
         );
-        let epochs: Vec<u64> = test_cluster.history().iter().filter_map(|record| epoch(&record.event)).collect();
+        let epochs: Vec<u64> = test_cluster
+            .history()
+            .iter()
+            .filter_map(|record| epoch(&record.event))
+            .collect();
         assert_eq!(epochs.last(), Some(&2), "after {after} writes");
     }
 }
 
 fn epoch(event: &Event) -> Option<u64> {
-    if let Event::RunResumed { epoch, .. } = event { *epoch } else { None }
+    if let Event::RunResumed { epoch, .. } = event {
+        *epoch
+    } else {
+        None
+    }
 }
 
 /// Lease traffic does not count as an effect of the run.
@@ -458,6 +695,8 @@ fn is_effect(path: &str, code: u16) -> bool {
 }
 
 fn effects(test_cluster: &TestCluster) -> Vec<String> {
-    let own = |effect: &&String| !effect.contains("/coordination.k8s.io/") && !effect.contains("/api/v1/namespaces?");
+    let own = |effect: &&String| {
+        !effect.contains("/coordination.k8s.io/") && !effect.contains("/api/v1/namespaces?")
+    };
     test_cluster.effects().iter().filter(own).cloned().collect()
 }

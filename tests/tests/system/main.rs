@@ -1,8 +1,12 @@
 //! Tests that span several crates.
 //!
-//! Two binaries stay apart: `bytes` replaces the allocator, and `real_raft` mostly waits, so it runs alongside.
+//! Two binaries stay apart: `bytes` replaces the allocator, and `real_raft` mostly waits, so it
+//! runs alongside.
 #![cfg(test)]
-#![expect(clippy::wildcard_enum_match_arm, reason = "a test matches only the cases that it is about")]
+#![expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "a test matches only the cases that it is about"
+)]
 
 mod adopt;
 mod adopted_migration;

@@ -1,4 +1,5 @@
-//! Setting, changing and removing replicas, and their `status` output. Uses the real CLI over HTTPS.
+//! Setting, changing and removing replicas, and their `status` output. Uses the real CLI over
+//! HTTPS.
 
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
@@ -31,10 +32,18 @@ impl Harness {
     /// The run is started with these flags.
     async fn new(flags: &[&str]) -> Self {
         let dir = tempfile::tempdir().expect("a temporary folder");
-        let sim =
-            Sim::start(ClusterShape::default(), Scenario::calm(), SimClock::new(chrono::Utc::now(), SPEED)).expect("a shape");
+        let sim = Sim::start(
+            ClusterShape::default(),
+            Scenario::calm(),
+            SimClock::new(chrono::Utc::now(), SPEED),
+        )
+        .expect("a shape");
         let server = serve(&sim, &dir.path().join("sim")).await;
-        let harness = Self { dir, sim, _server: server };
+        let harness = Self {
+            dir,
+            sim,
+            _server: server,
+        };
         for share in ["one", "two"] {
             std::fs::create_dir(harness.path(share)).expect("a folder can be made");
         }
@@ -45,10 +54,20 @@ impl Harness {
     /// Runs an update on the given cluster up to its first gate.
     async fn start(&self, kubeconfig: &str, flags: &[&str]) {
         let update = ["eus-update", "--to", "4.18"];
-        let plan = self.expect_on(0, kubeconfig, &[&["plan"], &update[..]].concat()).await;
-        let digest =
-            plan.split("plan digest ").nth(1).and_then(|rest| rest.split_whitespace().next()).expect("a plan has a digest");
-        self.expect_on(3, kubeconfig, &[&["start", "--digest", digest], &update[..], flags].concat()).await;
+        let plan = self
+            .expect_on(0, kubeconfig, &[&["plan"], &update[..]].concat())
+            .await;
+        let digest = plan
+            .split("plan digest ")
+            .nth(1)
+            .and_then(|rest| rest.split_whitespace().next())
+            .expect("a plan has a digest");
+        self.expect_on(
+            3,
+            kubeconfig,
+            &[&["start", "--digest", digest], &update[..], flags].concat(),
+        )
+        .await;
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -63,10 +82,22 @@ impl Harness {
     /// The same on the given cluster.
     async fn expect_on(&self, code: i32, kubeconfig: &str, args: &[&str]) -> String {
         let mut command = Command::new(windlass());
-        command.arg("--journal").arg(self.path("journal")).arg("--kubeconfig").arg(self.path(kubeconfig)).args(args);
-        command.current_dir(self.dir.path()).stdin(Stdio::null()).kill_on_drop(true);
-        let output: Output = tokio::time::timeout(TIMEOUT, command.output()).await.expect("it does not hang").expect("it runs");
-        let reported = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        command
+            .arg("--journal")
+            .arg(self.path("journal"))
+            .arg("--kubeconfig")
+            .arg(self.path(kubeconfig))
+            .args(args);
+        command
+            .current_dir(self.dir.path())
+            .stdin(Stdio::null())
+            .kill_on_drop(true);
+        let output: Output = tokio::time::timeout(TIMEOUT, command.output())
+            .await
+            .expect("it does not hang")
+            .expect("it runs");
+        let reported =
+            String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert_eq!(output.status.code(), Some(code), "{args:?}: {reported}");
         reported
     }
@@ -74,8 +105,14 @@ impl Harness {
     /// The replica's `status` output, as text and JSON.
     async fn mirror(&self) -> (String, Value) {
         let table = self.expect(0, &["status"]).await;
-        let row = table.lines().find_map(|line| line.strip_prefix("mirror ")).unwrap_or_default().trim().to_owned();
-        let status: Value = serde_json::from_str(&self.expect(0, &["status", "-o", "json"]).await).expect("JSON");
+        let row = table
+            .lines()
+            .find_map(|line| line.strip_prefix("mirror "))
+            .unwrap_or_default()
+            .trim()
+            .to_owned();
+        let status: Value =
+            serde_json::from_str(&self.expect(0, &["status", "-o", "json"]).await).expect("JSON");
         (row, status["mirror"].clone())
     }
 
@@ -90,26 +127,39 @@ impl Harness {
     }
 
     async fn in_cluster_of(&self, kubeconfig: &str) -> (bool, usize) {
-        let connection = Connection { kubeconfig: Some(self.path(kubeconfig)), context: None };
-        let cluster = Cluster::connect_with(&connection, Settings::default()).await.expect("the cluster is there");
+        let connection = Connection {
+            kubeconfig: Some(self.path(kubeconfig)),
+            context: None,
+        };
+        let cluster = Cluster::connect_with(&connection, Settings::default())
+            .await
+            .expect("the cluster is there");
         required_and_count(&read_cluster(&cluster).await.expect("it is readable"))
     }
 
     fn is_free(&self) -> bool {
-        let lease = self.sim.store().get(&LEASES, Some("windlass"), "windlass").expect("it was taken");
+        let lease = self
+            .sim
+            .store()
+            .get(&LEASES, Some("windlass"), "windlass")
+            .expect("it was taken");
         lease["spec"]["holderIdentity"] == ""
     }
 }
 
 fn required_and_count(copies: &[ReplicaCopy]) -> (bool, usize) {
-    (copies.iter().any(|copy| copy.required), copies.iter().map(|copy| copy.open.len()).sum())
+    (
+        copies.iter().any(|copy| copy.required),
+        copies.iter().map(|copy| copy.open.len()).sum(),
+    )
 }
 
 fn moved(from: &Path, to: &Path) {
     std::fs::rename(from, to).expect("it can be moved");
 }
 
-/// Catches: the old replica is not notified; the in-cluster one is treated as a directory; the lease is kept after a refusal.
+/// Catches: the old replica is not notified; the in-cluster one is treated as a directory; the
+/// lease is kept after a refusal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_replica_is_not_authoritative_after_a_switch() {
     let harness = Harness::new(&["--mirror", "one", "--mirror-required"]).await;
@@ -117,34 +167,64 @@ async fn old_replica_is_not_authoritative_after_a_switch() {
     let one = harness.path("one").display().to_string();
     let (row, object) = harness.mirror().await;
     assert_eq!(row, format!("{one}, required: up to date"));
-    let expect = json!({"target": one, "required": true, "held_to": object["held_to"], "behind": 0, "since": null, "error": null,
-        "refused": false});
+    let expect = json!({
+        "target": one,
+        "required": true,
+        "held_to": object["held_to"],
+        "behind": 0,
+        "since": null,
+        "error": null,
+        "refused": false,
+    });
     assert_eq!(object, expect);
-    harness.expect(3, &["resume", "--mirror", "two", "--mirror-required"]).await;
-    assert_eq!((harness.share("one"), harness.share("two")), ((false, 1), (true, 1)));
+    harness
+        .expect(3, &["resume", "--mirror", "two", "--mirror-required"])
+        .await;
+    assert_eq!(
+        (harness.share("one"), harness.share("two")),
+        ((false, 1), (true, 1))
+    );
     moved(&harness.path("two"), &harness.path("away"));
     for place in ["cluster", "one", "none"] {
         let reported = harness.expect(1, &["resume", "--mirror", place]).await;
         let two = harness.path("two").display().to_string();
-        let expect =
-            format!("the mirror {two} is still marked as required, and that can't be changed: there is no such directory");
+        let expect = format!(
+            "the mirror {two} is still marked as required, and that can't be changed: there is no \
+             such directory"
+        );
         assert!(
-            reported.contains(&expect) && reported.contains(&format!("next: make {two} reachable, then retry")),
+            reported.contains(&expect)
+                && reported.contains(&format!("next: make {two} reachable, then retry")),
             "{place}: {reported}"
         );
-        assert_eq!(harness.mirror().await.1["target"], two, "{place}: it is still the mirror");
+        assert_eq!(
+            harness.mirror().await.1["target"],
+            two,
+            "{place}: it is still the mirror"
+        );
         assert!(harness.is_free(), "{place}");
     }
     assert_eq!(harness.in_cluster().await, (false, 0));
     moved(&harness.path("away"), &harness.path("two"));
-    harness.expect(3, &["resume", "--mirror", "cluster", "--mirror-required"]).await;
-    assert_eq!((harness.share("two"), harness.in_cluster().await), ((false, 1), (true, 1)));
+    harness
+        .expect(3, &["resume", "--mirror", "cluster", "--mirror-required"])
+        .await;
+    assert_eq!(
+        (harness.share("two"), harness.in_cluster().await),
+        ((false, 1), (true, 1))
+    );
     assert_eq!(harness.mirror().await.0, "cluster, required: up to date");
     // The replica and its settings are remembered.
     harness.expect(3, &["resume"]).await;
     assert_eq!(harness.in_cluster().await, (true, 1));
-    harness.expect(1, &["resume", "--mirror", "./cluster"]).await;
-    assert_eq!(harness.in_cluster().await, (false, 1), "a directory of that name is no cluster, and is not there");
+    harness
+        .expect(1, &["resume", "--mirror", "./cluster"])
+        .await;
+    assert_eq!(
+        harness.in_cluster().await,
+        (false, 1),
+        "a directory of that name is no cluster, and is not there"
+    );
 }
 
 /// Catches: the saved setting remains; the old replica is not notified.
@@ -152,12 +232,30 @@ async fn old_replica_is_not_authoritative_after_a_switch() {
 async fn none_disables_the_replica() {
     for place in ["one", "cluster"] {
         let harness = Harness::new(&["--mirror", place, "--mirror-required"]).await;
-        let reported = harness.expect(2, &["resume", "--mirror", "none", "--mirror-required"]).await;
-        assert!(reported.contains("--mirror-required needs a mirror"), "{reported}");
+        let reported = harness
+            .expect(2, &["resume", "--mirror", "none", "--mirror-required"])
+            .await;
+        assert!(
+            reported.contains("--mirror-required needs a mirror"),
+            "{reported}"
+        );
         harness.expect(3, &["resume", "--mirror", "none"]).await;
-        let vouches = if place == "one" { harness.share("one").0 } else { harness.in_cluster().await.0 };
-        assert!(!vouches && !harness.path("journal/mirror.json").exists() && !harness.path("none").exists(), "{place}");
-        assert_eq!(harness.mirror().await, (String::new(), Value::Null), "{place}");
+        let vouches = if place == "one" {
+            harness.share("one").0
+        } else {
+            harness.in_cluster().await.0
+        };
+        assert!(
+            !vouches
+                && !harness.path("journal/mirror.json").exists()
+                && !harness.path("none").exists(),
+            "{place}"
+        );
+        assert_eq!(
+            harness.mirror().await,
+            (String::new(), Value::Null),
+            "{place}"
+        );
         harness.expect(3, &["resume"]).await;
         assert_eq!(harness.mirror().await.1, Value::Null, "{place}");
     }
@@ -167,61 +265,114 @@ async fn none_disables_the_replica() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_reports_replica_lag_and_its_cause() {
     let harness = Harness::new(&["--mirror", "one"]).await;
-    harness.expect(0, &["note", "latest", "not replicated yet"]).await;
+    harness
+        .expect(0, &["note", "latest", "not replicated yet"])
+        .await;
     let (row, object) = harness.mirror().await;
     assert!(row.contains(": 1 record behind for "), "{row}");
-    assert_eq!((&object["behind"], &object["error"], object["since"].is_string()), (&json!(1), &Value::Null, true));
+    assert_eq!(
+        (
+            &object["behind"],
+            &object["error"],
+            object["since"].is_string()
+        ),
+        (&json!(1), &Value::Null, true)
+    );
     moved(&harness.path("one"), &harness.path("away"));
     let reported = harness.expect(3, &["resume"]).await;
-    assert!(reported.contains("there is no such directory; it will be updated later"), "{reported}");
+    assert!(
+        reported.contains("there is no such directory; it will be updated later"),
+        "{reported}"
+    );
     let (row, object) = harness.mirror().await;
-    assert!(row.contains(" records behind for ") && row.ends_with(": there is no such directory"), "{row}");
-    assert!(object["behind"].as_u64().is_some_and(|behind| behind > 1), "{object}");
+    assert!(
+        row.contains(" records behind for ") && row.ends_with(": there is no such directory"),
+        "{row}"
+    );
+    assert!(
+        object["behind"].as_u64().is_some_and(|behind| behind > 1),
+        "{object}"
+    );
     assert_eq!(object["error"], "there is no such directory");
     moved(&harness.path("away"), &harness.path("one"));
     harness.expect(3, &["resume"]).await;
     let (row, object) = harness.mirror().await;
     assert!(row.ends_with(": up to date"), "{row}");
-    assert_eq!((&object["behind"], &object["error"]), (&json!(0), &Value::Null));
+    assert_eq!(
+        (&object["behind"], &object["error"]),
+        (&json!(0), &Value::Null)
+    );
 }
 
 /// Catches: the missing permission is treated as a refusal; the lease is kept.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn in_cluster_replica_without_permission_is_refused_or_lags() {
     let harness = Harness::new(&["--mirror", "cluster"]).await;
-    let on = Match { resource: Some("secrets".to_owned()), namespace: Some("windlass".to_owned()), ..Match::default() };
-    harness
-        .sim
-        .faults()
-        .add(FaultScript { api: vec![ApiFault { on, when: FaultTrigger::default(), effect: FaultEffect::Forbidden }] });
+    let on = Match {
+        resource: Some("secrets".to_owned()),
+        namespace: Some("windlass".to_owned()),
+        ..Match::default()
+    };
+    harness.sim.faults().add(FaultScript {
+        api: vec![ApiFault {
+            on,
+            when: FaultTrigger::default(),
+            effect: FaultEffect::Forbidden,
+        }],
+    });
     let missing = "permission missing: list secrets in namespace windlass";
     let reported = harness.expect(1, &["resume", "--mirror", "cluster"]).await;
-    let next = "next: `windlass rbac WORKFLOW --mirror cluster` prints the roles that this login needs";
-    assert!(reported.contains(missing) && reported.contains(next) && harness.is_free(), "{reported}");
+    let next =
+        "next: `windlass rbac WORKFLOW --mirror cluster` prints the roles that this login needs";
+    assert!(
+        reported.contains(missing) && reported.contains(next) && harness.is_free(),
+        "{reported}"
+    );
     let reported = harness.expect(3, &["resume"]).await;
-    assert!(reported.contains(missing) && reported.contains("it will be updated later"), "{reported}");
+    assert!(
+        reported.contains(missing) && reported.contains("it will be updated later"),
+        "{reported}"
+    );
     let (row, object) = harness.mirror().await;
-    assert!(row.starts_with("cluster: ") && row.contains(missing), "{row}");
-    assert!(object["behind"].as_u64().is_some_and(|behind| behind > 0), "{object}");
+    assert!(
+        row.starts_with("cluster: ") && row.contains(missing),
+        "{row}"
+    );
+    assert!(
+        object["behind"].as_u64().is_some_and(|behind| behind > 0),
+        "{object}"
+    );
     let reported = harness.expect(1, &["adopt", "--from", "cluster"]).await;
-    assert!(reported.contains(missing) && reported.contains(next), "{reported}");
+    assert!(
+        reported.contains(missing) && reported.contains(next),
+        "{reported}"
+    );
     harness.sim.faults().clear();
     harness.expect(3, &["resume"]).await;
     assert_eq!(harness.mirror().await.0, "cluster: up to date");
-    let reported = harness.expect(0, &["rbac", "eus-update", "--mirror", "cluster"]).await;
+    let reported = harness
+        .expect(0, &["rbac", "eus-update", "--mirror", "cluster"])
+        .await;
     assert!(reported.contains("- secrets"), "{reported}");
 }
 
-/// Catches: the replica is attached before the runs are adopted, so the suggested fix is refused too.
+/// Catches: the replica is attached before the runs are adopted, so the suggested fix is refused
+/// too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn journal_restored_from_backup_catches_up_from_its_replica() {
     for place in ["one", "cluster"] {
         let harness = Harness::new(&["--mirror", place]).await;
         let journal = harness.path("journal");
         let old = harness.path("old");
-        let copied = std::process::Command::new("cp").arg("-r").args([&journal, &old]).status().expect("cp runs");
+        let copied = std::process::Command::new("cp")
+            .arg("-r")
+            .args([&journal, &old])
+            .status()
+            .expect("cp runs");
         assert!(copied.success());
-        harness.expect(0, &["note", "latest", "this is not in the copy"]).await;
+        harness
+            .expect(0, &["note", "latest", "this is not in the copy"])
+            .await;
         harness.expect(3, &["resume"]).await;
         std::fs::remove_dir_all(&journal).expect("it can be removed");
         moved(&old, &journal);
@@ -231,26 +382,54 @@ async fn journal_restored_from_backup_catches_up_from_its_replica() {
                 && reported.contains("next: take over its runs with `windlass adopt --from "),
             "{place}: {reported}"
         );
-        harness.expect(3, &["adopt", "--from", place, "--reason", "put back from a copy"]).await;
+        harness
+            .expect(
+                3,
+                &["adopt", "--from", place, "--reason", "put back from a copy"],
+            )
+            .await;
         let history = harness.expect(0, &["history", "latest"]).await;
-        assert!(history.contains("this is not in the copy"), "{place}: {history}");
-        assert!(harness.mirror().await.0.ends_with(": up to date"), "{place}");
+        assert!(
+            history.contains("this is not in the copy"),
+            "{place}: {history}"
+        );
+        assert!(
+            harness.mirror().await.0.ends_with(": up to date"),
+            "{place}"
+        );
     }
 }
 
-/// One journal and two clusters, each with a replica of its own runs. Catches: other clusters' replicas are forgotten, or mistaken for this cluster's.
+/// One journal and two clusters, each with a replica of its own runs. Catches: other clusters'
+/// replicas are forgotten, or mistaken for this cluster's.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_cluster_replicates_only_its_own_runs() {
     let harness = Harness::new(&["--mirror", "cluster", "--mirror-required"]).await;
-    let shape = ClusterShape { seed: 2, ..ClusterShape::default() };
-    let other = Sim::start(shape, Scenario::calm(), SimClock::new(chrono::Utc::now(), SPEED)).expect("a shape");
+    let shape = ClusterShape {
+        seed: 2,
+        ..ClusterShape::default()
+    };
+    let other = Sim::start(
+        shape,
+        Scenario::calm(),
+        SimClock::new(chrono::Utc::now(), SPEED),
+    )
+    .expect("a shape");
     let _server = serve(&other, &harness.path("sim2")).await;
     assert_ne!(other.cluster_id(), harness.sim.cluster_id());
-    let on_other = async |code, args: &[&str]| harness.expect_on(code, "sim2/kubeconfig", args).await;
+    let on_other =
+        async |code, args: &[&str]| harness.expect_on(code, "sim2/kubeconfig", args).await;
     // Remembered and still required; the first cluster's replica is untouched.
     harness.start("sim2/kubeconfig", &[]).await;
-    assert_eq!((harness.in_cluster().await, harness.in_cluster_of("sim2/kubeconfig").await), ((true, 1), (true, 1)));
-    let runs: Value = serde_json::from_str(&harness.expect(0, &["list", "-o", "json"]).await).expect("JSON");
+    assert_eq!(
+        (
+            harness.in_cluster().await,
+            harness.in_cluster_of("sim2/kubeconfig").await
+        ),
+        ((true, 1), (true, 1))
+    );
+    let runs: Value =
+        serde_json::from_str(&harness.expect(0, &["list", "-o", "json"]).await).expect("JSON");
     for run in runs.as_array().expect("a list") {
         let run = run["run"].as_str().expect("an id");
         let status = harness.expect(0, &["status", run]).await;
@@ -258,9 +437,22 @@ async fn each_cluster_replicates_only_its_own_runs() {
     }
     // Switch replicas here. The other cluster's stays authoritative until a worker connects there.
     on_other(3, &["resume", "--mirror", "one"]).await;
-    assert_eq!((harness.in_cluster().await, harness.in_cluster_of("sim2/kubeconfig").await), ((true, 1), (false, 1)));
+    assert_eq!(
+        (
+            harness.in_cluster().await,
+            harness.in_cluster_of("sim2/kubeconfig").await
+        ),
+        ((true, 1), (false, 1))
+    );
     on_other(3, &["resume", "--mirror", "none"]).await;
     harness.expect(3, &["resume"]).await;
-    assert_eq!(harness.in_cluster().await, (false, 1), "nothing goes on here without its being told");
-    assert!(!harness.path("journal/mirror.json").exists(), "and then there is nothing left to remember");
+    assert_eq!(
+        harness.in_cluster().await,
+        (false, 1),
+        "nothing goes on here without its being told"
+    );
+    assert!(
+        !harness.path("journal/mirror.json").exists(),
+        "and then there is nothing left to remember"
+    );
 }

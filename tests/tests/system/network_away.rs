@@ -1,4 +1,6 @@
-//! The worker loses its network path to the API for any period between the first reboot request and the end of the reboot wait. Every node reboots into the new plugin once, whichever responses arrive and when.
+//! The worker loses its network path to the API for any period between the first reboot request and
+//! the end of the reboot wait. Every node reboots into the new plugin once, whichever responses
+//! arrive and when.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -6,7 +8,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use windlass_engine::journal::{Journal, JournalError, MemoryJournal, OperationalNote, RecoveryNote, RunHead};
+use windlass_engine::journal::{
+    Journal, JournalError, MemoryJournal, OperationalNote, RecoveryNote, RunHead,
+};
 use windlass_engine::{Event, NewEvent, Record, RunId};
 use windlass_sim::Scenario;
 use windlass_sim::api::Verb;
@@ -43,7 +47,11 @@ impl Journal for ObservedJournal {
         self.journal.runs()
     }
 
-    fn replay(&mut self, run: RunId, each: &mut dyn FnMut(Record) -> ControlFlow<()>) -> Result<(), JournalError> {
+    fn replay(
+        &mut self,
+        run: RunId,
+        each: &mut dyn FnMut(Record) -> ControlFlow<()>,
+    ) -> Result<(), JournalError> {
         self.journal.replay(run, each)
     }
 
@@ -70,20 +78,47 @@ impl Journal for ObservedJournal {
 
 async fn begin(cluster: &TestCluster, listener: Listener) -> anyhow::Result<()> {
     let proof = to_ovn();
-    let journal = ObservedJournal { journal: cluster.journal.reopen(), listener };
-    cluster.drive(Box::new(journal), Some(cluster.creation(&proof.input, &proof.approvals)?), None).await
+    let journal = ObservedJournal {
+        journal: cluster.journal.reopen(),
+        listener,
+    };
+    cluster
+        .drive(
+            Box::new(journal),
+            Some(cluster.creation(&proof.input, &proof.approvals)?),
+            None,
+        )
+        .await
 }
 
-/// Reboot requests run concurrently, each a second slower than the last, so the outage can start between any two.
+/// Reboot requests run concurrently, each a second slower than the last, so the outage can start
+/// between any two.
 fn test_cluster() -> TestCluster {
     let proof = to_ovn();
     let nodes = ["worker-0", "worker-1", "master-0", "master-1", "master-2"];
-    let slow = nodes.into_iter().zip(1_u8..).map(|(node, seconds)| ApiFault {
-        on: Match { verbs: vec![Verb::Get], resource: Some("nodes".to_owned()), name: Some(node.to_owned()), ..Match::default() },
-        when: FaultTrigger::default(),
-        effect: FaultEffect::Delay { seconds: f64::from(seconds) },
-    });
-    TestCluster::new(proof.workflow, proof.shape, Scenario { api: slow.collect(), ..Scenario::default() })
+    let slow = nodes
+        .into_iter()
+        .zip(1_u8..)
+        .map(|(node, seconds)| ApiFault {
+            on: Match {
+                verbs: vec![Verb::Get],
+                resource: Some("nodes".to_owned()),
+                name: Some(node.to_owned()),
+                ..Match::default()
+            },
+            when: FaultTrigger::default(),
+            effect: FaultEffect::Delay {
+                seconds: f64::from(seconds),
+            },
+        });
+    TestCluster::new(
+        proof.workflow,
+        proof.shape,
+        Scenario {
+            api: slow.collect(),
+            ..Scenario::default()
+        },
+    )
 }
 
 /// An undisturbed run's appends, from the first reboot request to the last confirmed reboot.
@@ -92,22 +127,37 @@ fn appends_during_outage() -> Vec<u64> {
     let listener: Listener = {
         let heard = heard.clone();
         Arc::new(move |append, events| {
-            let arms =
-                |event: &NewEvent| matches!(&event.event, Event::ActivityScheduled { activity, .. } if activity == "arm-reboot");
+            let arms = |event: &NewEvent| matches!(&event.event, Event::ActivityScheduled { activity, .. } if activity == "arm-reboot");
             let seen = |event: &NewEvent| matches!(&event.event, Event::ActivityCompleted { output, .. } if output.to_string().contains("have rebooted and are ready"));
             let entry = (append, events.iter().any(arms), events.iter().any(seen));
-            heard.lock().unwrap_or_else(PoisonError::into_inner).push(entry);
+            heard
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push(entry);
         })
     };
     on_paused_time(async {
         let cluster = test_cluster();
         begin(&cluster, listener).await.expect("the stage works");
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
         assert_migrated(&cluster);
     });
     let heard = heard.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    let first = heard.iter().find(|(_, arms, _)| *arms).expect("hosts are told").0;
-    let last = heard.iter().find(|(_, _, seen)| *seen).expect("the reboots are seen").0;
+    let first = heard
+        .iter()
+        .find(|(_, arms, _)| *arms)
+        .expect("hosts are told")
+        .0;
+    let last = heard
+        .iter()
+        .find(|(_, _, seen)| *seen)
+        .expect("the reboots are seen")
+        .0;
     (first..=last).collect()
 }
 
@@ -123,12 +173,15 @@ enum Worker {
 
 /// Starts an API outage of `minutes` at this append.
 fn away(append: u64, minutes: u64, worker: Worker) {
-    let what = format!("{minutes} min without an API from append {append} on, the worker {worker:?}");
+    let what =
+        format!("{minutes} min without an API from append {append} on, the worker {worker:?}");
     let stretch = Duration::from_secs(minutes * 60);
     on_paused_time(async {
         let cluster = test_cluster();
         match worker {
-            Worker::Lives => begin(&cluster, cut(&cluster, append, stretch)).await.expect("the stage works"),
+            Worker::Lives => begin(&cluster, cut(&cluster, append, stretch))
+                .await
+                .expect("the stage works"),
             Worker::DiesInTheMiddle => {
                 let died = async {
                     while cluster.journal.appends() < append {
@@ -143,12 +196,20 @@ fn away(append: u64, minutes: u64, worker: Worker) {
             }
             Worker::DiesFirst => {
                 let proof = to_ovn();
-                cluster.start(&proof.input, &proof.approvals, Some(append), None).await.expect("the stage works");
+                cluster
+                    .start(&proof.input, &proof.approvals, Some(append), None)
+                    .await
+                    .expect("the stage works");
                 cut(&cluster, 0, stretch)(0, &[]);
             }
         }
         resume_until_connected(&cluster, &what).await;
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{what}: {}", cluster.last_failure());
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{what}: {}",
+            cluster.last_failure()
+        );
         assert_migrated(&cluster);
         assert_each_rebooted(&cluster.sim, 2, &what);
         assert_one_reboot_request(&cluster, &what);
@@ -190,19 +251,41 @@ async fn resume_until_connected(cluster: &TestCluster, what: &str) {
 /// Asserts that each host got only one reboot unit, despite retries.
 fn assert_one_reboot_request(cluster: &TestCluster, what: &str) {
     let records = cluster.sim.audit().records();
-    let acts: Vec<&str> = records.iter().map(|record| record.path.as_str()).filter(|path| path.contains("systemd-run")).collect();
-    let units: BTreeSet<&str> =
-        acts.iter().filter_map(|path| path.split("command=--unit%3D").nth(1)?.split('&').next()).collect();
-    assert_eq!(units.len(), cluster.sim.reboot_counts().len(), "{what}: {acts:?}");
-    assert!(records.iter().all(|record| !record.path.contains("command=shutdown")), "{what}");
+    let acts: Vec<&str> = records
+        .iter()
+        .map(|record| record.path.as_str())
+        .filter(|path| path.contains("systemd-run"))
+        .collect();
+    let units: BTreeSet<&str> = acts
+        .iter()
+        .filter_map(|path| path.split("command=--unit%3D").nth(1)?.split('&').next())
+        .collect();
+    assert_eq!(
+        units.len(),
+        cluster.sim.reboot_counts().len(),
+        "{what}: {acts:?}"
+    );
+    assert!(
+        records
+            .iter()
+            .all(|record| !record.path.contains("command=shutdown")),
+        "{what}"
+    );
 }
 
-/// Catches: a reboot request or the post-reboot health check opens a gate after ten or thirty minutes; a reboot request omits the boot id.
+/// Catches: a reboot request or the post-reboot health check opens a gate after ten or thirty
+/// minutes; a reboot request omits the boot id.
 #[test]
 fn survives_any_api_outage_between_arm_and_verify() {
     let appends = appends_during_outage();
-    assert!(appends.len() > 5, "five hosts are told and waited for: {appends:?}");
-    for (append, minutes) in appends.iter().flat_map(|append| STRETCHES.map(|minutes| (*append, minutes))) {
+    assert!(
+        appends.len() > 5,
+        "five hosts are told and waited for: {appends:?}"
+    );
+    for (append, minutes) in appends
+        .iter()
+        .flat_map(|append| STRETCHES.map(|minutes| (*append, minutes)))
+    {
         for worker in [Worker::Lives, Worker::DiesInTheMiddle, Worker::DiesFirst] {
             away(append, minutes, worker);
         }
@@ -214,14 +297,24 @@ fn survives_any_api_outage_between_arm_and_verify() {
 fn hosts_are_checked_during_the_api_outage() {
     on_paused_time(async {
         let cluster = test_cluster();
-        begin(&cluster, Arc::new(|_, _| ())).await.expect("the stage works");
+        begin(&cluster, Arc::new(|_, _| ()))
+            .await
+            .expect("the stage works");
         let reported = cluster.progress_log();
-        let looks: Vec<&String> =
-            reported.iter().filter(|text| text.starts_with("the API server has been unreachable for")).collect();
+        let looks: Vec<&String> = reported
+            .iter()
+            .filter(|text| text.starts_with("the API server has been unreachable for"))
+            .collect();
         assert!(
-            looks.iter().any(|text| text.contains("of 5 hosts") && text.contains(" of 3 on 6443; not answering: ")),
+            looks.iter().any(|text| text.contains("of 5 hosts")
+                && text.contains(" of 3 on 6443; not answering: ")),
             "{reported:?}"
         );
-        assert!(looks.iter().any(|text| text.contains("none of 5 hosts answers")), "{reported:?}");
+        assert!(
+            looks
+                .iter()
+                .any(|text| text.contains("none of 5 hosts answers")),
+            "{reported:?}"
+        );
     });
 }

@@ -1,4 +1,5 @@
-//! Cancelling a network migration at any point. Machine health checks resume only if no node still has to boot without a network; otherwise they stay paused and recorded.
+//! Cancelling a network migration at any point. Machine health checks resume only if no node still
+//! has to boot without a network; otherwise they stay paused and recorded.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,45 +22,90 @@ enum CancelPoint {
 }
 
 fn test_cluster() -> TestCluster {
-    let shape = ClusterShape { network: CniPlugin::Sdn, ..ClusterShape::default() };
-    TestCluster::new("sdn-to-ovn", shape.with_nodes("3+2").expect("a shape"), Scenario::default())
+    let shape = ClusterShape {
+        network: CniPlugin::Sdn,
+        ..ClusterShape::default()
+    };
+    TestCluster::new(
+        "sdn-to-ovn",
+        shape.with_nodes("3+2").expect("a shape"),
+        Scenario::default(),
+    )
 }
 
 async fn start(cluster: &TestCluster, crash_after: Option<u64>) {
     let approvals = ["etcd-backup", "prepare-nodes", "switch-network"].map(str::to_owned);
-    cluster.start(&json!({}), &approvals, crash_after, None).await.expect("the stage works");
+    cluster
+        .start(&json!({}), &approvals, crash_after, None)
+        .await
+        .expect("the stage works");
 }
 
 fn paused(cluster: &TestCluster) -> usize {
     let checks = cluster.sim.store().list(&MACHINEHEALTHCHECKS);
-    checks.iter().filter(|check| check["metadata"]["annotations"].get("cluster.x-k8s.io/paused").is_some()).count()
+    checks
+        .iter()
+        .filter(|check| {
+            check["metadata"]["annotations"]
+                .get("cluster.x-k8s.io/paused")
+                .is_some()
+        })
+        .count()
 }
 
 /// Cancels a crashed run, lets it end, and checks the remaining state.
 async fn cancel(cluster: &TestCluster, what: &str) -> Option<CancelPoint> {
     // It crashed before its first event, or after its last.
     cluster.state().filter(|state| state.ended.is_none())?;
-    cluster.send(Action::Cancel).expect("the journal works").expect("an open run");
+    cluster
+        .send(Action::Cancel)
+        .expect("the journal works")
+        .expect("an open run");
     cluster.resume(None).await.expect("the stage works");
     let error = match cluster.ending() {
         RunOutcome::Failed(error) => error,
-        ending @ (RunOutcome::Completed | RunOutcome::Parked(_) | RunOutcome::AtGates(_) | RunOutcome::Stuck(_)) => {
+        ending @ (RunOutcome::Completed
+        | RunOutcome::Parked(_)
+        | RunOutcome::AtGates(_)
+        | RunOutcome::Stuck(_)) => {
             unreachable!("{what}: {ending:?}")
         }
     };
     let held = cluster.state().expect("it is there").held;
-    let on_record = held.keys().filter(|key| key.starts_with("machine-health-check/")).count();
-    assert_eq!(paused(cluster), on_record, "{what}: paused, and on record: {held:?}");
-    let config = cluster.sim.store().get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");
+    let on_record = held
+        .keys()
+        .filter(|key| key.starts_with("machine-health-check/"))
+        .count();
+    assert_eq!(
+        paused(cluster),
+        on_record,
+        "{what}: paused, and on record: {held:?}"
+    );
+    let config = cluster
+        .sim
+        .store()
+        .get(&NETWORKS_CONFIG, None, "cluster")
+        .expect("it is there");
     if config["spec"]["networkType"] != "OVNKubernetes" {
         return Some(CancelPoint::BeforeTheSwitch);
     }
-    if cluster.sim.reboot_counts().values().all(|times| *times == 2) {
+    if cluster
+        .sim
+        .reboot_counts()
+        .values()
+        .all(|times| *times == 2)
+    {
         assert_eq!(on_record, 0, "{what}: every node is back: {error}");
         return Some(CancelPoint::Told);
     }
-    assert!(on_record > 0, "{what}: nodes are to boot, and health checks go on: {error}");
-    assert!(error.contains("To continue: windlass adopt-procedure sdn-to-ovn"), "{what}: {error}");
+    assert!(
+        on_record > 0,
+        "{what}: nodes are to boot, and health checks go on: {error}"
+    );
+    assert!(
+        error.contains("To continue: windlass adopt-procedure sdn-to-ovn"),
+        "{what}: {error}"
+    );
     assert!(held.contains_key("network-migration"), "{what}: {held:?}");
     Some(CancelPoint::Switched)
 }
@@ -71,8 +117,15 @@ fn health_checks_stay_paused_while_reboots_are_pending() {
     on_paused_time(async {
         let cluster = test_cluster();
         start(&cluster, None).await;
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
-        assert!(paused(&cluster) == 0 && !cluster.sim.store().list(&MACHINEHEALTHCHECKS).is_empty());
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
+        assert!(
+            paused(&cluster) == 0 && !cluster.sim.store().list(&MACHINEHEALTHCHECKS).is_empty()
+        );
         appends = cluster.journal.appends();
     });
     let mut places = BTreeSet::new();
@@ -82,9 +135,23 @@ fn health_checks_stay_paused_while_reboots_are_pending() {
             let cluster = test_cluster();
             start(&cluster, Some(append)).await;
             places.extend(cancel(&cluster, &what).await);
-            cluster.sim.clock().sleep(Duration::from_secs(3 * 3600)).await;
-            assert!(cluster.sim.ledger().machine_deletions.is_empty(), "{what}: a node was replaced");
+            cluster
+                .sim
+                .clock()
+                .sleep(Duration::from_secs(3 * 3600))
+                .await;
+            assert!(
+                cluster.sim.ledger().machine_deletions.is_empty(),
+                "{what}: a node was replaced"
+            );
         });
     }
-    assert_eq!(places.into_iter().collect::<Vec<_>>(), [CancelPoint::BeforeTheSwitch, CancelPoint::Switched, CancelPoint::Told]);
+    assert_eq!(
+        places.into_iter().collect::<Vec<_>>(),
+        [
+            CancelPoint::BeforeTheSwitch,
+            CancelPoint::Switched,
+            CancelPoint::Told
+        ]
+    );
 }

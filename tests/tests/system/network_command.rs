@@ -1,4 +1,5 @@
-//! The real CLI migrates a served cluster's network. It is killed at random, including during the API outage, and resumed.
+//! The real CLI migrates a served cluster's network. It is killed at random, including during the
+//! API outage, and resumed.
 //!
 //! `WINDLASS_SOAK=N` multiplies the seeded trials by N; `WINDLASS_SEED=N` repeats one.
 
@@ -16,7 +17,9 @@ use windlass_sim::check::CloudBaseline;
 use windlass_sim::serve::SimServer;
 use windlass_sim::store::resources::MACHINEHEALTHCHECKS;
 use windlass_sim::{ClusterShape, Rng, Scenario, Sim, SimClock};
-use windlass_tests::migration::{assert_migrated_from_kuryr, assert_migrated_to_ovn, from_kuryr, to_ovn};
+use windlass_tests::migration::{
+    assert_migrated_from_kuryr, assert_migrated_to_ovn, from_kuryr, to_ovn,
+};
 use windlass_tests::{TIMEOUT, kill_after, seeds, serve, windlass};
 
 /// Simulated seconds per second: an hours-long migration takes about ten seconds.
@@ -43,20 +46,40 @@ struct Migration {
 }
 
 fn from_sdn() -> Migration {
-    let start = vec!["start", "sdn-to-ovn", "--mtu", "8800", "--leave-behind", "multicast", "--yes"];
-    Migration { start, shape: to_ovn().shape, verify: |sim, _| assert_migrated_to_ovn(sim) }
+    let start = vec![
+        "start",
+        "sdn-to-ovn",
+        "--mtu",
+        "8800",
+        "--leave-behind",
+        "multicast",
+        "--yes",
+    ];
+    Migration {
+        start,
+        shape: to_ovn().shape,
+        verify: |sim, _| assert_migrated_to_ovn(sim),
+    }
 }
 
 /// Changes wait for a replica that goes down with the API.
 fn mirrored_in_the_cluster() -> Migration {
     let mut migration = from_sdn();
-    migration.start.extend(["--mirror", "cluster", "--mirror-required"]);
+    migration
+        .start
+        .extend(["--mirror", "cluster", "--mirror-required"]);
     migration
 }
 
 fn off_kuryr() -> Migration {
-    let verify = |sim: &Sim, cloud: Option<&CloudBaseline>| assert_migrated_from_kuryr(sim, cloud.expect("it stands on a cloud"));
-    Migration { start: vec!["start", "kuryr-to-ovn", "--yes"], shape: from_kuryr().shape, verify }
+    let verify = |sim: &Sim, cloud: Option<&CloudBaseline>| {
+        assert_migrated_from_kuryr(sim, cloud.expect("it stands on a cloud"))
+    };
+    Migration {
+        start: vec!["start", "kuryr-to-ovn", "--yes"],
+        shape: from_kuryr().shape,
+        verify,
+    }
 }
 
 /// A served cluster, and the journal of a run on it.
@@ -71,10 +94,20 @@ struct Harness {
 impl Harness {
     async fn new(migration: Migration) -> Result<Self> {
         let scratch = tempfile::tempdir()?;
-        let sim = Sim::start(migration.shape.clone(), Scenario::default(), SimClock::new(chrono::Utc::now(), SPEED))?;
+        let sim = Sim::start(
+            migration.shape.clone(),
+            Scenario::default(),
+            SimClock::new(chrono::Utc::now(), SPEED),
+        )?;
         let server = serve(&sim, &scratch.path().join("sim")).await;
         let cloud = sim.openstack().map(CloudBaseline::of);
-        Ok(Self { migration, sim, cloud, scratch, _server: server })
+        Ok(Self {
+            migration,
+            sim,
+            cloud,
+            scratch,
+            _server: server,
+        })
     }
 
     fn journal(&self) -> PathBuf {
@@ -82,48 +115,81 @@ impl Harness {
     }
 
     fn records(&self) -> Result<Vec<Record>> {
-        let Ok(reader) = JournalReader::open(&self.journal()) else { return Ok(Vec::new()) };
+        let Ok(reader) = JournalReader::open(&self.journal()) else {
+            return Ok(Vec::new());
+        };
         reader.records().map(|record| Ok(record?)).collect()
     }
 
     /// A worker that starts or resumes the run.
     fn worker(&self) -> Result<Command> {
         let goes_on = ["resume", "--yes"];
-        Ok(self.command(if self.records()?.is_empty() { &self.migration.start } else { &goes_on }))
+        Ok(self.command(if self.records()?.is_empty() {
+            &self.migration.start
+        } else {
+            &goes_on
+        }))
     }
 
     fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new(windlass());
         let sim = self.scratch.path().join("sim");
-        command.arg("--journal").arg(self.journal()).arg("--kubeconfig").arg(sim.join("kubeconfig"));
+        command
+            .arg("--journal")
+            .arg(self.journal())
+            .arg("--kubeconfig")
+            .arg(sim.join("kubeconfig"));
         command.env("OS_CLIENT_CONFIG_FILE", sim.join("clouds.yaml"));
-        command.args(args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
+        command
+            .args(args)
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true);
         command
     }
 
     /// Runs a command, checks its exit code, and returns its output.
     async fn expect(&self, code: i32, args: &[&str]) -> Result<String> {
-        let ended = tokio::time::timeout(TIMEOUT, self.command(args).stdout(Stdio::piped()).output()).await??;
-        let output = [ended.stdout, ended.stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
-        ensure!(ended.status.code() == Some(code), "{args:?} ended with {}: {output}", ended.status);
+        let ended =
+            tokio::time::timeout(TIMEOUT, self.command(args).stdout(Stdio::piped()).output())
+                .await??;
+        let output = [ended.stdout, ended.stderr]
+            .map(|text| String::from_utf8_lossy(&text).into_owned())
+            .concat();
+        ensure!(
+            ended.status.code() == Some(code),
+            "{args:?} ended with {}: {output}",
+            ended.status
+        );
         Ok(output)
     }
 
     fn is_completed(&self) -> Result<bool> {
-        Ok(self.records()?.iter().any(|record| matches!(record.event, Event::RunCompleted { .. })))
+        Ok(self
+            .records()?
+            .iter()
+            .any(|record| matches!(record.event, Event::RunCompleted { .. })))
     }
 
     /// Completes the run with one more worker, even if it starts during an API outage.
     async fn finish(&self) -> Result<()> {
         let ended = tokio::time::timeout(TIMEOUT, self.worker()?.spawn()?.wait_with_output());
         let ended = ended.await.context("the last worker hangs")??;
-        ensure!(self.is_completed()?, "it does not come to its end: {}", String::from_utf8_lossy(&ended.stderr));
+        ensure!(
+            self.is_completed()?,
+            "it does not come to its end: {}",
+            String::from_utf8_lossy(&ended.stderr)
+        );
         self.verify()
     }
 
     fn verify(&self) -> Result<()> {
         (self.migration.verify)(&self.sim, self.cloud.as_ref());
-        ensure!(verify(&self.journal())?.damage.is_none(), "the journal is damaged");
+        ensure!(
+            verify(&self.journal())?.damage.is_none(),
+            "the journal is damaged"
+        );
         Ok(())
     }
 }
@@ -134,7 +200,12 @@ async fn written(sim: &Sim, part: &str) {
     loop {
         // The cluster outlives the test's wait.
         let _ = writing.changed().await;
-        if sim.audit().records().last().is_some_and(|record| record.path.contains(part)) {
+        if sim
+            .audit()
+            .records()
+            .last()
+            .is_some_and(|record| record.path.contains(part))
+        {
             return;
         }
     }
@@ -159,15 +230,22 @@ async fn trial(migration: Migration, seed: u64) -> Result<()> {
         kill_after(worker, Duration::ZERO).await;
         tokio::time::sleep(Duration::from_millis(rng.range(0..LONGEST_PAUSE_MILLIS))).await;
         let now = harness.records()?;
-        ensure!(now.starts_with(&known), "an event that was on record is gone");
+        ensure!(
+            now.starts_with(&known),
+            "an event that was on record is gone"
+        );
         known = now;
     }
-    let resumed = known.iter().filter(|record| matches!(record.event, Event::RunResumed { .. })).count();
+    let resumed = known
+        .iter()
+        .filter(|record| matches!(record.event, Event::RunResumed { .. }))
+        .count();
     ensure!(resumed > 0, "no worker was killed in the middle of the run");
     harness.finish().await
 }
 
-/// Catches, in three of six trials: the boot id is neither checked before a reboot request nor included in it.
+/// Catches, in three of six trials: the boot id is neither checked before a reboot request nor
+/// included in it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_command_is_killed_again_and_again_and_each_node_reboots_once() -> Result<()> {
     for seed in seeds(1) {
@@ -184,13 +262,23 @@ async fn the_command_is_killed_again_and_again_and_each_node_reboots_once() -> R
 async fn worker_started_during_an_api_outage_reports_it_and_waits() -> Result<()> {
     let harness = Harness::new(from_sdn()).await?;
     let first = harness.worker()?.spawn()?;
-    tokio::time::timeout(TIMEOUT, await_next_reboot_request(&harness.sim, Duration::ZERO)).await.context("no host is told")?;
+    tokio::time::timeout(
+        TIMEOUT,
+        await_next_reboot_request(&harness.sim, Duration::ZERO),
+    )
+    .await
+    .context("no host is told")?;
     kill_after(first, Duration::ZERO).await;
     harness.sim.service().cut_off(true);
     let mut second = harness.worker()?.spawn()?;
     let mut output = BufReader::new(second.stderr.take().context("stderr is piped")?).lines();
-    let first_line = tokio::time::timeout(TIMEOUT, output.next_line()).await??.context("it says nothing")?;
-    ensure!(first_line.contains("cannot be reached") && first_line.contains("hosts are rebooting"), "{first_line}");
+    let first_line = tokio::time::timeout(TIMEOUT, output.next_line())
+        .await??
+        .context("it says nothing")?;
+    ensure!(
+        first_line.contains("cannot be reached") && first_line.contains("hosts are rebooting"),
+        "{first_line}"
+    );
     harness.sim.service().cut_off(false);
     while output.next_line().await?.is_some() {}
     second.wait().await?;
@@ -203,21 +291,38 @@ async fn worker_started_during_an_api_outage_reports_it_and_waits() -> Result<()
 async fn adopting_run_reverts_temporary_changes_of_a_cancelled_migration() -> Result<()> {
     let harness = Harness::new(from_sdn()).await?;
     let first = harness.worker()?.spawn()?;
-    tokio::time::timeout(TIMEOUT, written(&harness.sim, "/config.openshift.io/v1/networks/cluster"))
-        .await
-        .context("no switch")?;
+    tokio::time::timeout(
+        TIMEOUT,
+        written(&harness.sim, "/config.openshift.io/v1/networks/cluster"),
+    )
+    .await
+    .context("no switch")?;
     kill_after(first, Duration::ZERO).await;
-    harness.expect(0, &["cancel", "latest", "--reason", "the shop called"]).await?;
+    harness
+        .expect(0, &["cancel", "latest", "--reason", "the shop called"])
+        .await?;
     harness.expect(1, &["resume"]).await?;
     let paused = || {
         let checks = harness.sim.store().list(&MACHINEHEALTHCHECKS);
-        checks.iter().filter(|check| !check["metadata"]["annotations"]["cluster.x-k8s.io/paused"].is_null()).count()
+        checks
+            .iter()
+            .filter(|check| !check["metadata"]["annotations"]["cluster.x-k8s.io/paused"].is_null())
+            .count()
     };
     ensure!(paused() > 0, "health checks would replace nodes that boot");
     let left = harness.expect(0, &["leftovers"]).await?;
-    ensure!(left.contains("machine health check ") && left.contains("the migration of the network"), "{left}");
-    harness.expect(0, &["adopt-procedure", "sdn-to-ovn", "--yes"]).await?;
+    ensure!(
+        left.contains("machine health check ") && left.contains("the migration of the network"),
+        "{left}"
+    );
+    harness
+        .expect(0, &["adopt-procedure", "sdn-to-ovn", "--yes"])
+        .await?;
     let left = harness.expect(0, &["leftovers"]).await?;
-    ensure!(left.contains("no temporary changes are left") && paused() == 0, "{} checks are paused: {left}", paused());
+    ensure!(
+        left.contains("no temporary changes are left") && paused() == 0,
+        "{} checks are paused: {left}",
+        paused()
+    );
     harness.verify()
 }

@@ -27,12 +27,24 @@ use Expected::{Asks, AsksLate, Parks, Passes, Refused, Told};
 
 const TABLE: &[(u8, Expected)] = &[
     (36, Refused("a live migration was requested")),
-    (37, AsksLate("retry-prepared", &["the migration to OVN-Kubernetes was withdrawn"])),
-    (38, Refused("pool worker is paused: its nodes would not be prepared")),
+    (
+        37,
+        AsksLate(
+            "retry-prepared",
+            &["the migration to OVN-Kubernetes was withdrawn"],
+        ),
+    ),
+    (
+        38,
+        Refused("pool worker is paused: its nodes would not be prepared"),
+    ),
     (39, Passes("0 of 5 multus pods are updated")),
     (40, Passes("the API server has been unreachable for 3")),
     (41, Passes("pool worker is moving")),
-    (42, Asks("delete-host-policies", "bond0-static: it configures bond0")),
+    (
+        42,
+        Asks("delete-host-policies", "bond0-static: it configures bond0"),
+    ),
     (
         43,
         Parks(&[
@@ -42,7 +54,10 @@ const TABLE: &[(u8, Expected)] = &[
         ]),
     ),
     (44, AsksLate("reboot-again", &["worker-0: "])),
-    (45, Refused("the internal subnet 100.64.0.0/16 overlaps the service network 100.64.0.0/17")),
+    (
+        45,
+        Refused("the internal subnet 100.64.0.0/16 overlaps the service network 100.64.0.0/17"),
+    ),
     // Catches: the old plugin's objects are checked.
     (
         46,
@@ -50,7 +65,8 @@ const TABLE: &[(u8, Expected)] = &[
             "egress-differs",
             &[
                 "mail no longer has an egress IP; it had 10.0.200.3",
-                "mail no longer has an egress firewall; it had: Allow smtp.example.com, Allow imap.example.com, Deny 0.0.0.0/0",
+                "mail no longer has an egress firewall; it had: Allow smtp.example.com, Allow \
+                 imap.example.com, Deny 0.0.0.0/0",
             ],
         ),
     ),
@@ -60,23 +76,45 @@ const TABLE: &[(u8, Expected)] = &[
 ];
 
 async fn deviations(number: u8, comes: &Expected) -> Option<String> {
-    let mut shape = ClusterShape { health_check_minutes: None, ..ClusterShape::default() }.with_nodes("3+2").expect("a shape");
+    let mut shape = ClusterShape {
+        health_check_minutes: None,
+        ..ClusterShape::default()
+    }
+    .with_nodes("3+2")
+    .expect("a shape");
     let hazard = hazards::numbered(number).expect("a hazard");
     (hazard.apply)(&mut shape);
     let (workflow, input) = match shape.network {
         CniPlugin::Kuryr => ("kuryr-to-ovn", json!({"cloud": "openstack"})),
         CniPlugin::Sdn | CniPlugin::Ovn => ("sdn-to-ovn", json!({})),
     };
-    let scenario = (hazard.scenario)().resolved(&shape).expect("it names what there is");
+    let scenario = (hazard.scenario)()
+        .resolved(&shape)
+        .expect("it names what there is");
     let cluster = TestCluster::new(workflow, shape, scenario);
     let plan = cluster.plan(&input).await.expect("a plan");
     if let Told(part) = comes {
-        let reported = plan.blockers.is_empty() && plan.warnings.iter().any(|line| line.contains(part));
-        return (!reported).then(|| format!("F{number}: the plan warns of {:?}, and refuses {:?}", plan.warnings, plan.blockers));
+        let reported =
+            plan.blockers.is_empty() && plan.warnings.iter().any(|line| line.contains(part));
+        return (!reported).then(|| {
+            format!(
+                "F{number}: the plan warns of {:?}, and refuses {:?}",
+                plan.warnings, plan.blockers
+            )
+        });
     }
     let planned = plan.blockers.join("\n");
-    let approvals = ["etcd-backup", "prepare-nodes", "switch-network", "clean-up-kuryr"].map(str::to_owned);
-    cluster.start(&input, &approvals, None, None).await.expect("the stage works");
+    let approvals = [
+        "etcd-backup",
+        "prepare-nodes",
+        "switch-network",
+        "clean-up-kuryr",
+    ]
+    .map(str::to_owned);
+    cluster
+        .start(&input, &approvals, None, None)
+        .await
+        .expect("the stage works");
     if let AsksLate(gate, parts) = comes {
         return asks_late(number, &cluster, gate, parts).await;
     }
@@ -93,38 +131,75 @@ async fn deviations(number: u8, comes: &Expected) -> Option<String> {
                 && cluster.effects().is_empty()
         }
         Told(_) | AsksLate(..) => false,
-        Passes(part) => ending == RunOutcome::Completed && output.contains(part) && is_whole(&cluster),
-        Parks(parts) => matches!(ending, RunOutcome::Parked(_)) && parts.iter().all(|part| output.contains(part)),
+        Passes(part) => {
+            ending == RunOutcome::Completed && output.contains(part) && is_whole(&cluster)
+        }
+        Parks(parts) => {
+            matches!(ending, RunOutcome::Parked(_))
+                && parts.iter().all(|part| output.contains(part))
+        }
     };
-    (!right).then(|| format!("F{number}: {ending:?}; the plan: {planned}; last failure: {}", cluster.last_failure()))
+    (!right).then(|| {
+        format!(
+            "F{number}: {ending:?}; the plan: {planned}; last failure: {}",
+            cluster.last_failure()
+        )
+    })
 }
 
 /// Whether each host got one reboot request and no Kuryr cloud resources remain.
 fn is_whole(cluster: &TestCluster) -> bool {
     let nodes = cluster.sim.reboot_counts().len();
-    let reported = cluster.effects().iter().filter(|effect| effect.contains("/exec?")).count();
-    reported == nodes && cluster.sim.openstack().is_none_or(|cloud| CloudBaseline::left_of_kuryr(cloud).is_empty())
+    let reported = cluster
+        .effects()
+        .iter()
+        .filter(|effect| effect.contains("/exec?"))
+        .count();
+    reported == nodes
+        && cluster
+            .sim
+            .openstack()
+            .is_none_or(|cloud| CloudBaseline::left_of_kuryr(cloud).is_empty())
 }
 
-async fn asks_late(number: u8, cluster: &TestCluster, beginning: &str, parts: &[&str]) -> Option<String> {
+async fn asks_late(
+    number: u8,
+    cluster: &TestCluster,
+    beginning: &str,
+    parts: &[&str],
+) -> Option<String> {
     let RunOutcome::AtGates(gates) = cluster.ending() else {
-        return Some(format!("F{number}: no gate is open: {:?}; last failure: {}", cluster.ending(), cluster.last_failure()));
+        return Some(format!(
+            "F{number}: no gate is open: {:?}; last failure: {}",
+            cluster.ending(),
+            cluster.last_failure()
+        ));
     };
-    let [gate] = gates.as_slice() else { return Some(format!("F{number}: several gates are open: {gates:?}")) };
+    let [gate] = gates.as_slice() else {
+        return Some(format!("F{number}: several gates are open: {gates:?}"));
+    };
     let question = cluster.gate_text(gate);
     if !gate.starts_with(beginning) || !parts.iter().all(|part| question.contains(part)) {
         return Some(format!("F{number}: at {gate} a person reads: {question}"));
     }
     cluster.approve(gate).await.expect("the stage works");
-    (cluster.ending() != RunOutcome::Completed)
-        .then(|| format!("F{number}, approved: {:?}; {}", cluster.ending(), cluster.last_failure()))
+    (cluster.ending() != RunOutcome::Completed).then(|| {
+        format!(
+            "F{number}, approved: {:?}; {}",
+            cluster.ending(),
+            cluster.last_failure()
+        )
+    })
 }
 
 /// Catches: only a namespace's own finalizers are reported.
 #[test]
 fn each_hazard_is_refused_gated_or_reported() {
     let shown: Vec<u8> = NETWORK.iter().map(|hazard| hazard.number).collect();
-    assert_eq!(shown, TABLE.iter().map(|(number, _)| *number).collect::<Vec<_>>());
+    assert_eq!(
+        shown,
+        TABLE.iter().map(|(number, _)| *number).collect::<Vec<_>>()
+    );
     let mut all = Vec::new();
     for (number, comes) in TABLE {
         on_paused_time(async { all.extend(deviations(*number, comes).await) });

@@ -1,6 +1,8 @@
-//! The OpenShift SDN to OVN-Kubernetes migration on a simulated cluster, through crashes, repeats, failures and lost replies. Each node reboots once to be prepared and once into the new plugin.
+//! The OpenShift SDN to OVN-Kubernetes migration on a simulated cluster, through crashes, repeats,
+//! failures and lost replies. Each node reboots once to be prepared and once into the new plugin.
 //!
-//! Catches: the boot id is neither checked before a reboot request nor included in it; the migration is not recorded as pending.
+//! Catches: the boot id is neither checked before a reboot request nor included in it; the
+//! migration is not recorded as pending.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -17,11 +19,12 @@ use windlass_sim::Scenario;
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::{CLUSTEROPERATORS, NETWORKS_OPERATOR};
 use windlass_tests::migration::{
-    assert_each_rebooted, assert_migrated, assert_revert_pending_if_started, by_ssh, cluster_for, live, to_ovn, to_sdn,
+    assert_each_rebooted, assert_migrated, assert_revert_pending_if_started, by_ssh, cluster_for,
+    live, to_ovn, to_sdn,
 };
 use windlass_tests::{
-    Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply,
-    on_paused_time, repeat_every_activity,
+    Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect,
+    fail_every_activity, lose_every_reply, on_paused_time, repeat_every_activity,
 };
 
 fn proof() -> Proof {
@@ -78,26 +81,76 @@ fn it_survives_the_loss_of_every_reply() {
 #[test]
 fn externally_requested_migration_is_reverted_after_approval() {
     on_paused_time(async {
-        let Proof { workflow, input, approvals, mut shape, .. } = proof();
+        let Proof {
+            workflow,
+            input,
+            approvals,
+            mut shape,
+            ..
+        } = proof();
         // A health check would replace slow-booting nodes during the manual steps.
         shape.health_check_minutes = None;
         let cluster = TestCluster::new(workflow, shape, Scenario::default());
-        let desired = |operator: &mut Value| operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
-        cluster.sim.store().modify(&NETWORKS_OPERATOR, None, "cluster", desired).expect("it is there");
-        cluster.sim.clock().sleep(Duration::from_secs(12 * 3600)).await;
-        let each = |times: usize| cluster.sim.reboot_counts().values().all(|found| *found == times);
-        assert!(each(1), "all nodes are prepared: {:?}", cluster.sim.reboot_counts());
-        cluster.start(&input, &approvals, None, None).await.expect("the stage works");
-        assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["take-back-migration".to_owned()]));
-        assert!(each(1) && cluster.effects().is_empty(), "nothing happens before: {:?}", cluster.effects());
+        let desired = |operator: &mut Value| {
+            operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"})
+        };
+        cluster
+            .sim
+            .store()
+            .modify(&NETWORKS_OPERATOR, None, "cluster", desired)
+            .expect("it is there");
+        cluster
+            .sim
+            .clock()
+            .sleep(Duration::from_secs(12 * 3600))
+            .await;
+        let each = |times: usize| {
+            cluster
+                .sim
+                .reboot_counts()
+                .values()
+                .all(|found| *found == times)
+        };
+        assert!(
+            each(1),
+            "all nodes are prepared: {:?}",
+            cluster.sim.reboot_counts()
+        );
+        cluster
+            .start(&input, &approvals, None, None)
+            .await
+            .expect("the stage works");
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::AtGates(vec!["take-back-migration".to_owned()])
+        );
+        assert!(
+            each(1) && cluster.effects().is_empty(),
+            "nothing happens before: {:?}",
+            cluster.effects()
+        );
         let gate = "take-back-migration".to_owned();
         cluster
-            .send(Action::Approve { gate, in_advance: false, seen: None, plan: None })
+            .send(Action::Approve {
+                gate,
+                in_advance: false,
+                seen: None,
+                plan: None,
+            })
             .expect("the journal works")
             .expect("the gate is open");
         cluster.resume(None).await.expect("the stage works");
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
-        assert!(each(4), "prepared, taken back, prepared, switched: {:?}", cluster.sim.reboot_counts());
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
+        assert!(
+            each(4),
+            "prepared, taken back, prepared, switched: {:?}",
+            cluster.sim.reboot_counts()
+        );
     });
 }
 
@@ -105,19 +158,48 @@ fn externally_requested_migration_is_reverted_after_approval() {
 #[test]
 fn nodes_are_prepared_and_the_network_is_switched_in_a_window() {
     on_paused_time(async {
-        let Proof { workflow, mut input, approvals, shape, .. } = proof();
-        input["windows"] = json!({"zone": "Europe/Berlin", "slots": [{"days": ["sat"], "from": "22:00", "until": "06:00"}]});
+        let Proof {
+            workflow,
+            mut input,
+            approvals,
+            shape,
+            ..
+        } = proof();
+        input["windows"] = json!({
+            "zone": "Europe/Berlin",
+            "slots": [{"days": ["sat"], "from": "22:00", "until": "06:00"}],
+        });
         let cluster = TestCluster::new(workflow, shape, Scenario::default());
-        cluster.start(&input, &approvals, None, None).await.expect("the stage works");
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        cluster
+            .start(&input, &approvals, None, None)
+            .await
+            .expect("the stage works");
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
         let records = cluster.sim.audit().records();
-        let at = |part: &str| records.iter().find(|record| record.path.contains(part)).expect("it was written").at;
+        let at = |part: &str| {
+            records
+                .iter()
+                .find(|record| record.path.contains(part))
+                .expect("it was written")
+                .at
+        };
         let prepared = at("operator.openshift.io/v1/networks");
         let switched = at("config.openshift.io/v1/networks");
         let opens = prepared.date_naive().weekday() == Weekday::Sat && prepared.hour() >= 21;
-        assert!(opens && prepared < switched, "prepared at {prepared}, switched at {switched}");
+        assert!(
+            opens && prepared < switched,
+            "prepared at {prepared}, switched at {switched}"
+        );
         // 22:00 in Berlin is 21:00 UTC in winter; the outage's P90 is 90 minutes.
-        assert!(switched.hour() >= 21 || switched.hour() < 4, "switched at {switched}");
+        assert!(
+            switched.hour() >= 21 || switched.hour() < 4,
+            "switched at {switched}"
+        );
         assert_migrated(&cluster);
     });
 }
@@ -128,18 +210,42 @@ fn nodes_are_prepared_and_the_network_is_switched_in_a_window() {
 #[test]
 fn mtu_too_large_for_one_host_stops_migration_before_any_change() {
     on_paused_time(async {
-        let Proof { workflow, input, approvals, mut shape, .. } = proof();
+        let Proof {
+            workflow,
+            input,
+            approvals,
+            mut shape,
+            ..
+        } = proof();
         let of_host = |node: &str, mtu: u32| {
-            let running = json!([{"destination": "0.0.0.0/0", "next-hop-interface": "ens3", "metric": 100}]);
-            let current = json!({"interfaces": [{"name": "ens3", "mtu": mtu}], "routes": {"running": running}});
-            json!({"apiVersion": "nmstate.io/v1beta1", "kind": "NodeNetworkState", "metadata": {"name": node},
-                "status": {"currentState": current}})
+            let running =
+                json!([{"destination": "0.0.0.0/0", "next-hop-interface": "ens3", "metric": 100}]);
+            let current = json!({
+                "interfaces": [{"name": "ens3", "mtu": mtu}],
+                "routes": {"running": running},
+            });
+            json!({
+                "apiVersion": "nmstate.io/v1beta1",
+                "kind": "NodeNetworkState",
+                "metadata": {"name": node},
+                "status": {"currentState": current},
+            })
         };
-        shape.objects.extend([of_host("worker-0", 9001), of_host("worker-1", 8899)]);
+        shape
+            .objects
+            .extend([of_host("worker-0", 9001), of_host("worker-1", 8899)]);
         let cluster = TestCluster::new(workflow, shape, Scenario::default());
-        cluster.start(&input, &approvals, None, None).await.expect("the stage works");
-        let RunOutcome::Failed(why) = cluster.ending() else { panic!("{:?}", cluster.ending()) };
-        assert!(why.contains("an MTU of 8800 is too large for worker-1") && why.contains("--mtu 8799"), "{why}");
+        cluster
+            .start(&input, &approvals, None, None)
+            .await
+            .expect("the stage works");
+        let RunOutcome::Failed(why) = cluster.ending() else {
+            panic!("{:?}", cluster.ending())
+        };
+        assert!(
+            why.contains("an MTU of 8800 is too large for worker-1") && why.contains("--mtu 8799"),
+            "{why}"
+        );
         assert_eq!(cluster.effects(), Vec::<String>::new());
     });
 }
@@ -152,28 +258,55 @@ struct UnreachableHost {
 
 impl AttemptHook for UnreachableHost {
     fn before(&self, info: &AttemptInfo) -> Before {
-        let is_meant = info.activity == "arm-reboot" && *self.host.get_or_init(|| info.attempt.command) == info.attempt.command;
+        let is_meant = info.activity == "arm-reboot"
+            && *self.host.get_or_init(|| info.attempt.command) == info.attempt.command;
         if is_meant && self.attempts.fetch_sub(1, Ordering::Relaxed) > 0 {
-            return Before::Fail(ActivityError::transient("no-daemon", "no machine-config-daemon runs there"));
+            return Before::Fail(ActivityError::transient(
+                "no-daemon",
+                "no machine-config-daemon runs there",
+            ));
         }
         Before::Proceed
     }
 }
 
-/// The network is down until every host has rebooted. Catches: reboot requests are sent sequentially.
+/// The network is down until every host has rebooted. Catches: reboot requests are sent
+/// sequentially.
 #[test]
 fn failing_reboot_request_does_not_delay_other_hosts() {
     on_paused_time(async {
-        let Proof { workflow, input, approvals, shape, .. } = proof();
+        let Proof {
+            workflow,
+            input,
+            approvals,
+            shape,
+            ..
+        } = proof();
         let cluster = TestCluster::new(workflow, shape, Scenario::default());
-        let hook = UnreachableHost { host: OnceLock::new(), attempts: AtomicUsize::new(30) };
-        cluster.start(&input, &approvals, None, Some(Arc::new(hook))).await.expect("the stage works");
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        let hook = UnreachableHost {
+            host: OnceLock::new(),
+            attempts: AtomicUsize::new(30),
+        };
+        cluster
+            .start(&input, &approvals, None, Some(Arc::new(hook)))
+            .await
+            .expect("the stage works");
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
         assert_migrated(&cluster);
         let reboots = cluster.sim.reboots();
-        let [.., before, last] = reboots.as_slice() else { panic!("{reboots:?}") };
+        let [.., before, last] = reboots.as_slice() else {
+            panic!("{reboots:?}")
+        };
         assert_eq!(last.node, "worker-0");
-        assert!(last.at - before.at > TimeDelta::minutes(5), "the others did not wait: {reboots:?}");
+        assert!(
+            last.at - before.at > TimeDelta::minutes(5),
+            "the others did not wait: {reboots:?}"
+        );
     });
 }
 
@@ -192,23 +325,55 @@ impl AttemptHook for FirstPodCheck {
     }
 }
 
-/// A node whose pods have no network reboots a third time, after approval. Catches: the request uses the boot id from before the second reboot.
+/// A node whose pods have no network reboots a third time, after approval. Catches: the request
+/// uses the boot id from before the second reboot.
 #[test]
 fn extra_reboot_happens_once_despite_a_crash_at_any_append() {
     let run = |crash_after: Option<u64>| {
         on_paused_time(async {
-            let Proof { workflow, input, mut approvals, shape, .. } = proof();
+            let Proof {
+                workflow,
+                input,
+                mut approvals,
+                shape,
+                ..
+            } = proof();
             approvals.push("reboot-again".to_owned());
-            let stranded = WorldFault::PodsStranded { when: When::default(), node: "worker-0".to_owned() };
-            let cluster = TestCluster::new(workflow, shape, Scenario { world: vec![stranded], ..Scenario::default() });
-            let looked = Arc::new(FirstPodCheck { journal: cluster.journal.clone(), after: OnceLock::new() });
-            cluster.start(&input, &approvals, crash_after, Some(looked.clone())).await.expect("the stage works");
+            let stranded = WorldFault::PodsStranded {
+                when: When::default(),
+                node: "worker-0".to_owned(),
+            };
+            let cluster = TestCluster::new(
+                workflow,
+                shape,
+                Scenario {
+                    world: vec![stranded],
+                    ..Scenario::default()
+                },
+            );
+            let looked = Arc::new(FirstPodCheck {
+                journal: cluster.journal.clone(),
+                after: OnceLock::new(),
+            });
+            cluster
+                .start(&input, &approvals, crash_after, Some(looked.clone()))
+                .await
+                .expect("the stage works");
             if cluster.ending() != RunOutcome::Completed {
                 cluster.resume(None).await.expect("the stage works");
             }
-            assert_eq!(cluster.ending(), RunOutcome::Completed, "{crash_after:?}: {}", cluster.last_failure());
+            assert_eq!(
+                cluster.ending(),
+                RunOutcome::Completed,
+                "{crash_after:?}: {}",
+                cluster.last_failure()
+            );
             for (node, times) in cluster.sim.reboot_counts() {
-                assert_eq!(times, if node == "worker-0" { 3 } else { 2 }, "{crash_after:?}: {node}");
+                assert_eq!(
+                    times,
+                    if node == "worker-0" { 3 } else { 2 },
+                    "{crash_after:?}: {node}"
+                );
             }
             (looked.after.get().copied(), cluster.journal.appends())
         })
@@ -228,10 +393,22 @@ fn nodes_reboot_as_often_as_the_plan_says_on_small_and_large_clusters() {
                 let cluster = cluster_for(&proof);
                 let what = format!("{} {} on {nodes}", proof.workflow, proof.input);
                 let facts = cluster.plan(&proof.input).await.unwrap().facts;
-                let planned =
-                    facts.iter().find_map(|fact| fact.strip_prefix("reboots: ")?.strip_suffix(" per node")?.parse().ok());
-                cluster.start(&proof.input, &proof.approvals, None, None).await.unwrap();
-                assert_eq!(cluster.ending(), RunOutcome::Completed, "{what}: {}", cluster.last_failure());
+                let planned = facts.iter().find_map(|fact| {
+                    fact.strip_prefix("reboots: ")?
+                        .strip_suffix(" per node")?
+                        .parse()
+                        .ok()
+                });
+                cluster
+                    .start(&proof.input, &proof.approvals, None, None)
+                    .await
+                    .unwrap();
+                assert_eq!(
+                    cluster.ending(),
+                    RunOutcome::Completed,
+                    "{what}: {}",
+                    cluster.last_failure()
+                );
                 assert_each_rebooted(&cluster.sim, planned.unwrap(), &what);
                 (proof.hooks.after)(&cluster).await;
             });
@@ -244,16 +421,36 @@ fn hosts_reboot_one_after_the_other_if_an_interval_is_given() {
     on_paused_time(async {
         let mut proof = proof();
         let cluster = cluster_for(&proof);
-        let outage =
-            async |input: &Value| cluster.plan(input).await.unwrap().facts.into_iter().find(|fact| fact.starts_with("outage"));
+        let outage = async |input: &Value| {
+            cluster
+                .plan(input)
+                .await
+                .unwrap()
+                .facts
+                .into_iter()
+                .find(|fact| fact.starts_with("outage"))
+        };
         let at_once = outage(&proof.input).await;
         proof.input["reboot_interval_seconds"] = json!(1200);
         assert!(outage(&proof.input).await > at_once);
-        cluster.start(&proof.input, &proof.approvals, None, None).await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        cluster
+            .start(&proof.input, &proof.approvals, None, None)
+            .await
+            .unwrap();
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
         assert_migrated(&cluster);
         let reboots = cluster.sim.reboots();
-        assert!(reboots[5..].windows(2).all(|two| two[1].at - two[0].at > TimeDelta::minutes(15)), "{reboots:?}");
+        assert!(
+            reboots[5..]
+                .windows(2)
+                .all(|two| two[1].at - two[0].at > TimeDelta::minutes(15)),
+            "{reboots:?}"
+        );
     });
 }
 
@@ -265,22 +462,41 @@ fn network_operator_blockers_are_shown_within_a_minute() {
             let cluster = cluster_for(&proof());
             cluster.sim.clock().sleep(Duration::from_secs(60)).await;
             let status = if reason.is_empty() { "False" } else { "True" };
-            let degraded = json!([{"type": "Degraded", "status": status, "reason": reason, "message": "the quay is closed"}]);
+            let degraded = json!([{
+                "type": "Degraded",
+                "status": status,
+                "reason": reason,
+                "message": "the quay is closed",
+            }]);
             cluster
                 .sim
                 .store()
-                .modify(&CLUSTEROPERATORS, None, "network", |found| found["status"]["conditions"] = degraded)
+                .modify(&CLUSTEROPERATORS, None, "network", |found| {
+                    found["status"]["conditions"] = degraded
+                })
                 .unwrap();
             let (tell, reported) = std::sync::mpsc::channel();
-            let wait = AwaitNetworkOperator { applied: NetworkPlugin::OvnKubernetes, migration: None };
+            let wait = AwaitNetworkOperator {
+                applied: NetworkPlugin::OvnKubernetes,
+                migration: None,
+            };
             let wait = cluster.run_alone(wait, move |line| tell.send(line).unwrap());
-            let ended = tokio::time::timeout(Duration::from_secs(60), wait).await.ok();
+            let ended = tokio::time::timeout(Duration::from_secs(60), wait)
+                .await
+                .ok();
             assert_eq!(ended.is_some(), ends, "{reason}");
-            let output = ended.map_or_else(|| reported.try_iter().collect(), |ended| ended.unwrap_err().message);
+            let output = ended.map_or_else(
+                || reported.try_iter().collect(),
+                |ended| ended.unwrap_err().message,
+            );
             assert!(output.contains(expect), "{reason}: {output}");
         });
     };
-    for reason in ["InvalidOperatorConfig", "InvalidClusterConfig", "NetworkTypeMigrationFailed"] {
+    for reason in [
+        "InvalidOperatorConfig",
+        "InvalidClusterConfig",
+        "NetworkTypeMigrationFailed",
+    ] {
         check(reason, true, "the quay is closed");
     }
     for reason in ["RenderError", "ApplyOperatorConfig"] {

@@ -1,4 +1,5 @@
-//! The offline rollback from OVN-Kubernetes to OpenShift SDN. Each node reboots once after the switch and once when its pool is unpaused.
+//! The offline rollback from OVN-Kubernetes to OpenShift SDN. Each node reboots once after the
+//! switch and once when its pool is unpaused.
 
 use std::time::Duration;
 
@@ -8,12 +9,12 @@ use windlass_activities::network::operator::PrepareMigration;
 use windlass_activities::network::settings::{Features, OvnSettings};
 use windlass_sim::store::resources::NETWORKS_OPERATOR;
 use windlass_tests::migration::{
-    OPERATOR, adopt_after_every_cancel, assert_each_rebooted, assert_migrated_to_sdn, assert_revert_pending_if_started,
-    cluster_for, patch_by_hand, pause_by_hand, to_sdn,
+    OPERATOR, adopt_after_every_cancel, assert_each_rebooted, assert_migrated_to_sdn,
+    assert_revert_pending_if_started, cluster_for, patch_by_hand, pause_by_hand, to_sdn,
 };
 use windlass_tests::{
-    RunOutcome, crash_at_every_append, crash_before_every_effect, fail_every_activity, lose_every_reply, on_paused_time,
-    repeat_every_activity,
+    RunOutcome, crash_at_every_append, crash_before_every_effect, fail_every_activity,
+    lose_every_reply, on_paused_time, repeat_every_activity,
 };
 
 #[test]
@@ -57,13 +58,26 @@ fn pools_are_paused_from_before_the_request_until_every_node_has_rebooted() {
         let input = json!({"settings": {"mtu": 1300, "vxlan_port": 4790}});
         cluster.start(&input, &[], None, None).await.unwrap();
         for gate in ["etcd-backup", "switch-network"] {
-            assert_eq!((cluster.ending(), cluster.effects()), (RunOutcome::AtGates(vec![gate.to_owned()]), Vec::new()));
+            assert_eq!(
+                (cluster.ending(), cluster.effects()),
+                (RunOutcome::AtGates(vec![gate.to_owned()]), Vec::new())
+            );
             cluster.approve(gate).await.unwrap();
         }
-        assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["prepare-nodes".to_owned()]), "{}", cluster.last_failure());
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::AtGates(vec!["prepare-nodes".to_owned()]),
+            "{}",
+            cluster.last_failure()
+        );
         assert_each_rebooted(&cluster.sim, 1, "switched");
         cluster.approve("prepare-nodes").await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
         assert_migrated_to_sdn(&cluster.sim);
 
         let order = [
@@ -74,13 +88,23 @@ fn pools_are_paused_from_before_the_request_until_every_node_has_rebooted() {
             r#""paused":false"#,
             r#""migration":null"#,
         ];
-        let mut seen: Vec<_> =
-            cluster.effects().iter().filter_map(|effect| order.into_iter().find(|part| effect.contains(part))).collect();
+        let mut seen: Vec<_> = cluster
+            .effects()
+            .iter()
+            .filter_map(|effect| order.into_iter().find(|part| effect.contains(part)))
+            .collect();
         seen.dedup();
         assert_eq!(seen, order);
-        let operator = cluster.sim.store().get(&NETWORKS_OPERATOR, None, "cluster").unwrap();
+        let operator = cluster
+            .sim
+            .store()
+            .get(&NETWORKS_OPERATOR, None, "cluster")
+            .unwrap();
         let settings = &operator["spec"]["defaultNetwork"]["openshiftSDNConfig"];
-        assert_eq!((&settings["mtu"], &settings["vxlanPort"]), (&json!(1300), &json!(4790)));
+        assert_eq!(
+            (&settings["mtu"], &settings["vxlanPort"]),
+            (&json!(1300), &json!(4790))
+        );
     });
 }
 
@@ -90,10 +114,16 @@ fn the_request_is_refused_while_a_pool_is_not_paused() {
     on_paused_time(async {
         let cluster = cluster_for(&to_sdn());
         pause_by_hand(&cluster, "master", true).await;
-        let request =
-            PrepareMigration { to: NetworkPlugin::OpenShiftSdn, features: Features::default(), settings: OvnSettings::default() };
+        let request = PrepareMigration {
+            to: NetworkPlugin::OpenShiftSdn,
+            features: Features::default(),
+            settings: OvnSettings::default(),
+        };
         let error = cluster.run_alone(request, |_| {}).await.unwrap_err();
-        assert!(error.message.starts_with("pool worker is not paused"), "{error}");
+        assert!(
+            error.message.starts_with("pool worker is not paused"),
+            "{error}"
+        );
         assert_eq!(cluster.effects().len(), 1);
     });
 }
@@ -111,16 +141,32 @@ fn a_rollback_that_was_requested_without_the_pause_is_adopted_once_the_pools_are
         proof.shape.health_check_minutes = None;
         proof.approvals.push("adopt".to_owned());
         let cluster = cluster_for(&proof);
-        patch_by_hand(&cluster, OPERATOR, json!({"spec": {"migration": {"networkType": "OpenShiftSDN"}}})).await;
+        patch_by_hand(
+            &cluster,
+            OPERATOR,
+            json!({"spec": {"migration": {"networkType": "OpenShiftSDN"}}}),
+        )
+        .await;
         cluster.sim.clock().sleep(Duration::from_secs(1800)).await;
         let input = json!({"adopt": true});
         let blockers = cluster.blockers(&input).await.unwrap();
-        assert!(blockers.len() == 2 && blockers[0].contains("oc patch mcp/master"), "{blockers:?}");
+        assert!(
+            blockers.len() == 2 && blockers[0].contains("oc patch mcp/master"),
+            "{blockers:?}"
+        );
         for pool in ["master", "worker"] {
             pause_by_hand(&cluster, pool, true).await;
         }
-        cluster.start(&input, &proof.approvals, None, None).await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        cluster
+            .start(&input, &proof.approvals, None, None)
+            .await
+            .unwrap();
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
         assert_migrated_to_sdn(&cluster.sim);
     });
 }
@@ -130,13 +176,37 @@ fn previous_migration_is_ended_first_without_a_reboot() {
     on_paused_time(async {
         let proof = to_sdn();
         let cluster = cluster_for(&proof);
-        patch_by_hand(&cluster, OPERATOR, json!({"spec": {"migration": {"networkType": "OVNKubernetes"}}})).await;
+        patch_by_hand(
+            &cluster,
+            OPERATOR,
+            json!({"spec": {"migration": {"networkType": "OVNKubernetes"}}}),
+        )
+        .await;
         cluster.sim.clock().sleep(Duration::from_secs(600)).await;
-        assert!(cluster.plan(&proof.input).await.unwrap().facts.contains(&"reboots: 2 per node".to_owned()));
-        cluster.start(&proof.input, &proof.approvals, None, None).await.unwrap();
-        assert!(cluster.gate_text("take-back-migration").contains("No node reboots"));
+        assert!(
+            cluster
+                .plan(&proof.input)
+                .await
+                .unwrap()
+                .facts
+                .contains(&"reboots: 2 per node".to_owned())
+        );
+        cluster
+            .start(&proof.input, &proof.approvals, None, None)
+            .await
+            .unwrap();
+        assert!(
+            cluster
+                .gate_text("take-back-migration")
+                .contains("No node reboots")
+        );
         cluster.approve("take-back-migration").await.unwrap();
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
         assert_migrated_to_sdn(&cluster.sim);
     });
 }

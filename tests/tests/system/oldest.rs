@@ -1,6 +1,7 @@
 //! A run started by the oldest recorded build and killed midway completes under the current code.
 //!
-//! The cluster's audit log is stored with the run's log. A simulated cluster is determined by its seed, start and timed writes, so the test rebuilds it and resumes the run there.
+//! The cluster's audit log is stored with the run's log. A simulated cluster is determined by its
+//! seed, start and timed writes, so the test rebuilds it and resumes the run there.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -35,8 +36,12 @@ fn began() -> InitialState {
 /// The old worker's cluster writes, excluding queries.
 fn writes() -> Vec<AuditRecord> {
     let text = std::fs::read_to_string(kept().join("audit.jsonl")).expect("it is kept");
-    let writes = text.lines().map(|line| serde_json::from_str::<AuditRecord>(line).expect("an audit record a line"));
-    writes.filter(|write| write.code < 300 && !write.path.contains("selfsubject")).collect()
+    let writes = text
+        .lines()
+        .map(|line| serde_json::from_str::<AuditRecord>(line).expect("an audit record a line"));
+    writes
+        .filter(|write| write.code < 300 && !write.path.contains("selfsubject"))
+        .collect()
 }
 
 /// Preconditions refer to object versions that only the original cluster had.
@@ -64,9 +69,21 @@ async fn write_again(cluster: &TestCluster, writes: Vec<AuditRecord>) {
             (other, _) => panic!("a write of a kind that no worker makes: {other}"),
         };
         let body = without_preconditions(write.body).to_string().into_bytes();
-        let request = http::Request::builder().method(method).uri(&write.path).header("content-type", content).body(body);
-        let output = client.request::<Value>(request.expect("it is a request")).await;
-        assert!(output.is_ok(), "{} {} at {}: {output:?}", write.verb, write.path, write.at);
+        let request = http::Request::builder()
+            .method(method)
+            .uri(&write.path)
+            .header("content-type", content)
+            .body(body);
+        let output = client
+            .request::<Value>(request.expect("it is a request"))
+            .await;
+        assert!(
+            output.is_ok(),
+            "{} {} at {}: {output:?}",
+            write.verb,
+            write.path,
+            write.at
+        );
     }
 }
 
@@ -82,7 +99,10 @@ fn copy_of_log(to: &Path) {
 
 fn history(dir: &Path) -> Vec<Record> {
     let reader = JournalReader::open(dir).expect("the journal is there");
-    reader.records().map(|record| record.expect("it is whole")).collect()
+    reader
+        .records()
+        .map(|record| record.expect("it is whole"))
+        .collect()
 }
 
 /// Delay before a killed worker restarts.
@@ -93,7 +113,10 @@ const WHILE: Duration = Duration::from_secs(60);
 fn run_from_the_oldest_build_completes() {
     on_paused_time(async {
         let InitialState { at, seed } = began();
-        let shape = ClusterShape { seed, ..ClusterShape::default() };
+        let shape = ClusterShape {
+            seed,
+            ..ClusterShape::default()
+        };
         let cluster = TestCluster::beginning_at(at, "eus-update", shape, Scenario::default());
         let before = ClusterBaseline::of(&cluster.sim);
         write_again(&cluster, writes()).await;
@@ -102,24 +125,45 @@ fn run_from_the_oldest_build_completes() {
         let left = history(dir.path());
         let last = left.last().expect("it has events").at.to_datetime();
         cluster.sim.clock().sleep_until(last + WHILE).await;
-        let journal = DiskJournal::open(dir.path(), cluster.clock(), JournalOptions::default()).expect("it opens");
-        cluster.drive(Box::new(journal) as Box<dyn Journal>, None, None).await.expect("the stage works");
+        let journal = DiskJournal::open(dir.path(), cluster.clock(), JournalOptions::default())
+            .expect("it opens");
+        cluster
+            .drive(Box::new(journal) as Box<dyn Journal>, None, None)
+            .await
+            .expect("the stage works");
         let whole = history(dir.path());
-        assert!(whole.starts_with(&left), "nothing that was recorded is changed");
+        assert!(
+            whole.starts_with(&left),
+            "nothing that was recorded is changed"
+        );
         let end = whole.last().map(|record| &record.event);
         assert!(matches!(end, Some(Event::RunCompleted { .. })), "{end:?}");
-        let violations =
-            [before.check_update(&cluster.sim, &["4.17.11", "4.18.5"]), before.check_reverted(&cluster.sim)].concat();
+        let violations = [
+            before.check_update(&cluster.sim, &["4.17.11", "4.18.5"]),
+            before.check_reverted(&cluster.sim),
+        ]
+        .concat();
         assert!(violations.is_empty(), "{violations:?}");
         let effects = cluster.effects();
-        assert_eq!(effects.iter().collect::<BTreeSet<_>>().len(), effects.len(), "each effect once: {effects:#?}");
+        assert_eq!(
+            effects.iter().collect::<BTreeSet<_>>().len(),
+            effects.len(),
+            "each effect once: {effects:#?}"
+        );
     });
 }
 
 /// The stored audit log matches the stored journal: the run was not killed before its second hop.
 #[test]
 fn it_was_killed_half_way() {
-    let asked = writes().iter().filter(|write| write.body.to_string().contains("desiredUpdate")).count();
+    let asked = writes()
+        .iter()
+        .filter(|write| write.body.to_string().contains("desiredUpdate"))
+        .count();
     assert!((1..=2).contains(&asked), "{asked} updates were asked for");
-    assert!(history(&kept()).iter().all(|record| !record.event.ends_run()));
+    assert!(
+        history(&kept())
+            .iter()
+            .all(|record| !record.event.ends_run())
+    );
 }

@@ -1,4 +1,5 @@
-//! ovn-central membership changes on modelled Raft, through crashes, repeats, failures and lost replies.
+//! ovn-central membership changes on modelled Raft, through crashes, repeats, failures and lost
+//! replies.
 
 use std::time::Duration;
 
@@ -7,14 +8,20 @@ use serde_json::{Value, json};
 use windlass_sim::ClusterShape;
 use windlass_sim::kube_ovn::{KubeOvnShape, MemberSelection, OvnDb};
 use windlass_tests::{
-    Hooks, Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect, fail_every_activity,
-    lose_every_reply, repeat_every_activity,
+    Hooks, Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect,
+    fail_every_activity, lose_every_reply, repeat_every_activity,
 };
 
 /// Three members and some spare nodes.
 fn shape(version: &str) -> ClusterShape {
-    let kube_ovn = KubeOvnShape { version: version.to_owned(), ..KubeOvnShape::default() };
-    let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
+    let kube_ovn = KubeOvnShape {
+        version: version.to_owned(),
+        ..KubeOvnShape::default()
+    };
+    let shape = ClusterShape {
+        kube_ovn: Some(kube_ovn),
+        ..ClusterShape::default()
+    };
     shape.with_nodes("3+2").expect("a shape")
 }
 
@@ -36,29 +43,46 @@ fn proof(workflow: &'static str, input: Value) -> Proof {
 
 /// A worker replaces the middle member.
 fn replace() -> Proof {
-    proof("ovn-central-replace", json!({"node": "control-plane-2", "with": "worker-0"}))
+    proof(
+        "ovn-central-replace",
+        json!({"node": "control-plane-2", "with": "worker-0"}),
+    )
 }
 
 /// Up to 1.11 the pods of ovs-ovn are restarted one by one.
 fn replace_on_delete() -> Proof {
-    Proof { shape: shape("1.11.0"), ..replace() }
+    Proof {
+        shape: shape("1.11.0"),
+        ..replace()
+    }
 }
 
 fn add_first() -> Proof {
-    proof("ovn-central-replace", json!({"node": "control-plane-2", "with": "worker-0", "add_first": true}))
+    proof(
+        "ovn-central-replace",
+        json!({"node": "control-plane-2", "with": "worker-0", "add_first": true}),
+    )
 }
 
 /// The first member, the initial leader of both databases, leaves and rejoins with empty databases.
 fn replace_leader_by_itself() -> Proof {
-    proof("ovn-central-replace", json!({"node": "control-plane-0", "with": "control-plane-0"}))
+    proof(
+        "ovn-central-replace",
+        json!({"node": "control-plane-0", "with": "control-plane-0"}),
+    )
 }
 
-/// The control plane's label selects the members, so the Deployment is switched to Kube-OVN's. It has every step of [`replace`].
+/// The control plane's label selects the members, so the Deployment is switched to Kube-OVN's. It
+/// has every step of [`replace`].
 fn replace_with_switch() -> Proof {
     let mut proof = replace();
     let label = "node-role.kubernetes.io/control-plane".to_owned();
-    proof.shape.kube_ovn =
-        Some(KubeOvnShape { label, selection: Some(MemberSelection::Both), monitor_member: 2, ..KubeOvnShape::talos() });
+    proof.shape.kube_ovn = Some(KubeOvnShape {
+        label,
+        selection: Some(MemberSelection::Both),
+        monitor_member: 2,
+        ..KubeOvnShape::talos()
+    });
     proof.approvals.push("switch-node-label".to_owned());
     proof
 }
@@ -66,14 +90,22 @@ fn replace_with_switch() -> Proof {
 /// Disk checks may repeat, a kick may go to any member's pod, and pod names differ between runs.
 fn normalize_write(effect: &str) -> Option<String> {
     if let Some((_, command)) = effect.split_once("/exec?") {
-        let words = command.split(['&', ' ']).filter_map(|word| word.strip_prefix("command="));
+        let words = command
+            .split(['&', ' '])
+            .filter_map(|word| word.strip_prefix("command="));
         return Some(words.collect::<Vec<_>>().join(" "));
     }
     if effect.contains("windlass-host-") {
         return None;
     }
-    let generated = |set: &str| effect.starts_with(&format!("delete /api/v1/namespaces/kube-system/pods/{set}-"));
-    let set = ["ovn-central", "ovs-ovn", "kube-ovn-monitor"].into_iter().find(|set| generated(set));
+    let generated = |set: &str| {
+        effect.starts_with(&format!(
+            "delete /api/v1/namespaces/kube-system/pods/{set}-"
+        ))
+    };
+    let set = ["ovn-central", "ovs-ovn", "kube-ovn-monitor"]
+        .into_iter()
+        .find(|set| generated(set));
     Some(set.map_or_else(|| effect.to_owned(), |set| format!("delete a pod of {set}")))
 }
 
@@ -83,8 +115,15 @@ async fn remember(cluster: &TestCluster, what: &str) {
     for (tool, verb) in [("ovn-nbctl", "ls-add"), ("ovn-sbctl", "chassis-add")] {
         let mut written = false;
         for node in kube_ovn.central_nodes() {
-            let words: &[&str] = if verb == "ls-add" { &[tool, verb, what] } else { &[tool, verb, what, "geneve", "10.0.0.1"] };
-            written |= kube_ovn.exec(&node, words).await.is_some_and(|output| output.code == 0);
+            let words: &[&str] = if verb == "ls-add" {
+                &[tool, verb, what]
+            } else {
+                &[tool, verb, what, "geneve", "10.0.0.1"]
+            };
+            written |= kube_ovn
+                .exec(&node, words)
+                .await
+                .is_some_and(|output| output.code == 0);
             if written {
                 break;
             }
@@ -93,20 +132,33 @@ async fn remember(cluster: &TestCluster, what: &str) {
     }
 }
 
-/// Asserts that every member is caught up in both databases, earlier data survives, and no server was kicked twice.
+/// Asserts that every member is caught up in both databases, earlier data survives, and no server
+/// was kicked twice.
 async fn assert_healthy(cluster: &TestCluster) {
     let kube_ovn = cluster.sim.kube_ovn().expect("a Kube-OVN cluster");
     // Let the newest pods become ready.
     cluster.sim.clock().sleep(Duration::from_secs(120)).await;
     assert_eq!(kube_ovn.violations().await, Vec::<String>::new());
     for node in kube_ovn.central_nodes() {
-        let list = kube_ovn.exec(&node, &["ovn-nbctl", "--no-leader-only", "ls-list"]).await.expect("a running pod");
-        assert!(String::from_utf8_lossy(&list.stdout).contains("before"), "{node} has lost what was written: {list:?}");
+        let list = kube_ovn
+            .exec(&node, &["ovn-nbctl", "--no-leader-only", "ls-list"])
+            .await
+            .expect("a running pod");
+        assert!(
+            String::from_utf8_lossy(&list.stdout).contains("before"),
+            "{node} has lost what was written: {list:?}"
+        );
     }
     for database in OvnDb::BOTH {
         let kicks = kube_ovn.accepted_kicks();
-        let kicks: Vec<_> = kicks.iter().filter(|((kicked, _), _)| *kicked == database).collect();
-        assert!(kicks.len() == 1 && *kicks[0].1 == 1, "{database:?}: {kicks:?}");
+        let kicks: Vec<_> = kicks
+            .iter()
+            .filter(|((kicked, _), _)| *kicked == database)
+            .collect();
+        assert!(
+            kicks.len() == 1 && *kicks[0].1 == 1,
+            "{database:?}: {kicks:?}"
+        );
     }
 }
 
@@ -154,10 +206,19 @@ fn pods_restarted_one_by_one_survive_a_crash_at_every_append() {
 
 /// The change is recorded as pending from its first write to its last.
 fn assert_revert_pending_if_started(cluster: &TestCluster, what: &str) {
-    let held: Vec<String> = cluster.state().map(|state| state.held.into_keys().collect()).unwrap_or_default();
+    let held: Vec<String> = cluster
+        .state()
+        .map(|state| state.held.into_keys().collect())
+        .unwrap_or_default();
     let kube_ovn = cluster.sim.kube_ovn().expect("a Kube-OVN cluster");
     let started = !kube_ovn.accepted_kicks().is_empty();
     let completed = cluster.ending() == RunOutcome::Completed;
-    assert!(!completed || held.is_empty(), "{what}: done, and still owed: {held:?}");
-    assert!(!started || completed || !held.is_empty(), "{what}: begun, not done, and not owed");
+    assert!(
+        !completed || held.is_empty(),
+        "{what}: done, and still owed: {held:?}"
+    );
+    assert!(
+        !started || completed || !held.is_empty(),
+        "{what}: begun, not done, and not owed"
+    );
 }

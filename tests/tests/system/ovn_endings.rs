@@ -1,4 +1,5 @@
-//! Edge cases of ovn-central membership changes: cancellation, a member without a node, windows, a slow link.
+//! Edge cases of ovn-central membership changes: cancellation, a member without a node, windows, a
+//! slow link.
 
 use std::time::Duration;
 
@@ -13,8 +14,15 @@ use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
 fn test_cluster(workflow: &'static str, scenario: Scenario) -> TestCluster {
-    let shape = ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..ClusterShape::default() };
-    TestCluster::new(workflow, shape.with_nodes("3+2").expect("node counts"), scenario)
+    let shape = ClusterShape {
+        kube_ovn: Some(KubeOvnShape::default()),
+        ..ClusterShape::default()
+    };
+    TestCluster::new(
+        workflow,
+        shape.with_nodes("3+2").expect("node counts"),
+        scenario,
+    )
 }
 
 fn ovn(cluster: &TestCluster) -> &KubeOvn {
@@ -22,17 +30,31 @@ fn ovn(cluster: &TestCluster) -> &KubeOvn {
 }
 
 async fn advance_minutes(cluster: &TestCluster, minutes: u64) {
-    cluster.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
+    cluster
+        .sim
+        .clock()
+        .sleep(Duration::from_secs(60 * minutes))
+        .await;
 }
 
 /// The number of disk access pods.
 fn host_pods(cluster: &TestCluster) -> usize {
-    let ours = |pod: &Value| pod["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "windlass";
-    cluster.sim.store().list(&PODS).iter().filter(|pod| ours(pod)).count()
+    let ours =
+        |pod: &Value| pod["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "windlass";
+    cluster
+        .sim
+        .store()
+        .list(&PODS)
+        .iter()
+        .filter(|pod| ours(pod))
+        .count()
 }
 
 fn held(cluster: &TestCluster) -> Vec<String> {
-    cluster.state().map(|state| state.held.into_keys().collect()).unwrap_or_default()
+    cluster
+        .state()
+        .map(|state| state.held.into_keys().collect())
+        .unwrap_or_default()
 }
 
 /// Asserts that both databases are healthy and each leaving server was kicked once.
@@ -40,7 +62,10 @@ async fn assert_healthy(cluster: &TestCluster) {
     advance_minutes(cluster, 5).await;
     assert_eq!(ovn(cluster).violations().await, Vec::<String>::new());
     let kicks = ovn(cluster).accepted_kicks();
-    assert!(kicks.len() == 2 && kicks.values().all(|times| *times == 1), "{kicks:?}");
+    assert!(
+        kicks.len() == 2 && kicks.values().all(|times| *times == 1),
+        "{kicks:?}"
+    );
     assert_eq!(held(cluster), Vec::<String>::new());
     assert_eq!(host_pods(cluster), 0);
 }
@@ -48,43 +73,92 @@ async fn assert_healthy(cluster: &TestCluster) {
 /// Deletes a Node and, as Kubernetes does, all its pods.
 fn delete_node(cluster: &TestCluster, node: &str) {
     let store = cluster.sim.store();
-    store.delete(&NODES, None, node, &Preconditions::default()).expect("the node is there");
-    for pod in store.list(&PODS).iter().filter(|pod| pod["spec"]["nodeName"] == node) {
+    store
+        .delete(&NODES, None, node, &Preconditions::default())
+        .expect("the node is there");
+    for pod in store
+        .list(&PODS)
+        .iter()
+        .filter(|pod| pod["spec"]["nodeName"] == node)
+    {
         let name = pod["metadata"]["name"].as_str().expect("a name");
-        let at_once = Removal { grace_seconds: Some(0), ..Removal::default() };
-        store.delete_with(&PODS, pod["metadata"]["namespace"].as_str(), name, &at_once).expect("the pod is there");
+        let at_once = Removal {
+            grace_seconds: Some(0),
+            ..Removal::default()
+        };
+        store
+            .delete_with(&PODS, pod["metadata"]["namespace"].as_str(), name, &at_once)
+            .expect("the pod is there");
     }
 }
 
 /// Catches: `NODE_IPS` is compared with the removed address.
 #[test]
 fn member_without_a_node_is_removed_by_address() {
-    for input in [json!({"node": "172.18.0.5"}), json!({"node": "172.18.0.5", "with": "worker-0"})] {
+    for input in [
+        json!({"node": "172.18.0.5"}),
+        json!({"node": "172.18.0.5", "with": "worker-0"}),
+    ] {
         on_paused_time(async {
-            let workflow = if input["with"].is_string() { "ovn-central-replace" } else { "ovn-central-remove" };
+            let workflow = if input["with"].is_string() {
+                "ovn-central-replace"
+            } else {
+                "ovn-central-remove"
+            };
             let cluster = test_cluster(workflow, Scenario::calm());
             advance_minutes(&cluster, 1).await;
             delete_node(&cluster, "control-plane-2");
             advance_minutes(&cluster, 5).await;
-            assert_eq!(cluster.blockers(&input).await.expect("a plan"), Vec::<String>::new());
-            cluster.start(&input, &[], None, None).await.expect("the stage works");
-            assert_eq!(cluster.ending(), RunOutcome::AtGates(vec!["kick-172.18.0.5".to_owned()]), "{}", cluster.last_failure());
+            assert_eq!(
+                cluster.blockers(&input).await.expect("a plan"),
+                Vec::<String>::new()
+            );
+            cluster
+                .start(&input, &[], None, None)
+                .await
+                .expect("the stage works");
+            assert_eq!(
+                cluster.ending(),
+                RunOutcome::AtGates(vec!["kick-172.18.0.5".to_owned()]),
+                "{}",
+                cluster.last_failure()
+            );
             let asked = cluster.gate_text("kick-172.18.0.5");
-            assert!(asked.starts_with("Remove 172.18.0.5 (its node is gone) from ovn-central?\nIt is server "), "{asked}");
-            cluster.approve("kick-172.18.0.5").await.expect("an open gate");
-            assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+            assert!(
+                asked.starts_with(
+                    "Remove 172.18.0.5 (its node is gone) from ovn-central?\nIt is server "
+                ),
+                "{asked}"
+            );
+            cluster
+                .approve("kick-172.18.0.5")
+                .await
+                .expect("an open gate");
+            assert_eq!(
+                cluster.ending(),
+                RunOutcome::Completed,
+                "{}",
+                cluster.last_failure()
+            );
             assert_healthy(&cluster).await;
             let result = cluster.history().into_iter().find_map(|record| {
-                let Event::RunCompleted { output } = record.event else { return None };
+                let Event::RunCompleted { output } = record.event else {
+                    return None;
+                };
                 Some(output.to_string())
             });
-            let left = "172.18.0.5 is no longer a node: the files in /etc/origin/ovn on its disk were left there";
-            assert!(result.as_ref().is_some_and(|result| result.contains(left)), "{result:?}");
+            let left = "172.18.0.5 is no longer a node: the files in /etc/origin/ovn on its disk \
+                 were left there";
+            assert!(
+                result.as_ref().is_some_and(|result| result.contains(left)),
+                "{result:?}"
+            );
         });
     }
 }
 
-/// The worker is killed while its disk pod exists, then the run is cancelled: before the first change, and mid-change.
+/// The worker is killed while its disk pod exists, then the run is cancelled: before the first
+/// change, and mid-change.
 ///
 /// Catches: there is no sweep at the end of a run.
 #[test]
@@ -97,7 +171,12 @@ fn a_run_that_is_cancelled_leaves_no_pod() {
             let approvals = ["kick-control-plane-2".to_owned()];
             let reached = async {
                 while host_pods(&cluster) == 0
-                    || cluster.effects().iter().filter(|effect| effect.contains("windlass.dev/step")).count() < nth
+                    || cluster
+                        .effects()
+                        .iter()
+                        .filter(|effect| effect.contains("windlass.dev/step"))
+                        .count()
+                        < nth
                 {
                     cluster.sim.clock().sleep(Duration::from_millis(100)).await;
                 }
@@ -106,10 +185,21 @@ fn a_run_that_is_cancelled_leaves_no_pod() {
                 driven = cluster.start(&input, &approvals, None, None) => panic!("it ended: {driven:?}"),
                 () = reached => {}
             }
-            assert!(held(&cluster).contains(&"host-pods".to_owned()), "{:?}", held(&cluster));
-            cluster.send(Action::Cancel).expect("a journal").expect("an open run");
+            assert!(
+                held(&cluster).contains(&"host-pods".to_owned()),
+                "{:?}",
+                held(&cluster)
+            );
+            cluster
+                .send(Action::Cancel)
+                .expect("a journal")
+                .expect("an open run");
             cluster.resume(None).await.expect("the stage works");
-            assert!(matches!(cluster.ending(), RunOutcome::Failed(_)), "{:?}", cluster.ending());
+            assert!(
+                matches!(cluster.ending(), RunOutcome::Failed(_)),
+                "{:?}",
+                cluster.ending()
+            );
             assert_eq!((host_pods(&cluster), held(&cluster)), (0, owed));
         });
     }
@@ -121,15 +211,39 @@ fn a_run_that_is_cancelled_leaves_no_pod() {
 #[test]
 fn slow_image_pull_does_not_time_out() {
     on_paused_time(async {
-        let when = When { after_minutes: 5.0, ..When::default() };
-        let slow = WorldFault::NodeSilent { when, node: "worker-0".to_owned(), minutes: Some(3.0) };
-        let cluster = test_cluster("ovn-central-add", Scenario { world: vec![slow], ..Scenario::default() });
+        let when = When {
+            after_minutes: 5.0,
+            ..When::default()
+        };
+        let slow = WorldFault::NodeSilent {
+            when,
+            node: "worker-0".to_owned(),
+            minutes: Some(3.0),
+        };
+        let cluster = test_cluster(
+            "ovn-central-add",
+            Scenario {
+                world: vec![slow],
+                ..Scenario::default()
+            },
+        );
         advance_minutes(&cluster, 5).await;
-        cluster.start(&json!({"node": "worker-0"}), &[], None, None).await.expect("the stage works");
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
+        cluster
+            .start(&json!({"node": "worker-0"}), &[], None, None)
+            .await
+            .expect("the stage works");
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
         assert_eq!(cluster.retries(), 0, "{}", cluster.last_failure());
         assert!(
-            cluster.progress_log().iter().any(|reported| reported.starts_with("waiting for a pod on worker-0")),
+            cluster
+                .progress_log()
+                .iter()
+                .any(|reported| reported.starts_with("waiting for a pod on worker-0")),
             "{:?}",
             cluster.progress_log()
         );
@@ -139,7 +253,9 @@ fn slow_image_pull_does_not_time_out() {
 /// The run begins at six in the morning; its window opens at ten in the evening.
 fn by_night(input: &Value) -> Value {
     let mut input = input.clone();
-    input["terms"] = json!({"windows": {"zone": "UTC", "slots": [{"days": ["mon"], "from": "22:00", "until": "24:00"}]}});
+    input["terms"] = json!({
+        "windows": {"zone": "UTC", "slots": [{"days": ["mon"], "from": "22:00", "until": "24:00"}]},
+    });
     input
 }
 
@@ -149,14 +265,27 @@ fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
     let input = by_night(&json!({"node": "control-plane-2", "with": "worker-0"}));
     let start = async |cluster: &TestCluster| {
         advance_minutes(cluster, 1).await;
-        assert_eq!(cluster.blockers(&input).await.expect("a plan"), Vec::<String>::new());
-        cluster.start(&input, &["kick-control-plane-2".to_owned()], None, None).await.expect("the stage works");
+        assert_eq!(
+            cluster.blockers(&input).await.expect("a plan"),
+            Vec::<String>::new()
+        );
+        cluster
+            .start(&input, &["kick-control-plane-2".to_owned()], None, None)
+            .await
+            .expect("the stage works");
     };
     on_paused_time(async {
         let cluster = test_cluster("ovn-central-replace", Scenario::calm());
         start(&cluster).await;
-        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", cluster.last_failure());
-        let ten = "2026-03-02T22:00:00Z".parse::<chrono::DateTime<chrono::Utc>>().expect("a time");
+        assert_eq!(
+            cluster.ending(),
+            RunOutcome::Completed,
+            "{}",
+            cluster.last_failure()
+        );
+        let ten = "2026-03-02T22:00:00Z"
+            .parse::<chrono::DateTime<chrono::Utc>>()
+            .expect("a time");
         let kicks = ovn(&cluster).kicks();
         assert!(kicks.iter().all(|kick| kick.at >= ten), "{kicks:?}");
         let copied = cluster.history().into_iter().find(
@@ -166,13 +295,34 @@ fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
         assert_healthy(&cluster).await;
     });
     on_paused_time(async {
-        let when = When { after_minutes: 300.0, ..When::default() };
-        let gone = WorldFault::NodeSilent { when, node: "control-plane-1".to_owned(), minutes: None };
-        let cluster = test_cluster("ovn-central-replace", Scenario { world: vec![gone], ..Scenario::default() });
+        let when = When {
+            after_minutes: 300.0,
+            ..When::default()
+        };
+        let gone = WorldFault::NodeSilent {
+            when,
+            node: "control-plane-1".to_owned(),
+            minutes: None,
+        };
+        let cluster = test_cluster(
+            "ovn-central-replace",
+            Scenario {
+                world: vec![gone],
+                ..Scenario::default()
+            },
+        );
         start(&cluster).await;
-        let RunOutcome::Failed(reported) = cluster.ending() else { panic!("{:?}", cluster.ending()) };
-        assert!(reported.contains("not safe to remove 172.18.0.5"), "{reported}");
-        assert_eq!((cluster.changes(), held(&cluster)), (Vec::new(), Vec::new()));
+        let RunOutcome::Failed(reported) = cluster.ending() else {
+            panic!("{:?}", cluster.ending())
+        };
+        assert!(
+            reported.contains("not safe to remove 172.18.0.5"),
+            "{reported}"
+        );
+        assert_eq!(
+            (cluster.changes(), held(&cluster)),
+            (Vec::new(), Vec::new())
+        );
     });
     on_paused_time(async {
         let cluster = test_cluster("ovn-central-replace", Scenario::calm());
@@ -181,7 +331,9 @@ fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
         advance_minutes(&cluster, 1).await;
         let blockers = cluster.blockers(&short).await.expect("a plan");
         assert!(
-            blockers.iter().any(|line| line.contains("replace control-plane-2 with worker-0 in ovn-central")),
+            blockers
+                .iter()
+                .any(|line| line.contains("replace control-plane-2 with worker-0 in ovn-central")),
             "{blockers:?}"
         );
     });

@@ -19,11 +19,17 @@ use windlass_sim::store::resources::PODS;
 use windlass_tests::ovn_harness::OvnHarness;
 
 fn ips(last: &[u8]) -> Vec<IpAddr> {
-    last.iter().map(|last| IpAddr::from([172, 18, 0, *last])).collect()
+    last.iter()
+        .map(|last| IpAddr::from([172, 18, 0, *last]))
+        .collect()
 }
 
 fn paths(harness: &OvnHarness) -> Vec<String> {
-    harness.writes().into_iter().map(|(request, _)| request).collect()
+    harness
+        .writes()
+        .into_iter()
+        .map(|(request, _)| request)
+        .collect()
 }
 
 const MEMBERS: [&str; 3] = ["control-plane-0", "control-plane-1", "control-plane-2"];
@@ -34,10 +40,18 @@ const DEPLOYMENT: &str = "patch /apis/apps/v1/namespaces/kube-system/deployments
 /// Catches: a retry patches again.
 #[tokio::test(start_paused = true)]
 async fn members_are_set_once_whatever_reply_is_lost() -> Result<()> {
-    let effects = [json!("reset_before"), json!("reset_after"), json!({"status": {"code": 504, "applied": true}})];
+    let effects = [
+        json!("reset_before"),
+        json!("reset_after"),
+        json!({"status": {"code": 504, "applied": true}}),
+    ];
     for effect in effects {
         let harness = OvnHarness::begin("1.13.2").await?;
-        let label = LabelNode { node: "worker-0".into(), central: true, label: NodeLabel::default() };
+        let label = LabelNode {
+            node: "worker-0".into(),
+            central: true,
+            label: NodeLabel::default(),
+        };
         harness.attempt(1, &label).await?;
         harness.fault(1, &effect);
         let set = SetCentralMembers {
@@ -51,15 +65,25 @@ async fn members_are_set_once_whatever_reply_is_lost() -> Result<()> {
         let again = harness.attempt(2, &set).await?;
         assert_eq!(again.already, effect != json!("reset_before"));
         assert!(harness.attempt(2, &set).await?.already);
-        let wait = AwaitCentralRollout { node_ips: ips(&[3, 4, 5, 6]), namespace: OvnNamespace::default() };
+        let wait = AwaitCentralRollout {
+            node_ips: ips(&[3, 4, 5, 6]),
+            namespace: OvnNamespace::default(),
+        };
         let done = harness.attempt(3, &wait).await?;
         assert!(done.evidence.contains("on worker-0"), "{}", done.evidence);
-        let patches: Vec<Value> =
-            harness.writes().into_iter().filter(|(request, _)| request == DEPLOYMENT).map(|(_, body)| body).collect();
+        let patches: Vec<Value> = harness
+            .writes()
+            .into_iter()
+            .filter(|(request, _)| request == DEPLOYMENT)
+            .map(|(_, body)| body)
+            .collect();
         assert_eq!(patches.len(), 1, "{patches:?}");
         assert_eq!(patches[0].as_array().map(Vec::len), Some(5), "{patches:?}");
         let central = harness.look().await?;
-        assert_eq!((central.replicas, central.node_ips.len(), central.pods.len()), (4, 4, 4));
+        assert_eq!(
+            (central.replicas, central.node_ips.len(), central.pods.len()),
+            (4, 4, 4)
+        );
     }
     Ok(())
 }
@@ -68,15 +92,39 @@ async fn members_are_set_once_whatever_reply_is_lost() -> Result<()> {
 #[tokio::test(start_paused = true)]
 async fn nothing_is_done_to_members_that_are_needed() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
-    let without =
-        SetCentralMembers { node_ips: ips(&[3, 4]), was: ips(&[3, 4, 5]), namespace: OvnNamespace::default(), switch_to: None };
+    let without = SetCentralMembers {
+        node_ips: ips(&[3, 4]),
+        was: ips(&[3, 4, 5]),
+        namespace: OvnNamespace::default(),
+        switch_to: None,
+    };
     let refused = harness.attempt(1, &without).await.unwrap_err();
-    assert_eq!((refused.kind, refused.code.as_str()), (FailureKind::Permanent, "members-refused"));
-    assert!(refused.message.contains("172.18.0.5 is a member of the northbound database"), "{refused}");
-    let pod = RemoveCentralPod { node: "control-plane-2".into(), address: ips(&[5])[0], namespace: OvnNamespace::default() };
+    assert_eq!(
+        (refused.kind, refused.code.as_str()),
+        (FailureKind::Permanent, "members-refused")
+    );
+    assert!(
+        refused
+            .message
+            .contains("172.18.0.5 is a member of the northbound database"),
+        "{refused}"
+    );
+    let pod = RemoveCentralPod {
+        node: "control-plane-2".into(),
+        address: ips(&[5])[0],
+        namespace: OvnNamespace::default(),
+    };
     let refused = harness.attempt(2, &pod).await.unwrap_err();
-    assert_eq!((refused.kind, refused.code.as_str()), (FailureKind::Transient, "quorum-guard"));
-    assert!(refused.message.contains("is a member: it must be removed first"), "{refused}");
+    assert_eq!(
+        (refused.kind, refused.code.as_str()),
+        (FailureKind::Transient, "quorum-guard")
+    );
+    assert!(
+        refused
+            .message
+            .contains("is a member: it must be removed first"),
+        "{refused}"
+    );
 
     harness.kube_ovn().suspend("control-plane-1", true);
     tokio::time::sleep(Duration::from_secs(30)).await;
@@ -88,17 +136,34 @@ async fn nothing_is_done_to_members_that_are_needed() -> Result<()> {
     };
     let refused = harness.attempt(3, &more).await.unwrap_err();
     assert_eq!(refused.code, "quorum-guard", "{refused}");
-    assert!(refused.message.contains("restart the members one after the other"), "{refused}");
+    assert!(
+        refused
+            .message
+            .contains("restart the members one after the other"),
+        "{refused}"
+    );
     assert_eq!(paths(&harness), Vec::<String>::new());
-    assert_eq!(harness.progress_log().len(), 8, "each refusal is looked at again: {:?}", harness.progress_log());
+    assert_eq!(
+        harness.progress_log().len(),
+        8,
+        "each refusal is looked at again: {:?}",
+        harness.progress_log()
+    );
 
     // An external change must not be overwritten, and is detected before the guard runs.
     harness.kube_ovn().suspend("control-plane-1", false);
     tokio::time::sleep(Duration::from_secs(30)).await;
-    let other =
-        SetCentralMembers { node_ips: ips(&[3, 4]), was: ips(&[3, 4]), namespace: OvnNamespace::default(), switch_to: None };
+    let other = SetCentralMembers {
+        node_ips: ips(&[3, 4]),
+        was: ips(&[3, 4]),
+        namespace: OvnNamespace::default(),
+        switch_to: None,
+    };
     let refused = harness.attempt(4, &other).await.unwrap_err();
-    assert!(refused.message.contains("someone else changed it"), "{refused}");
+    assert!(
+        refused.message.contains("someone else changed it"),
+        "{refused}"
+    );
     Ok(())
 }
 
@@ -109,50 +174,105 @@ async fn databases_are_copied_from_a_follower_and_found_again() -> Result<()> {
     let mut written = false;
     for node in MEMBERS {
         // Only the leader accepts the write.
-        written |= harness.kube_ovn().exec(node, &["ovn-nbctl", "ls-add", "kept"]).await.context("a pod")?.code == 0;
+        written |= harness
+            .kube_ovn()
+            .exec(node, &["ovn-nbctl", "ls-add", "kept"])
+            .await
+            .context("a pod")?
+            .code
+            == 0;
     }
     assert!(written);
     for database in Database::BOTH {
-        let back_up = BackUpDatabase { database, folder: "run-1".to_owned(), namespace: OvnNamespace::default() };
+        let back_up = BackUpDatabase {
+            database,
+            folder: "run-1".to_owned(),
+            namespace: OvnNamespace::default(),
+        };
         let copy = harness.attempt(1, &back_up).await?;
         let central = harness.look().await?;
         let raft = central.raft(database).context("a raft")?;
-        let source =
-            raft.servers.iter().find(|server| server.pod.as_ref().is_some_and(|pod| copy.evidence.contains(pod.as_str())));
-        assert_eq!(source.map(|server| &server.standing), Some(&RaftMemberState::Follower), "{}", copy.evidence);
+        let source = raft.servers.iter().find(|server| {
+            server
+                .pod
+                .as_ref()
+                .is_some_and(|pod| copy.evidence.contains(pod.as_str()))
+        });
+        assert_eq!(
+            source.map(|server| &server.standing),
+            Some(&RaftMemberState::Follower),
+            "{}",
+            copy.evidence
+        );
         let text = std::fs::read_to_string(&copy.path)?;
         assert_eq!(text.len() as u64, copy.bytes);
         assert!(text.contains(database.schema()), "{text}");
         assert_eq!(text.contains("kept"), database == Database::Northbound);
-        assert!(copy.path.starts_with(&harness.files.path().join("run-1").display().to_string()), "{}", copy.path);
+        assert!(
+            copy.path
+                .starts_with(&harness.files.path().join("run-1").display().to_string()),
+            "{}",
+            copy.path
+        );
         assert_eq!(harness.attempt(1, &back_up).await?, copy);
     }
-    assert_eq!(std::fs::read_dir(harness.files.path().join("run-1"))?.count(), 2);
+    assert_eq!(
+        std::fs::read_dir(harness.files.path().join("run-1"))?.count(),
+        2
+    );
     assert_eq!(paths(&harness), Vec::<String>::new());
 
     for node in MEMBERS {
         harness.kube_ovn().suspend(node, true);
     }
-    let back_up =
-        BackUpDatabase { database: Database::Northbound, folder: "run-1".to_owned(), namespace: OvnNamespace::default() };
+    let back_up = BackUpDatabase {
+        database: Database::Northbound,
+        folder: "run-1".to_owned(),
+        namespace: OvnNamespace::default(),
+    };
     let failed = harness.attempt(1, &back_up).await.unwrap_err();
-    assert_eq!((failed.kind, failed.code.as_str()), (FailureKind::Transient, "not-backed-up"));
+    assert_eq!(
+        (failed.kind, failed.code.as_str()),
+        (FailureKind::Transient, "not-backed-up")
+    );
     Ok(())
 }
 
-async fn set_addresses(harness: &OvnHarness, client: &OvnClient, addresses: &[IpAddr]) -> Result<String> {
-    let set = SetDatabaseAddresses { client: client.clone(), addresses: addresses.to_vec() };
+async fn set_addresses(
+    harness: &OvnHarness,
+    client: &OvnClient,
+    addresses: &[IpAddr],
+) -> Result<String> {
+    let set = SetDatabaseAddresses {
+        client: client.clone(),
+        addresses: addresses.to_vec(),
+    };
     assert!(!harness.attempt(1, &set).await?.already);
     assert!(harness.attempt(1, &set).await?.already);
-    let wait = AwaitClient { client: client.clone(), addresses: addresses.to_vec() };
+    let wait = AwaitClient {
+        client: client.clone(),
+        addresses: addresses.to_vec(),
+    };
     Ok(harness.attempt(2, &wait).await?.evidence)
 }
 
 /// The addresses that the pods of ovs-ovn were started with.
 fn started_with(harness: &OvnHarness) -> BTreeSet<String> {
-    let pods = harness.sim.store().list(&PODS).into_iter().filter(|pod| pod["metadata"]["labels"]["app"] == "ovs");
-    let env = pods.flat_map(|pod| pod["spec"]["containers"][0]["env"].as_array().cloned().unwrap_or_default());
-    env.filter(|one| one["name"] == "OVN_DB_IPS").map(|one| one["value"].to_string()).collect()
+    let pods = harness
+        .sim
+        .store()
+        .list(&PODS)
+        .into_iter()
+        .filter(|pod| pod["metadata"]["labels"]["app"] == "ovs");
+    let env = pods.flat_map(|pod| {
+        pod["spec"]["containers"][0]["env"]
+            .as_array()
+            .cloned()
+            .unwrap_or_default()
+    });
+    env.filter(|one| one["name"] == "OVN_DB_IPS")
+        .map(|one| one["value"].to_string())
+        .collect()
 }
 
 /// Catches: an `OnDelete` DaemonSet is awaited as if it replaced its own pods.
@@ -160,7 +280,14 @@ fn started_with(harness: &OvnHarness) -> BTreeSet<String> {
 async fn clients_get_the_addresses_with_either_update_strategy() -> Result<()> {
     for (version, on_delete) in [("1.13.2", false), ("1.11.0", true)] {
         let harness = OvnHarness::begin(version).await?;
-        let clients = harness.attempt(0, &ListClients { namespace: OvnNamespace::default() }).await?;
+        let clients = harness
+            .attempt(
+                0,
+                &ListClients {
+                    namespace: OvnNamespace::default(),
+                },
+            )
+            .await?;
         let names: Vec<&str> = clients.iter().map(|client| client.name.as_str()).collect();
         assert_eq!(names, ["ovs-ovn", "kube-ovn-controller"]);
         let requested = ips(&[3, 4]);
@@ -169,16 +296,28 @@ async fn clients_get_the_addresses_with_either_update_strategy() -> Result<()> {
             let evidence = set_addresses(&harness, client, &requested).await?;
             assert!(evidence.starts_with(&client.name), "{evidence}");
         }
-        let list = ListStalePods { client: clients[0].clone(), addresses: requested.clone() };
+        let list = ListStalePods {
+            client: clients[0].clone(),
+            addresses: requested.clone(),
+        };
         let stale = harness.attempt(3, &list).await?;
         assert_eq!(stale.len(), if on_delete { 5 } else { 0 });
         for pod in stale {
-            let restart = RestartOvsPod { client: clients[0].clone(), pod };
+            let restart = RestartOvsPod {
+                client: clients[0].clone(),
+                pod,
+            };
             assert!(!harness.attempt(4, &restart).await?.already);
             assert!(harness.attempt(4, &restart).await?.already);
         }
-        assert_eq!(started_with(&harness), BTreeSet::from([json!("172.18.0.3,172.18.0.4").to_string()]));
-        let deleted = paths(&harness).iter().filter(|request| request.starts_with("delete ")).count();
+        assert_eq!(
+            started_with(&harness),
+            BTreeSet::from([json!("172.18.0.3,172.18.0.4").to_string()])
+        );
+        let deleted = paths(&harness)
+            .iter()
+            .filter(|request| request.starts_with("delete "))
+            .count();
         assert_eq!(deleted, if on_delete { 5 } else { 0 });
     }
     Ok(())
@@ -189,7 +328,11 @@ async fn a_pod_of_a_former_member_is_deleted_once() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
     let node = NodeName::new("control-plane-2");
     harness.remove_member(&node).await?;
-    let remove = RemoveCentralPod { node, address: ips(&[5])[0], namespace: OvnNamespace::default() };
+    let remove = RemoveCentralPod {
+        node,
+        address: ips(&[5])[0],
+        namespace: OvnNamespace::default(),
+    };
     let before = paths(&harness).len();
     harness.fault(1, &json!("reset_after"));
     let lost = harness.attempt(5, &remove).await.unwrap_err();

@@ -20,39 +20,66 @@ struct Shown {
 
 async fn draft_of(test_cluster: &TestCluster, workflow: &str, input: &Value) -> (Draft, Registry) {
     let client = kube::Client::new(test_cluster.sim.service(), "default");
-    let cluster =
-        Cluster::from_client(client, Settings::simulated(test_cluster.clock().clone())).await.expect("the cluster answers");
+    let cluster = Cluster::from_client(client, Settings::simulated(test_cluster.clock().clone()))
+        .await
+        .expect("the cluster answers");
     let cluster = Arc::new(cluster);
     let input = Json::of(input).expect("the input is JSON");
-    let draft =
-        draft(&cluster, test_cluster.clock(), workflow, &input, &Estimates::default()).await.expect("the run can be foreseen");
-    (draft, windlass_workflows::register(Registry::new(), &cluster))
+    let draft = draft(
+        &cluster,
+        test_cluster.clock(),
+        workflow,
+        &input,
+        &Estimates::default(),
+    )
+    .await
+    .expect("the run can be foreseen");
+    (
+        draft,
+        windlass_workflows::register(Registry::new(), &cluster),
+    )
 }
 
 fn shown(draft: &Draft, registry: &Registry) -> Shown {
-    let mut shown = Shown { steps: Vec::new(), requests: Vec::new() };
+    let mut shown = Shown {
+        steps: Vec::new(),
+        requests: Vec::new(),
+    };
     for step in &draft.dry_run.deeds {
-        let DryRunStep::Activity { asked, .. } = &step.what else { continue };
+        let DryRunStep::Activity { asked, .. } = &step.what else {
+            continue;
+        };
         if asked.class != Effect::Observe {
             shown.steps.push(asked.summary.clone());
-            shown.requests.extend(registry.requests(&asked.activity, &asked.input));
+            shown
+                .requests
+                .extend(registry.requests(&asked.activity, &asked.input));
         }
     }
     shown
 }
 
 fn gates(draft: &Draft) -> Vec<String> {
-    let gates = draft.dry_run.deeds.iter().filter_map(|step| match &step.what {
-        DryRunStep::Gate { gate, .. } => Some(gate.clone()),
-        DryRunStep::Activity { .. } | DryRunStep::Sleep | DryRunStep::Hold { .. } | DryRunStep::GiveBack { .. } => None,
-    });
+    let gates = draft
+        .dry_run
+        .deeds
+        .iter()
+        .filter_map(|step| match &step.what {
+            DryRunStep::Gate { gate, .. } => Some(gate.clone()),
+            DryRunStep::Activity { .. }
+            | DryRunStep::Sleep
+            | DryRunStep::Hold { .. }
+            | DryRunStep::GiveBack { .. } => None,
+        });
     gates.collect()
 }
 
 /// The run's mutating steps, in start order.
 fn done(test_cluster: &TestCluster) -> Vec<String> {
     let asked = test_cluster.history().into_iter().filter_map(|record| {
-        let Event::ActivityScheduled { class, summary, .. } = record.event else { return None };
+        let Event::ActivityScheduled { class, summary, .. } = record.event else {
+            return None;
+        };
         (class != Effect::Observe).then_some(summary)
     });
     asked.collect()
@@ -67,9 +94,14 @@ fn known(lines: &[String]) -> Vec<String> {
         .collect()
 }
 
-/// Normalizes a plan's `PATCH /apis/…/worker merge {…}` and the audit log's `patch /apis/…/worker?… {…}`. Server-generated names and other runtime values are made identical or dropped.
+/// Normalizes a plan's `PATCH /apis/…/worker merge {…}` and the audit log's
+/// `patch /apis/…/worker?… {…}`. Server-generated names and other runtime values are made identical
+/// or dropped.
 fn method_path_body(line: &str) -> String {
-    let body_at = line.find(" {").or_else(|| line.find(" [")).unwrap_or(line.len());
+    let body_at = line
+        .find(" {")
+        .or_else(|| line.find(" ["))
+        .unwrap_or(line.len());
     let (head, body) = line.split_at(body_at);
     let mut words = head.split_whitespace();
     let method = match words.next().unwrap_or_default().to_lowercase() {
@@ -78,7 +110,12 @@ fn method_path_body(line: &str) -> String {
     };
     // A deletion carries the uid, which only the cluster knows beforehand.
     let body = if method == "delete" { "" } else { body };
-    let path = words.next().unwrap_or_default().split('?').next().unwrap_or_default();
+    let path = words
+        .next()
+        .unwrap_or_default()
+        .split('?')
+        .next()
+        .unwrap_or_default();
     format!("{method} {path} {body}")
 }
 
@@ -91,10 +128,21 @@ fn check(workflow: &'static str, input: &Value, shape: ClusterShape) {
         assert!(draft.dry_run.end.is_ok(), "{:?}", draft.dry_run.end);
         assert!(test_cluster.effects().is_empty(), "a plan changes nothing");
         let shown = shown(&draft, &registry);
-        test_cluster.start(input, &gates(&draft), None, None).await.expect("the stage works");
+        test_cluster
+            .start(input, &gates(&draft), None, None)
+            .await
+            .expect("the stage works");
         assert_eq!(test_cluster.ending(), RunOutcome::Completed);
-        assert_eq!(known(&done(&test_cluster)), known(&shown.steps), "the steps");
-        assert_eq!(known(&test_cluster.effects()), known(&shown.requests), "the writes");
+        assert_eq!(
+            known(&done(&test_cluster)),
+            known(&shown.steps),
+            "the steps"
+        );
+        assert_eq!(
+            known(&test_cluster.effects()),
+            known(&shown.requests),
+            "the writes"
+        );
     });
 }
 
@@ -107,10 +155,19 @@ fn an_eus_update_does_what_its_plan_shows() {
 #[test]
 fn an_eus_update_with_canary_waves_and_windows_does_what_its_plan_shows() {
     let input = json!({
-        "channel": "eus-4.18", "target": "4.18", "pause_days": 60,
+        "channel": "eus-4.18",
+        "target": "4.18",
+        "pause_days": 60,
         "terms": {
-            "windows": {"zone": "Europe/Berlin", "slots": [{"days": ["sat", "sun"], "from": "00:00", "until": "23:00"}]},
-            "canary": {"pool": "worker", "waves": [{"name": "first", "select": {"percent": 25}}], "soak_minutes": 30},
+            "windows": {
+                "zone": "Europe/Berlin",
+                "slots": [{"days": ["sat", "sun"], "from": "00:00", "until": "23:00"}],
+            },
+            "canary": {
+                "pool": "worker",
+                "waves": [{"name": "first", "select": {"percent": 25}}],
+                "soak_minutes": 30,
+            },
             "credentials": {},
             "layered": ["OpenShift Data Foundation"],
             "deadlines": true,

@@ -1,6 +1,8 @@
-//! Real database servers in ovn-central pods, started as by Kube-OVN's start script. Skipped with a notice if they are not installed.
+//! Real database servers in ovn-central pods, started as by Kube-OVN's start script. Skipped with a
+//! notice if they are not installed.
 //!
-//! Catches: no leader is reported; `NODE_IPS` is ignored; existing files are recreated; a suspended server keeps running; versions that should delete databases don't.
+//! Catches: no leader is reported; `NODE_IPS` is ignored; existing files are recreated; a suspended
+//! server keeps running; versions that should delete databases don't.
 
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::ffi::OsStrExt as _;
@@ -13,9 +15,17 @@ use windlass_sim::kube_ovn::real::RealSettings;
 use windlass_tests::raft::{CASES, Pods, real_raft, until};
 
 async fn check(name: &str) -> Result<()> {
-    let Some(raft) = real_raft(RealSettings::default()) else { return Ok(()) };
-    let pods = Pods::new(raft.clone(), (1..=4).map(|node| raft.address(node)).collect())?;
-    let case = CASES.iter().find(|case| case.name == name).context("there is such a case")?;
+    let Some(raft) = real_raft(RealSettings::default()) else {
+        return Ok(());
+    };
+    let pods = Pods::new(
+        raft.clone(),
+        (1..=4).map(|node| raft.address(node)).collect(),
+    )?;
+    let case = CASES
+        .iter()
+        .find(|case| case.name == name)
+        .context("there is such a case")?;
     assert_eq!((case.run)(&pods).await?, case.comes_out, "{name}");
     Ok(())
 }
@@ -59,7 +69,10 @@ cases! {
 fn processes(root: &Path) -> Result<usize> {
     let named = |entry: std::io::Result<std::fs::DirEntry>| {
         let words = std::fs::read(entry.ok()?.path().join("cmdline")).ok()?;
-        words.windows(root.as_os_str().len()).any(|part| part == root.as_os_str().as_bytes()).then_some(())
+        words
+            .windows(root.as_os_str().len())
+            .any(|part| part == root.as_os_str().as_bytes())
+            .then_some(())
     };
     Ok(std::fs::read_dir("/proc")?.filter_map(named).count())
 }
@@ -67,9 +80,14 @@ fn processes(root: &Path) -> Result<usize> {
 /// Catches: threads are not stopped when their owner is dropped.
 #[tokio::test]
 async fn nothing_is_left_when_it_is_dropped() -> Result<()> {
-    let Some(raft) = real_raft(RealSettings::default()) else { return Ok(()) };
+    let Some(raft) = real_raft(RealSettings::default()) else {
+        return Ok(());
+    };
     let root = raft.root().to_owned();
-    let pods = Pods::new(raft.clone(), (1..=2).map(|node| raft.address(node)).collect())?;
+    let pods = Pods::new(
+        raft.clone(),
+        (1..=2).map(|node| raft.address(node)).collect(),
+    )?;
     pods.start(&[1, 2], &[1, 2]);
     pods.members(OvnDb::Northbound, &[1, 2]).await?;
     pods.suspend(2, true);
@@ -86,7 +104,9 @@ const VICTIM: &str = "WINDLASS_TEST_VICTIM";
 /// Catches: servers outlive the thread that started them.
 #[tokio::test]
 async fn nothing_outlives_a_process_that_is_killed() -> Result<()> {
-    let Some(raft) = real_raft(RealSettings::default()) else { return Ok(()) };
+    let Some(raft) = real_raft(RealSettings::default()) else {
+        return Ok(());
+    };
     if std::env::var_os(VICTIM).is_some() {
         let pods = Pods::new(raft.clone(), vec![raft.address(1)])?;
         pods.start(&[1], &[1]);
@@ -99,10 +119,14 @@ async fn nothing_outlives_a_process_that_is_killed() -> Result<()> {
     let scratch = tempfile::tempdir()?;
     let mut test = Command::new(std::env::current_exe()?);
     test.env("TMPDIR", scratch.path());
-    test.args(["nothing_outlives_a_process_that_is_killed", "--nocapture"]).env(VICTIM, "1");
+    test.args(["nothing_outlives_a_process_that_is_killed", "--nocapture"])
+        .env(VICTIM, "1");
     let mut test = test.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
     let output = BufReader::new(test.stdout.take().context("its output is a pipe")?);
-    let root = output.lines().map_while(Result::ok).find_map(|line| Some(PathBuf::from(line.strip_prefix("root ")?)));
+    let root = output
+        .lines()
+        .map_while(Result::ok)
+        .find_map(|line| Some(PathBuf::from(line.strip_prefix("root ")?)));
     let before = root.as_deref().map(processes);
     test.kill()?;
     test.wait()?;

@@ -1,4 +1,5 @@
-//! The printed roles and the requests of whole runs, compared both ways: nothing is missing, and nothing is granted without a use.
+//! The printed roles and the requests of whole runs, compared both ways: nothing is missing, and
+//! nothing is granted without a use.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -14,31 +15,86 @@ use windlass_tests::{RunOutcome, TestCluster, windlass};
 /// Grants that these runs don't use, by description prefix, and when each is needed.
 const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
     ("create pods/eviction", "a canary wave that fails"),
-    ("create configmaps openshift-config/", "a cluster without admin-acks"),
-    ("patch configmaps openshift-config/admin-acks", "a release that needs an acknowledgement"),
-    ("get configmaps openshift-config-managed/default-ingress-cert", "a private update service"),
-    ("get configmaps openshift-config-managed/trusted-ca-bundle", "a private update service"),
-    ("get proxies", "an update service behind the cluster's proxy"),
-    ("get secrets kube-system/", "the root credentials of the other clouds"),
+    (
+        "create configmaps openshift-config/",
+        "a cluster without admin-acks",
+    ),
+    (
+        "patch configmaps openshift-config/admin-acks",
+        "a release that needs an acknowledgement",
+    ),
+    (
+        "get configmaps openshift-config-managed/default-ingress-cert",
+        "a private update service",
+    ),
+    (
+        "get configmaps openshift-config-managed/trusted-ca-bundle",
+        "a private update service",
+    ),
+    (
+        "get proxies",
+        "an update service behind the cluster's proxy",
+    ),
+    (
+        "get secrets kube-system/",
+        "the root credentials of the other clouds",
+    ),
     ("list credentialsrequests", "manual cloud credentials"),
     ("patch cloudcredentials", "manual cloud credentials"),
     ("get nodehealthchecks", "a cluster with NodeHealthChecks"),
     ("patch nodehealthchecks", "a cluster with NodeHealthChecks"),
-    ("list clusterserviceversions", "a cluster with NodeHealthChecks, for the version of their operator"),
-    ("list machineosconfigs", "a pool that is still paused when the run ends"),
-    ("list mutatingwebhook", "every preflight; the simulated server has no such type"),
-    ("list validatingwebhook", "every preflight; the simulated server has no such type"),
-    ("list featuregates", "the check of a migration; the simulated server has no such type"),
-    ("list network-attachment-definitions", "the check of a migration; the simulated server has no such type"),
-    ("list sriovnetworknodestates", "the check of a migration; the simulated server has no such type"),
-    ("list ptpconfigs", "the check of a migration; the simulated server has no such type"),
-    ("list clusterroles", "the check of a migration; the simulated server has no such type"),
-    ("get nodenetworkconfigurationpolicies", "a host policy that manages the default route"),
-    ("delete nodenetworkconfigurationpolicies", "a host policy that manages the default route"),
+    (
+        "list clusterserviceversions",
+        "a cluster with NodeHealthChecks, for the version of their operator",
+    ),
+    (
+        "list machineosconfigs",
+        "a pool that is still paused when the run ends",
+    ),
+    (
+        "list mutatingwebhook",
+        "every preflight; the simulated server has no such type",
+    ),
+    (
+        "list validatingwebhook",
+        "every preflight; the simulated server has no such type",
+    ),
+    (
+        "list featuregates",
+        "the check of a migration; the simulated server has no such type",
+    ),
+    (
+        "list network-attachment-definitions",
+        "the check of a migration; the simulated server has no such type",
+    ),
+    (
+        "list sriovnetworknodestates",
+        "the check of a migration; the simulated server has no such type",
+    ),
+    (
+        "list ptpconfigs",
+        "the check of a migration; the simulated server has no such type",
+    ),
+    (
+        "list clusterroles",
+        "the check of a migration; the simulated server has no such type",
+    ),
+    (
+        "get nodenetworkconfigurationpolicies",
+        "a host policy that manages the default route",
+    ),
+    (
+        "delete nodenetworkconfigurationpolicies",
+        "a host policy that manages the default route",
+    ),
 ];
 
 fn roles(args: &str) -> Vec<Value> {
-    let output = Command::new(windlass()).args(["rbac", "-o", "json"]).args(args.split(' ')).output().expect("the command runs");
+    let output = Command::new(windlass())
+        .args(["rbac", "-o", "json"])
+        .args(args.split(' '))
+        .output()
+        .expect("the command runs");
     serde_json::from_slice(&output.stdout).expect("JSON")
 }
 
@@ -67,8 +123,16 @@ fn text(value: &Value) -> &str {
 }
 
 fn qualified(group: &str, resource: &str) -> String {
-    let (plural, part) = resource.split_once('/').map_or((resource, String::new()), |(p, part)| (p, format!("/{part}")));
-    if group.is_empty() { resource.to_owned() } else { format!("{plural}.{group}{part}") }
+    let (plural, part) = resource
+        .split_once('/')
+        .map_or((resource, String::new()), |(p, part)| {
+            (p, format!("/{part}"))
+        });
+    if group.is_empty() {
+        resource.to_owned()
+    } else {
+        format!("{plural}.{group}{part}")
+    }
 }
 
 /// upstream: resource-names
@@ -79,50 +143,102 @@ fn allows(grant: &AuditedAccess, request: &AuditedAccess) -> bool {
 }
 
 fn describe(access: &AuditedAccess) -> String {
-    let [namespace, name] = [&access.namespace, &access.name].map(|part| part.as_deref().unwrap_or("*"));
+    let [namespace, name] =
+        [&access.namespace, &access.name].map(|part| part.as_deref().unwrap_or("*"));
     format!("{} {} {namespace}/{name}", access.verb, access.resource)
 }
 
 /// Kinds whose object names are known in advance.
-const WELL_KNOWN: [&str; 6] = ["secrets", "configmaps", "namespaces", "leases", "clusterversions", "networks"];
+const WELL_KNOWN: [&str; 6] = [
+    "secrets",
+    "configmaps",
+    "namespaces",
+    "leases",
+    "clusterversions",
+    "networks",
+];
 
 fn compare(args: &str, used: &BTreeSet<AuditedAccess>) {
     let granted = granted(args);
-    let missing = used.iter().filter(|request| !granted.iter().any(|grant| allows(grant, request)));
-    let mut faults: Vec<String> = missing.map(|request| format!("missing: {}", describe(request))).collect();
+    let missing = used
+        .iter()
+        .filter(|request| !granted.iter().any(|grant| allows(grant, request)));
+    let mut faults: Vec<String> = missing
+        .map(|request| format!("missing: {}", describe(request)))
+        .collect();
     for grant in &granted {
         let described = describe(grant);
-        let is_excused = NEEDED_ELSEWHERE.iter().any(|(beginning, _)| described.starts_with(beginning));
+        let is_excused = NEEDED_ELSEWHERE
+            .iter()
+            .any(|(beginning, _)| described.starts_with(beginning));
         // The in-process fixture takes no lease; the real CLI run below does.
-        if !is_excused && !grant.resource.starts_with("leases") && !used.iter().any(|request| allows(grant, request)) {
+        if !is_excused
+            && !grant.resource.starts_with("leases")
+            && !used.iter().any(|request| allows(grant, request))
+        {
             faults.push(format!("unused: {described}"));
         }
-        let is_well_known = WELL_KNOWN.iter().any(|kind| grant.resource.split('.').next() == Some(kind));
-        if is_well_known && grant.name.is_none() && ["get", "patch", "delete"].contains(&grant.verb.as_str()) {
+        let is_well_known = WELL_KNOWN
+            .iter()
+            .any(|kind| grant.resource.split('.').next() == Some(kind));
+        if is_well_known
+            && grant.name.is_none()
+            && ["get", "patch", "delete"].contains(&grant.verb.as_str())
+        {
             faults.push(format!("without a name: {described}"));
         }
     }
-    assert!(faults.is_empty(), "windlass rbac {args}\n{}", faults.join("\n"));
+    assert!(
+        faults.is_empty(),
+        "windlass rbac {args}\n{}",
+        faults.join("\n")
+    );
 }
 
 /// The accesses made by a complete run.
-async fn used(shape: ClusterShape, workflow: &'static str, input: Value, approvals: &[&str]) -> BTreeSet<AuditedAccess> {
+async fn used(
+    shape: ClusterShape,
+    workflow: &'static str,
+    input: Value,
+    approvals: &[&str],
+) -> BTreeSet<AuditedAccess> {
     let cluster = TestCluster::new(workflow, shape, Scenario::calm());
     let approvals: Vec<String> = approvals.iter().map(|gate| (*gate).to_owned()).collect();
-    cluster.start(&input, &approvals, None, None).await.expect("the stage works");
+    cluster
+        .start(&input, &approvals, None, None)
+        .await
+        .expect("the stage works");
     assert_eq!(cluster.ending(), RunOutcome::Completed, "{workflow}");
     let mut used = cluster.sim.audit().accesses();
     // The simulated server picks the verb by what a command does; a real one may require either.
-    for command in used.clone().iter().filter(|access| access.resource == "pods/exec") {
-        used.extend(["get", "create"].map(|verb| AuditedAccess { verb: verb.to_owned(), ..command.clone() }));
+    for command in used
+        .clone()
+        .iter()
+        .filter(|access| access.resource == "pods/exec")
+    {
+        used.extend(["get", "create"].map(|verb| AuditedAccess {
+            verb: verb.to_owned(),
+            ..command.clone()
+        }));
     }
     used
 }
 
 fn terms() -> Value {
     json!({
-        "windows": {"zone": "UTC", "slots": [{"days": ["mon", "tue", "wed", "thu", "fri", "sat", "sun"], "from": "00:00", "until": "24:00"}]},
-        "canary": {"pool": "worker", "waves": [{"name": "first", "select": {"percent": 20}}], "soak_minutes": 30},
+        "windows": {
+            "zone": "UTC",
+            "slots": [{
+                "days": ["mon", "tue", "wed", "thu", "fri", "sat", "sun"],
+                "from": "00:00",
+                "until": "24:00",
+            }],
+        },
+        "canary": {
+            "pool": "worker",
+            "waves": [{"name": "first", "select": {"percent": 20}}],
+            "soak_minutes": 30,
+        },
         "credentials": {},
         "deadlines": true,
     })
@@ -132,26 +248,51 @@ fn terms() -> Value {
 async fn update_roles_match_usage() {
     let eus = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": terms()});
     let patch = json!({"wanted": "newest", "pause_days": 14, "terms": terms()});
-    let gates = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker", "release-pool-workerpool-first"];
-    let shape = || ClusterShape::default().with_pools("worker=8,infra=2").expect("a shape");
+    let gates = [
+        "ack-hop-1",
+        "ack-hop-2",
+        "release-pool-infra",
+        "release-pool-worker",
+        "release-pool-workerpool-first",
+    ];
+    let shape = || {
+        ClusterShape::default()
+            .with_pools("worker=8,infra=2")
+            .expect("a shape")
+    };
     for (workflow, mut input) in [("eus-update", eus), ("cluster-update", patch)] {
-        compare(&format!("{workflow} --with canary,secrets"), &used(shape(), workflow, input.clone(), &gates).await);
+        compare(
+            &format!("{workflow} --with canary,secrets"),
+            &used(shape(), workflow, input.clone(), &gates).await,
+        );
         input["terms"]["canary"] = Value::Null;
-        compare(&format!("{workflow} --with secrets"), &used(shape(), workflow, input, &gates).await);
+        compare(
+            &format!("{workflow} --with secrets"),
+            &used(shape(), workflow, input, &gates).await,
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn membership_change_roles_match_usage() {
     for (workflow, input) in [
-        ("ovn-central-replace", json!({"node": "control-plane-2", "with": "worker-0"})),
+        (
+            "ovn-central-replace",
+            json!({"node": "control-plane-2", "with": "worker-0"}),
+        ),
         ("ovn-central-remove", json!({"node": "control-plane-2"})),
         ("ovn-central-add", json!({"node": "worker-0"})),
     ] {
         let mut all = BTreeSet::new();
         for version in ["1.11.0", "1.13.2"] {
-            let kube_ovn = KubeOvnShape { version: version.to_owned(), ..KubeOvnShape::default() };
-            let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
+            let kube_ovn = KubeOvnShape {
+                version: version.to_owned(),
+                ..KubeOvnShape::default()
+            };
+            let shape = ClusterShape {
+                kube_ovn: Some(kube_ovn),
+                ..ClusterShape::default()
+            };
             all.extend(used(shape, workflow, input.clone(), &["kick-control-plane-2"]).await);
         }
         compare(workflow, &all);
@@ -160,56 +301,149 @@ async fn membership_change_roles_match_usage() {
 
 #[tokio::test(start_paused = true)]
 async fn the_roles_follow_kube_ovn_into_its_namespace() {
-    let kube_ovn = KubeOvnShape { namespace: "fabric".to_owned(), ..KubeOvnShape::default() };
-    let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
-    let mut all = used(shape, "ovn-central-remove", json!({"node": "control-plane-2"}), &["kick-control-plane-2"]).await;
+    let kube_ovn = KubeOvnShape {
+        namespace: "fabric".to_owned(),
+        ..KubeOvnShape::default()
+    };
+    let shape = ClusterShape {
+        kube_ovn: Some(kube_ovn),
+        ..ClusterShape::default()
+    };
+    let mut all = used(
+        shape,
+        "ovn-central-remove",
+        json!({"node": "control-plane-2"}),
+        &["kick-control-plane-2"],
+    )
+    .await;
     // The default namespace is tried first, and may be forbidden.
     all.retain(|access| describe(access) != "get deployments.apps kube-system/ovn-central");
     // RBAC takes the name of a list from its field selector; the audit only has names in paths.
-    let search = AuditedAccess { verb: "list".to_owned(), resource: "deployments.apps".to_owned(), namespace: None, name: None };
+    let search = AuditedAccess {
+        verb: "list".to_owned(),
+        resource: "deployments.apps".to_owned(),
+        namespace: None,
+        name: None,
+    };
     assert!(all.remove(&search));
-    all.insert(AuditedAccess { name: Some("ovn-central".to_owned()), ..search });
+    all.insert(AuditedAccess {
+        name: Some("ovn-central".to_owned()),
+        ..search
+    });
     compare("ovn-central-remove --kube-ovn-namespace fabric", &all);
 }
 
-const MIGRATION_GATES: [&str; 5] = ["adopt", "etcd-backup", "prepare-nodes", "switch-network", "clean-up-kuryr"];
+const MIGRATION_GATES: [&str; 5] = [
+    "adopt",
+    "etcd-backup",
+    "prepare-nodes",
+    "switch-network",
+    "clean-up-kuryr",
+];
 
 #[tokio::test(start_paused = true)]
 async fn migration_roles_match_usage() {
-    let on = |network| ClusterShape { network, egress: true, ..ClusterShape::default() };
-    let mut all = used(on(CniPlugin::Sdn), "sdn-to-ovn", json!({}), &MIGRATION_GATES).await;
+    let on = |network| ClusterShape {
+        network,
+        egress: true,
+        ..ClusterShape::default()
+    };
+    let mut all = used(
+        on(CniPlugin::Sdn),
+        "sdn-to-ovn",
+        json!({}),
+        &MIGRATION_GATES,
+    )
+    .await;
     compare("sdn-to-ovn", &all);
     // An already finished migration, inspected for adoption.
-    all.extend(used(ClusterShape::default(), "sdn-to-ovn", json!({"adopt": true}), &MIGRATION_GATES).await);
+    all.extend(
+        used(
+            ClusterShape::default(),
+            "sdn-to-ovn",
+            json!({"adopt": true}),
+            &MIGRATION_GATES,
+        )
+        .await,
+    );
     compare("sdn-to-ovn --with adopt-procedure", &all);
-    compare("ovn-to-sdn", &used(on(CniPlugin::Ovn), "ovn-to-sdn", json!({}), &MIGRATION_GATES).await);
-    let live = used(on(CniPlugin::Sdn), "sdn-to-ovn", json!({"live": true}), &["etcd-backup", "start-live-migration"]).await;
+    compare(
+        "ovn-to-sdn",
+        &used(
+            on(CniPlugin::Ovn),
+            "ovn-to-sdn",
+            json!({}),
+            &MIGRATION_GATES,
+        )
+        .await,
+    );
+    let live = used(
+        on(CniPlugin::Sdn),
+        "sdn-to-ovn",
+        json!({"live": true}),
+        &["etcd-backup", "start-live-migration"],
+    )
+    .await;
     let granted = granted("sdn-to-ovn --with live");
-    assert_eq!(live.iter().find(|request| !granted.iter().any(|grant| allows(grant, request))), None);
-    assert!(granted.iter().all(|grant| grant.resource != "pods/exec"), "a live migration needs no root on the nodes");
+    assert_eq!(
+        live.iter()
+            .find(|request| !granted.iter().any(|grant| allows(grant, request))),
+        None
+    );
+    assert!(
+        granted.iter().all(|grant| grant.resource != "pods/exec"),
+        "a live migration needs no root on the nodes"
+    );
     let proof = by_openstack(to_ovn());
-    compare("sdn-to-ovn --with openstack", &used(proof.shape, "sdn-to-ovn", proof.input, &MIGRATION_GATES).await);
+    compare(
+        "sdn-to-ovn --with openstack",
+        &used(proof.shape, "sdn-to-ovn", proof.input, &MIGRATION_GATES).await,
+    );
     let by_ssh = json!({"reboot_by": {"ssh": {"user": "core"}}});
-    compare("sdn-to-ovn --with ssh", &used(on(CniPlugin::Sdn), "sdn-to-ovn", by_ssh, &MIGRATION_GATES).await);
+    compare(
+        "sdn-to-ovn --with ssh",
+        &used(on(CniPlugin::Sdn), "sdn-to-ovn", by_ssh, &MIGRATION_GATES).await,
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn kuryr_migration_roles_match_usage() {
     let mut shape = ClusterShape::default();
     shape.suit_kuryr();
-    compare("kuryr-to-ovn", &used(shape, "kuryr-to-ovn", json!({"cloud": "openstack"}), &MIGRATION_GATES).await);
+    compare(
+        "kuryr-to-ovn",
+        &used(
+            shape,
+            "kuryr-to-ovn",
+            json!({"cloud": "openstack"}),
+            &MIGRATION_GATES,
+        )
+        .await,
+    );
 }
 
 /// The real CLI's accesses to a served cluster, including its plan and lease.
 async fn used_by_command(args: &str) -> BTreeSet<AuditedAccess> {
-    let sim =
-        Sim::start(ClusterShape::default(), Scenario::calm(), SimClock::new(chrono::Utc::now(), 1500.0)).expect("a cluster");
+    let sim = Sim::start(
+        ClusterShape::default(),
+        Scenario::calm(),
+        SimClock::new(chrono::Utc::now(), 1500.0),
+    )
+    .expect("a cluster");
     let home = tempfile::tempdir().expect("a folder");
     let server = windlass_tests::serve(&sim, &home.path().join("sim")).await;
     let mut command = tokio::process::Command::new(windlass());
-    command.args(args.split(' ')).env_clear().env("KUBECONFIG", server.kubeconfig()).env("HOME", home.path());
+    command
+        .args(args.split(' '))
+        .env_clear()
+        .env("KUBECONFIG", server.kubeconfig())
+        .env("HOME", home.path());
     let output = command.output().await.expect("it runs");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     let mut used = sim.audit().accesses();
     // The namespace of the lease comes with the roles.
     used.retain(|access| describe(access) != "create namespaces */*");
@@ -218,23 +452,55 @@ async fn used_by_command(args: &str) -> BTreeSet<AuditedAccess> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn command_roles_match_usage() {
-    compare("snapshot --with secrets", &used_by_command("snapshot").await);
-    assert!(granted("snapshot").iter().all(|one| one.verb == "get" || one.verb == "list"));
+    compare(
+        "snapshot --with secrets",
+        &used_by_command("snapshot").await,
+    );
+    assert!(
+        granted("snapshot")
+            .iter()
+            .all(|one| one.verb == "get" || one.verb == "list")
+    );
     let used = used_by_command("start cluster-update --to latest --yes").await;
     compare("cluster-update --with secrets", &used);
-    assert!(granted("cluster-update").iter().filter(|one| one.resource.starts_with("leases")).all(|one| used.contains(one)));
+    assert!(
+        granted("cluster-update")
+            .iter()
+            .filter(|one| one.resource.starts_with("leases"))
+            .all(|one| used.contains(one))
+    );
 }
 
-/// Catches: applying one workflow's roles revokes another's permissions; Secrets are granted by default.
+/// Catches: applying one workflow's roles revokes another's permissions; Secrets are granted by
+/// default.
 #[test]
 fn workflows_share_no_role_and_secrets_have_their_own() {
     let mut names = BTreeSet::new();
-    for workflow in windlass_workflows::CATALOGUE.iter().map(|known| known.name).chain(["snapshot"]) {
-        assert!(granted(workflow).iter().all(|one| one.resource != "secrets"), "{workflow}");
-        for role in roles(&format!("{workflow} --with canary,secrets")).iter().filter(|object| object["kind"] != "Namespace") {
+    for workflow in windlass_workflows::CATALOGUE
+        .iter()
+        .map(|known| known.name)
+        .chain(["snapshot"])
+    {
+        assert!(
+            granted(workflow)
+                .iter()
+                .all(|one| one.resource != "secrets"),
+            "{workflow}"
+        );
+        for role in roles(&format!("{workflow} --with canary,secrets"))
+            .iter()
+            .filter(|object| object["kind"] != "Namespace")
+        {
             let name = text(&role["metadata"]["name"]);
-            assert!(names.insert(format!("{}/{name}", role["metadata"]["namespace"])), "{role}");
-            assert_eq!(role["rules"].to_string().contains("\"secrets\""), name.ends_with("-secrets"), "{role}");
+            assert!(
+                names.insert(format!("{}/{name}", role["metadata"]["namespace"])),
+                "{role}"
+            );
+            assert_eq!(
+                role["rules"].to_string().contains("\"secrets\""),
+                name.ends_with("-secrets"),
+                "{role}"
+            );
         }
     }
 }
@@ -243,23 +509,47 @@ fn workflows_share_no_role_and_secrets_have_their_own() {
 #[test]
 fn every_role_is_bound_to_its_subject() {
     let print = |args: &[&str]| {
-        let output =
-            Command::new(windlass()).args(["rbac", "eus-update", "-o", "json"]).args(args).output().expect("the command runs");
+        let output = Command::new(windlass())
+            .args(["rbac", "eus-update", "-o", "json"])
+            .args(args)
+            .output()
+            .expect("the command runs");
         let objects: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap_or_default();
-        (objects, String::from_utf8_lossy(&output.stderr).into_owned())
+        (
+            objects,
+            String::from_utf8_lossy(&output.stderr).into_owned(),
+        )
     };
     let (roles, hint) = print(&[]);
     assert!(hint.contains("--to-user"), "{hint}");
-    let (bound, hint) = print(&["--to-user", "ana", "--to-group", "sre", "--to-serviceaccount", "ops:windlass"]);
-    assert_eq!((&bound[..roles.len()], hint.contains("--to-user")), (&roles[..], false));
+    let (bound, hint) = print(&[
+        "--to-user",
+        "ana",
+        "--to-group",
+        "sre",
+        "--to-serviceaccount",
+        "ops:windlass",
+    ]);
+    assert_eq!(
+        (&bound[..roles.len()], hint.contains("--to-user")),
+        (&roles[..], false)
+    );
     let subjects = json!([
         {"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "ana"},
         {"apiGroup": "rbac.authorization.k8s.io", "kind": "Group", "name": "sre"},
         {"kind": "ServiceAccount", "name": "windlass", "namespace": "ops"},
     ]);
-    let of_roles = roles.iter().filter(|role| text(&role["kind"]).ends_with("Role")).map(|role| {
-        (format!("{}Binding", text(&role["kind"])), role["metadata"].clone(), role["kind"].clone(), subjects.clone())
-    });
+    let of_roles = roles
+        .iter()
+        .filter(|role| text(&role["kind"]).ends_with("Role"))
+        .map(|role| {
+            (
+                format!("{}Binding", text(&role["kind"])),
+                role["metadata"].clone(),
+                role["kind"].clone(),
+                subjects.clone(),
+            )
+        });
     let of_bindings = bound[roles.len()..].iter().map(|binding| {
         (
             text(&binding["kind"]).to_owned(),
@@ -269,5 +559,9 @@ fn every_role_is_bound_to_its_subject() {
         )
     });
     assert!(of_roles.eq(of_bindings), "{:?}", &bound[roles.len()..]);
-    assert!(print(&["--to-serviceaccount", "windlass"]).1.contains("NAMESPACE:NAME"));
+    assert!(
+        print(&["--to-serviceaccount", "windlass"])
+            .1
+            .contains("NAMESPACE:NAME")
+    );
 }

@@ -1,4 +1,6 @@
-//! Reboots through OpenStack in a network migration. Each node reboots once to be prepared and once into the new plugin. Nova executes one request per server, despite lost replies, repeats and outages.
+//! Reboots through OpenStack in a network migration. Each node reboots once to be prepared and once
+//! into the new plugin. Nova executes one request per server, despite lost replies, repeats and
+//! outages.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,22 +8,26 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use serde_json::json;
-use windlass_activities::network::reboot::{CheckServers, HostServer, HostServers, ReadBoots, ReadServers, RebootServer};
+use windlass_activities::network::reboot::{
+    CheckServers, HostServer, HostServers, ReadBoots, ReadServers, RebootServer,
+};
 use windlass_activities::update::estimate::Estimates;
 use windlass_cluster::openstack::{CloudAccess, Secret};
 use windlass_cluster::{Cluster, Settings};
 use windlass_engine::dry_run::DryRunStep;
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, Attempt, AttemptHook, AttemptInfo, Before, CommandId, FailureKind, Json,
-    OutcomeCheck, Registry,
+    Activity, ActivityContext, ActivityError, Attempt, AttemptHook, AttemptInfo, Before, CommandId,
+    FailureKind, Json, OutcomeCheck, Registry,
 };
 use windlass_sim::Scenario;
 use windlass_sim::openstack::{CloudKind, CloudRecord, OpenStack};
 use windlass_sim::store::resources::{NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES};
-use windlass_tests::migration::{assert_each_rebooted, assert_migrated, assert_revert_pending_if_started, by_openstack, to_ovn};
+use windlass_tests::migration::{
+    assert_each_rebooted, assert_migrated, assert_revert_pending_if_started, by_openstack, to_ovn,
+};
 use windlass_tests::{
-    Hooks, Proof, RunOutcome, TestCluster, cloud_access, crash_at_every_append, crash_before_every_effect, fail_every_activity,
-    on_paused_time, repeat_every_activity,
+    Hooks, Proof, RunOutcome, TestCluster, cloud_access, crash_at_every_append,
+    crash_before_every_effect, fail_every_activity, on_paused_time, repeat_every_activity,
 };
 use windlass_workflows::plan::draft;
 
@@ -42,7 +48,11 @@ fn cloud(simulated: &TestCluster) -> &OpenStack {
 
 /// The reboot requests that Nova received.
 fn requests(simulated: &TestCluster) -> Vec<CloudRecord> {
-    cloud(simulated).audit().into_iter().filter(|record| record.path.ends_with("/action")).collect()
+    cloud(simulated)
+        .audit()
+        .into_iter()
+        .filter(|record| record.path.ends_with("/action"))
+        .collect()
 }
 
 fn assert_one_reboot_request(simulated: &TestCluster) {
@@ -52,7 +62,11 @@ fn assert_one_reboot_request(simulated: &TestCluster) {
         assert_eq!(record.body["reboot"]["type"], "SOFT", "{record:?}");
         *reported.entry(record.path).or_default() += usize::from(record.status < 300);
     }
-    assert_eq!(reported.len(), simulated.sim.reboot_counts().len(), "{reported:?}");
+    assert_eq!(
+        reported.len(),
+        simulated.sim.reboot_counts().len(),
+        "{reported:?}"
+    );
     assert!(reported.values().all(|times| *times == 1), "{reported:?}");
 }
 
@@ -83,13 +97,25 @@ fn it_survives_the_failure_of_every_activity() {
 /// Catches: Nova's request history is not checked.
 #[test]
 fn it_survives_the_loss_of_every_reply_of_the_cloud() {
-    for nth in 1..=proof().shape.nodes_by_pool().iter().map(|(_, nodes)| nodes.len()).sum() {
+    for nth in 1..=proof()
+        .shape
+        .nodes_by_pool()
+        .iter()
+        .map(|(_, nodes)| nodes.len())
+        .sum()
+    {
         on_paused_time(async {
             let simulated = test_cluster();
             cloud(&simulated).lose_reply(nth);
             run(&simulated, None).await;
             assert_one_reboot_request(&simulated);
-            assert_eq!(requests(&simulated).iter().filter(|record| !record.heard).count(), 1);
+            assert_eq!(
+                requests(&simulated)
+                    .iter()
+                    .filter(|record| !record.heard)
+                    .count(),
+                1
+            );
         });
     }
 }
@@ -99,7 +125,8 @@ struct Gone(OpenStack);
 
 impl AttemptHook for Gone {
     fn before(&self, info: &AttemptInfo) -> Before {
-        if info.activity == "reboot-server" && self.0.audit().is_empty() && info.attempt.number == 1 {
+        if info.activity == "reboot-server" && self.0.audit().is_empty() && info.attempt.number == 1
+        {
             self.0.be_unavailable(10);
         }
         Before::Proceed
@@ -123,19 +150,36 @@ fn nova_status_is_reported_during_the_api_outage() {
         let simulated = test_cluster();
         run(&simulated, None).await;
         let output = simulated.progress_log();
-        assert!(output.iter().any(|output| output.contains("; cloud openstack: 5 of 5 servers ACTIVE; ")), "{output:#?}");
+        assert!(
+            output
+                .iter()
+                .any(|output| output.contains("; cloud openstack: 5 of 5 servers ACTIVE; ")),
+            "{output:#?}"
+        );
     });
 }
 
 fn test_cluster() -> TestCluster {
-    let Proof { workflow, shape, .. } = proof();
+    let Proof {
+        workflow, shape, ..
+    } = proof();
     TestCluster::new(workflow, shape, Scenario::default())
 }
 
 async fn run(simulated: &TestCluster, hook: Option<Arc<dyn AttemptHook>>) {
-    let Proof { input, approvals, .. } = proof();
-    simulated.start(&input, &approvals, None, hook).await.expect("the stage works");
-    assert_eq!(simulated.ending(), RunOutcome::Completed, "{}", simulated.last_failure());
+    let Proof {
+        input, approvals, ..
+    } = proof();
+    simulated
+        .start(&input, &approvals, None, hook)
+        .await
+        .expect("the stage works");
+    assert_eq!(
+        simulated.ending(),
+        RunOutcome::Completed,
+        "{}",
+        simulated.last_failure()
+    );
 }
 
 /// Runs single steps outside a workflow.
@@ -148,26 +192,56 @@ impl<'a> Harness<'a> {
     async fn new(simulated: &'a TestCluster, access: Option<CloudAccess>) -> Self {
         let client = kube::Client::new(simulated.sim.service(), "default");
         let settings = Settings::simulated(simulated.clock().clone()).with_cloud(access);
-        Self { simulated, cluster: Arc::new(Cluster::from_client(client, settings).await.expect("the cluster answers")) }
+        Self {
+            simulated,
+            cluster: Arc::new(
+                Cluster::from_client(client, settings)
+                    .await
+                    .expect("the cluster answers"),
+            ),
+        }
     }
 
     fn context(&self) -> ActivityContext<Cluster> {
-        let attempt = Attempt { run: self.simulated.run_id(), command: CommandId(1), number: 1 };
-        ActivityContext::new(self.cluster.clone(), attempt, self.simulated.clock().clone(), Arc::new(drop))
+        let attempt = Attempt {
+            run: self.simulated.run_id(),
+            command: CommandId(1),
+            number: 1,
+        };
+        ActivityContext::new(
+            self.cluster.clone(),
+            attempt,
+            self.simulated.clock().clone(),
+            Arc::new(drop),
+        )
     }
 
-    async fn attempt<A: Activity<World = Cluster>>(&self, activity: &A) -> Result<A::Output, ActivityError> {
+    async fn attempt<A: Activity<World = Cluster>>(
+        &self,
+        activity: &A,
+    ) -> Result<A::Output, ActivityError> {
         activity.clone().run(self.context()).await
     }
 
     async fn servers(&self) -> HostServers {
-        let boots = self.attempt(&ReadBoots {}).await.expect("the cluster answers");
-        self.attempt(&ReadServers { cloud: "openstack".to_owned(), boots }).await.expect("the cloud answers")
+        let boots = self
+            .attempt(&ReadBoots {})
+            .await
+            .expect("the cluster answers");
+        self.attempt(&ReadServers {
+            cloud: "openstack".to_owned(),
+            boots,
+        })
+        .await
+        .expect("the cloud answers")
     }
 }
 
 fn reboot(host: &HostServer) -> RebootServer {
-    RebootServer { cloud: "openstack".to_owned(), host: host.clone() }
+    RebootServer {
+        cloud: "openstack".to_owned(),
+        host: host.clone(),
+    }
 }
 
 /// With two of three members down, only Nova knows whether the third got its request.
@@ -179,17 +253,28 @@ fn last_control_plane_node_gets_one_request_despite_api_outage() {
         let simulated = test_cluster();
         let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
         let servers = harness.servers().await;
-        let [first, second, third] = &servers.control_plane[..] else { panic!("{servers:?}") };
+        let [first, second, third] = &servers.control_plane[..] else {
+            panic!("{servers:?}")
+        };
         for host in [first, second] {
             harness.attempt(&reboot(host)).await.expect("it is told");
         }
         simulated.sim.clock().sleep(Duration::from_secs(60)).await;
-        assert!(harness.attempt(&ReadBoots {}).await.is_err(), "the API is away");
+        assert!(
+            harness.attempt(&ReadBoots {}).await.is_err(),
+            "the API is away"
+        );
         let found = reboot(third).check_outcome(harness.context()).await;
-        assert!(matches!(found, Ok(OutcomeCheck::DidNotHappen(_))), "{found:?}");
+        assert!(
+            matches!(found, Ok(OutcomeCheck::DidNotHappen(_))),
+            "{found:?}"
+        );
         harness.attempt(&reboot(third)).await.expect("it is told");
         let found = reboot(third).check_outcome(harness.context()).await;
-        assert!(matches!(found, Ok(OutcomeCheck::Happened { .. })), "{found:?}");
+        assert!(
+            matches!(found, Ok(OutcomeCheck::Happened { .. })),
+            "{found:?}"
+        );
         harness.attempt(&reboot(third)).await.expect("it was told");
         assert_eq!(requests(&simulated).len(), 3);
     });
@@ -207,7 +292,10 @@ fn rebooting_server_is_not_rebooted_again() {
         let step = reboot(&servers.workers[0]);
         let (one, other) = futures::join!(harness.attempt(&step), harness.attempt(&step));
         assert!(one.is_ok() && other.is_ok(), "{one:?}, {other:?}");
-        let mut codes: Vec<u16> = requests(&simulated).iter().map(|record| record.status).collect();
+        let mut codes: Vec<u16> = requests(&simulated)
+            .iter()
+            .map(|record| record.status)
+            .collect();
         codes.sort_unstable();
         assert_eq!(codes, [202, 409]);
     });
@@ -220,9 +308,16 @@ fn earlier_reboot_counts_only_while_in_progress() {
         let simulated = test_cluster();
         let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
         for (minutes, expect) in [(0, 1), (0, 1), (30, 2)] {
-            simulated.sim.clock().sleep(Duration::from_secs(minutes * 60)).await;
+            simulated
+                .sim
+                .clock()
+                .sleep(Duration::from_secs(minutes * 60))
+                .await;
             let servers = harness.servers().await;
-            harness.attempt(&reboot(&servers.workers[0])).await.expect("it reboots");
+            harness
+                .attempt(&reboot(&servers.workers[0]))
+                .await
+                .expect("it reboots");
             assert_eq!(requests(&simulated).len(), expect);
         }
     });
@@ -235,14 +330,18 @@ fn a_server_that_is_off_or_busy_is_left_alone() {
         let simulated = test_cluster();
         let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
         let host = harness.servers().await.workers.remove(0);
-        for (status, task, kind) in
-            [("ACTIVE", "image_snapshot", FailureKind::Transient), ("SHUTOFF", "", FailureKind::Permanent)]
-        {
+        for (status, task, kind) in [
+            ("ACTIVE", "image_snapshot", FailureKind::Transient),
+            ("SHUTOFF", "", FailureKind::Permanent),
+        ] {
             cloud(&simulated).change(CloudKind::Server, host.id.as_str(), |server| {
                 server["status"] = json!(status);
                 server["OS-EXT-STS:task_state"] = json!(task);
             });
-            let refused = harness.attempt(&reboot(&host)).await.expect_err("it is not told");
+            let refused = harness
+                .attempt(&reboot(&host))
+                .await
+                .expect_err("it is not told");
             assert_eq!(refused.kind, kind, "{refused}");
         }
         assert_eq!(requests(&simulated), []);
@@ -255,35 +354,74 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
     on_paused_time(async {
         let simulated = test_cluster();
         let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
-        let check = CheckServers { cloud: "openstack".to_owned() };
-        assert_eq!(harness.attempt(&check).await.expect("it is looked at").blockers, Vec::<String>::new());
+        let check = CheckServers {
+            cloud: "openstack".to_owned(),
+        };
+        assert_eq!(
+            harness
+                .attempt(&check)
+                .await
+                .expect("it is looked at")
+                .blockers,
+            Vec::<String>::new()
+        );
         let off = harness.servers().await.workers.remove(1);
-        cloud(&simulated).change(CloudKind::Server, off.id.as_str(), |server| server["status"] = json!("SHUTOFF"));
+        cloud(&simulated).change(CloudKind::Server, off.id.as_str(), |server| {
+            server["status"] = json!("SHUTOFF")
+        });
         let name = |node: &str, provider: &str| {
             simulated
                 .sim
                 .store()
-                .modify(&NODES, None, node, |node| node["spec"]["providerID"] = json!(provider))
+                .modify(&NODES, None, node, |node| {
+                    node["spec"]["providerID"] = json!(provider)
+                })
                 .expect("it is there");
         };
-        name("master-0", "openstack:///8ad2d8a6-8d5a-4a8a-9ad4-0a0c2a7f4d11");
+        name(
+            "master-0",
+            "openstack:///8ad2d8a6-8d5a-4a8a-9ad4-0a0c2a7f4d11",
+        );
         name("master-1", "aws:///us-east-1a/i-0123456789");
-        let Proof { input, approvals, .. } = proof();
-        simulated.start(&input, &approvals, None, None).await.expect("the stage works");
-        let RunOutcome::Failed(why) = simulated.ending() else { panic!("{:?}", simulated.ending()) };
+        let Proof {
+            input, approvals, ..
+        } = proof();
+        simulated
+            .start(&input, &approvals, None, None)
+            .await
+            .expect("the stage works");
+        let RunOutcome::Failed(why) = simulated.ending() else {
+            panic!("{:?}", simulated.ending())
+        };
         for finding in [
             "master-0 can't be rebooted by OpenStack: cloud openstack does not have its server",
-            "master-1 can't be rebooted by OpenStack: its spec.providerID is not an OpenStack server",
+            "master-1 can't be rebooted by OpenStack: its spec.providerID is not an OpenStack \
+             server",
             "worker-1 can't be rebooted by OpenStack: its server is SHUTOFF",
         ] {
             assert!(why.contains(finding), "{why}");
         }
-        assert_eq!((simulated.effects(), requests(&simulated)), (Vec::new(), Vec::new()));
+        assert_eq!(
+            (simulated.effects(), requests(&simulated)),
+            (Vec::new(), Vec::new())
+        );
 
-        let access = CloudAccess::application("http://openstack.sim/identity/v3", "unknown", Secret::new("wrong"));
-        let found = Harness::new(&simulated, Some(access)).await.attempt(&check).await.expect("it is looked at").blockers;
+        let access = CloudAccess::application(
+            "http://openstack.sim/identity/v3",
+            "unknown",
+            Secret::new("wrong"),
+        );
+        let found = Harness::new(&simulated, Some(access))
+            .await
+            .attempt(&check)
+            .await
+            .expect("it is looked at")
+            .blockers;
         assert!(
-            found.iter().any(|line| line.starts_with("master-0, master-2, worker-0, worker-1 can't be rebooted")),
+            found
+                .iter()
+                .any(|line| line
+                    .starts_with("master-0, master-2, worker-0, worker-1 can't be rebooted")),
             "{found:?}"
         );
     });
@@ -296,7 +434,14 @@ fn a_plan_shows_the_request_to_each_server() {
         let simulated = test_cluster();
         let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
         let input = Json::of(&proof().input).expect("it is JSON");
-        let draft = draft(&harness.cluster, simulated.clock(), "sdn-to-ovn", &input, &Estimates::default()).await;
+        let draft = draft(
+            &harness.cluster,
+            simulated.clock(),
+            "sdn-to-ovn",
+            &input,
+            &Estimates::default(),
+        )
+        .await;
         let registry = windlass_workflows::register(Registry::new(), &harness.cluster);
         let mut shown = Vec::new();
         for deed in draft.expect("the run can be foreseen").dry_run.deeds {
@@ -308,9 +453,20 @@ fn a_plan_shows_the_request_to_each_server() {
         }
         run(&simulated, None).await;
         let made = |record: CloudRecord| {
-            format!("{} {} {}", record.method, record.path.trim_start_matches("/compute/v2.1/"), record.body)
+            format!(
+                "{} {} {}",
+                record.method,
+                record.path.trim_start_matches("/compute/v2.1/"),
+                record.body
+            )
         };
-        assert_eq!(shown, requests(&simulated).into_iter().map(made).collect::<Vec<_>>());
+        assert_eq!(
+            shown,
+            requests(&simulated)
+                .into_iter()
+                .map(made)
+                .collect::<Vec<_>>()
+        );
     });
 }
 
@@ -320,24 +476,57 @@ fn a_plan_shows_the_request_to_each_server() {
 #[test]
 fn manually_rebooted_hosts_are_not_rebooted_again() {
     on_paused_time(async {
-        let Proof { workflow, mut input, mut approvals, mut shape, .. } = proof();
+        let Proof {
+            workflow,
+            mut input,
+            mut approvals,
+            mut shape,
+            ..
+        } = proof();
         // A health check would replace slow-booting nodes during the manual steps.
         shape.health_check_minutes = None;
         input["adopt"] = json!(true);
         approvals.push("adopt".to_owned());
         let simulated = TestCluster::new(workflow, shape, Scenario::default());
         let store = simulated.sim.store();
-        let desired = |operator: &mut serde_json::Value| operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
-        store.modify(&NETWORKS_OPERATOR, None, "cluster", desired).expect("it is there");
-        simulated.sim.clock().sleep(Duration::from_secs(12 * 3600)).await;
-        let switch = |network: &mut serde_json::Value| network["spec"]["networkType"] = json!("OVNKubernetes");
-        store.modify(&NETWORKS_CONFIG, None, "cluster", switch).expect("it is there");
+        let desired = |operator: &mut serde_json::Value| {
+            operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"})
+        };
+        store
+            .modify(&NETWORKS_OPERATOR, None, "cluster", desired)
+            .expect("it is there");
+        simulated
+            .sim
+            .clock()
+            .sleep(Duration::from_secs(12 * 3600))
+            .await;
+        let switch = |network: &mut serde_json::Value| {
+            network["spec"]["networkType"] = json!("OVNKubernetes")
+        };
+        store
+            .modify(&NETWORKS_CONFIG, None, "cluster", switch)
+            .expect("it is there");
         simulated.sim.clock().sleep(Duration::from_secs(180)).await;
         let harness = Harness::new(&simulated, cloud_access(&simulated.sim)).await;
-        harness.attempt(&reboot(&harness.servers().await.workers[0])).await.expect("it is told");
-        simulated.sim.clock().sleep(Duration::from_secs(30 * 60)).await;
-        simulated.start(&input, &approvals, None, None).await.expect("the stage works");
-        assert_eq!(simulated.ending(), RunOutcome::Completed, "{}", simulated.last_failure());
+        harness
+            .attempt(&reboot(&harness.servers().await.workers[0]))
+            .await
+            .expect("it is told");
+        simulated
+            .sim
+            .clock()
+            .sleep(Duration::from_secs(30 * 60))
+            .await;
+        simulated
+            .start(&input, &approvals, None, None)
+            .await
+            .expect("the stage works");
+        assert_eq!(
+            simulated.ending(),
+            RunOutcome::Completed,
+            "{}",
+            simulated.last_failure()
+        );
         assert_eq!(requests(&simulated).len(), 5);
         assert_each_rebooted(&simulated.sim, 2, "prepared, switched");
     });

@@ -5,8 +5,8 @@ use windlass_cluster::{PlainHttp, Settings};
 use windlass_engine::view::RunStatus;
 use windlass_engine::{Event, Json, Update};
 use windlass_runner::{
-    ActiveWorker, ClusterAccess, ClusterEndpoint, FailureClass, GatePolicy, ResumeOptions, Resumed, Runner, Session,
-    StartOptions, WorkflowInput,
+    ActiveWorker, ClusterAccess, ClusterEndpoint, FailureClass, GatePolicy, ResumeOptions, Resumed,
+    Runner, Session, StartOptions, WorkflowInput,
 };
 use windlass_sim::check::ClusterBaseline;
 use windlass_sim::{ClusterShape, Scenario};
@@ -24,19 +24,32 @@ async fn an_interrupted_run_resumes_and_completes() {
     let dir = tempfile::tempdir().unwrap();
     let runner = Runner::new(Some(dir.path().join("journal")), |_| {});
 
-    let worker = start_update(&runner, &access).await.drive(GatePolicy::Stop).unwrap();
+    let worker = start_update(&runner, &access)
+        .await
+        .drive(GatePolicy::Stop)
+        .unwrap();
     stop_at_first_change(&worker).await;
     let interrupted = worker.finish().await.unwrap().remove(0);
     assert!(interrupted.ended.is_none() && !interrupted.held.is_empty());
 
-    let refusal = runner.starter(&access).await.err().expect("the open run blocks a new one");
+    let refusal = runner
+        .starter(&access)
+        .await
+        .err()
+        .expect("the open run blocks a new one");
     assert_eq!(refusal.kind, FailureClass::NeedsPerson, "{refusal}");
 
     let options = ResumeOptions::default();
     let Resumed::Ready(session) = runner.resume(&access, &options).await.unwrap() else {
         panic!("the run should be ready to continue");
     };
-    let resumed = session.drive(GatePolicy::Stop).unwrap().finish().await.unwrap().remove(0);
+    let resumed = session
+        .drive(GatePolicy::Stop)
+        .unwrap()
+        .finish()
+        .await
+        .unwrap()
+        .remove(0);
     assert_eq!(resumed.run, interrupted.run);
     assert_eq!(RunStatus::of(&resumed), RunStatus::Completed, "{resumed:?}");
     let violations = baseline.check_update(&cluster.sim, &["4.17.11", "4.18.5"]);
@@ -47,19 +60,31 @@ async fn an_interrupted_run_resumes_and_completes() {
 }
 
 async fn start_update(runner: &Runner, access: &ClusterAccess) -> Session {
-    let input = Json::of(&json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14})).expect("it is JSON");
+    let input = Json::of(&json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14}))
+        .expect("it is JSON");
     let input = WorkflowInput::read("eus-update", &input).expect("the input is valid");
     let starter = runner.starter(access).await.expect("the cluster is free");
-    let prepared = starter.planner().plan(input, true).await.expect("the update can be planned");
-    let options = StartOptions { approvals: prepared.plan.gates(), ..StartOptions::default() };
-    let (_, session) = starter.start(&prepared, options).await.expect("the run starts");
+    let prepared = starter
+        .planner()
+        .plan(input, true)
+        .await
+        .expect("the update can be planned");
+    let options = StartOptions {
+        approvals: prepared.plan.gates(),
+        ..StartOptions::default()
+    };
+    let (_, session) = starter
+        .start(&prepared, options)
+        .await
+        .expect("the run starts");
     session
 }
 
 async fn stop_at_first_change(worker: &ActiveWorker) {
     let mut updates = worker.handle().watch();
     while let Ok(update) = updates.recv().await {
-        if matches!(update, Update::Recorded(record) if matches!(record.event, Event::ChangeHeld { .. })) {
+        if matches!(update, Update::Recorded(record) if matches!(record.event, Event::ChangeHeld { .. }))
+        {
             break;
         }
     }

@@ -12,17 +12,38 @@ async fn health_check_writes(nodes: &str) -> Vec<String> {
     let cluster = TestCluster::new("eus-update", shape, Scenario::calm());
     let before = ClusterBaseline::of(&cluster.sim);
     let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
-    let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"].map(str::to_owned);
-    cluster.start(&input, &approvals, None, None).await.expect("the stage works");
+    let approvals = [
+        "ack-hop-1",
+        "ack-hop-2",
+        "release-pool-infra",
+        "release-pool-worker",
+    ]
+    .map(str::to_owned);
+    cluster
+        .start(&input, &approvals, None, None)
+        .await
+        .expect("the stage works");
     assert_eq!(cluster.ending(), RunOutcome::Completed, "{nodes}");
-    let broken: Vec<String> = before.check_update(&cluster.sim, &["4.17.11", "4.18.5"]).iter().map(ToString::to_string).collect();
+    let broken: Vec<String> = before
+        .check_update(&cluster.sim, &["4.17.11", "4.18.5"])
+        .iter()
+        .map(ToString::to_string)
+        .collect();
     assert_eq!(broken, Vec::<String>::new(), "{nodes}");
     let held = cluster
         .history()
         .into_iter()
         .filter(|record| matches!(&record.event, Event::ChangeHeld { key, .. } if key.starts_with("machine-health-check")));
-    let writes: Vec<String> = cluster.effects().into_iter().filter(|write| write.contains("/machinehealthchecks/")).collect();
-    assert_eq!(held.count() * 2, writes.len(), "{nodes}: each pause is on record and given back: {writes:?}");
+    let writes: Vec<String> = cluster
+        .effects()
+        .into_iter()
+        .filter(|write| write.contains("/machinehealthchecks/"))
+        .collect();
+    assert_eq!(
+        held.count() * 2,
+        writes.len(),
+        "{nodes}: each pause is on record and given back: {writes:?}"
+    );
     writes
 }
 

@@ -8,7 +8,9 @@ use chrono::Utc;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use windlass_sim::snapshot::SnapshotFile;
-use windlass_sim::store::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NODES, PDBS, PODS, SECRETS};
+use windlass_sim::store::resources::{
+    CLUSTERVERSIONS, MACHINECONFIGPOOLS, MACHINEHEALTHCHECKS, NODES, PDBS, PODS, SECRETS,
+};
 use windlass_sim::store::{ResourceType, Store};
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 
@@ -27,7 +29,10 @@ impl Harness {
     }
 
     async fn start_at(shape: ClusterShape, speed: f64) -> Result<Self> {
-        let now = shape.copied.as_ref().map_or_else(Utc::now, |copied| copied.taken);
+        let now = shape
+            .copied
+            .as_ref()
+            .map_or_else(Utc::now, |copied| copied.taken);
         let sim = Sim::start(shape, Scenario::calm(), SimClock::new(now, speed))?;
         let home = tempfile::tempdir()?;
         let server = sim.serve(&home.path().join("sim"), 0).await?;
@@ -49,15 +54,22 @@ impl Harness {
     /// Takes a snapshot and returns its path.
     async fn snapshot(&self) -> Result<PathBuf> {
         let output = self.windlass(&["snapshot"]).await?;
-        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        ensure!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         let path = self.home.path().join("cluster.yaml");
         std::fs::write(&path, &output.stdout)?;
         Ok(path)
     }
 
     async fn plan(&self) -> Result<Value> {
-        let output = self.windlass(&["plan", "eus-update", "--to", "4.18", "-o", "json"]).await?;
-        serde_json::from_slice(&output.stdout).with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
+        let output = self
+            .windlass(&["plan", "eus-update", "--to", "4.18", "-o", "json"])
+            .await?;
+        serde_json::from_slice(&output.stdout)
+            .with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
     }
 }
 
@@ -65,14 +77,17 @@ impl Harness {
 fn plant(store: &Store) -> Result<()> {
     let ns = "openshift-kube-apiserver-operator";
     let signer = "kube-apiserver-to-kubelet-signer";
-    store.modify(&SECRETS, Some(ns), signer, |s| s["data"]["tls.key"] = json!(SECRET))?;
+    store.modify(&SECRETS, Some(ns), signer, |s| {
+        s["data"]["tls.key"] = json!(SECRET)
+    })?;
     for pod in store.list(&PODS) {
         let ns = text(&pod, "/metadata/namespace").to_owned();
         let name = text(&pod, "/metadata/name").to_owned();
         store.modify(&PODS, Some(&ns), &name, |pod| {
             pod["spec"]["containers"][0]["env"] = json!([{ "name": "PASSWORD", "value": SECRET }]);
             pod["spec"]["containers"][0]["args"] = json!([format!("--password={SECRET}")]);
-            pod["metadata"]["annotations"]["kubectl.kubernetes.io/last-applied-configuration"] = json!(SECRET);
+            pod["metadata"]["annotations"]["kubectl.kubernetes.io/last-applied-configuration"] =
+                json!(SECRET);
         })?;
     }
     for node in store.list(&NODES) {
@@ -85,18 +100,31 @@ fn plant(store: &Store) -> Result<()> {
 }
 
 fn text<'a>(object: &'a Value, at: &str) -> &'a str {
-    object.pointer(at).and_then(Value::as_str).unwrap_or_default()
+    object
+        .pointer(at)
+        .and_then(Value::as_str)
+        .unwrap_or_default()
 }
 
 /// Some fields of all objects of a kind, in order.
 fn fields(store: &Store, resource: &ResourceType, paths: &[&str]) -> Vec<Vec<Value>> {
-    let fields = |object: &Value| paths.iter().map(|path| object.pointer(path).cloned().unwrap_or_default()).collect();
-    let mut all: Vec<Vec<Value>> = store.list(resource).iter().map(|object| fields(object)).collect();
+    let fields = |object: &Value| {
+        paths
+            .iter()
+            .map(|path| object.pointer(path).cloned().unwrap_or_default())
+            .collect()
+    };
+    let mut all: Vec<Vec<Value>> = store
+        .list(resource)
+        .iter()
+        .map(|object| fields(object))
+        .collect();
     all.sort_by_key(|fields| json!(fields).to_string());
     all
 }
 
-/// A plan's steps, timed in microseconds from the first, because the two plans are made at different times.
+/// A plan's steps, timed in microseconds from the first, because the two plans are made at
+/// different times.
 fn steps_from_the_first(plan: &Value) -> Vec<Value> {
     let mut steps = plan["steps"].as_array().cloned().unwrap_or_default();
     let at = |step: &Value| step["expected_at"].as_i64().expect("a moment");
@@ -110,13 +138,21 @@ fn steps_from_the_first(plan: &Value) -> Vec<Value> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cluster_round_trips_through_its_snapshot() -> Result<()> {
-    let mut shape = ClusterShape { seed: 5, ..ClusterShape::default() };
+    let mut shape = ClusterShape {
+        seed: 5,
+        ..ClusterShape::default()
+    };
     shape.pools[0].max_unavailable = "50%".to_owned();
     let real = Harness::start(shape).await?;
     plant(real.sim.store())?;
     let path = real.snapshot().await?;
     let file = std::fs::read_to_string(&path)?;
-    assert!(!file.contains(SECRET) && !file.contains("managedFields") && !file.contains("quay.io/harbour"), "it leaks");
+    assert!(
+        !file.contains(SECRET)
+            && !file.contains("managedFields")
+            && !file.contains("quay.io/harbour"),
+        "it leaks"
+    );
 
     let copy = Harness::start(SnapshotFile::load(&path)?.shape(99)).await?;
     let same = |resource: &ResourceType, paths: &[&str]| {
@@ -127,14 +163,42 @@ async fn cluster_round_trips_through_its_snapshot() -> Result<()> {
     };
     same(
         &NODES,
-        &["/metadata/name", "/metadata/labels", "/spec/taints", "/status/allocatable", "/status/nodeInfo/kubeletVersion"],
+        &[
+            "/metadata/name",
+            "/metadata/labels",
+            "/spec/taints",
+            "/status/allocatable",
+            "/status/nodeInfo/kubeletVersion",
+        ],
     );
     same(
         &MACHINECONFIGPOOLS,
-        &["/metadata/name", "/spec/maxUnavailable", "/spec/nodeSelector", "/spec/paused", "/status/machineCount"],
+        &[
+            "/metadata/name",
+            "/spec/maxUnavailable",
+            "/spec/nodeSelector",
+            "/spec/paused",
+            "/status/machineCount",
+        ],
     );
-    same(&PODS, &["/metadata/namespace", "/metadata/name", "/spec/nodeName", "/metadata/ownerReferences/0/kind"]);
-    same(&PDBS, &["/metadata/namespace", "/metadata/name", "/spec", "/status/disruptionsAllowed"]);
+    same(
+        &PODS,
+        &[
+            "/metadata/namespace",
+            "/metadata/name",
+            "/spec/nodeName",
+            "/metadata/ownerReferences/0/kind",
+        ],
+    );
+    same(
+        &PDBS,
+        &[
+            "/metadata/namespace",
+            "/metadata/name",
+            "/spec",
+            "/status/disruptionsAllowed",
+        ],
+    );
     same(&MACHINEHEALTHCHECKS, &["/metadata/name", "/spec"]);
     let one = real.plan().await?;
     let other = copy.plan().await?;
@@ -148,14 +212,33 @@ async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
     let real = Harness::start(ClusterShape::default().with_nodes("3+59")?).await?;
     let path = real.snapshot().await?;
     let from = path.to_string_lossy();
-    let output = real.windlass(&["rehearse", "--from", &from, "--faults", "F7", "eus-update", "-o", "json"]).await?;
+    let output = real
+        .windlass(&[
+            "rehearse",
+            "--from",
+            &from,
+            "--faults",
+            "F7",
+            "eus-update",
+            "-o",
+            "json",
+        ])
+        .await?;
     let talk = String::from_utf8_lossy(&output.stderr);
-    let report: Value = serde_json::from_slice(&output.stdout).with_context(|| talk.clone().into_owned())?;
-    assert_eq!((output.status.code(), &report["state"]), (Some(0), &json!("completed")), "{report}");
+    let report: Value =
+        serde_json::from_slice(&output.stdout).with_context(|| talk.clone().into_owned())?;
+    assert_eq!(
+        (output.status.code(), &report["state"]),
+        (Some(0), &json!("completed")),
+        "{report}"
+    );
     let rebooted = report["reboots"].as_object().context("reboots by node")?;
     let nodes: Vec<String> = real.sim.reboot_counts().into_keys().collect();
     assert_eq!(rebooted.keys().cloned().collect::<Vec<_>>(), nodes);
-    assert!(talk.contains("note: the update graph is not in the snapshot"), "{talk}");
+    assert!(
+        talk.contains("note: the update graph is not in the snapshot"),
+        "{talk}"
+    );
     Ok(())
 }
 
@@ -163,7 +246,12 @@ async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
 async fn in_the_middle_of_an_update() -> Result<Harness> {
     let version = "4.16.21-rc.1".to_owned();
     let channel = "eus-4.18".to_owned();
-    let mut shape = ClusterShape { seed: 2, version, channel, ..ClusterShape::default() };
+    let mut shape = ClusterShape {
+        seed: 2,
+        version,
+        channel,
+        ..ClusterShape::default()
+    };
     shape.timing.operators_minutes = 5.0;
     shape.pools[1].paused = true;
     let harness = Harness::start_at(shape, 900.0).await?;
@@ -177,14 +265,17 @@ async fn in_the_middle_of_an_update() -> Result<Harness> {
             .context("the release")
     };
     let update = json!({ "version": "4.17.11", "image": release("4.17.11")? });
-    harness.sim.store().modify(&CLUSTERVERSIONS, None, "version", |version| version["spec"]["desiredUpdate"] = update)?;
+    harness
+        .sim
+        .store()
+        .modify(&CLUSTERVERSIONS, None, "version", |version| {
+            version["spec"]["desiredUpdate"] = update
+        })?;
     let worker_drains = || {
-        harness
-            .sim
-            .store()
-            .list(&NODES)
-            .iter()
-            .any(|node| text(node, "/metadata/name").starts_with("worker-") && node["spec"]["unschedulable"] == true)
+        harness.sim.store().list(&NODES).iter().any(|node| {
+            text(node, "/metadata/name").starts_with("worker-")
+                && node["spec"]["unschedulable"] == true
+        })
     };
     for _ in 0..600 {
         if worker_drains() {
@@ -200,36 +291,96 @@ async fn a_snapshot_taken_during_an_update_starts_with_the_update_completed() ->
     let real = in_the_middle_of_an_update().await?;
     let path = real.snapshot().await?;
     let mut taken = SnapshotFile::load(&path)?;
-    for version in taken.objects.iter_mut().filter(|object| object["kind"] == "ClusterVersion") {
+    for version in taken
+        .objects
+        .iter_mut()
+        .filter(|object| object["kind"] == "ClusterVersion")
+    {
         // The control plane's part may be over before the snapshot.
         version["status"]["history"][0]["state"] = json!("Partial");
-        version["spec"]["overrides"] = json!([{ "kind": "Deployment", "name": "x", "namespace": "y", "unmanaged": false }]);
+        version["spec"]["overrides"] =
+            json!([{ "kind": "Deployment", "name": "x", "namespace": "y", "unmanaged": false }]);
     }
-    assert!(taken.notes().iter().any(|note| note.contains("starts with 4.17.11 installed")), "{:?}", taken.notes());
-    let sim = Sim::start(taken.shape(7), Scenario::calm(), SimClock::new(Utc::now(), 1.0))?;
-    let version = sim.store().get(&CLUSTERVERSIONS, None, "version").context("the version")?;
-    assert_eq!(version["status"]["observedGeneration"], version["metadata"]["generation"]);
+    assert!(
+        taken
+            .notes()
+            .iter()
+            .any(|note| note.contains("starts with 4.17.11 installed")),
+        "{:?}",
+        taken.notes()
+    );
+    let sim = Sim::start(
+        taken.shape(7),
+        Scenario::calm(),
+        SimClock::new(Utc::now(), 1.0),
+    )?;
+    let version = sim
+        .store()
+        .get(&CLUSTERVERSIONS, None, "version")
+        .context("the version")?;
+    assert_eq!(
+        version["status"]["observedGeneration"],
+        version["metadata"]["generation"]
+    );
     assert_eq!(version["spec"]["clusterID"], real.sim.cluster_id());
     assert_eq!(version["status"]["history"][0]["state"], "Completed");
-    assert_eq!(version["status"]["history"][0]["version"], version["status"]["desired"]["version"]);
-    let pool = |name: &str| sim.store().get(&MACHINECONFIGPOOLS, None, name).expect("a pool");
-    let settled = |name: &str| pool(name)["status"]["configuration"]["name"] == pool(name)["spec"]["configuration"]["name"];
-    assert!(settled("worker") && !settled("infra"), "the paused pool keeps its release");
+    assert_eq!(
+        version["status"]["history"][0]["version"],
+        version["status"]["desired"]["version"]
+    );
+    let pool = |name: &str| {
+        sim.store()
+            .get(&MACHINECONFIGPOOLS, None, name)
+            .expect("a pool")
+    };
+    let settled = |name: &str| {
+        pool(name)["status"]["configuration"]["name"] == pool(name)["spec"]["configuration"]["name"]
+    };
+    assert!(
+        settled("worker") && !settled("infra"),
+        "the paused pool keeps its release"
+    );
     for node in sim.store().list(&NODES) {
         let name = text(&node, "/metadata/name");
         let kubelet = text(&node, "/status/nodeInfo/kubeletVersion");
-        assert!(node["spec"]["unschedulable"].is_null(), "{name} is cordoned");
-        assert_eq!(kubelet.starts_with("v1.29."), name.starts_with("infra-"), "{name} runs {kubelet}");
+        assert!(
+            node["spec"]["unschedulable"].is_null(),
+            "{name} is cordoned"
+        );
+        assert_eq!(
+            kubelet.starts_with("v1.29."),
+            name.starts_with("infra-"),
+            "{name} runs {kubelet}"
+        );
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_any_id_is_rehearsed_from_its_snapshot() -> Result<()> {
-    let real = Harness::start(ClusterShape { seed: 2, version: "4.16.0-rc.4".to_owned(), ..ClusterShape::default() }).await?;
+    let real = Harness::start(ClusterShape {
+        seed: 2,
+        version: "4.16.0-rc.4".to_owned(),
+        ..ClusterShape::default()
+    })
+    .await?;
     let path = real.snapshot().await?;
-    let output = real.windlass(&["rehearse", "--from", &path.to_string_lossy(), "cluster-update", "--to", "latest"]).await?;
-    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+    let output = real
+        .windlass(&[
+            "rehearse",
+            "--from",
+            &path.to_string_lossy(),
+            "cluster-update",
+            "--to",
+            "latest",
+        ])
+        .await?;
+    assert_eq!(
+        output.status.code(),
+        Some(0),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     Ok(())
 }
 
@@ -241,7 +392,10 @@ async fn invalid_snapshot_is_refused_with_the_error_location() -> Result<()> {
     let path = dir.path().join("cluster.yaml");
     let check = |content: &str, expect: &[&str]| {
         std::fs::write(&path, content).expect("a writable file");
-        let error = SnapshotFile::load(&path).map(|_| ()).expect_err("it is refused").to_string();
+        let error = SnapshotFile::load(&path)
+            .map(|_| ())
+            .expect_err("it is refused")
+            .to_string();
         assert!(expect.iter().all(|part| error.contains(part)), "{error}");
     };
     let edited = |edit: &dyn Fn(&mut Value)| {
@@ -249,28 +403,78 @@ async fn invalid_snapshot_is_refused_with_the_error_location() -> Result<()> {
         edit(&mut value);
         value.to_string()
     };
-    check("apiVersion: v1\nkind: List\nitems: []\n", &["unknown field", "apiVersion", "windlass snapshot > FILE"]);
-    check("windlass: cluster-snapshot\nobjects: [}\n", &["line 2"]);
-    check(&edited(&|v| v["windlass"] = json!("cluster")), &["not \"cluster-snapshot\""]);
-    check(&edited(&|v| v["format"] = json!(7)), &["it has format 7, but this windlass supports format 1"]);
     check(
-        &edited(&|v| drop(v["objects"][3]["metadata"].as_object_mut().map(|m| m.remove("name")))),
+        "apiVersion: v1\nkind: List\nitems: []\n",
+        &["unknown field", "apiVersion", "windlass snapshot > FILE"],
+    );
+    check("windlass: cluster-snapshot\nobjects: [}\n", &["line 2"]);
+    check(
+        &edited(&|v| v["windlass"] = json!("cluster")),
+        &["not \"cluster-snapshot\""],
+    );
+    check(
+        &edited(&|v| v["format"] = json!(7)),
+        &["it has format 7, but this windlass supports format 1"],
+    );
+    check(
+        &edited(&|v| {
+            drop(
+                v["objects"][3]["metadata"]
+                    .as_object_mut()
+                    .map(|m| m.remove("name")),
+            )
+        }),
         &["objects[3]", "metadata.name"],
     );
-    check(&edited(&|v| v["objects"][2]["spec"] = json!([])), &["objects[2]", "spec is not a mapping"]);
-    check(&edited(&|v| v["objects"][2] = v["objects"][1].clone()), &["objects[2] is a duplicate of objects[1]: ClusterOperator"]);
-    check(&edited(&|v| v["objects"][0]["status"]["desired"]["version"] = json!("latest")), &["status.desired.version", "latest"]);
+    check(
+        &edited(&|v| v["objects"][2]["spec"] = json!([])),
+        &["objects[2]", "spec is not a mapping"],
+    );
+    check(
+        &edited(&|v| v["objects"][2] = v["objects"][1].clone()),
+        &["objects[2] is a duplicate of objects[1]: ClusterOperator"],
+    );
+    check(
+        &edited(&|v| v["objects"][0]["status"]["desired"]["version"] = json!("latest")),
+        &["status.desired.version", "latest"],
+    );
     // Each of these once caused a later panic or an unbounded cluster.
-    let endless = edited(&|v| v["objects"][0]["status"]["desired"]["version"] = json!("4.18446744073709551615.0"));
+    let endless = edited(&|v| {
+        v["objects"][0]["status"]["desired"]["version"] = json!("4.18446744073709551615.0")
+    });
     check(&endless, &["status.desired.version", "not a release"]);
-    check(&edited(&|v| v["taken"] = json!("-262143-01-01T00:00:00Z")), &["it can't have been taken at -262143-01-01"]);
-    check(&edited(&|v| v["objects"][2]["spec"]["replicas"] = json!(u64::MAX)), &["replicas, over the limit of 500000"]);
-    let without = |kind: &'static str| edited(&|v| v["objects"].as_array_mut().expect("a list").retain(|o| o["kind"] != kind));
+    check(
+        &edited(&|v| v["taken"] = json!("-262143-01-01T00:00:00Z")),
+        &["it can't have been taken at -262143-01-01"],
+    );
+    check(
+        &edited(&|v| v["objects"][2]["spec"]["replicas"] = json!(u64::MAX)),
+        &["replicas, over the limit of 500000"],
+    );
+    let without = |kind: &'static str| {
+        edited(&|v| {
+            v["objects"]
+                .as_array_mut()
+                .expect("a list")
+                .retain(|o| o["kind"] != kind)
+        })
+    };
     check(&without("ClusterVersion"), &["it has no ClusterVersion"]);
-    check(&without("MachineConfigPool"), &["it has no MachineConfigPool master"]);
+    check(
+        &without("MachineConfigPool"),
+        &["it has no MachineConfigPool master"],
+    );
     check(&without("Node"), &["its pool master has no nodes"]);
-    let zero = SnapshotFile::load(Path::new("/dev/zero")).map(|_| ()).expect_err("a file without an end is refused");
-    assert!(zero.to_string().contains("more than 268435456 bytes"), "{zero}");
-    assert!(SnapshotFile::load(Path::new("no-such-file")).is_err_and(|e| e.to_string().contains("no-such-file: check the path")));
+    let zero = SnapshotFile::load(Path::new("/dev/zero"))
+        .map(|_| ())
+        .expect_err("a file without an end is refused");
+    assert!(
+        zero.to_string().contains("more than 268435456 bytes"),
+        "{zero}"
+    );
+    assert!(
+        SnapshotFile::load(Path::new("no-such-file"))
+            .is_err_and(|e| e.to_string().contains("no-such-file: check the path"))
+    );
     Ok(())
 }

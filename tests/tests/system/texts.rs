@@ -28,7 +28,15 @@ const PHRASES: &[(&str, &str)] = &[
 ];
 
 /// Crates with user-facing text.
-const SOURCES: [&str; 7] = ["activities/src", "cli/src", "cluster/src", "engine/src", "runner/src", "sim/src", "workflows/src"];
+const SOURCES: [&str; 7] = [
+    "activities/src",
+    "cli/src",
+    "cluster/src",
+    "engine/src",
+    "runner/src",
+    "sim/src",
+    "workflows/src",
+];
 
 /// A user-facing text and its line.
 #[derive(PartialEq, Eq, Debug)]
@@ -40,32 +48,54 @@ struct Text {
 #[test]
 fn user_facing_text_has_no_banned_phrases() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let mut files: Vec<PathBuf> = SOURCES.iter().flat_map(|folder| sources_in(&root.join(folder))).collect();
+    let mut files: Vec<PathBuf> = SOURCES
+        .iter()
+        .flat_map(|folder| sources_in(&root.join(folder)))
+        .collect();
     files.sort();
     let mut found = Vec::new();
     for file in files {
-        let path = file.strip_prefix(&root).expect("it lies below the root").to_string_lossy().into_owned();
+        let path = file
+            .strip_prefix(&root)
+            .expect("it lies below the root")
+            .to_string_lossy()
+            .into_owned();
         let source = std::fs::read_to_string(&file).expect("sources are readable");
         // One word is a name or a code.
-        let texts = literals(&source).into_iter().chain(help(&source)).filter(|read| read.text.contains(' '));
+        let texts = literals(&source)
+            .into_iter()
+            .chain(help(&source))
+            .filter(|read| read.text.contains(' '));
         for Text { line, text } in texts {
-            found
-                .extend(objections(&text).map(|(phrase, instead)| format!("{path}:{line}: {phrase:?}, write {instead}: {text}")));
+            found.extend(objections(&text).map(|(phrase, instead)| {
+                format!("{path}:{line}: {phrase:?}, write {instead}: {text}")
+            }));
         }
     }
-    assert!(found.is_empty(), "{} texts to rewrite:\n{}", found.len(), found.join("\n"));
+    assert!(
+        found.is_empty(),
+        "{} texts to rewrite:\n{}",
+        found.len(),
+        found.join("\n")
+    );
 }
 
 /// Lists source files recursively, excluding tests and test support.
 fn sources_in(folder: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).expect("the folder is readable").map(|entry| entry.expect("an entry").path());
+    let entries = std::fs::read_dir(folder)
+        .expect("the folder is readable")
+        .map(|entry| entry.expect("an entry").path());
     entries
-        .flat_map(|path| match path.file_name().and_then(|name| name.to_str()) {
-            Some("tests" | "tests.rs" | "testing.rs" | "fixtures.rs") => Vec::new(),
-            Some(_) if path.is_dir() => sources_in(&path),
-            Some(_) if path.extension().is_some_and(|extension| extension == "rs") => vec![path],
-            Some(_) | None => Vec::new(),
-        })
+        .flat_map(
+            |path| match path.file_name().and_then(|name| name.to_str()) {
+                Some("tests" | "tests.rs" | "testing.rs" | "fixtures.rs") => Vec::new(),
+                Some(_) if path.is_dir() => sources_in(&path),
+                Some(_) if path.extension().is_some_and(|extension| extension == "rs") => {
+                    vec![path]
+                }
+                Some(_) | None => Vec::new(),
+            },
+        )
         .collect()
 }
 
@@ -73,10 +103,17 @@ fn sources_in(folder: &Path) -> Vec<PathBuf> {
 fn objections(text: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
     let words = words(text);
     let word = |at: usize| words.get(at).map_or("", String::as_str);
-    let calque = (1..words.len())
-        .any(|at| word(at) == "is" && word(at + 1) == "no" && word(at - 1) != "there" && word(at + 2) != "longer");
+    let calque = (1..words.len()).any(|at| {
+        word(at) == "is"
+            && word(at + 1) == "no"
+            && word(at - 1) != "there"
+            && word(at + 2) != "longer"
+    });
     let spoken = format!(" {} ", words.join(" "));
-    let listed = PHRASES.iter().copied().filter(move |(phrase, _)| spoken.contains(&format!(" {phrase} ")));
+    let listed = PHRASES
+        .iter()
+        .copied()
+        .filter(move |(phrase, _)| spoken.contains(&format!(" {phrase} ")));
     listed.chain(calque.then_some(("is no", "is not a, or there is no")))
 }
 
@@ -95,13 +132,20 @@ fn words(text: &str) -> Vec<String> {
             spoken.push('_');
         }
     }
-    let parts = spoken.split(|letter: char| !letter.is_alphanumeric() && letter != '_' && letter != '\'');
-    parts.filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
+    let parts =
+        spoken.split(|letter: char| !letter.is_alphanumeric() && letter != '_' && letter != '\'');
+    parts
+        .filter(|word| !word.is_empty())
+        .map(str::to_lowercase)
+        .collect()
 }
 
 /// The string literals of a source up to its tests, each as it is printed.
 fn literals(source: &str) -> Vec<Text> {
-    let source = source.split("\n#[cfg(test)]\nmod ").next().unwrap_or_default();
+    let source = source
+        .split("\n#[cfg(test)]\nmod ")
+        .next()
+        .unwrap_or_default();
     let letters: Vec<char> = source.chars().collect();
     let mut found = Vec::new();
     let mut at = 0;
@@ -109,24 +153,39 @@ fn literals(source: &str) -> Vec<Text> {
     while at < letters.len() {
         let rest = &letters[at..];
         let length = match rest {
-            ['/', '/', ..] => rest.iter().position(|letter| *letter == '\n').unwrap_or(rest.len()),
-            ['\'', '\\', _, ..] => 3 + rest[3..].iter().position(|letter| *letter == '\'').map_or(0, |end| end + 1),
+            ['/', '/', ..] => rest
+                .iter()
+                .position(|letter| *letter == '\n')
+                .unwrap_or(rest.len()),
+            ['\'', '\\', _, ..] => {
+                3 + rest[3..]
+                    .iter()
+                    .position(|letter| *letter == '\'')
+                    .map_or(0, |end| end + 1)
+            }
             ['\'', _, '\'', ..] => 3,
             ['"', ..] => {
                 let (text, length) = quoted(rest);
                 found.push(Text { line, text });
                 length
             }
-            ['r', '"' | '#', ..] if at == 0 || letters[at - 1] == 'b' || !letters[at - 1].is_alphanumeric() => match raw(rest) {
-                Some((text, length)) => {
-                    found.push(Text { line, text });
-                    length
+            ['r', '"' | '#', ..]
+                if at == 0 || letters[at - 1] == 'b' || !letters[at - 1].is_alphanumeric() =>
+            {
+                match raw(rest) {
+                    Some((text, length)) => {
+                        found.push(Text { line, text });
+                        length
+                    }
+                    None => 1,
                 }
-                None => 1,
-            },
+            }
             _ => 1,
         };
-        line += rest[..length].iter().filter(|letter| **letter == '\n').count();
+        line += rest[..length]
+            .iter()
+            .filter(|letter| **letter == '\n')
+            .count();
         at += length;
     }
     found
@@ -139,7 +198,10 @@ fn quoted(letters: &[char]) -> (String, usize) {
     while at < letters.len() && letters[at] != '"' {
         match (letters[at], letters.get(at + 1)) {
             ('\\', Some('\n')) => {
-                at += 1 + letters[at + 1..].iter().take_while(|letter| letter.is_whitespace()).count();
+                at += 1 + letters[at + 1..]
+                    .iter()
+                    .take_while(|letter| letter.is_whitespace())
+                    .count();
                 continue;
             }
             ('\\', Some('n')) => text.push(' '),
@@ -153,12 +215,22 @@ fn quoted(letters: &[char]) -> (String, usize) {
 
 /// Parses a raw literal starting here, if any.
 fn raw(letters: &[char]) -> Option<(String, usize)> {
-    let hashes = letters[1..].iter().take_while(|letter| **letter == '#').count();
+    let hashes = letters[1..]
+        .iter()
+        .take_while(|letter| **letter == '#')
+        .count();
     let start = 1 + hashes;
     (letters.get(start) == Some(&'"')).then_some(())?;
-    let end: Vec<char> = std::iter::once('"').chain(std::iter::repeat_n('#', hashes)).collect();
-    let length = letters[start + 1..].windows(end.len()).position(|window| window == end)?;
-    Some((letters[start + 1..start + 1 + length].iter().collect(), start + 1 + length + end.len()))
+    let end: Vec<char> = std::iter::once('"')
+        .chain(std::iter::repeat_n('#', hashes))
+        .collect();
+    let length = letters[start + 1..]
+        .windows(end.len())
+        .position(|window| window == end)?;
+    Some((
+        letters[start + 1..start + 1 + length].iter().collect(),
+        start + 1 + length + end.len(),
+    ))
 }
 
 /// The comments that clap prints as help: on and inside items that derive its traits.
@@ -169,8 +241,15 @@ fn help(source: &str) -> Vec<Text> {
     let mut inside = false;
     for (number, line) in source.lines().enumerate() {
         if let Some(comment) = line.trim_start().strip_prefix("///") {
-            let text = Text { line: number + 1, text: comment.trim().to_owned() };
-            if inside { found.push(text) } else { above.push(text) }
+            let text = Text {
+                line: number + 1,
+                text: comment.trim().to_owned(),
+            };
+            if inside {
+                found.push(text)
+            } else {
+                above.push(text)
+            }
         } else if line.starts_with("#[derive(") && TRAITS.iter().any(|name| line.contains(name)) {
             inside = true;
             found.append(&mut above);
@@ -185,7 +264,13 @@ fn help(source: &str) -> Vec<Text> {
 #[test]
 fn phrases_match_whole_words_and_ignore_placeholders() {
     let check = |text: &str, expect: &[&str]| {
-        assert_eq!(objections(text).map(|(phrase, _)| phrase).collect::<Vec<_>>(), expect, "{text}");
+        assert_eq!(
+            objections(text)
+                .map(|(phrase, _)| phrase)
+                .collect::<Vec<_>>(),
+            expect,
+            "{text}"
+        );
     };
     check("Mend the cause, then retry", &["mend"]);
     check("we recommend an amendment", &[]);
@@ -220,14 +305,40 @@ mod tests {
     const HIDDEN: &str = "never seen";
 }
 "##;
-    let seen = |texts: Vec<Text>| texts.into_iter().map(|text| (text.line, text.text)).collect::<Vec<_>>();
-    let expect = |texts: &[(usize, &str)]| texts.iter().map(|(line, text)| (*line, (*text).to_owned())).collect::<Vec<_>>();
-    assert_eq!(seen(literals(source)), expect(&[(5, "x"), (12, "a \"raw\" one"), (13, "two lines and \"quotes\"")]));
-    assert_eq!(seen(help(source)), expect(&[(3, "Help of a command."), (7, "Help of an option")]));
+    let seen = |texts: Vec<Text>| {
+        texts
+            .into_iter()
+            .map(|text| (text.line, text.text))
+            .collect::<Vec<_>>()
+    };
+    let expect = |texts: &[(usize, &str)]| {
+        texts
+            .iter()
+            .map(|(line, text)| (*line, (*text).to_owned()))
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        seen(literals(source)),
+        expect(&[
+            (5, "x"),
+            (12, "a \"raw\" one"),
+            (13, "two lines and \"quotes\"")
+        ])
+    );
+    assert_eq!(
+        seen(help(source)),
+        expect(&[(3, "Help of a command."), (7, "Help of an option")])
+    );
 }
 
 #[test]
 fn the_readme_installs_the_command_before_it_uses_it() {
-    let first = include_str!("../../../README.md").split("```").nth(1).unwrap();
-    assert!(first.trim_start().starts_with("cargo install --locked"), "{first}");
+    let first = include_str!("../../../README.md")
+        .split("```")
+        .nth(1)
+        .unwrap();
+    assert!(
+        first.trim_start().starts_with("cargo install --locked"),
+        "{first}"
+    );
 }

@@ -1,4 +1,5 @@
-//! An update service on a different host from the API server: with its own CA, behind a proxy, and unreachable.
+//! An update service on a different host from the API server: with its own CA, behind a proxy, and
+//! unreachable.
 
 use std::sync::Arc;
 
@@ -13,7 +14,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use windlass_activities::update::path::{ResolvePath, UpdatePath};
 use windlass_cluster::{Cluster, Connection};
-use windlass_engine::{Activity as _, ActivityContext, ActivityError, Attempt, CommandId, RunId, SystemClock};
+use windlass_engine::{
+    Activity as _, ActivityContext, ActivityError, Attempt, CommandId, RunId, SystemClock,
+};
 use windlass_sim::shape::Extra;
 use windlass_sim::{ClusterShape, Scenario, Sim, SimClock, SimServer};
 
@@ -29,44 +32,107 @@ struct Harness {
 impl Harness {
     async fn new(shape: ClusterShape) -> Self {
         let folder = tempfile::tempdir().expect("a folder can be made");
-        let sim = Sim::start(shape, Scenario::calm(), SimClock::new(chrono::Utc::now(), 1.0));
+        let sim = Sim::start(
+            shape,
+            Scenario::calm(),
+            SimClock::new(chrono::Utc::now(), 1.0),
+        );
         let sim = sim.expect("the shape can be built");
-        let server = sim.serve(&folder.path().join("sim"), 0).await.expect("loopback can be listened on");
-        let connection = Connection { kubeconfig: Some(server.kubeconfig().to_owned()), context: None };
-        let cluster = Cluster::connect(&connection).await.expect("the cluster is there");
+        let server = sim
+            .serve(&folder.path().join("sim"), 0)
+            .await
+            .expect("loopback can be listened on");
+        let connection = Connection {
+            kubeconfig: Some(server.kubeconfig().to_owned()),
+            context: None,
+        };
+        let cluster = Cluster::connect(&connection)
+            .await
+            .expect("the cluster is there");
         let kubeconfig = Kubeconfig::read_from(server.kubeconfig()).expect("a kubeconfig");
-        let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await.expect("a kubeconfig");
+        let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default())
+            .await
+            .expect("a kubeconfig");
         let client = kube::Client::try_from(config).expect("a kubeconfig");
-        Self { sim, cluster: Arc::new(cluster), client, server, folder }
+        Self {
+            sim,
+            cluster: Arc::new(cluster),
+            client,
+            server,
+            folder,
+        }
     }
 
     /// Connects with a `proxy-url` in the kubeconfig.
     async fn connect_through(&mut self, port: u16) {
-        let text = std::fs::read_to_string(self.server.kubeconfig()).expect("the kubeconfig is there");
-        let text = text.replacen("server: ", &format!("proxy-url: http://127.0.0.1:{port}\n    server: "), 1);
+        let text =
+            std::fs::read_to_string(self.server.kubeconfig()).expect("the kubeconfig is there");
+        let text = text.replacen(
+            "server: ",
+            &format!("proxy-url: http://127.0.0.1:{port}\n    server: "),
+            1,
+        );
         let kubeconfig = self.folder.path().join("behind-a-proxy");
         std::fs::write(&kubeconfig, text).expect("a file can be written");
-        let connection = Connection { kubeconfig: Some(kubeconfig), context: None };
-        self.cluster = Arc::new(Cluster::connect(&connection).await.expect("the proxy leads there"));
+        let connection = Connection {
+            kubeconfig: Some(kubeconfig),
+            context: None,
+        };
+        self.cluster = Arc::new(
+            Cluster::connect(&connection)
+                .await
+                .expect("the proxy leads there"),
+        );
     }
 
     async fn resolve(&self) -> Result<UpdatePath, ActivityError> {
-        let attempt = Attempt { run: RunId::from_bytes([7; 16]), command: CommandId(0), number: 1 };
-        let cx = ActivityContext::new(self.cluster.clone(), attempt, Arc::new(SystemClock), Arc::new(|_| {}));
+        let attempt = Attempt {
+            run: RunId::from_bytes([7; 16]),
+            command: CommandId(0),
+            number: 1,
+        };
+        let cx = ActivityContext::new(
+            self.cluster.clone(),
+            attempt,
+            Arc::new(SystemClock),
+            Arc::new(|_| {}),
+        );
         let channel = "eus-4.18".into();
         let target = "4.18".parse().expect("a minor release");
-        ResolvePath { channel, target, accept_risks: Vec::new(), upstream: None, graphs: Vec::new() }.run(cx).await
+        ResolvePath {
+            channel,
+            target,
+            accept_risks: Vec::new(),
+            upstream: None,
+            graphs: Vec::new(),
+        }
+        .run(cx)
+        .await
     }
 
     async fn send(&self, method: &str, path: &str, media: &str, body: Value) {
-        let request = http::Request::builder().method(method).uri(path).header("content-type", media);
-        let request = request.body(body.to_string().into_bytes()).expect("a request");
-        self.client.request::<Value>(request).await.expect("the cluster takes it");
+        let request = http::Request::builder()
+            .method(method)
+            .uri(path)
+            .header("content-type", media);
+        let request = request
+            .body(body.to_string().into_bytes())
+            .expect("a request");
+        self.client
+            .request::<Value>(request)
+            .await
+            .expect("the cluster takes it");
     }
 
     async fn ask_at(&self, upstream: &str) {
         let path = "/apis/config.openshift.io/v1/clusterversions/version";
-        self.send("PATCH", path, "application/merge-patch+json", json!({"spec": {"upstream": upstream}})).await;
+        self.send(
+            "PATCH",
+            path,
+            "application/merge-patch+json",
+            json!({"spec": {"upstream": upstream}}),
+        )
+        .await;
     }
 
     /// Publishes the certificate of the cluster's ingress as its operator does.
@@ -74,7 +140,8 @@ impl Harness {
         let at = "/api/v1/namespaces/openshift-config-managed/configmaps/default-ingress-cert?fieldManager=test&force=true";
         let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "data": {"ca-bundle.crt": pem},
             "metadata": {"name": "default-ingress-cert", "namespace": "openshift-config-managed"}});
-        self.send("PATCH", at, "application/apply-patch+yaml", map).await;
+        self.send("PATCH", at, "application/apply-patch+yaml", map)
+            .await;
     }
 }
 
@@ -88,23 +155,43 @@ async fn head(stream: &mut (impl AsyncRead + Unpin)) -> String {
 
 /// Serves one document over HTTPS; returns the port and the certificate to trust.
 async fn service(document: Value) -> (u16, String) {
-    let made = generate_simple_self_signed(vec!["localhost".to_owned()]).expect("a certificate can be made");
+    let made = generate_simple_self_signed(vec!["localhost".to_owned()])
+        .expect("a certificate can be made");
     let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .with_safe_default_protocol_versions()
-        .and_then(|config| config.with_no_client_auth().with_single_cert(vec![made.cert.der().clone()], key))
-        .expect("a usable certificate");
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback can be listened on");
+    let config =
+        ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .and_then(|config| {
+                config
+                    .with_no_client_auth()
+                    .with_single_cert(vec![made.cert.der().clone()], key)
+            })
+            .expect("a usable certificate");
+    let listener = TcpListener::bind("127.0.0.1:0")
+        .await
+        .expect("loopback can be listened on");
     let port = listener.local_addr().expect("an address").port();
     let tls = TlsAcceptor::from(Arc::new(config));
     let body = document.to_string();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             // A client that does not trust the certificate hangs up.
-            let Ok(mut stream) = tls.accept(stream).await else { continue };
-            assert!(head(&mut stream).await.starts_with("GET /graph?channel=eus-4.18&arch=amd64&version=4.16."));
-            let answer = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}", body.len());
-            stream.write_all(answer.as_bytes()).await.expect("the client listens");
+            let Ok(mut stream) = tls.accept(stream).await else {
+                continue;
+            };
+            assert!(
+                head(&mut stream)
+                    .await
+                    .starts_with("GET /graph?channel=eus-4.18&arch=amd64&version=4.16.")
+            );
+            let answer = format!(
+                "HTTP/1.1 200 OK\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}",
+                body.len()
+            );
+            stream
+                .write_all(answer.as_bytes())
+                .await
+                .expect("the client listens");
             stream.shutdown().await.expect("the client listens");
         }
     });
@@ -113,15 +200,25 @@ async fn service(document: Value) -> (u16, String) {
 
 /// A proxy that maps port 9 to the service and forwards everything else unchanged.
 async fn proxy(service: u16) -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback can be listened on");
+    let listener = TcpListener::bind("127.0.0.1:0")
+        .await
+        .expect("loopback can be listened on");
     let port = listener.local_addr().expect("an address").port();
     tokio::spawn(async move {
         while let Ok((mut near, _)) = listener.accept().await {
             let asked = head(&mut near).await;
-            let to = asked.split([' ', ':']).nth(2).and_then(|port| port.parse().ok()).expect("CONNECT HOST:PORT");
+            let to = asked
+                .split([' ', ':'])
+                .nth(2)
+                .and_then(|port| port.parse().ok())
+                .expect("CONNECT HOST:PORT");
             let to = if to == 9 { service } else { to };
-            near.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.expect("the client listens");
-            let mut far = TcpStream::connect(("127.0.0.1", to)).await.expect("a server of this test");
+            near.write_all(b"HTTP/1.1 200 OK\r\n\r\n")
+                .await
+                .expect("the client listens");
+            let mut far = TcpStream::connect(("127.0.0.1", to))
+                .await
+                .expect("a server of this test");
             tokio::spawn(async move { tokio::io::copy_bidirectional(&mut near, &mut far).await });
         }
     });
@@ -133,22 +230,51 @@ async fn proxy(service: u16) -> u16 {
 async fn in_cluster_service_is_trusted_and_reached_through_the_proxy() {
     let mut harness = Harness::new(ClusterShape::default()).await;
     let (port, certificate) = service(harness.sim.update_document("eus-4.18")).await;
-    harness.ask_at(&format!("https://me:secret@localhost:{port}/graph")).await;
-    let refused = harness.resolve().await.expect_err("the certificate is not trusted").message;
-    let address = format!("the update service https://localhost:{port}/graph can't be reached from here: ");
-    assert!(refused.starts_with(&address) && refused.contains("certificate"), "{refused}");
-    assert!(refused.contains("`oc adm upgrade channel eus-4.18`") && refused.contains("--graph FILE"), "{refused}");
+    harness
+        .ask_at(&format!("https://me:secret@localhost:{port}/graph"))
+        .await;
+    let refused = harness
+        .resolve()
+        .await
+        .expect_err("the certificate is not trusted")
+        .message;
+    let address =
+        format!("the update service https://localhost:{port}/graph can't be reached from here: ");
+    assert!(
+        refused.starts_with(&address) && refused.contains("certificate"),
+        "{refused}"
+    );
+    assert!(
+        refused.contains("`oc adm upgrade channel eus-4.18`") && refused.contains("--graph FILE"),
+        "{refused}"
+    );
 
     harness.trust(&certificate).await;
-    let path = harness.resolve().await.expect("its certificate is the cluster's");
+    let path = harness
+        .resolve()
+        .await
+        .expect("its certificate is the cluster's");
     assert_eq!(path.source, format!("https://localhost:{port}/graph"));
-    assert!(path.hops.len() == 2 && path.hops.iter().all(|hop| hop.release.is_some()), "{path:?}");
+    assert!(
+        path.hops.len() == 2 && path.hops.iter().all(|hop| hop.release.is_some()),
+        "{path:?}"
+    );
 
     // Nothing listens on port 9 of loopback, but behind the kubeconfig's proxy the service does.
     harness.ask_at("https://localhost:9/graph").await;
-    assert!(harness.resolve().await.expect_err("nothing listens").message.contains("refused"));
+    assert!(
+        harness
+            .resolve()
+            .await
+            .expect_err("nothing listens")
+            .message
+            .contains("refused")
+    );
     harness.connect_through(proxy(port).await).await;
-    assert_eq!(harness.resolve().await.expect("the proxy leads there").hops, path.hops);
+    assert_eq!(
+        harness.resolve().await.expect("the proxy leads there").hops,
+        path.hops
+    );
 }
 
 /// Catches: single-arch releases are pinned, which a multi-arch cluster is never offered.
@@ -159,6 +285,13 @@ async fn multi_arch_payload_is_identified_by_its_digest() {
     let harness = Harness::new(ClusterShape::default().with(Extra::MultiArch)).await;
     let offered = harness.sim.update_document("eus-4.18").to_string();
     let path = harness.resolve().await.expect("the service answers");
-    let pinned: Vec<String> = path.hops.into_iter().filter_map(|hop| Some(hop.release?.image)).collect();
-    assert!(pinned.len() == 2 && pinned.iter().all(|image| offered.contains(image)), "{pinned:?}");
+    let pinned: Vec<String> = path
+        .hops
+        .into_iter()
+        .filter_map(|hop| Some(hop.release?.image))
+        .collect();
+    assert!(
+        pinned.len() == 2 && pinned.iter().all(|image| offered.contains(image)),
+        "{pinned:?}"
+    );
 }

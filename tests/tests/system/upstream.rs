@@ -25,8 +25,14 @@ fn rows(page: &str) -> Result<Vec<Row>> {
     let lines = page.lines().filter(|line| line.starts_with("| `"));
     let row = |line: &str| {
         let cells: Vec<&str> = line.trim_matches('|').split('|').map(str::trim).collect();
-        let [id, _, upstream, _, code] = cells[..] else { anyhow::bail!("not five cells: {line}") };
-        Ok(Row { id: id.trim_matches('`').to_owned(), upstream: upstream.to_owned(), code: code.to_owned() })
+        let [id, _, upstream, _, code] = cells[..] else {
+            anyhow::bail!("not five cells: {line}")
+        };
+        Ok(Row {
+            id: id.trim_matches('`').to_owned(),
+            upstream: upstream.to_owned(),
+            code: code.to_owned(),
+        })
     };
     lines.map(row).collect()
 }
@@ -39,10 +45,17 @@ fn spans(text: &str) -> impl Iterator<Item = &str> {
 /// Whether a source file defines an item of this name.
 fn defines(source: &str, item: &str) -> bool {
     const KEYWORDS: [&str; 7] = ["fn", "struct", "enum", "const", "static", "trait", "type"];
-    let code = source.lines().filter(|line| !line.trim_start().starts_with("//"));
+    let code = source
+        .lines()
+        .filter(|line| !line.trim_start().starts_with("//"));
     code.into_iter().any(|line| {
-        let words: Vec<&str> = line.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty()).collect();
-        words.windows(2).any(|pair| KEYWORDS.contains(&pair[0]) && pair[1] == item)
+        let words: Vec<&str> = line
+            .split(|c: char| !c.is_alphanumeric() && c != '_')
+            .filter(|word| !word.is_empty())
+            .collect();
+        words
+            .windows(2)
+            .any(|pair| KEYWORDS.contains(&pair[0]) && pair[1] == item)
     })
 }
 
@@ -53,7 +66,11 @@ fn missing(row: &Row) -> Vec<String> {
     for span in spans(&row.code) {
         if span.contains('/') {
             source = std::fs::read_to_string(root().join(span)).ok();
-            wrong.extend(source.is_none().then(|| format!("{}: there is no file {span}", row.id)));
+            wrong.extend(
+                source
+                    .is_none()
+                    .then(|| format!("{}: there is no file {span}", row.id)),
+            );
         } else if source.as_ref().is_some_and(|source| !defines(source, span)) {
             wrong.push(format!("{}: no item {span} in its file", row.id));
         }
@@ -67,7 +84,10 @@ fn missing(row: &Row) -> Vec<String> {
 fn sources(dir: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
-        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        let name = path
+            .file_name()
+            .and_then(|name| name.to_str())
+            .unwrap_or_default();
         if path.is_dir() && name != "target" && !name.starts_with('.') {
             sources(&path, found)?;
         } else if path.extension().is_some_and(|extension| extension == "rs") {
@@ -78,15 +98,26 @@ fn sources(dir: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
 }
 
 fn is_row_id(text: &str) -> bool {
-    text.contains('-') && text.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '.'))
+    text.contains('-')
+        && text
+            .chars()
+            .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '.'))
 }
 
 /// The rows that a comment names after `upstream:`, separated by commas.
 fn named(line: &str) -> impl Iterator<Item = &str> {
     let comment = line.trim_start().strip_prefix("//").unwrap_or_default();
-    let list = comment.split_once("upstream: ").map_or("", |(_, list)| list);
-    let ids = list.split(", ").map(|part| part.trim_start_matches('`').split([' ', '`', ')', ';']).next().unwrap_or_default());
-    ids.map(|id| id.trim_end_matches('.')).take_while(|id| is_row_id(id))
+    let list = comment
+        .split_once("upstream: ")
+        .map_or("", |(_, list)| list);
+    let ids = list.split(", ").map(|part| {
+        part.trim_start_matches('`')
+            .split([' ', '`', ')', ';'])
+            .next()
+            .unwrap_or_default()
+    });
+    ids.map(|id| id.trim_end_matches('.'))
+        .take_while(|id| is_row_id(id))
 }
 
 #[test]
@@ -102,8 +133,15 @@ fn row_ids_are_unique_and_sources_are_linked() -> Result<()> {
     let page = page()?;
     let mut ids = BTreeSet::new();
     for row in rows(&page)? {
-        let source = row.upstream.split_once(']').map_or("", |(source, _)| source);
-        assert!(source.starts_with('[') && page.contains(&format!("\n{source}]: https://")), "{}: no linked source", row.id);
+        let source = row
+            .upstream
+            .split_once(']')
+            .map_or("", |(source, _)| source);
+        assert!(
+            source.starts_with('[') && page.contains(&format!("\n{source}]: https://")),
+            "{}: no linked source",
+            row.id
+        );
         assert!(is_row_id(&row.id), "{}: write it in kebab-case", row.id);
         assert!(ids.insert(row.id.clone()), "{} is there twice", row.id);
     }
@@ -117,8 +155,17 @@ fn each_row_that_a_comment_names_exists() -> Result<()> {
     sources(&root(), &mut files)?;
     for path in &files {
         let source = std::fs::read_to_string(path)?;
-        let unknown: Vec<&str> = source.lines().flat_map(named).filter(|id| !ids.contains(*id)).collect();
-        assert!(unknown.is_empty(), "{}: docs/upstream.md has no row {}", path.display(), unknown.join(", "));
+        let unknown: Vec<&str> = source
+            .lines()
+            .flat_map(named)
+            .filter(|id| !ids.contains(*id))
+            .collect();
+        assert!(
+            unknown.is_empty(),
+            "{}: docs/upstream.md has no row {}",
+            path.display(),
+            unknown.join(", ")
+        );
     }
     Ok(())
 }

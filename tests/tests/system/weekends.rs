@@ -1,4 +1,5 @@
-//! An EUS-to-EUS update of a large cluster over four weekends, with all the usual faults. It stays within its windows, succeeds, and makes the same writes if killed at any journal boundary.
+//! An EUS-to-EUS update of a large cluster over four weekends, with all the usual faults. It stays
+//! within its windows, succeeds, and makes the same writes if killed at any journal boundary.
 
 use std::time::Duration;
 
@@ -11,12 +12,18 @@ use windlass_sim::scenario::{PayloadFailure, When, WorldFault};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{RunOutcome, TestCluster, on_paused_time};
 
-/// Half of Saturday night. A hop takes up to seven hours, ten rounds of nodes just over seven: one hop or one pool fits, never two.
+/// Half of Saturday night. A hop takes up to seven hours, ten rounds of nodes just over seven: one
+/// hop or one pool fits, never two.
 fn input() -> Value {
     json!({
-        "channel": "eus-4.18", "target": "4.18", "pause_days": 60,
+        "channel": "eus-4.18",
+        "target": "4.18",
+        "pause_days": 60,
         "terms": {
-            "windows": {"zone": "Europe/Berlin", "slots": [{"days": ["sat"], "from": "22:00", "until": "06:00"}]},
+            "windows": {
+                "zone": "Europe/Berlin",
+                "slots": [{"days": ["sat"], "from": "22:00", "until": "06:00"}],
+            },
             "estimates": {
                 "hop": {"p50_seconds": 2 * 3600, "p90_seconds": 7 * 3600},
                 "node": {"p50_seconds": 600, "p90_seconds": 43 * 60},
@@ -29,12 +36,24 @@ fn input() -> Value {
 }
 
 fn approvals() -> Vec<String> {
-    ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"].map(str::to_owned).to_vec()
+    [
+        "ack-hop-1",
+        "ack-hop-2",
+        "release-pool-infra",
+        "release-pool-worker",
+    ]
+    .map(str::to_owned)
+    .to_vec()
 }
 
 fn shape() -> ClusterShape {
-    let shape = ClusterShape { api_outage_on_master_reboot: true, ..ClusterShape::default() };
-    let shape = shape.with_pools("worker=49,infra=10").expect("these pools can be");
+    let shape = ClusterShape {
+        api_outage_on_master_reboot: true,
+        ..ClusterShape::default()
+    };
+    let shape = shape
+        .with_pools("worker=49,infra=10")
+        .expect("these pools can be");
     let mut shape = shape.with_nodes("3+59").expect("these nodes can be");
     for pool in &mut shape.pools {
         let limit = if pool.name == "worker" { "12%" } else { "1" };
@@ -43,10 +62,16 @@ fn shape() -> ClusterShape {
     shape
 }
 
-/// A drain blocked by a budget, a refused first update, a manual cordon, a laptop asleep for a day, and an API outage at each control-plane reboot.
+/// A drain blocked by a budget, a refused first update, a manual cordon, a laptop asleep for a day,
+/// and an API outage at each control-plane reboot.
 fn scenario() -> Scenario {
-    let on = |update, after_minutes| When { update: Some(update), after_minutes, ..When::default() };
-    // The worker pool's night, counted from the second hop's request, minus an hour for daylight saving time.
+    let on = |update, after_minutes| When {
+        update: Some(update),
+        after_minutes,
+        ..When::default()
+    };
+    // The worker pool's night, counted from the second hop's request, minus an hour for daylight
+    // saving time.
     let workers = 21.0 * 24.0 * 60.0 - 60.0;
     Scenario {
         name: "weekends".into(),
@@ -57,9 +82,20 @@ fn scenario() -> Scenario {
                 version: None,
                 minutes: Some(25.0),
             },
-            WorldFault::ClockJump { when: on(1, 600.0), hours: 24.0 },
-            WorldFault::NodeCordoned { when: on(2, workers + 20.0), node: "worker/7".into(), minutes: Some(120.0) },
-            WorldFault::DrainBlocked { when: on(2, workers - 60.0), node: "worker/3".into(), minutes: Some(200.0) },
+            WorldFault::ClockJump {
+                when: on(1, 600.0),
+                hours: 24.0,
+            },
+            WorldFault::NodeCordoned {
+                when: on(2, workers + 20.0),
+                node: "worker/7".into(),
+                minutes: Some(120.0),
+            },
+            WorldFault::DrainBlocked {
+                when: on(2, workers - 60.0),
+                node: "worker/3".into(),
+                minutes: Some(200.0),
+            },
         ],
         ..Scenario::default()
     }
@@ -92,11 +128,21 @@ async fn fix(cluster: &TestCluster) {
         RunOutcome::AtGates(gates) => {
             tokio::time::sleep(FIX_TIME).await;
             for gate in gates {
-                let reported = cluster.send(Action::Approve { gate, in_advance: false, seen: None, plan: None });
-                reported.expect("the journal works").expect("the gate is open");
+                let reported = cluster.send(Action::Approve {
+                    gate,
+                    in_advance: false,
+                    seen: None,
+                    plan: None,
+                });
+                reported
+                    .expect("the journal works")
+                    .expect("the gate is open");
             }
         }
-        RunOutcome::Parked(_) => cluster.send(Action::Unpark).expect("the journal works").expect("it is parked"),
+        RunOutcome::Parked(_) => cluster
+            .send(Action::Unpark)
+            .expect("the journal works")
+            .expect("it is parked"),
         RunOutcome::Completed | RunOutcome::Failed(_) | RunOutcome::Stuck(_) => {}
     }
 }
@@ -104,9 +150,19 @@ async fn fix(cluster: &TestCluster) {
 /// The weekend on which each disruptive step started.
 fn weekends(history: &[Record]) -> Vec<(String, String)> {
     let disruptive = |record: &Record| {
-        let Event::ActivityScheduled { activity, summary, .. } = &record.event else { return None };
+        let Event::ActivityScheduled {
+            activity, summary, ..
+        } = &record.event
+        else {
+            return None;
+        };
         let at: DateTime<Utc> = record.at.to_datetime();
-        let what = summary.split(['(', ':']).next().unwrap_or_default().trim().to_owned();
+        let what = summary
+            .split(['(', ':'])
+            .next()
+            .unwrap_or_default()
+            .trim()
+            .to_owned();
         let counts = activity == "request-update" || activity == "release-pool";
         counts.then(|| (at.format("%Y-%m-%d").to_string(), what))
     };
@@ -118,11 +174,15 @@ fn completes_within_four_windows() {
     on_paused_time(async {
         let cluster = test_cluster();
         let baseline = ClusterBaseline::of(&cluster.sim);
-        cluster.start(&input(), &approvals(), None, None).await.expect("the stage works");
+        cluster
+            .start(&input(), &approvals(), None, None)
+            .await
+            .expect("the stage works");
         drive_to_end(&cluster).await;
         assert_eq!(cluster.ending(), RunOutcome::Completed);
         let started: Vec<(String, String)> = weekends(&cluster.history());
-        // Clocks go forward in the night of 28 March: its window has seven hours, and the worker pool needs more.
+        // Clocks go forward in the night of 28 March: its window has seven hours, and the worker
+        // pool needs more.
         let expect = [
             ("2026-03-07", "ask the cluster to update to 4.17.11"),
             ("2026-03-07", "ask the cluster to update to 4.17.11"),
@@ -130,10 +190,16 @@ fn completes_within_four_windows() {
             ("2026-03-21", "unpause pool infra"),
             ("2026-04-04", "unpause pool worker"),
         ];
-        let started: Vec<(&str, &str)> = started.iter().map(|(day, what)| (day.as_str(), what.as_str())).collect();
+        let started: Vec<(&str, &str)> = started
+            .iter()
+            .map(|(day, what)| (day.as_str(), what.as_str()))
+            .collect();
         assert_eq!(started, expect);
-        let violations: Vec<String> =
-            baseline.check_update(&cluster.sim, &["4.17.11", "4.18.5"]).iter().map(ToString::to_string).collect();
+        let violations: Vec<String> = baseline
+            .check_update(&cluster.sim, &["4.17.11", "4.18.5"])
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         assert_eq!(violations, Vec::<String>::new());
     });
 }
@@ -142,21 +208,34 @@ fn completes_within_four_windows() {
 fn kills_at_every_journal_boundary_produce_the_same_writes() {
     let calm = on_paused_time(async {
         let cluster = test_cluster();
-        cluster.start(&input(), &approvals(), None, None).await.expect("the stage works");
+        cluster
+            .start(&input(), &approvals(), None, None)
+            .await
+            .expect("the stage works");
         drive_to_end(&cluster).await;
         cluster.effects()
     });
     let (kills, stormy) = on_paused_time(async {
         let cluster = test_cluster();
-        cluster.start(&input(), &approvals(), Some(1), None).await.expect("the stage works");
+        cluster
+            .start(&input(), &approvals(), Some(1), None)
+            .await
+            .expect("the stage works");
         let mut kills = 1;
         while cluster.ending() != RunOutcome::Completed {
-            assert!(kills < MAX_KILLS, "the run does not get on: {:?}", cluster.ending());
+            assert!(
+                kills < MAX_KILLS,
+                "the run does not get on: {:?}",
+                cluster.ending()
+            );
             fix(&cluster).await;
             // One append records the resume, one makes progress, and the next kills the worker.
             let journal = cluster.journal.reopen();
             journal.fail_after(2);
-            cluster.drive(Box::new(journal), None, None).await.expect("the stage works");
+            cluster
+                .drive(Box::new(journal), None, None)
+                .await
+                .expect("the stage works");
             kills += 1;
         }
         (kills, cluster.effects())

@@ -1,4 +1,5 @@
-//! The clean-up, in dependency order: resources are deleted before the cluster objects that reference them.
+//! The clean-up, in dependency order: resources are deleted before the cluster objects that
+//! reference them.
 
 use std::time::Duration;
 
@@ -37,29 +38,51 @@ pub(super) struct CleanUp<'a> {
 
 impl CleanUp<'_> {
     /// Deletes everything; returns the reason if the router is kept.
-    pub(super) async fn execute(&self, run: &mut MigrationRun<'_>, namespace: Option<String>) -> WorkflowResult<Option<String>> {
+    pub(super) async fn execute(
+        &self,
+        run: &mut MigrationRun<'_>,
+        namespace: Option<String>,
+    ) -> WorkflowResult<Option<String>> {
         self.services(run, namespace).await?;
         self.pods().await?;
         for net in &self.inventory.networks {
             self.network(net).await?;
         }
-        self.all(CloudKind::SecurityGroup, &self.inventory.groups).await?;
-        self.all(CloudKind::SubnetPool, &self.inventory.pools).await?;
+        self.all(CloudKind::SecurityGroup, &self.inventory.groups)
+            .await?;
+        self.all(CloudKind::SubnetPool, &self.inventory.pools)
+            .await?;
         // Delete the objects that reference the networks only after the networks.
-        let sweep = SweepKuryr { cloud: self.cloud.to_owned() };
-        let swept =
-            retry_or_ask(self.ctx, "sweep", |_| self.ctx.run(sweep.clone()).timeout(NETWORK_LIMIT).retry(WAIT_RETRIES)).await?;
+        let sweep = SweepKuryr {
+            cloud: self.cloud.to_owned(),
+        };
+        let swept = retry_or_ask(self.ctx, "sweep", |_| {
+            self.ctx
+                .run(sweep.clone())
+                .timeout(NETWORK_LIMIT)
+                .retry(WAIT_RETRIES)
+        })
+        .await?;
         self.strip(Finalized::Networks).await?;
         run.evidence.push(swept.evidence);
         self.router().await
     }
 
     /// Cleans up services, their load balancers, Kuryr's namespace and the service network.
-    async fn services(&self, run: &MigrationRun<'_>, namespace: Option<String>) -> WorkflowResult<()> {
-        self.ctx.status("deleting Kuryr's load balancers and service network");
+    async fn services(
+        &self,
+        run: &MigrationRun<'_>,
+        namespace: Option<String>,
+    ) -> WorkflowResult<()> {
+        self.ctx
+            .status("deleting Kuryr's load balancers and service network");
         self.strip(Finalized::Services).await?;
-        retry_or_ask(self.ctx, "gateway-service", |_| self.ctx.run(DeleteGatewayService {})).await?;
-        self.all(CloudKind::LoadBalancer, &self.inventory.balancers).await?;
+        retry_or_ask(self.ctx, "gateway-service", |_| {
+            self.ctx.run(DeleteGatewayService {})
+        })
+        .await?;
+        self.all(CloudKind::LoadBalancer, &self.inventory.balancers)
+            .await?;
         self.strip(Finalized::LoadBalancers).await?;
         run.delete_namespace(namespace).await?;
         match &self.inventory.services {
@@ -70,8 +93,14 @@ impl CleanUp<'_> {
 
     /// Removes Kuryr's state from pods and policies, and its ports from the nodes' trunks.
     async fn pods(&self) -> WorkflowResult<()> {
-        self.ctx.status("removing Kuryr's finalizers, and its ports from the nodes");
-        for kind in [Finalized::Pods, Finalized::Ports, Finalized::NetworkPolicies, Finalized::KuryrNetworkPolicies] {
+        self.ctx
+            .status("removing Kuryr's finalizers, and its ports from the nodes");
+        for kind in [
+            Finalized::Pods,
+            Finalized::Ports,
+            Finalized::NetworkPolicies,
+            Finalized::KuryrNetworkPolicies,
+        ] {
             self.strip(kind).await?;
         }
         for trunk in &self.inventory.trunks {
@@ -82,7 +111,12 @@ impl CleanUp<'_> {
                 name: trunk.name.clone(),
                 ports: trunk.ports.clone(),
             };
-            let run = |_| self.ctx.run(step.clone()).timeout(NETWORK_LIMIT).retry(WAIT_RETRIES);
+            let run = |_| {
+                self.ctx
+                    .run(step.clone())
+                    .timeout(NETWORK_LIMIT)
+                    .retry(WAIT_RETRIES)
+            };
             retry_or_ask(self.ctx, &format!("trunk-{}", trunk.id), run).await?;
         }
         Ok(())
@@ -91,7 +125,10 @@ impl CleanUp<'_> {
     /// Deletes a network's ports, then its router interface, then the network and its subnets.
     async fn network(&self, net: &KuryrNet) -> WorkflowResult<()> {
         let ctx = self.ctx;
-        ctx.status(format!("deleting network {} in cloud {}", net.name, self.cloud));
+        ctx.status(format!(
+            "deleting network {} in cloud {}",
+            net.name, self.cloud
+        ));
         let ports = DeletePorts {
             cloud: self.cloud.to_owned(),
             tag: self.inventory.tag(),
@@ -99,12 +136,24 @@ impl CleanUp<'_> {
             name: net.name.clone(),
             ports: net.ports.len(),
         };
-        retry_or_ask(ctx, &format!("ports-{}", net.id), |_| ctx.run(ports.clone()).timeout(NETWORK_LIMIT).retry(WAIT_RETRIES))
-            .await?;
+        retry_or_ask(ctx, &format!("ports-{}", net.id), |_| {
+            ctx.run(ports.clone())
+                .timeout(NETWORK_LIMIT)
+                .retry(WAIT_RETRIES)
+        })
+        .await?;
         if let Some(router) = &self.inventory.router {
             self.detach(net, &router.id).await?;
         }
-        self.delete(CloudKind::Network, &CloudObjectRef { id: net.id.clone(), name: net.name.clone() }).await.map(drop)
+        self.delete(
+            CloudKind::Network,
+            &CloudObjectRef {
+                id: net.id.clone(),
+                name: net.name.clone(),
+            },
+        )
+        .await
+        .map(drop)
     }
 
     async fn detach(&self, net: &KuryrNet, router: &str) -> WorkflowResult<()> {
@@ -116,7 +165,12 @@ impl CleanUp<'_> {
                 subnet: subnet.clone(),
                 network: net.id.clone(),
             };
-            let run = |_| self.ctx.run(step.clone()).timeout(NETWORK_LIMIT).retry(WAIT_RETRIES);
+            let run = |_| {
+                self.ctx
+                    .run(step.clone())
+                    .timeout(NETWORK_LIMIT)
+                    .retry(WAIT_RETRIES)
+            };
             retry_or_ask(self.ctx, &format!("subnet-{subnet}"), run).await?;
         }
         Ok(())
@@ -126,8 +180,15 @@ impl CleanUp<'_> {
     async fn router(&self) -> WorkflowResult<Option<String>> {
         match &self.inventory.router {
             Some(router) if router.stays.is_none() => {
-                let outcome =
-                    self.delete(CloudKind::Router, &CloudObjectRef { id: router.id.clone(), name: router.name.clone() }).await?;
+                let outcome = self
+                    .delete(
+                        CloudKind::Router,
+                        &CloudObjectRef {
+                            id: router.id.clone(),
+                            name: router.name.clone(),
+                        },
+                    )
+                    .await?;
                 Ok(outcome.kept.then_some(outcome.evidence))
             }
             Some(_) | None => Ok(router_stays(self.inventory)),
@@ -140,12 +201,20 @@ impl CleanUp<'_> {
             for object in few {
                 deletions.push(self.delete(kind, object));
             }
-            self.ctx.all(deletions).await.into_iter().collect::<WorkflowResult<Vec<_>>>()?;
+            self.ctx
+                .all(deletions)
+                .await
+                .into_iter()
+                .collect::<WorkflowResult<Vec<_>>>()?;
         }
         Ok(())
     }
 
-    async fn delete(&self, kind: CloudKind, object: &CloudObjectRef) -> WorkflowResult<CloudObjectGone> {
+    async fn delete(
+        &self,
+        kind: CloudKind,
+        object: &CloudObjectRef,
+    ) -> WorkflowResult<CloudObjectGone> {
         let step = DeleteCloudObject {
             cloud: self.cloud.to_owned(),
             tag: self.inventory.tag(),
@@ -153,12 +222,25 @@ impl CleanUp<'_> {
             id: object.id.clone(),
             name: object.name.clone(),
         };
-        let run = |_| self.ctx.run(step.clone()).approved(self.approval).timeout(BALANCER_LIMIT).retry(WAIT_RETRIES);
+        let run = |_| {
+            self.ctx
+                .run(step.clone())
+                .approved(self.approval)
+                .timeout(BALANCER_LIMIT)
+                .retry(WAIT_RETRIES)
+        };
         retry_or_ask(self.ctx, &format!("delete-{}", object.id), run).await
     }
 
     async fn strip(&self, of: Finalized) -> WorkflowResult<()> {
-        let run = |_| self.ctx.run(RemoveFinalizers { of }).timeout(FINALIZERS_LIMIT).retry(WAIT_RETRIES);
-        retry_or_ask(self.ctx, &format!("finalizers-{}", of.plural()), run).await.map(drop)
+        let run = |_| {
+            self.ctx
+                .run(RemoveFinalizers { of })
+                .timeout(FINALIZERS_LIMIT)
+                .retry(WAIT_RETRIES)
+        };
+        retry_or_ask(self.ctx, &format!("finalizers-{}", of.plural()), run)
+            .await
+            .map(drop)
     }
 }

@@ -1,4 +1,6 @@
-//! `kuryr-to-ovn`: migrates to OVN-Kubernetes the same way as from OpenShift SDN, then deletes Kuryr's cloud resources by previously recorded ids. Source: the vendor's "Migrating from the Kuryr network plugin"; docs/kuryr-to-ovn.md explains the deviations.
+//! `kuryr-to-ovn`: migrates to OVN-Kubernetes the same way as from OpenShift SDN, then deletes
+//! Kuryr's cloud resources by previously recorded ids. Source: the vendor's "Migrating from the
+//! Kuryr network plugin"; docs/kuryr-to-ovn.md explains the deviations.
 
 mod clean_up;
 pub(crate) mod report;
@@ -68,21 +70,42 @@ pub struct KuryrMigrated {
 pub(crate) const KURYR_TO_OVN: Declaration = Declaration {
     name: "kuryr-to-ovn",
     revision: 1,
-    summary: "migrate the network from Kuryr to OVN-Kubernetes, and delete Kuryr's objects in the cloud",
-    activities: &[crate::network_migration::ACTIVITIES, HEALTH_CHECK_ACTIVITIES, ACTIVITIES],
-    scope: RoleScope::Migration { from: NetworkPlugin::Kuryr, to: NetworkPlugin::OvnKubernetes },
+    summary: "migrate the network from Kuryr to OVN-Kubernetes, and delete Kuryr's objects in the \
+         cloud",
+    activities: &[
+        crate::network_migration::ACTIVITIES,
+        HEALTH_CHECK_ACTIVITIES,
+        ACTIVITIES,
+    ],
+    scope: RoleScope::Migration {
+        from: NetworkPlugin::Kuryr,
+        to: NetworkPlugin::OvnKubernetes,
+    },
     register: |declaration, registry| declaration.bind(registry, kuryr_to_ovn),
 };
 
 /// Migrates a cluster from Kuryr to OVN-Kubernetes.
-pub async fn kuryr_to_ovn(ctx: WorkflowContext, input: KuryrMigration) -> WorkflowResult<KuryrMigrated> {
+pub async fn kuryr_to_ovn(
+    ctx: WorkflowContext,
+    input: KuryrMigration,
+) -> WorkflowResult<KuryrMigrated> {
     let mut changes = TemporaryChanges::default();
-    let run = MigrationRun::new(&ctx, &input.migration, NetworkPlugin::Kuryr, NetworkPlugin::OvnKubernetes);
+    let run = MigrationRun::new(
+        &ctx,
+        &input.migration,
+        NetworkPlugin::Kuryr,
+        NetworkPlugin::OvnKubernetes,
+    );
     let mut run = run.on_cloud(&input.cloud);
     let done = execute(&ctx, &mut run, &input, &mut changes).await;
     let mut follow_up = Vec::new();
-    let migrated = run.end(changes, done.map(|lines| follow_up = lines)).await?;
-    Ok(KuryrMigrated { migrated, follow_up })
+    let migrated = run
+        .end(changes, done.map(|lines| follow_up = lines))
+        .await?;
+    Ok(KuryrMigrated {
+        migrated,
+        follow_up,
+    })
 }
 
 async fn execute(
@@ -92,7 +115,8 @@ async fn execute(
     changes: &mut TemporaryChanges,
 ) -> WorkflowResult<Vec<String>> {
     let cloud = &input.cloud;
-    // Capture before any change: the cluster objects that reference these resources are eventually deleted.
+    // Capture before any change: the cluster objects that reference these resources are eventually
+    // deleted.
     let (before, namespace) = if input.migration.adopt {
         let before = capture(ctx, cloud, "before").await?;
         match run.catch_up(changes).await? {
@@ -109,8 +133,18 @@ async fn execute(
     run.end_migration().await?;
     // Pods and services have changed since.
     let inventory = before.and(capture(ctx, cloud, "after").await?);
-    let approval = ctx.gate(Gate::new(CLEAN_UP_GATE, report::question(cloud, &inventory))).await?;
-    let clean_up = CleanUp { ctx, cloud, inventory: &inventory, approval: &approval };
+    let approval = ctx
+        .gate(Gate::new(
+            CLEAN_UP_GATE,
+            report::question(cloud, &inventory),
+        ))
+        .await?;
+    let clean_up = CleanUp {
+        ctx,
+        cloud,
+        inventory: &inventory,
+        approval: &approval,
+    };
     let router = clean_up.execute(run, namespace).await?;
     ctx.mark_reverted(UNFINISHED_KEY);
     let mut follow_up = Vec::new();
@@ -122,7 +156,11 @@ async fn execute(
     Ok(follow_up)
 }
 
-async fn remains(ctx: &WorkflowContext, cloud: &str, inventory: &KuryrInventory) -> WorkflowResult<KuryrRemains> {
+async fn remains(
+    ctx: &WorkflowContext,
+    cloud: &str,
+    inventory: &KuryrInventory,
+) -> WorkflowResult<KuryrRemains> {
     ctx.status("checking the addresses of services of type LoadBalancer");
     let report = ReportRemains {
         cloud: cloud.to_owned(),
@@ -130,15 +168,30 @@ async fn remains(ctx: &WorkflowContext, cloud: &str, inventory: &KuryrInventory)
         addresses: inventory.remains.addresses_before(),
         pod_ranges: inventory.pod_ranges.clone(),
     };
-    retry_or_ask(ctx, "remains", |_| ctx.run(report.clone()).timeout(CAPTURE_LIMIT).retry(WAIT_RETRIES)).await
+    retry_or_ask(ctx, "remains", |_| {
+        ctx.run(report.clone())
+            .timeout(CAPTURE_LIMIT)
+            .retry(WAIT_RETRIES)
+    })
+    .await
 }
 
 async fn capture(ctx: &WorkflowContext, cloud: &str, when: &str) -> WorkflowResult<KuryrInventory> {
     ctx.status(format!("listing what Kuryr has in cloud {cloud}"));
-    let capture = CaptureKuryr { cloud: cloud.to_owned() };
-    retry_or_ask(ctx, &format!("capture-{when}"), |_| ctx.run(capture.clone()).timeout(CAPTURE_LIMIT).retry(WAIT_RETRIES)).await
+    let capture = CaptureKuryr {
+        cloud: cloud.to_owned(),
+    };
+    retry_or_ask(ctx, &format!("capture-{when}"), |_| {
+        ctx.run(capture.clone())
+            .timeout(CAPTURE_LIMIT)
+            .retry(WAIT_RETRIES)
+    })
+    .await
 }
 
 fn unfinished_text(cloud: &str) -> String {
-    format!("what Kuryr created in cloud {cloud} is still there, but no longer needed. To continue deleting it: windlass resume")
+    format!(
+        "what Kuryr created in cloud {cloud} is still there, but no longer needed. To continue \
+         deleting it: windlass resume"
+    )
 }

@@ -1,4 +1,5 @@
-//! Adopts a manually started migration: detects completed steps, shows them for approval, and skips them.
+//! Adopts a manually started migration: detects completed steps, shows them for approval, and skips
+//! them.
 
 use windlass_activities::network::infer::{InferStep, Inferred, MigrationStep};
 use windlass_engine::{Gate, WorkflowError, WorkflowResult};
@@ -30,11 +31,21 @@ impl MigrationRun<'_> {
     }
 
     /// Continues from the current step until the cluster is healthy on the new plugin.
-    pub(crate) async fn catch_up(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<AdoptionOutcome> {
+    pub(crate) async fn catch_up(
+        &mut self,
+        changes: &mut TemporaryChanges,
+    ) -> WorkflowResult<AdoptionOutcome> {
         let found = self.confirm_step().await?;
-        self.evidence.extend(found.evidence.iter().map(|line| format!("found: {line}")));
-        let Some(step) = found.step.filter(|step| *step != MigrationStep::Done) else { return Ok(AdoptionOutcome::Done) };
-        let report = if step <= MigrationStep::Prepared { Some(self.check().await?) } else { None };
+        self.evidence
+            .extend(found.evidence.iter().map(|line| format!("found: {line}")));
+        let Some(step) = found.step.filter(|step| *step != MigrationStep::Done) else {
+            return Ok(AdoptionOutcome::Done);
+        };
+        let report = if step <= MigrationStep::Prepared {
+            Some(self.check().await?)
+        } else {
+            None
+        };
         if report.is_some() {
             self.ask_for_etcd_backup().await?;
         }
@@ -67,11 +78,16 @@ impl MigrationRun<'_> {
 
     /// Requests approval of the findings, repeating until they still hold afterwards.
     async fn confirm_step(&self) -> WorkflowResult<Inferred> {
-        let check = InferStep { from: self.from, to: self.to };
+        let check = InferStep {
+            from: self.from,
+            to: self.to,
+        };
         self.ctx.status("checking how far the migration has come");
         let mut found = refuse(self.ctx.run(check.clone()).await?)?;
         for _ in 0..MAX_CHECKS {
-            self.ctx.gate(Gate::new(ADOPT_GATE, question(&found))).await?;
+            self.ctx
+                .gate(Gate::new(ADOPT_GATE, question(&found)))
+                .await?;
             // Approval may take days, and the manual migration may have advanced.
             let now = refuse(self.ctx.run(check.clone()).await?)?;
             if found.covers(&now) {
@@ -79,8 +95,8 @@ impl MigrationRun<'_> {
             }
             found = now;
         }
-        let message =
-            "the migration kept changing while it was being approved; wait until no one else works on it, then adopt it again";
+        let message = "the migration kept changing while it was being approved; wait until no one \
+             else works on it, then adopt it again";
         Err(WorkflowError::Failed(message.to_owned()))
     }
 }
@@ -89,14 +105,17 @@ fn refuse(found: Inferred) -> WorkflowResult<Inferred> {
     if found.refusals.is_empty() {
         return Ok(found);
     }
-    Err(WorkflowError::Failed(format!("the migration can't be taken over: {}", found.refusals.join("; "))))
+    Err(WorkflowError::Failed(format!(
+        "the migration can't be taken over: {}",
+        found.refusals.join("; ")
+    )))
 }
 
 fn question(found: &Inferred) -> String {
     let list = |lines: &[String]| lines.join("\n- ");
     format!(
-        "Continue this migration from here?\nFound:\n- {}\nAlready done, not repeated:\n- {}\nNext:\n- {}\nRejecting ends the \
-         run; nothing was changed.",
+        "Continue this migration from here?\nFound:\n- {}\nAlready done, not repeated:\n- {}\n\
+         Next:\n- {}\nRejecting ends the run; nothing was changed.",
         list(&found.evidence),
         list(&found.done),
         list(&found.next)

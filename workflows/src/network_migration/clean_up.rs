@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use windlass_activities::network::operator::EndMigration;
-use windlass_activities::network::remove::{AwaitNamespaceGone, ClearPluginSettings, DeleteNamespace, NamespaceDeleted};
+use windlass_activities::network::remove::{
+    AwaitNamespaceGone, ClearPluginSettings, DeleteNamespace, NamespaceDeleted,
+};
 use windlass_engine::WorkflowResult;
 
 use super::{MigrationRun, UNFINISHED_KEY};
@@ -35,17 +37,31 @@ impl MigrationRun<'_> {
     pub(super) async fn clear_settings(&self) -> WorkflowResult<()> {
         let ctx = self.ctx;
         let clear = ClearPluginSettings { plugin: self.from };
-        retry_or_ask(ctx, "settings", |_| ctx.run(clear.clone())).await.map(drop)
+        retry_or_ask(ctx, "settings", |_| ctx.run(clear.clone()))
+            .await
+            .map(drop)
     }
 
     /// Deletes the old plugin's namespace, as observed at the start.
     pub(crate) async fn delete_namespace(&self, seen: Option<String>) -> WorkflowResult<()> {
-        let (ctx, Some(uid)) = (self.ctx, seen) else { return Ok(()) };
+        let (ctx, Some(uid)) = (self.ctx, seen) else {
+            return Ok(());
+        };
         let name = self.from.namespace().to_owned();
-        let delete = DeleteNamespace { name: name.clone(), uid: uid.clone() };
-        if retry_or_ask(ctx, "namespace", |_| ctx.run(delete.clone())).await? == NamespaceDeleted::Deleted {
+        let delete = DeleteNamespace {
+            name: name.clone(),
+            uid: uid.clone(),
+        };
+        if retry_or_ask(ctx, "namespace", |_| ctx.run(delete.clone())).await?
+            == NamespaceDeleted::Deleted
+        {
             let wait = AwaitNamespaceGone { name, uid };
-            retry_or_ask(ctx, "namespace-gone", |_| ctx.run(wait.clone()).timeout(NAMESPACE_LIMIT).retry(WAIT_RETRIES)).await?;
+            retry_or_ask(ctx, "namespace-gone", |_| {
+                ctx.run(wait.clone())
+                    .timeout(NAMESPACE_LIMIT)
+                    .retry(WAIT_RETRIES)
+            })
+            .await?;
         }
         Ok(())
     }

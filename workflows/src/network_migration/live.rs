@@ -1,7 +1,10 @@
-//! The limited live migration, in either direction: the network operator drives it, and the run follows its phases.
+//! The limited live migration, in either direction: the network operator drives it, and the run
+//! follows its phases.
 
 use windlass_activities::network::check::MigrationReport;
-use windlass_activities::network::live::{AwaitLivePhase, EndLiveMigration, LivePhase, StartLiveMigration};
+use windlass_activities::network::live::{
+    AwaitLivePhase, EndLiveMigration, LivePhase, StartLiveMigration,
+};
 use windlass_activities::network::operator::ConfigurePlugin;
 use windlass_engine::{Gate, WorkflowError, WorkflowResult};
 
@@ -13,8 +16,12 @@ use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
 use crate::temporary_changes::TemporaryChanges;
 
-pub(super) const ACTIVITIES: &[Activities] =
-    &[Activities::Conditional(cards![AwaitLivePhase, ConfigurePlugin, EndLiveMigration, StartLiveMigration])];
+pub(super) const ACTIVITIES: &[Activities] = &[Activities::Conditional(cards![
+    AwaitLivePhase,
+    ConfigurePlugin,
+    EndLiveMigration,
+    StartLiveMigration
+])];
 
 /// The gate before the network operator takes over.
 const START_GATE: &str = "start-live-migration";
@@ -22,18 +29,44 @@ const START_GATE: &str = "start-live-migration";
 impl MigrationRun<'_> {
     pub(super) async fn go_live(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
         let ctx = self.ctx;
-        let (report, copy) = if self.input.adopt { self.adopt_live(changes).await? } else { self.start_live(changes).await? };
-        let largest = report.pools.iter().map(|pool| pool.nodes).max().unwrap_or_default();
+        let (report, copy) = if self.input.adopt {
+            self.adopt_live(changes).await?
+        } else {
+            self.start_live(changes).await?
+        };
+        let largest = report
+            .pools
+            .iter()
+            .map(|pool| pool.nodes)
+            .max()
+            .unwrap_or_default();
         for phase in LivePhase::ALL {
-            ctx.status(format!("live migration to {}: phase {} of {}", self.to, phase.number(), LivePhase::ALL.len()));
-            let wait = AwaitLivePhase { from: self.from, to: self.to, phase };
+            ctx.status(format!(
+                "live migration to {}: phase {} of {}",
+                self.to,
+                phase.number(),
+                LivePhase::ALL.len()
+            ));
+            let wait = AwaitLivePhase {
+                from: self.from,
+                to: self.to,
+                phase,
+            };
             // The other phases restart the plugins' pods, a tenth of the nodes at a time.
-            let limit = if phase.reboots() { rollout_limit(largest) } else { OPERATOR_LIMIT * 3 };
+            let limit = if phase.reboots() {
+                rollout_limit(largest)
+            } else {
+                OPERATOR_LIMIT * 3
+            };
             let name = format!("phase-{}", phase.number());
-            retry_or_ask(ctx, &name, |_| ctx.run(wait.clone()).timeout(limit).retry(WAIT_RETRIES)).await?;
+            retry_or_ask(ctx, &name, |_| {
+                ctx.run(wait.clone()).timeout(limit).retry(WAIT_RETRIES)
+            })
+            .await?;
         }
         self.outage = OutageState::None;
-        self.evidence.push("the network operator has finished the live migration".to_owned());
+        self.evidence
+            .push("the network operator has finished the live migration".to_owned());
         self.arrived().await?;
         changes.resume_health_checks(ctx).await?;
         self.compare_egress(&report, &copy).await?;
@@ -46,13 +79,18 @@ impl MigrationRun<'_> {
     }
 
     /// Returns the pre-migration report and the backup location.
-    async fn start_live(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<(MigrationReport, String)> {
+    async fn start_live(
+        &mut self,
+        changes: &mut TemporaryChanges,
+    ) -> WorkflowResult<(MigrationReport, String)> {
         let ctx = self.ctx;
         let report = self.preflight().await?;
         self.ask_for_etcd_backup().await?;
         self.end_leftover(&report, changes).await?;
         self.delete_host_policies(&report).await?;
-        let approval = ctx.gate(Gate::new(START_GATE, self.live_question())).await?;
+        let approval = ctx
+            .gate(Gate::new(START_GATE, self.live_question()))
+            .await?;
         self.first_window().await?;
         // Days may have passed, and the operator deletes the old plugin's objects without asking.
         let report = self.check().await?;
@@ -60,10 +98,20 @@ impl MigrationRun<'_> {
         changes.pause_health_checks_for_reboot(ctx).await?;
         ctx.status(format!("starting the live migration to {}", self.to));
         if !self.input.settings.is_default() {
-            ctx.run(ConfigurePlugin { plugin: self.to, settings: self.input.settings.clone() }).await?;
+            ctx.run(ConfigurePlugin {
+                plugin: self.to,
+                settings: self.input.settings.clone(),
+            })
+            .await?;
         }
         self.record_unfinished()?;
-        let started = ctx.run(StartLiveMigration { from: self.from, to: self.to }).approved(&approval).await;
+        let started = ctx
+            .run(StartLiveMigration {
+                from: self.from,
+                to: self.to,
+            })
+            .approved(&approval)
+            .await;
         // A request cancelled in flight may still have been applied.
         if matches!(started, Err(WorkflowError::Activity { .. })) {
             ctx.mark_reverted(UNFINISHED_KEY);
@@ -73,12 +121,16 @@ impl MigrationRun<'_> {
         started.map(|_| (report, copy))
     }
 
-    async fn adopt_live(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<(MigrationReport, String)> {
+    async fn adopt_live(
+        &mut self,
+        changes: &mut TemporaryChanges,
+    ) -> WorkflowResult<(MigrationReport, String)> {
         let report = self.check().await?;
         let copy = self.back_up(Some(&report)).await?;
         let question = format!(
-            "Follow the live migration to {} from here?\nThe network operator continues either way. The run pauses the health checks \
-             until it has finished, then removes the settings of {} and namespace {}. Rejecting ends the run; nothing was changed.",
+            "Follow the live migration to {} from here?\nThe network operator continues either \
+             way. The run pauses the health checks until it has finished, then removes the \
+             settings of {} and namespace {}. Rejecting ends the run; nothing was changed.",
             self.to,
             self.from,
             self.from.namespace()
@@ -92,12 +144,15 @@ impl MigrationRun<'_> {
 
     fn live_question(&self) -> String {
         let when = match &self.input.windows {
-            Some(_) => " It starts in the next maintenance window, and does not stop when that closes.",
+            Some(_) => {
+                " It starts in the next maintenance window, and does not stop when that closes."
+            }
             None => "",
         };
         format!(
-            "Start the live migration from {} to {}?\nEach of the {} nodes drains and reboots twice; pods keep their network, but egress \
-             IPs and multicast don't work until the end.{when}\nIt can't be stopped, and can be rolled back only after it has finished. \
+            "Start the live migration from {} to {}?\nEach of the {} nodes drains and reboots \
+             twice; pods keep their network, but egress IPs and multicast don't work until the \
+             end.{when}\nIt can't be stopped, and can be rolled back only after it has finished. \
              Rejecting ends the run.",
             self.from, self.to, self.nodes
         )

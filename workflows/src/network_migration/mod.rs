@@ -1,4 +1,5 @@
-//! `sdn-to-ovn` and `ovn-to-sdn`: switch a cluster's network plugin, offline or live. Source: the vendor's procedures; docs/sdn-to-ovn.md explains the deviations.
+//! `sdn-to-ovn` and `ovn-to-sdn`: switch a cluster's network plugin, offline or live. Source: the
+//! vendor's procedures; docs/sdn-to-ovn.md explains the deviations.
 
 mod adopt;
 mod checks;
@@ -18,13 +19,18 @@ use windlass_activities::network::backup::BackUpNetwork;
 use windlass_activities::network::check::{CheckMigration, MigrationReport};
 use windlass_activities::network::egress::AwaitEgress;
 use windlass_activities::network::infer::InferStep;
-use windlass_activities::network::operator::{AwaitNetworkOperator, EndMigration, PrepareMigration};
+use windlass_activities::network::operator::{
+    AwaitNetworkOperator, EndMigration, PrepareMigration,
+};
 use windlass_activities::network::policies::{BackUpHostPolicies, DeleteHostPolicy};
 use windlass_activities::network::prepared::CheckPrepared;
 use windlass_activities::network::reboot::{
-    ArmReboot, AwaitReboots, Boot, CheckLogins, CheckServers, ReadBoots, ReadServers, RebootMethod, RebootServer,
+    ArmReboot, AwaitReboots, Boot, CheckLogins, CheckServers, ReadBoots, ReadServers, RebootMethod,
+    RebootServer,
 };
-use windlass_activities::network::remove::{AwaitNamespaceGone, ClearPluginSettings, DeleteNamespace};
+use windlass_activities::network::remove::{
+    AwaitNamespaceGone, ClearPluginSettings, DeleteNamespace,
+};
 use windlass_activities::network::settings::{ClusterRange, Features, OvnSettings};
 use windlass_activities::network::stranded::AwaitPods;
 use windlass_activities::network::switch::{AwaitMultus, SwitchPlugin};
@@ -124,27 +130,56 @@ pub(crate) const SDN_TO_OVN: Declaration = Declaration {
     revision: 1,
     summary: "migrate the network from OpenShift SDN to OVN-Kubernetes, rebooting all nodes at once",
     activities: &[ACTIVITIES, HEALTH_CHECK_ACTIVITIES, live::ACTIVITIES],
-    scope: RoleScope::Migration { from: NetworkPlugin::OpenShiftSdn, to: NetworkPlugin::OvnKubernetes },
+    scope: RoleScope::Migration {
+        from: NetworkPlugin::OpenShiftSdn,
+        to: NetworkPlugin::OvnKubernetes,
+    },
     register: |declaration, registry| declaration.bind(registry, sdn_to_ovn),
 };
 
 /// Migrates a cluster from OpenShift SDN to OVN-Kubernetes.
-pub async fn sdn_to_ovn(ctx: WorkflowContext, input: NetworkMigration) -> WorkflowResult<NetworkMigrated> {
-    migrate(ctx, input, NetworkPlugin::OpenShiftSdn, NetworkPlugin::OvnKubernetes).await
+pub async fn sdn_to_ovn(
+    ctx: WorkflowContext,
+    input: NetworkMigration,
+) -> WorkflowResult<NetworkMigrated> {
+    migrate(
+        ctx,
+        input,
+        NetworkPlugin::OpenShiftSdn,
+        NetworkPlugin::OvnKubernetes,
+    )
+    .await
 }
 
 pub(crate) const OVN_TO_SDN: Declaration = Declaration {
     name: "ovn-to-sdn",
     revision: 1,
     summary: "migrate the network back from OVN-Kubernetes to OpenShift SDN",
-    activities: &[ACTIVITIES, HEALTH_CHECK_ACTIVITIES, live::ACTIVITIES, rollback::ACTIVITIES],
-    scope: RoleScope::Migration { from: NetworkPlugin::OvnKubernetes, to: NetworkPlugin::OpenShiftSdn },
+    activities: &[
+        ACTIVITIES,
+        HEALTH_CHECK_ACTIVITIES,
+        live::ACTIVITIES,
+        rollback::ACTIVITIES,
+    ],
+    scope: RoleScope::Migration {
+        from: NetworkPlugin::OvnKubernetes,
+        to: NetworkPlugin::OpenShiftSdn,
+    },
     register: |declaration, registry| declaration.bind(registry, ovn_to_sdn),
 };
 
 /// Migrates a cluster from OVN-Kubernetes back to OpenShift SDN.
-pub async fn ovn_to_sdn(ctx: WorkflowContext, input: NetworkMigration) -> WorkflowResult<NetworkMigrated> {
-    migrate(ctx, input, NetworkPlugin::OvnKubernetes, NetworkPlugin::OpenShiftSdn).await
+pub async fn ovn_to_sdn(
+    ctx: WorkflowContext,
+    input: NetworkMigration,
+) -> WorkflowResult<NetworkMigrated> {
+    migrate(
+        ctx,
+        input,
+        NetworkPlugin::OvnKubernetes,
+        NetworkPlugin::OpenShiftSdn,
+    )
+    .await
 }
 
 /// On any outcome, resumes paused health checks unless reboots are pending.
@@ -195,17 +230,35 @@ enum OutageState {
 }
 
 impl<'a> MigrationRun<'a> {
-    pub(crate) fn new(ctx: &'a WorkflowContext, input: &'a NetworkMigration, from: NetworkPlugin, to: NetworkPlugin) -> Self {
+    pub(crate) fn new(
+        ctx: &'a WorkflowContext,
+        input: &'a NetworkMigration,
+        from: NetworkPlugin,
+        to: NetworkPlugin,
+    ) -> Self {
         let cloud = match &input.reboot_by {
             RebootMethod::OpenStack { cloud } => Some(cloud.clone()),
             RebootMethod::Daemon | RebootMethod::Ssh { .. } => None,
         };
-        Self { ctx, input, from, to, cloud, evidence: Vec::new(), nodes: 0, outage: OutageState::None, is_open: false }
+        Self {
+            ctx,
+            input,
+            from,
+            to,
+            cloud,
+            evidence: Vec::new(),
+            nodes: 0,
+            outage: OutageState::None,
+            is_open: false,
+        }
     }
 
     /// Sets the cloud, unless one is already set for reboots.
     pub(crate) fn on_cloud(self, cloud: &str) -> Self {
-        Self { cloud: self.cloud.or_else(|| Some(cloud.to_owned())), ..self }
+        Self {
+            cloud: self.cloud.or_else(|| Some(cloud.to_owned())),
+            ..self
+        }
     }
 
     async fn execute(&mut self, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
@@ -215,7 +268,11 @@ impl<'a> MigrationRun<'a> {
     }
 
     /// Runs from the first backup until the cluster is healthy on the new plugin.
-    pub(crate) async fn cut_over(&mut self, report: &MigrationReport, changes: &mut TemporaryChanges) -> WorkflowResult<()> {
+    pub(crate) async fn cut_over(
+        &mut self,
+        report: &MigrationReport,
+        changes: &mut TemporaryChanges,
+    ) -> WorkflowResult<()> {
         self.ask_for_etcd_backup().await?;
         let copy = self.back_up(Some(report)).await?;
         self.end_leftover(report, changes).await?;
@@ -240,7 +297,11 @@ impl<'a> MigrationRun<'a> {
         if done.is_err() {
             self.end_outage(&mut changes).await;
         }
-        let migrated = NetworkMigrated { from: self.from, to: self.to, evidence: self.evidence };
+        let migrated = NetworkMigrated {
+            from: self.from,
+            to: self.to,
+            evidence: self.evidence,
+        };
         changes.end(self.ctx, done.map(|()| migrated)).await
     }
 }

@@ -20,20 +20,28 @@ const AGAIN_GATE: &str = "reboot-again";
 impl MigrationRun<'_> {
     /// After approval, reboots nodes whose pods don't start.
     pub(super) async fn reboot_stranded(&mut self) -> WorkflowResult<()> {
-        let check = || self.ctx.run(AwaitPods { minutes: PODS_MINUTES }).timeout(PODS_LIMIT).retry(THROUGH_OUTAGE);
+        let check = || {
+            self.ctx
+                .run(AwaitPods {
+                    minutes: PODS_MINUTES,
+                })
+                .timeout(PODS_LIMIT)
+                .retry(THROUGH_OUTAGE)
+        };
         let seen = retry_or_ask(self.ctx, "pods", |_| check()).await?;
         if seen.stranded.is_empty() {
             return Ok(());
         }
         let question = format!(
-            "Reboot these nodes once more?\nPods there have not started for {PODS_MINUTES} minutes; the vendor recommends another reboot. \
-             Reject to continue without it.\n- {}",
+            "Reboot these nodes once more?\nPods there have not started for {PODS_MINUTES} \
+             minutes; the vendor recommends another reboot. Reject to continue without it.\n- {}",
             seen.evidence.replace("; ", "\n- ")
         );
         match self.ctx.gate(Gate::new(AGAIN_GATE, question)).await {
             Ok(_) => {}
             Err(WorkflowError::Rejected { .. }) => {
-                self.evidence.push(format!("not rebooted a second time: {}", seen.evidence));
+                self.evidence
+                    .push(format!("not rebooted a second time: {}", seen.evidence));
                 return Ok(());
             }
             Err(cancelled) => return Err(cancelled),

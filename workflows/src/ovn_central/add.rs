@@ -30,8 +30,15 @@ pub(crate) const OVN_CENTRAL_ADD: Declaration = Declaration {
 };
 
 /// Adds a member.
-pub async fn ovn_central_add(ctx: WorkflowContext, input: OvnCentralAdd) -> WorkflowResult<CentralChanged> {
-    let check = CheckCentral { remove: None, add: Some(input.node.clone()), add_first: false };
+pub async fn ovn_central_add(
+    ctx: WorkflowContext,
+    input: OvnCentralAdd,
+) -> WorkflowResult<CentralChanged> {
+    let check = CheckCentral {
+        remove: None,
+        add: Some(input.node.clone()),
+        add_first: false,
+    };
     let report = preflight(&ctx, &input.terms, check.clone()).await?;
     let mut change = MembershipChange::begin(&ctx, &input.terms, &report).await?;
     let outcome = add(&mut change, &input.node, &report, check).await;
@@ -46,7 +53,9 @@ async fn add(
 ) -> WorkflowResult<CentralChanged> {
     let address = joining(report.joining)?;
     let stale = change.clear(node, address).await?;
-    change.ready(check, &format!("add {node} to ovn-central"), report.nodes).await?;
+    change
+        .ready(check, &format!("add {node} to ovn-central"), report.nodes)
+        .await?;
     change.move_stale_aside(stale, node, address).await?;
     change.add_member(node, address).await?;
     change.finish(report.central.node_ips.clone()).await
@@ -58,9 +67,11 @@ pub(super) fn joining(found: Option<IpAddr>) -> WorkflowResult<IpAddr> {
 }
 
 impl MembershipChange<'_> {
-    /// Checks the joining node's disk for stale database files, before any change. Returns whether there are files to move once the window opens.
+    /// Checks the joining node's disk for stale database files, before any change. Returns whether
+    /// there are files to move once the window opens.
     pub(super) async fn clear(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<bool> {
-        self.ctx.status(format!("checking the disk of {node} for old databases"));
+        self.ctx
+            .status(format!("checking the disk of {node} for old databases"));
         self.reach_disks()?;
         let check = LookAtDirectory {
             node: node.clone(),
@@ -69,7 +80,10 @@ impl MembershipChange<'_> {
             namespace: self.namespace(),
             directory: self.directory(),
         };
-        let found = retry_or_ask(self.ctx, &format!("look-{node}"), |_| self.ctx.run(check.clone()).timeout(DISK_LIMIT)).await?;
+        let found = retry_or_ask(self.ctx, &format!("look-{node}"), |_| {
+            self.ctx.run(check.clone()).timeout(DISK_LIMIT)
+        })
+        .await?;
         if found.stale.is_empty() {
             return Ok(false);
         }
@@ -77,29 +91,52 @@ impl MembershipChange<'_> {
             if self.terms.windows.is_some() && self.ctx.patched("window-before-first-change") {
                 return Ok(true);
             }
-            return self.move_directory_aside(node, address).await.map(|()| false);
+            return self
+                .move_directory_aside(node, address)
+                .await
+                .map(|()| false);
         }
         let directory = self.directory().unwrap_or_default();
-        let owner = if found.belongs_to.is_empty() { String::new() } else { format!(" (of {})", found.belongs_to.join(", ")) };
+        let owner = if found.belongs_to.is_empty() {
+            String::new()
+        } else {
+            format!(" (of {})", found.belongs_to.join(", "))
+        };
         Err(WorkflowError::Failed(format!(
-            "{node} has databases of an earlier membership in {directory}: {}{owner}. A member that starts with them can't join. \
-             Plan again with --move-stale to have them moved aside, or move them by hand. Nothing was changed",
+            "{node} has databases of an earlier membership in {directory}: {}{owner}. A member \
+             that starts with them can't join. Plan again with --move-stale to have them moved \
+             aside, or move them by hand. Nothing was changed",
             found.stale.join(", "),
         )))
     }
 
     /// Moves the files that were found before the window.
-    pub(super) async fn move_stale_aside(&mut self, stale: bool, node: &NodeName, address: IpAddr) -> WorkflowResult<()> {
-        if stale { self.move_directory_aside(node, address).await } else { Ok(()) }
+    pub(super) async fn move_stale_aside(
+        &mut self,
+        stale: bool,
+        node: &NodeName,
+        address: IpAddr,
+    ) -> WorkflowResult<()> {
+        if stale {
+            self.move_directory_aside(node, address).await
+        } else {
+            Ok(())
+        }
     }
 
-    /// Adds the node to the Deployment, whose pod joins both databases, then to the clients' addresses.
-    pub(super) async fn add_member(&mut self, node: &NodeName, address: IpAddr) -> WorkflowResult<()> {
+    /// Adds the node to the Deployment, whose pod joins both databases, then to the clients'
+    /// addresses.
+    pub(super) async fn add_member(
+        &mut self,
+        node: &NodeName,
+        address: IpAddr,
+    ) -> WorkflowResult<()> {
         self.ctx.status(format!("adding {node} to ovn-central"));
         let before = self.node_ips.clone();
         self.prepare_switch(&before).await?;
         self.label(node, true).await?;
-        // Append the new address: a pod whose address is first bootstraps its own cluster if it finds no leader.
+        // Append the new address: a pod whose address is first bootstraps its own cluster if it
+        // finds no leader.
         let members = before.iter().copied().chain([address]).collect();
         self.set_members(&format!("with-{node}"), members).await?;
         self.update_clients(&format!("with-{node}")).await

@@ -24,7 +24,10 @@ impl MembershipChange<'_> {
     /// Sets the current member addresses on every client workload.
     pub(super) async fn update_clients(&mut self, name: &str) -> WorkflowResult<()> {
         for client in self.clients.clone() {
-            self.ctx.status(format!("updating the database addresses of {}", client.name));
+            self.ctx.status(format!(
+                "updating the database addresses of {}",
+                client.name
+            ));
             self.update_client(name, &client).await?;
         }
         for client in &mut self.clients {
@@ -36,20 +39,47 @@ impl MembershipChange<'_> {
     async fn update_client(&self, name: &str, client: &OvnClient) -> WorkflowResult<()> {
         let ctx = self.ctx;
         let addresses = self.node_ips.clone();
-        let set = SetDatabaseAddresses { client: client.clone(), addresses: addresses.clone() };
-        retry_or_ask(ctx, &format!("tell-{}-{name}", client.name), |_| ctx.run(set.clone())).await?;
-        let wait = AwaitClient { client: client.clone(), addresses: addresses.clone() };
-        let step = |_| ctx.run(wait.clone()).timeout(CLIENT_LIMIT).retry(WAIT_RETRIES);
+        let set = SetDatabaseAddresses {
+            client: client.clone(),
+            addresses: addresses.clone(),
+        };
+        retry_or_ask(ctx, &format!("tell-{}-{name}", client.name), |_| {
+            ctx.run(set.clone())
+        })
+        .await?;
+        let wait = AwaitClient {
+            client: client.clone(),
+            addresses: addresses.clone(),
+        };
+        let step = |_| {
+            ctx.run(wait.clone())
+                .timeout(CLIENT_LIMIT)
+                .retry(WAIT_RETRIES)
+        };
         let rolled = retry_or_ask(ctx, &format!("await-{}-{name}", client.name), step).await?;
         if !client.on_delete && !rolled.held_up {
             return Ok(());
         }
-        // Older versions don't restart their pods, and a dead node stalls newer ones. Go node by node, because a restart interrupts that node's traffic.
-        let stale = ctx.run(ListStalePods { client: client.clone(), addresses }).await?;
+        // Older versions don't restart their pods, and a dead node stalls newer ones. Go node by
+        // node, because a restart interrupts that node's traffic.
+        let stale = ctx
+            .run(ListStalePods {
+                client: client.clone(),
+                addresses,
+            })
+            .await?;
         for pod in stale {
-            let restart = RestartOvsPod { client: client.clone(), pod: pod.clone() };
+            let restart = RestartOvsPod {
+                client: client.clone(),
+                pod: pod.clone(),
+            };
             let step = |_| ctx.run(restart.clone()).timeout(POD_LIMIT);
-            retry_or_ask(ctx, &format!("restart-{}-{}-{name}", client.name, pod.node), step).await?;
+            retry_or_ask(
+                ctx,
+                &format!("restart-{}-{}-{name}", client.name, pod.node),
+                step,
+            )
+            .await?;
         }
         Ok(())
     }
@@ -63,13 +93,18 @@ pub(super) async fn listed(
 ) -> WorkflowResult<Vec<OvnClient>> {
     let sorted = |addresses: &[IpAddr]| addresses.iter().copied().collect::<BTreeSet<_>>();
     let clients = ctx.run(ListClients { namespace }).await?;
-    let other = clients.iter().filter(|client| sorted(&client.addresses) != sorted(node_ips));
-    let other: Vec<String> = other.map(|client| format!("{} {}", client.name, list(&client.addresses))).collect();
+    let other = clients
+        .iter()
+        .filter(|client| sorted(&client.addresses) != sorted(node_ips));
+    let other: Vec<String> = other
+        .map(|client| format!("{} {}", client.name, list(&client.addresses)))
+        .collect();
     if other.is_empty() {
         return Ok(clients);
     }
     Err(WorkflowError::Failed(format!(
-        "OVN_DB_IPS and NODE_IPS differ: ovn-central {}, {}. Make them the same, then plan again. Nothing was changed",
+        "OVN_DB_IPS and NODE_IPS differ: ovn-central {}, {}. Make them the same, then plan again. \
+         Nothing was changed",
         list(node_ips),
         other.join(", "),
     )))

@@ -1,4 +1,5 @@
-//! `ovn-central-replace`: one member leaves and another node joins, in the vendor's order or the other way round.
+//! `ovn-central-replace`: one member leaves and another node joins, in the vendor's order or the
+//! other way round.
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::ovn::check::{CentralReport, CheckCentral};
@@ -16,7 +17,8 @@ pub struct OvnCentralReplace {
     pub node: NodeName,
     /// The joining node. If it is the leaving node, it rejoins with empty databases.
     pub with: NodeName,
-    /// Whether the new member joins first. This departs from the vendor's order, and never drops below three members.
+    /// Whether the new member joins first. This departs from the vendor's order, and never drops
+    /// below three members.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub add_first: bool,
     #[serde(default, skip_serializing_if = "CentralTerms::is_default")]
@@ -33,11 +35,21 @@ pub(crate) const OVN_CENTRAL_REPLACE: Declaration = Declaration {
 };
 
 /// Replaces a member.
-pub async fn ovn_central_replace(ctx: WorkflowContext, input: OvnCentralReplace) -> WorkflowResult<CentralChanged> {
+pub async fn ovn_central_replace(
+    ctx: WorkflowContext,
+    input: OvnCentralReplace,
+) -> WorkflowResult<CentralChanged> {
     if input.is_same() && input.add_first {
-        return Err(WorkflowError::Failed(format!("{} can't join before it leaves; plan again without --add-first", input.node)));
+        return Err(WorkflowError::Failed(format!(
+            "{} can't join before it leaves; plan again without --add-first",
+            input.node
+        )));
     }
-    let check = CheckCentral { remove: Some(input.node.clone()), add: Some(input.with.clone()), add_first: input.add_first };
+    let check = CheckCentral {
+        remove: Some(input.node.clone()),
+        add: Some(input.with.clone()),
+        add_first: input.add_first,
+    };
     let report = preflight(&ctx, &input.terms, check.clone()).await?;
     let mut change = MembershipChange::begin(&ctx, &input.terms, &report).await?;
     let outcome = replace(&mut change, &input, &report, check).await;
@@ -54,7 +66,13 @@ async fn replace(
     let address = joining(report.joining)?;
     let stale = !input.is_same() && change.clear(&input.with, address).await?;
     change.approve_removal(old).await?;
-    change.ready(check, &format!("replace {} with {} in ovn-central", input.node, input.with), report.nodes).await?;
+    change
+        .ready(
+            check,
+            &format!("replace {} with {} in ovn-central", input.node, input.with),
+            report.nodes,
+        )
+        .await?;
     change.move_stale_aside(stale, &input.with, address).await?;
     if input.add_first {
         change.add_member(&input.with, address).await?;

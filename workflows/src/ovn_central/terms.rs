@@ -9,14 +9,16 @@ use windlass_activities::ovn::{Database, Installation, list};
 use windlass_activities::windows::Calendar;
 use windlass_cluster::hosts::HostAccess;
 
-/// The options of a change. An absent option keeps the behavior from before it existed, so old runs replay.
+/// The options of a change. An absent option keeps the behavior from before it existed, so old runs
+/// replay.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct CentralTerms {
     /// How node disks are accessed. Defaults to a short-lived pod with ovn-central's image.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access: Option<HostAccess>,
-    /// Whether to move aside database files on the joining node. Otherwise they stop the run before any change.
+    /// Whether to move aside database files on the joining node. Otherwise they stop the run before
+    /// any change.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub move_stale: bool,
     /// When members may be changed; at any time if absent.
@@ -66,7 +68,12 @@ impl Pins {
             image: central.image.clone(),
             node_ips: central.node_ips.clone(),
             databases: databases.collect(),
-            leaving: report.leaving.iter().flat_map(|leaving| &leaving.servers).map(|server| server.short.clone()).collect(),
+            leaving: report
+                .leaving
+                .iter()
+                .flat_map(|leaving| &leaving.servers)
+                .map(|server| server.short.clone())
+                .collect(),
             joining: report.joining,
             installation: report.installation.clone(),
         }
@@ -80,24 +87,40 @@ impl Pins {
                 lines.push(format!("{what}: planned {before}, now {now}"));
             }
         };
-        let joining = |pins: &Self| pins.joining.map_or_else(|| "none".to_owned(), |address| address.to_string());
+        let joining = |pins: &Self| {
+            pins.joining
+                .map_or_else(|| "none".to_owned(), |address| address.to_string())
+        };
         differs("the image", self.image.clone(), now.image.clone());
         differs("NODE_IPS", list(&self.node_ips), list(&now.node_ips));
-        differs("the servers that leave", self.leaving.join(", "), now.leaving.join(", "));
+        differs(
+            "the servers that leave",
+            self.leaving.join(", "),
+            now.leaving.join(", "),
+        );
         differs("the address that joins", joining(self), joining(now));
         if let (Some(planned), Some(found)) = (&self.installation, &now.installation) {
             differs("the installation", planned.to_string(), found.to_string());
         }
         for database in Database::BOTH {
-            differs(&format!("the {database} database"), self.describe(database), now.describe(database));
+            differs(
+                &format!("the {database} database"),
+                self.describe(database),
+                now.describe(database),
+            );
         }
         lines
     }
 
     fn describe(&self, database: Database) -> String {
         let found = self.databases.iter().find(|(known, ..)| *known == database);
-        let Some((_, cluster, voters)) = found else { return "absent".to_owned() };
-        let cluster = cluster.map_or_else(|| "no cluster".to_owned(), |cluster| format!("cluster {cluster}"));
+        let Some((_, cluster, voters)) = found else {
+            return "absent".to_owned();
+        };
+        let cluster = cluster.map_or_else(
+            || "no cluster".to_owned(),
+            |cluster| format!("cluster {cluster}"),
+        );
         format!("{cluster} of {}", list(voters))
     }
 }

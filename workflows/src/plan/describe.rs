@@ -21,34 +21,78 @@ use crate::local::LocalUse;
 /// Builds a plan. Pure.
 pub fn plan(sources: &PlanSources<'_>) -> Plan {
     let preflight = sources.draft.preflight.as_ref();
-    let mut blockers: Vec<String> = preflight.iter().flat_map(|report| report.blockers()).map(ToString::to_string).collect();
-    let mut warnings: Vec<String> = preflight.iter().flat_map(|report| report.warnings()).map(ToString::to_string).collect();
+    let mut blockers: Vec<String> = preflight
+        .iter()
+        .flat_map(|report| report.blockers())
+        .map(ToString::to_string)
+        .collect();
+    let mut warnings: Vec<String> = preflight
+        .iter()
+        .flat_map(|report| report.warnings())
+        .map(ToString::to_string)
+        .collect();
     if let Some(central) = &sources.draft.central {
         blockers.extend(central.blockers.iter().cloned());
         warnings.extend(central.warnings.iter().cloned());
-        warnings.extend(central.upgrade_advice().filter(|_| central.blockers.is_empty()).map(|it| format!("afterwards {it}")));
+        warnings.extend(
+            central
+                .upgrade_advice()
+                .filter(|_| central.blockers.is_empty())
+                .map(|it| format!("afterwards {it}")),
+        );
     }
     if let Some(migration) = &sources.draft.migration {
         blockers.extend(migration.blockers.iter().cloned());
         warnings.extend(migration.warnings.iter().cloned());
     }
-    blockers.extend(sources.draft.adoption.iter().flat_map(|adoption| adoption.refusals.iter().cloned()));
-    warnings.extend(sources.draft.kuryr.iter().flat_map(crate::kuryr_to_ovn::report::warnings));
+    blockers.extend(
+        sources
+            .draft
+            .adoption
+            .iter()
+            .flat_map(|adoption| adoption.refusals.iter().cloned()),
+    );
+    warnings.extend(
+        sources
+            .draft
+            .kuryr
+            .iter()
+            .flat_map(crate::kuryr_to_ovn::report::warnings),
+    );
     warnings.extend(sources.notes.iter().cloned());
-    warnings.extend(from_results::<ResolvePath, _>(sources, |path: UpdatePath| path.notes));
-    warnings.extend(from_results::<ResolveTarget, _>(sources, |target: UpdateTarget| target.notes));
+    warnings.extend(from_results::<ResolvePath, _>(
+        sources,
+        |path: UpdatePath| path.notes,
+    ));
+    warnings.extend(from_results::<ResolveTarget, _>(
+        sources,
+        |target: UpdateTarget| target.notes,
+    ));
     warnings.extend(near_deadlines(sources));
     warnings.extend(long_pause(&sources.draft.dry_run.deeds));
-    // The run can't continue if a check found no members or no step, but its blockers already report that.
-    let is_reported = sources.draft.central.as_ref().is_some_and(|central| !central.blockers.is_empty())
-        || sources.draft.adoption.as_ref().is_some_and(|adoption| !adoption.refusals.is_empty());
+    // The run can't continue if a check found no members or no step, but its blockers already
+    // report that.
+    let is_reported = sources
+        .draft
+        .central
+        .as_ref()
+        .is_some_and(|central| !central.blockers.is_empty())
+        || sources
+            .draft
+            .adoption
+            .as_ref()
+            .is_some_and(|adoption| !adoption.refusals.is_empty());
     if let Err(error) = sources.draft.dry_run.end.as_ref()
         && !is_reported
     {
         blockers.push(ending(error));
     }
     // The preflight reports the same for the longest step.
-    if !preflight.iter().flat_map(|report| report.blockers()).any(|check| check.id == "window") {
+    if !preflight
+        .iter()
+        .flat_map(|report| report.blockers())
+        .any(|check| check.id == "window")
+    {
         blockers.extend(never_fits(sources));
     }
     let mut plan = Plan {
@@ -71,11 +115,17 @@ pub fn plan(sources: &PlanSources<'_>) -> Plan {
     plan
 }
 
-/// The estimate sources relevant to this workflow. Membership changes have their own estimates; network migrations have no update.
+/// The estimate sources relevant to this workflow. Membership changes have their own estimates;
+/// network migrations have no update.
 fn reckoned_from(sources: &PlanSources<'_>) -> Vec<String> {
-    let counts = |line: &&String| sources.draft.migration.is_none() || !line.starts_with("control plane");
+    let counts =
+        |line: &&String| sources.draft.migration.is_none() || !line.starts_with("control plane");
     let all = sources.estimates.source.iter().filter(counts).cloned();
-    if sources.draft.central.is_some() { Vec::new() } else { all.collect() }
+    if sources.draft.central.is_some() {
+        Vec::new()
+    } else {
+        all.collect()
+    }
 }
 
 fn ending(error: &WorkflowError) -> String {
@@ -84,39 +134,65 @@ fn ending(error: &WorkflowError) -> String {
 
 /// A step that fits no window blocks the plan, rather than the run on its second weekend.
 fn never_fits(sources: &PlanSources<'_>) -> Vec<String> {
-    let refused = sources.draft.dry_run.deeds.iter().filter_map(|deed| match &deed.what {
-        DryRunStep::Activity { asked, result: Err(error) } if is::<FindWindow>(asked) => Some(error.message.as_str()),
-        DryRunStep::Activity { .. }
-        | DryRunStep::Gate { .. }
-        | DryRunStep::Sleep
-        | DryRunStep::Hold { .. }
-        | DryRunStep::GiveBack { .. } => None,
-    });
+    let refused = sources
+        .draft
+        .dry_run
+        .deeds
+        .iter()
+        .filter_map(|deed| match &deed.what {
+            DryRunStep::Activity {
+                asked,
+                result: Err(error),
+            } if is::<FindWindow>(asked) => Some(error.message.as_str()),
+            DryRunStep::Activity { .. }
+            | DryRunStep::Gate { .. }
+            | DryRunStep::Sleep
+            | DryRunStep::Hold { .. }
+            | DryRunStep::GiveBack { .. } => None,
+        });
     let help = match (&sources.draft.central, &sources.draft.migration) {
         (Some(_), _) | (_, Some(_)) => "or use a longer window",
         (None, None) => {
-            "or set how long updates take here (--expect-hop, --expect-node), or update some nodes of a pool first (--canary)"
+            "or set how long updates take here (--expect-hop, --expect-node), or update some \
+             nodes of a pool first (--canary)"
         }
     };
-    refused.map(|message| format!("{message}, {help}")).take(1).collect()
+    refused
+        .map(|message| format!("{message}, {help}"))
+        .take(1)
+        .collect()
 }
 
 /// Deadlines that get too close before the run's expected end.
 fn near_deadlines(sources: &PlanSources<'_>) -> Vec<String> {
-    let Some(over) = sources.draft.dry_run.deeds.last().map(|deed| deed.ends) else { return Vec::new() };
+    let Some(over) = sources.draft.dry_run.deeds.last().map(|deed| deed.ends) else {
+        return Vec::new();
+    };
     let mut lines = from_results::<ReadDeadlines, _>(sources, |deadlines: Vec<Deadline>| {
-        let near = deadlines.into_iter().filter(|deadline| deadline.warn_at() <= over);
-        near.map(|deadline| format!("{} at {} ({}): {}", deadline.what, deadline.at, deadline.source, deadline.consequence))
-            .collect()
+        let near = deadlines
+            .into_iter()
+            .filter(|deadline| deadline.warn_at() <= over);
+        near.map(|deadline| {
+            format!(
+                "{} at {} ({}): {}",
+                deadline.what, deadline.at, deadline.source, deadline.consequence
+            )
+        })
+        .collect()
     });
     lines.dedup();
     lines
 }
 
-/// The resolved values. Don't change the wording: approvals and plan files depend on it. Users read the outline instead.
+/// The resolved values. Don't change the wording: approvals and plan files depend on it. Users read
+/// the outline instead.
 fn facts(sources: &PlanSources<'_>) -> Vec<String> {
     let mut facts = from_results::<ResolvePath, _>(sources, |path: UpdatePath| {
-        let mut lines = vec![format!("from {} ({})", path.from.version, path.from.digest())];
+        let mut lines = vec![format!(
+            "from {} ({})",
+            path.from.version,
+            path.from.digest()
+        )];
         lines.extend(path.hops.iter().map(|hop| match &hop.release {
             Some(release) => format!("to {} ({})", release.version, release.digest()),
             None => format!("to {} (pinned right before its hop)", hop.minor),
@@ -125,40 +201,80 @@ fn facts(sources: &PlanSources<'_>) -> Vec<String> {
         lines.extend((!path.hops.is_empty()).then(|| format!("edges read from {}", path.source)));
         lines
     });
-    facts.extend(from_results::<ResolveTarget, _>(sources, |target: UpdateTarget| {
-        let mut lines = vec![
-            format!("from {} ({})", target.from.version, target.from.digest()),
-            format!("to {} ({})", target.release.title(), target.release.digest()),
-            format!("edges read from {}", target.source),
-        ];
-        let accepted = |accepted: bool| if accepted { "accepted" } else { "not accepted" };
-        lines
-            .extend(target.risks.iter().map(|risk| format!("risk {}, {}: {}", risk.name, accepted(risk.accepted), risk.message)));
-        lines
-    }));
+    facts.extend(from_results::<ResolveTarget, _>(
+        sources,
+        |target: UpdateTarget| {
+            let mut lines = vec![
+                format!("from {} ({})", target.from.version, target.from.digest()),
+                format!(
+                    "to {} ({})",
+                    target.release.title(),
+                    target.release.digest()
+                ),
+                format!("edges read from {}", target.source),
+            ];
+            let accepted = |accepted: bool| if accepted { "accepted" } else { "not accepted" };
+            lines.extend(target.risks.iter().map(|risk| {
+                format!(
+                    "risk {}, {}: {}",
+                    risk.name,
+                    accepted(risk.accepted),
+                    risk.message
+                )
+            }));
+            lines
+        },
+    ));
     facts.extend(sources.draft.central.iter().flat_map(of_central));
     facts.extend(sources.draft.adoption.iter().flat_map(of_adoption));
     match &sources.draft.migration {
         Some(migration) => {
             facts.extend(migration.pools.iter().map(of_pool));
-            facts.extend(super::methods::reboots_per_node(sources).map(|times| format!("reboots: {times} per node")));
+            facts.extend(
+                super::methods::reboots_per_node(sources)
+                    .map(|times| format!("reboots: {times} per node")),
+            );
             facts.extend(outage(sources).map(of_outage));
         }
-        None => facts.extend(from_results::<ListPools, _>(sources, |pools: Vec<PoolState>| pools.iter().map(of_pool).collect())),
+        None => facts.extend(from_results::<ListPools, _>(
+            sources,
+            |pools: Vec<PoolState>| pools.iter().map(of_pool).collect(),
+        )),
     }
-    facts.extend(sources.inventory.objection.iter().map(|objection| format!("not upgradeable: {objection}")));
-    facts.extend(sources.inventory.conditional.iter().map(|update| format!("offered with risks: {update}")));
+    facts.extend(
+        sources
+            .inventory
+            .objection
+            .iter()
+            .map(|objection| format!("not upgradeable: {objection}")),
+    );
+    facts.extend(
+        sources
+            .inventory
+            .conditional
+            .iter()
+            .map(|update| format!("offered with risks: {update}")),
+    );
     facts
 }
 
 /// An adopted migration's progress, with the evidence.
 pub(super) fn of_adoption(adoption: &Inferred) -> Vec<String> {
     let seen = adoption.evidence.iter().map(|line| format!("seen: {line}"));
-    seen.chain(adoption.done.iter().map(|line| format!("done, and not done again: {line}"))).collect()
+    seen.chain(
+        adoption
+            .done
+            .iter()
+            .map(|line| format!("done, and not done again: {line}")),
+    )
+    .collect()
 }
 
 fn of_pool(pool: &PoolState) -> String {
-    format!("pool {}: {} nodes, {} at a time, at {}", pool.name, pool.nodes, pool.max_unavailable, pool.rolled_out)
+    format!(
+        "pool {}: {} nodes, {} at a time, at {}",
+        pool.name, pool.nodes, pool.max_unavailable, pool.rolled_out
+    )
 }
 
 /// The outage as a plan fact. The wording is part of the digest.
@@ -169,8 +285,8 @@ fn of_outage((p50, p90): (u64, u64)) -> String {
         format!("{}.{} h", tenths / 10, tenths % 10)
     };
     format!(
-        "outage: from the switch until all nodes have rebooted pods do not reach one another, for {}, and {} at P90; the API is away \
-         for a part of it",
+        "outage: from the switch until all nodes have rebooted pods do not reach one another, for \
+         {}, and {} at P90; the API is away for a part of it",
         hours(p50),
         hours(p90)
     )
@@ -179,42 +295,82 @@ fn of_outage((p50, p90): (u64, u64)) -> String {
 /// Describes ovn-central. Leaders may change at any time, so they appear only in warnings.
 pub(super) fn of_central(report: &CentralReport) -> Vec<String> {
     let central = &report.central;
-    let version = central.version.as_ref().map_or_else(|| "of no known version".to_owned(), ToString::to_string);
-    let mut lines = vec![format!("ovn-central {version}, NODE_IPS {}", list(&central.node_ips))];
+    let version = central
+        .version
+        .as_ref()
+        .map_or_else(|| "of no known version".to_owned(), ToString::to_string);
+    let mut lines = vec![format!(
+        "ovn-central {version}, NODE_IPS {}",
+        list(&central.node_ips)
+    )];
     lines.extend(report.installation.iter().map(ToString::to_string));
     for raft in &central.databases {
-        let cluster = raft.cluster.map_or_else(|| "of no cluster".to_owned(), |cluster| format!("of cluster {cluster}"));
+        let cluster = raft.cluster.map_or_else(
+            || "of no cluster".to_owned(),
+            |cluster| format!("of cluster {cluster}"),
+        );
         let mut voters: Vec<_> = raft.voters().collect();
         voters.sort_by_key(|server| server.address);
         let each = voters.iter().map(|server| match server.id {
             Some(id) => format!("{} {id}", server.address),
             None => format!("{} {} (does not answer)", server.address, server.short),
         });
-        lines.push(format!("{} database {cluster}: {}", raft.database, each.collect::<Vec<_>>().join(", ")));
+        lines.push(format!(
+            "{} database {cluster}: {}",
+            raft.database,
+            each.collect::<Vec<_>>().join(", ")
+        ));
     }
-    lines.extend(report.leaving.iter().map(|leaving| format!("leaves: {}", leaving.describe())));
-    lines.extend(report.joining.iter().map(|address| format!("joins: {address}")));
+    lines.extend(
+        report
+            .leaving
+            .iter()
+            .map(|leaving| format!("leaves: {}", leaving.describe())),
+    );
+    lines.extend(
+        report
+            .joining
+            .iter()
+            .map(|address| format!("joins: {address}")),
+    );
     lines
 }
 
 /// Keys of changes that must be completed, not reverted.
-const UNFINISHED_KEY: [&str; 3] =
-    [crate::kuryr_to_ovn::UNFINISHED_KEY, crate::network_migration::UNFINISHED_KEY, crate::ovn_central::UNFINISHED_KEY];
+const UNFINISHED_KEY: [&str; 3] = [
+    crate::kuryr_to_ovn::UNFINISHED_KEY,
+    crate::network_migration::UNFINISHED_KEY,
+    crate::ovn_central::UNFINISHED_KEY,
+];
 
 fn restores(sources: &PlanSources<'_>) -> Vec<String> {
-    let held = sources.draft.dry_run.deeds.iter().filter_map(|deed| match &deed.what {
-        // An unfinished change stays pending; it is not reverted.
-        DryRunStep::Hold { key, .. } if UNFINISHED_KEY.contains(&key.as_str()) => None,
-        DryRunStep::Hold { text, .. } => Some(text.clone()),
-        DryRunStep::Activity { .. } | DryRunStep::Gate { .. } | DryRunStep::Sleep | DryRunStep::GiveBack { .. } => None,
-    });
+    let held = sources
+        .draft
+        .dry_run
+        .deeds
+        .iter()
+        .filter_map(|deed| match &deed.what {
+            // An unfinished change stays pending; it is not reverted.
+            DryRunStep::Hold { key, .. } if UNFINISHED_KEY.contains(&key.as_str()) => None,
+            DryRunStep::Hold { text, .. } => Some(text.clone()),
+            DryRunStep::Activity { .. }
+            | DryRunStep::Gate { .. }
+            | DryRunStep::Sleep
+            | DryRunStep::GiveBack { .. } => None,
+        });
     held.collect()
 }
 
 /// The steps shown to users: writes, waits and checks. Omits short reads and sleeps.
 fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
     let mut steps = Vec::new();
-    for (deed, spread) in sources.draft.dry_run.deeds.iter().zip(&sources.draft.spreads) {
+    for (deed, spread) in sources
+        .draft
+        .dry_run
+        .deeds
+        .iter()
+        .zip(&sources.draft.spreads)
+    {
         match &deed.what {
             // An approaching deadline is a warning, not a step.
             DryRunStep::Gate { gate, .. } if gate.starts_with("deadline-") => {}
@@ -227,10 +383,15 @@ fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
                 p90_seconds: 0,
                 expected_at: Some(deed.begins),
             }),
-            DryRunStep::Activity { asked, result: Ok(output) } if is::<FindWindow>(asked) => {
+            DryRunStep::Activity {
+                asked,
+                result: Ok(output),
+            } if is::<FindWindow>(asked) => {
                 let wait = wait_for_window(deed.begins, asked, output);
                 // A step that waited is placed once more when its window opens.
-                steps.extend(wait.filter(|wait| steps.iter().all(|step| step.summary != wait.summary)));
+                steps.extend(
+                    wait.filter(|wait| steps.iter().all(|step| step.summary != wait.summary)),
+                );
             }
             DryRunStep::Activity { asked, .. } if is_step(asked) => steps.push(PlannedStep {
                 summary: asked.summary.clone(),
@@ -241,7 +402,10 @@ fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
                 p90_seconds: spread.p90_seconds,
                 expected_at: Some(deed.begins),
             }),
-            DryRunStep::Activity { .. } | DryRunStep::Sleep | DryRunStep::Hold { .. } | DryRunStep::GiveBack { .. } => {}
+            DryRunStep::Activity { .. }
+            | DryRunStep::Sleep
+            | DryRunStep::Hold { .. }
+            | DryRunStep::GiveBack { .. } => {}
         }
     }
     steps
@@ -249,20 +413,31 @@ fn steps(sources: &PlanSources<'_>) -> Vec<PlannedStep> {
 
 /// Values that are not known yet are not shown as known.
 fn requests(sources: &PlanSources<'_>, asked: &ActivityRequest) -> Vec<String> {
-    if asked.summary.ends_with(UNKNOWN_UNTIL_HOP) { Vec::new() } else { sources.registry.requests(&asked.activity, &asked.input) }
+    if asked.summary.ends_with(UNKNOWN_UNTIL_HOP) {
+        Vec::new()
+    } else {
+        sources.registry.requests(&asked.activity, &asked.input)
+    }
 }
 
 /// The windows that the steps are predicted to start in.
 fn placements(sources: &PlanSources<'_>) -> Vec<PlacedStep> {
     let mut placed = Vec::new();
     for deed in &sources.draft.dry_run.deeds {
-        if let DryRunStep::Activity { asked, result: Ok(output) } = &deed.what
+        if let DryRunStep::Activity {
+            asked,
+            result: Ok(output),
+        } = &deed.what
             && is::<FindWindow>(asked)
-            && let (Ok(find), Ok(placement)) = (asked.input.to::<FindWindow>(), output.to::<Placement>())
+            && let (Ok(find), Ok(placement)) =
+                (asked.input.to::<FindWindow>(), output.to::<Placement>())
         {
             // A step that waits is placed again when its window opens; the last placement wins.
             placed.retain(|known: &PlacedStep| known.step != find.step);
-            placed.push(PlacedStep { step: find.step, placement });
+            placed.push(PlacedStep {
+                step: find.step,
+                placement,
+            });
         }
     }
     placed

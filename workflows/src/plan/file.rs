@@ -1,4 +1,5 @@
-//! Plan files: a plan as shown, signed by its author, valid for a limited time, and executed exactly.
+//! Plan files: a plan as shown, signed by its author, valid for a limited time, and executed
+//! exactly.
 
 use std::time::Duration;
 
@@ -72,7 +73,10 @@ pub enum PlanFileError {
     #[error("does not match its own digest, {0}")]
     OtherDigest(String),
     #[error("was made at {made_at} and expired at {expires_at}")]
-    Expired { made_at: Timestamp, expires_at: Timestamp },
+    Expired {
+        made_at: Timestamp,
+        expires_at: Timestamp,
+    },
 }
 
 impl PlanFile {
@@ -91,7 +95,11 @@ impl PlanFile {
     }
 
     /// The text of the file, signed by the holder of a public key.
-    pub fn signed(mut self, key: String, sign: &dyn Fn(&[u8]) -> String) -> Result<String, serde_json::Error> {
+    pub fn signed(
+        mut self,
+        key: String,
+        sign: &dyn Fn(&[u8]) -> String,
+    ) -> Result<String, serde_json::Error> {
         let value = sign(self.signed_text()?.as_bytes());
         self.signature = Some(Signature { key, value });
         let mut text = serde_json::to_string_pretty(&self)?;
@@ -99,36 +107,52 @@ impl PlanFile {
         Ok(text)
     }
 
-    /// Parses a plan file. Rejects it unless it is unexpired and a trusted key signed exactly this content.
+    /// Parses a plan file. Rejects it unless it is unexpired and a trusted key signed exactly this
+    /// content.
     pub fn read(text: &[u8], now: Timestamp, trusted: &[String]) -> Result<Self, PlanFileError> {
         match serde_json::from_slice::<AnyFormat>(text) {
-            Ok(other) if other.windlass_plan != u64::from(FORMAT) => return Err(PlanFileError::OtherFormat(other.windlass_plan)),
+            Ok(other) if other.windlass_plan != u64::from(FORMAT) => {
+                return Err(PlanFileError::OtherFormat(other.windlass_plan));
+            }
             Ok(_) | Err(_) => {}
         }
-        let file: Self = serde_json::from_slice(text).map_err(|e| PlanFileError::Foreign(e.to_string()))?;
+        let file: Self =
+            serde_json::from_slice(text).map_err(|e| PlanFileError::Foreign(e.to_string()))?;
         file.check_signature(trusted)?;
         if file.plan.digest != file.plan.digest_of_content() {
             return Err(PlanFileError::OtherDigest(file.plan.digest));
         }
         if file.expires_at <= now {
-            return Err(PlanFileError::Expired { made_at: file.made_at, expires_at: file.expires_at });
+            return Err(PlanFileError::Expired {
+                made_at: file.made_at,
+                expires_at: file.expires_at,
+            });
         }
         Ok(file)
     }
 
     /// The signer's public key.
     pub fn signer(&self) -> Option<&str> {
-        self.signature.as_ref().map(|signature| signature.key.as_str())
+        self.signature
+            .as_ref()
+            .map(|signature| signature.key.as_str())
     }
 
     fn check_signature(&self, trusted: &[String]) -> Result<(), PlanFileError> {
-        let Some(Signature { key, value }) = &self.signature else { return Err(PlanFileError::Unsigned) };
-        let text = self.signed_text().map_err(|e| PlanFileError::Foreign(e.to_string()))?;
+        let Some(Signature { key, value }) = &self.signature else {
+            return Err(PlanFileError::Unsigned);
+        };
+        let text = self
+            .signed_text()
+            .map_err(|e| PlanFileError::Foreign(e.to_string()))?;
         if !signed_by(key, text.as_bytes(), value) {
             return Err(PlanFileError::Changed);
         }
         if !trusted.contains(key) {
-            return Err(PlanFileError::Stranger { by: self.made_by.clone(), key: key.clone() });
+            return Err(PlanFileError::Stranger {
+                by: self.made_by.clone(),
+                key: key.clone(),
+            });
         }
         Ok(())
     }

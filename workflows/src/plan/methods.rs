@@ -32,11 +32,20 @@ pub struct MigrationMethod {
 
 /// Compares the methods, given the planned one's duration; empty if there is no choice.
 pub(super) fn compare(sources: &PlanSources<'_>, planned_seconds: u64) -> Vec<MigrationMethod> {
-    let (Some(report), Some(input)) = (&sources.draft.migration, migration_of(sources.input)) else { return Vec::new() };
-    let Some(blockers) = report.ways.clone().filter(|_| !input.adopt) else { return Vec::new() };
+    let (Some(report), Some(input)) = (&sources.draft.migration, migration_of(sources.input))
+    else {
+        return Vec::new();
+    };
+    let Some(blockers) = report.ways.clone().filter(|_| !input.adopt) else {
+        return Vec::new();
+    };
     // Both roll the pools out once. Then offline has its outage, and live a second rollout.
-    let outage = outage(sources).map_or(Spread::REBOOT_ALL.p50_seconds + 2 * Spread::RECONCILE.p50_seconds, |(p50, _)| p50);
-    let only_live = rollout(sources.estimates, &report.pools).p50_seconds + 2 * Spread::DAEMON_ROLLOUT.p50_seconds;
+    let outage = outage(sources).map_or(
+        Spread::REBOOT_ALL.p50_seconds + 2 * Spread::RECONCILE.p50_seconds,
+        |(p50, _)| p50,
+    );
+    let only_live = rollout(sources.estimates, &report.pools).p50_seconds
+        + 2 * Spread::DAEMON_ROLLOUT.p50_seconds;
     let shared = planned_seconds.saturating_sub(if input.live { only_live } else { outage });
     let prefers_live = blockers.live.is_empty();
     vec![
@@ -61,15 +70,28 @@ pub(super) fn compare(sources: &PlanSources<'_>, planned_seconds: u64) -> Vec<Mi
 
 /// The comparison as labelled lines.
 pub(super) fn describe(ways: &[MigrationMethod]) -> Vec<(&'static str, String)> {
-    let Some(better) = ways.iter().find(|method| method.recommended) else { return Vec::new() };
+    let Some(better) = ways.iter().find(|method| method.recommended) else {
+        return Vec::new();
+    };
     let time = |seconds: u64| format_duration(Duration::from_secs(seconds.div_ceil(60) * 60));
     let mut lines = Vec::new();
     for method in ways {
-        let outage =
-            if method.outage_seconds == 0 { "no outage".to_owned() } else { format!("outage {}", time(method.outage_seconds)) };
+        let outage = if method.outage_seconds == 0 {
+            "no outage".to_owned()
+        } else {
+            format!("outage {}", time(method.outage_seconds))
+        };
         let planned = if method.planned { " (this plan)" } else { "" };
-        lines.push((method.name, format!("about {}, {outage}{planned}", time(method.p50_seconds))));
-        lines.extend(method.blockers.iter().map(|blocker| (method.name, format!("blocked: {blocker}"))));
+        lines.push((
+            method.name,
+            format!("about {}, {outage}{planned}", time(method.p50_seconds)),
+        ));
+        lines.extend(
+            method
+                .blockers
+                .iter()
+                .map(|blocker| (method.name, format!("blocked: {blocker}"))),
+        );
     }
     let advice = match (better.name, better.planned) {
         ("live", true) => "live, which the vendor prefers",
@@ -78,7 +100,10 @@ pub(super) fn describe(ways: &[MigrationMethod]) -> Vec<(&'static str, String)> 
         (_, false) => "offline, unless you can resolve what blocks live: leave out --live",
     };
     lines.push(("recommended", advice.to_owned()));
-    lines.push(("support", "the vendor advises against automating this migration with scripts or tools".to_owned()));
+    lines.push((
+        "support",
+        "the vendor advises against automating this migration with scripts or tools".to_owned(),
+    ));
     lines
 }
 
@@ -87,15 +112,29 @@ pub(super) fn reboots_per_node(sources: &PlanSources<'_>) -> Option<usize> {
     let pool = &sources.draft.migration.as_ref()?.pools.first()?.name;
     migration_of(sources.input).filter(|input| !input.adopt)?;
     let at_once = activities::<AwaitReboots>(sources).count();
-    let rollouts =
-        activities::<AwaitPool>(sources).filter(|asked| asked.input.to().is_ok_and(|wait: AwaitPool| wait.pool == *pool)).count();
+    let rollouts = activities::<AwaitPool>(sources)
+        .filter(|asked| {
+            asked
+                .input
+                .to()
+                .is_ok_and(|wait: AwaitPool| wait.pool == *pool)
+        })
+        .count();
     let live = activities::<AwaitLivePhase>(sources)
-        .filter(|asked| asked.input.to().is_ok_and(|wait: AwaitLivePhase| wait.phase.reboots()))
+        .filter(|asked| {
+            asked
+                .input
+                .to()
+                .is_ok_and(|wait: AwaitLivePhase| wait.phase.reboots())
+        })
         .count();
     Some(at_once + rollouts + live)
 }
 
 /// The rollout time of all pools, summed sequentially as in the plan's steps.
 fn rollout(estimates: &Estimates, pools: &[PoolState]) -> Spread {
-    pools.iter().map(|pool| estimates.pool(pool.nodes, &pool.max_unavailable)).sum()
+    pools
+        .iter()
+        .map(|pool| estimates.pool(pool.nodes, &pool.max_unavailable))
+        .sum()
 }

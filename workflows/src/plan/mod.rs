@@ -1,6 +1,7 @@
 //! What a run would do, resolved and estimated before anything is changed.
 //!
-//! [`draft`] dry-runs the workflow, [`plan`] describes that as a [`Plan`], and [`outline()`] sums it up.
+//! [`draft`] dry-runs the workflow, [`plan`] describes that as a [`Plan`], and [`outline()`] sums
+//! it up.
 
 mod describe;
 mod file;
@@ -59,7 +60,8 @@ pub struct Plan {
     /// The digest of the run's input, including windows and other options.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub input_digest: String,
-    /// Identifies everything resolved; an approval applies only to this digest. Excludes time estimates.
+    /// Identifies everything resolved; an approval applies only to this digest. Excludes time
+    /// estimates.
     pub digest: String,
 }
 
@@ -94,9 +96,21 @@ pub struct PlacedStep {
 impl Plan {
     /// The digest of everything resolved, excluding estimates and warnings.
     pub fn digest_of_content(&self) -> String {
-        let steps: Vec<_> = self.steps.iter().map(|step| (&step.summary, step.class, &step.gate, &step.requests)).collect();
-        let content =
-            (&self.workflow, &self.cluster, &self.facts, &self.nodes, steps, &self.restores, &self.blockers, &self.input_digest);
+        let steps: Vec<_> = self
+            .steps
+            .iter()
+            .map(|step| (&step.summary, step.class, &step.gate, &step.requests))
+            .collect();
+        let content = (
+            &self.workflow,
+            &self.cluster,
+            &self.facts,
+            &self.nodes,
+            steps,
+            &self.restores,
+            &self.blockers,
+            &self.input_digest,
+        );
         // A plan is only text and numbers, so serializing can't fail.
         let text = serde_json::to_string(&content).unwrap_or_default();
         blake3::hash(text.as_bytes()).to_hex()[..16].to_owned()
@@ -113,19 +127,32 @@ impl Plan {
         gates
     }
 
-    /// The differences between this plan and `now`, one line each. `now` must be built the same way.
+    /// The differences between this plan and `now`, one line each. `now` must be built the same
+    /// way.
     pub fn drift(&self, now: &Self) -> Vec<String> {
         let mut lines = Vec::new();
         if self.cluster != now.cluster {
-            lines.push(format!("the plan is for cluster {}, this is {}", self.cluster, now.cluster));
+            lines.push(format!(
+                "the plan is for cluster {}, this is {}",
+                self.cluster, now.cluster
+            ));
         }
         lines.extend(changed(&self.facts, &now.facts));
         lines.extend(moved_nodes(&self.nodes, &now.nodes));
-        let steps = |plan: &Self| plan.steps.iter().map(PlannedStep::describe).collect::<Vec<_>>();
+        let steps = |plan: &Self| {
+            plan.steps
+                .iter()
+                .map(PlannedStep::describe)
+                .collect::<Vec<_>>()
+        };
         lines.extend(changed(&steps(self), &steps(now)));
         lines.extend(self.steps.iter().flat_map(|step| {
-            let same = now.steps.iter().find(|other| other.describe() == step.describe());
-            same.map(|other| changed(&step.requests, &other.requests)).unwrap_or_default()
+            let same = now
+                .steps
+                .iter()
+                .find(|other| other.describe() == step.describe());
+            same.map(|other| changed(&step.requests, &other.requests))
+                .unwrap_or_default()
         }));
         lines.extend(changed(&self.blockers, &now.blockers));
         if lines.is_empty() && self.digest != now.digest {
@@ -141,7 +168,9 @@ impl Plan {
 impl PlannedStep {
     /// Whether the step is only an approval gate.
     pub fn is_gate(&self) -> bool {
-        self.gate.as_ref().is_some_and(|gate| self.summary == format!("gate {gate}"))
+        self.gate
+            .as_ref()
+            .is_some_and(|gate| self.summary == format!("gate {gate}"))
     }
 
     fn describe(&self) -> String {
@@ -153,14 +182,30 @@ impl PlannedStep {
 fn changed(before: &[String], now: &[String]) -> Vec<String> {
     let old: BTreeSet<_> = before.iter().collect();
     let new: BTreeSet<_> = now.iter().collect();
-    let gone = before.iter().filter(|line| !new.contains(line)).map(|line| format!("- {line}"));
-    let added = now.iter().filter(|line| !old.contains(line)).map(|line| format!("+ {line}"));
+    let gone = before
+        .iter()
+        .filter(|line| !new.contains(line))
+        .map(|line| format!("- {line}"));
+    let added = now
+        .iter()
+        .filter(|line| !old.contains(line))
+        .map(|line| format!("+ {line}"));
     gone.chain(added).collect()
 }
 
-fn moved_nodes(before: &BTreeMap<String, Vec<String>>, now: &BTreeMap<String, Vec<String>>) -> Vec<String> {
+fn moved_nodes(
+    before: &BTreeMap<String, Vec<String>>,
+    now: &BTreeMap<String, Vec<String>>,
+) -> Vec<String> {
     let flat = |pools: &BTreeMap<String, Vec<String>>| -> Vec<String> {
-        pools.iter().flat_map(|(pool, nodes)| nodes.iter().map(move |node| format!("node {node} of pool {pool}"))).collect()
+        pools
+            .iter()
+            .flat_map(|(pool, nodes)| {
+                nodes
+                    .iter()
+                    .map(move |node| format!("node {node} of pool {pool}"))
+            })
+            .collect()
     };
     changed(&flat(before), &flat(now))
 }
@@ -183,8 +228,15 @@ mod tests {
             workflow: "eus-update".to_owned(),
             cluster: "c1".to_owned(),
             facts: vec!["from 4.16.20".to_owned(), "to 4.17.9".to_owned()],
-            nodes: [("worker".to_owned(), vec!["worker-0".to_owned(), "worker-1".to_owned()])].into(),
-            steps: vec![step("pause pool worker", Effect::Declare), step("unpause pool worker", Effect::Irreversible)],
+            nodes: [(
+                "worker".to_owned(),
+                vec!["worker-0".to_owned(), "worker-1".to_owned()],
+            )]
+            .into(),
+            steps: vec![
+                step("pause pool worker", Effect::Declare),
+                step("unpause pool worker", Effect::Irreversible),
+            ],
             input_digest: "i".to_owned(),
             ..Plan::default()
         };
@@ -203,16 +255,42 @@ mod tests {
             assert_eq!(before.digest == now.digest, expect.is_empty());
         };
         check(&|_| {}, &[]);
-        check(&|now| now.facts[1] = "to 4.17.11".to_owned(), &["- to 4.17.9", "+ to 4.17.11"]);
         check(
-            &|now| now.nodes.entry("worker".to_owned()).or_default().push("worker-2".to_owned()),
+            &|now| now.facts[1] = "to 4.17.11".to_owned(),
+            &["- to 4.17.9", "+ to 4.17.11"],
+        );
+        check(
+            &|now| {
+                now.nodes
+                    .entry("worker".to_owned())
+                    .or_default()
+                    .push("worker-2".to_owned())
+            },
             &["+ node worker-2 of pool worker"],
         );
-        check(&|now| drop(now.steps.remove(0)), &["- pause pool worker (declare)"]);
-        check(&|now| now.steps[0].requests.push("PATCH /a".to_owned()), &["+ PATCH /a"]);
-        check(&|now| now.blockers.push("pools: pool worker is degraded".to_owned()), &["+ pools: pool worker is degraded"]);
-        check(&|now| now.input_digest = "j".to_owned(), &["the arguments differ"]);
-        check(&|now| now.cluster = "c2".to_owned(), &["the plan is for cluster c1, this is c2"]);
+        check(
+            &|now| drop(now.steps.remove(0)),
+            &["- pause pool worker (declare)"],
+        );
+        check(
+            &|now| now.steps[0].requests.push("PATCH /a".to_owned()),
+            &["+ PATCH /a"],
+        );
+        check(
+            &|now| {
+                now.blockers
+                    .push("pools: pool worker is degraded".to_owned())
+            },
+            &["+ pools: pool worker is degraded"],
+        );
+        check(
+            &|now| now.input_digest = "j".to_owned(),
+            &["the arguments differ"],
+        );
+        check(
+            &|now| now.cluster = "c2".to_owned(),
+            &["the plan is for cluster c1, this is c2"],
+        );
     }
 
     #[test]
@@ -221,7 +299,8 @@ mod tests {
         let mut now = plan();
         now.steps[0].expected_at = Some(Timestamp::from_micros(5));
         now.steps[0].p90_seconds = 7;
-        now.warnings.push("node worker-1 has DiskPressure".to_owned());
+        now.warnings
+            .push("node worker-1 has DiskPressure".to_owned());
         assert_eq!(before.digest, now.digest_of_content());
     }
 

@@ -1,4 +1,5 @@
-//! Dry runs for planning: drives the real workflow against current cluster state and the predicted results of its steps.
+//! Dry runs for planning: drives the real workflow against current cluster state and the predicted
+//! results of its steps.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +18,9 @@ use windlass_activities::update::estimate::Estimates;
 use windlass_activities::update::pool::{ListPools, PoolState};
 use windlass_activities::windows::FindWindow;
 use windlass_cluster::{Cluster, PoolName};
-use windlass_engine::dry_run::{ActivityRequest, DryRun, DryRunError, DryRunStep, Oracle, PredictedResult, dry_run};
+use windlass_engine::dry_run::{
+    ActivityRequest, DryRun, DryRunError, DryRunStep, Oracle, PredictedResult, dry_run,
+};
 use windlass_engine::{Activity, ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
 
 use crate::catalogue;
@@ -66,7 +69,9 @@ pub async fn draft(
             node: estimates.node,
             pools: Vec::new(),
             hops_done: 0,
-            reboot_interval_seconds: migration_of(input).and_then(|input| input.reboot_interval_seconds).unwrap_or(0),
+            reboot_interval_seconds: migration_of(input)
+                .and_then(|input| input.reboot_interval_seconds)
+                .unwrap_or(0),
         },
         waves: None,
         preflight: None,
@@ -80,11 +85,34 @@ pub async fn draft(
     let mut spreads = std::mem::take(&mut oracle.spreads).into_iter();
     let of_step = |deed: &DryRunStep| match deed {
         DryRunStep::Activity { .. } => spreads.next().unwrap_or(Spread::REQUEST),
-        DryRunStep::Gate { .. } | DryRunStep::Sleep | DryRunStep::Hold { .. } | DryRunStep::GiveBack { .. } => Spread::ZERO,
+        DryRunStep::Gate { .. }
+        | DryRunStep::Sleep
+        | DryRunStep::Hold { .. }
+        | DryRunStep::GiveBack { .. } => Spread::ZERO,
     };
-    let spreads = dry_run.deeds.iter().map(|deed| &deed.what).map(of_step).collect();
-    let PlanOracle { preflight, central, migration, adoption, kuryr, .. } = oracle;
-    Ok(Draft { dry_run, preflight, central, migration, adoption, kuryr, spreads })
+    let spreads = dry_run
+        .deeds
+        .iter()
+        .map(|deed| &deed.what)
+        .map(of_step)
+        .collect();
+    let PlanOracle {
+        preflight,
+        central,
+        migration,
+        adoption,
+        kuryr,
+        ..
+    } = oracle;
+    Ok(Draft {
+        dry_run,
+        preflight,
+        central,
+        migration,
+        adoption,
+        kuryr,
+        spreads,
+    })
 }
 
 struct PlanOracle<'a> {
@@ -105,15 +133,28 @@ struct PlanOracle<'a> {
 impl Oracle for PlanOracle<'_> {
     type Error = ActivityError;
 
-    async fn answer(&mut self, asked: &ActivityRequest, now: Timestamp) -> Result<PredictedResult, ActivityError> {
-        let card = *self.cards.get(asked.activity.as_str()).ok_or_else(|| unpredictable(asked))?;
-        let (planned, spread) = card.plan(&asked.input, &self.state).map_err(|e| unreadable(&e))?;
+    async fn answer(
+        &mut self,
+        asked: &ActivityRequest,
+        now: Timestamp,
+    ) -> Result<PredictedResult, ActivityError> {
+        let card = *self
+            .cards
+            .get(asked.activity.as_str())
+            .ok_or_else(|| unpredictable(asked))?;
+        let (planned, spread) = card
+            .plan(&asked.input, &self.state)
+            .map_err(|e| unreadable(&e))?;
         self.spreads.push(spread);
         let result = match planned {
-            PlannedResult::Assume => {
-                self.registry.assumed_result(&asked.activity, &asked.input).ok_or_else(|| unpredictable(asked))
-            }
-            PlannedResult::Run => self.read_with_retries(asked, now).await.and_then(|output| self.learn(asked, &card, output)),
+            PlannedResult::Assume => self
+                .registry
+                .assumed_result(&asked.activity, &asked.input)
+                .ok_or_else(|| unpredictable(asked)),
+            PlannedResult::Run => self
+                .read_with_retries(asked, now)
+                .await
+                .and_then(|output| self.learn(asked, &card, output)),
             PlannedResult::Predicted(output) => Ok(output),
         };
         if is::<AwaitControlPlane>(asked) {
@@ -124,47 +165,88 @@ impl Oracle for PlanOracle<'_> {
             Err(error) if !is::<FindWindow>(asked) => return Err(error),
             result => result,
         };
-        Ok(PredictedResult { result, takes: Duration::from_secs(spread.p50_seconds) })
+        Ok(PredictedResult {
+            result,
+            takes: Duration::from_secs(spread.p50_seconds),
+        })
     }
 }
 
 impl PlanOracle<'_> {
     /// Retries a read for as long as an API server restart takes.
-    async fn read_with_retries(&self, asked: &ActivityRequest, now: Timestamp) -> Result<Json, ActivityError> {
+    async fn read_with_retries(
+        &self,
+        asked: &ActivityRequest,
+        now: Timestamp,
+    ) -> Result<Json, ActivityError> {
         // Each attempt starts at the same time, so retries don't count toward the run.
-        let clock = || Arc::new(ShiftedClock { base: self.clock.clone(), since: self.clock.now(), began: now });
+        let clock = || {
+            Arc::new(ShiftedClock {
+                base: self.clock.clone(),
+                since: self.clock.now(),
+                began: now,
+            })
+        };
         for attempt in 1..MAX_READ_ATTEMPTS {
-            match self.registry.run_activity(&asked.activity, &asked.input, clock()).await {
-                Err(error) if error.kind == FailureKind::Transient && error.code != "unauthorized" => {
+            match self
+                .registry
+                .run_activity(&asked.activity, &asked.input, clock())
+                .await
+            {
+                Err(error)
+                    if error.kind == FailureKind::Transient && error.code != "unauthorized" =>
+                {
                     let retry_after = Duration::from_secs(error.retry_after_seconds.unwrap_or(0));
-                    let pause = retry_after.clamp(Duration::from_secs(1), MAX_RETRY_AFTER) * attempt;
+                    let pause =
+                        retry_after.clamp(Duration::from_secs(1), MAX_RETRY_AFTER) * attempt;
                     self.clock.sleep_until(self.clock.now().plus(pause)).await;
                 }
                 outcome => return outcome,
             }
         }
-        self.registry.run_activity(&asked.activity, &asked.input, clock()).await
+        self.registry
+            .run_activity(&asked.activity, &asked.input, clock())
+            .await
     }
 
-    /// Saves data that later results depend on, and returns the result expected at that point in the run.
-    fn learn(&mut self, asked: &ActivityRequest, card: &Card, mut output: Json) -> Result<Json, ActivityError> {
+    /// Saves data that later results depend on, and returns the result expected at that point in
+    /// the run.
+    fn learn(
+        &mut self,
+        asked: &ActivityRequest,
+        card: &Card,
+        mut output: Json,
+    ) -> Result<Json, ActivityError> {
         if is::<Preflight>(asked) {
             self.preflight = Some(from_json(&output)?);
             // A plan also shows the steps after a blocker; only starting is refused.
-            output = to_json(&PreflightReport { checks: Vec::new(), drains: Vec::new() })?;
+            output = to_json(&PreflightReport {
+                checks: Vec::new(),
+                drains: Vec::new(),
+            })?;
         } else if is::<CheckCentral>(asked) {
             let report = self.central.insert(from_json(&output)?);
-            output = to_json(&CentralReport { blockers: Vec::new(), ..report.clone() })?;
+            output = to_json(&CentralReport {
+                blockers: Vec::new(),
+                ..report.clone()
+            })?;
         } else if is::<CheckMigration>(asked) {
             let report = self.migration.insert(from_json(&output)?);
             self.state.pools = rollouts(&self.estimates, &report.pools);
-            output = to_json(&MigrationReport { blockers: Vec::new(), ..report.clone() })?;
+            output = to_json(&MigrationReport {
+                blockers: Vec::new(),
+                ..report.clone()
+            })?;
         } else if is::<InferStep>(asked) {
             self.adoption = Some(from_json(&output)?);
         } else if is::<CaptureKuryr>(asked) {
             let inventory = self.kuryr.insert(from_json(&output)?);
-            // Pods change constantly, so the gate lists the resources and ids that exist at that time.
-            output = to_json(&KuryrInventory { cluster: inventory.cluster.clone(), ..KuryrInventory::default() })?;
+            // Pods change constantly, so the gate lists the resources and ids that exist at that
+            // time.
+            output = to_json(&KuryrInventory {
+                cluster: inventory.cluster.clone(),
+                ..KuryrInventory::default()
+            })?;
         } else if is::<ChooseWaves>(asked) {
             self.waves = Some(from_json(&output)?);
         } else if is::<ListPools>(asked) {
@@ -173,7 +255,10 @@ impl PlanOracle<'_> {
             output = to_json(&pools)?;
         } else if let Some(report) = &mut self.migration {
             // Without a report, the run gives its own reason for ending.
-            report.blockers.extend(card.take_blockers(&mut output).map_err(|e| unreadable(&e))?);
+            report.blockers.extend(
+                card.take_blockers(&mut output)
+                    .map_err(|e| unreadable(&e))?,
+            );
         }
         Ok(output)
     }
@@ -184,11 +269,22 @@ pub(super) fn is<A: Activity>(asked: &ActivityRequest) -> bool {
 }
 
 fn rollouts(estimates: &Estimates, pools: &[PoolState]) -> Vec<(PoolName, Spread)> {
-    pools.iter().map(|pool| (pool.name.clone(), estimates.pool(pool.nodes, &pool.max_unavailable))).collect()
+    pools
+        .iter()
+        .map(|pool| {
+            (
+                pool.name.clone(),
+                estimates.pool(pool.nodes, &pool.max_unavailable),
+            )
+        })
+        .collect()
 }
 
 fn unpredictable(asked: &ActivityRequest) -> ActivityError {
-    let message = format!("the result of {:?} can't be predicted; this is a bug in windlass", asked.summary);
+    let message = format!(
+        "the result of {:?} can't be predicted; this is a bug in windlass",
+        asked.summary
+    );
     ActivityError::permanent("unforeseeable", message)
 }
 
@@ -210,7 +306,10 @@ impl Clock for ShiftedClock {
         self.began.plus(self.base.now().since(self.since))
     }
 
-    fn sleep_until(&self, at: Timestamp) -> std::pin::Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+    fn sleep_until(
+        &self,
+        at: Timestamp,
+    ) -> std::pin::Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         let left = at.since(self.now());
         self.base.sleep_until(self.base.now().plus(left))
     }
@@ -224,10 +323,20 @@ impl Clock for ShiftedClock {
 fn with_waves(mut pools: Vec<PoolState>, waves: Option<&Waves>) -> Vec<PoolState> {
     for wave in waves.iter().flat_map(|waves| &waves.waves) {
         let count = u32::try_from(wave.nodes.len()).unwrap_or(u32::MAX);
-        let Some(source) = pools.iter_mut().find(|pool| pool.name == wave.source) else { continue };
+        let Some(source) = pools.iter_mut().find(|pool| pool.name == wave.source) else {
+            continue;
+        };
         source.nodes = source.nodes.saturating_sub(count);
-        let max_unavailable = wave.max_unavailable.clone().unwrap_or_else(|| source.max_unavailable.clone());
-        let formed = PoolState { name: wave.pool.clone(), nodes: count, max_unavailable, ..source.clone() };
+        let max_unavailable = wave
+            .max_unavailable
+            .clone()
+            .unwrap_or_else(|| source.max_unavailable.clone());
+        let formed = PoolState {
+            name: wave.pool.clone(),
+            nodes: count,
+            max_unavailable,
+            ..source.clone()
+        };
         pools.push(formed);
     }
     pools
@@ -242,10 +351,16 @@ fn from_json<T: serde::de::DeserializeOwned>(json: &Json) -> Result<T, ActivityE
 }
 
 fn unreadable(error: &serde_json::Error) -> ActivityError {
-    ActivityError::permanent("unreadable", format!("an answer can't be read by this build: {error}"))
+    ActivityError::permanent(
+        "unreadable",
+        format!("an answer can't be read by this build: {error}"),
+    )
 }
 
 /// The migration in the input of a run, if it has one.
 pub(super) fn migration_of(input: &Json) -> Option<NetworkMigration> {
-    input.to().or_else(|_| input.to().map(|kuryr: KuryrMigration| kuryr.migration)).ok()
+    input
+        .to()
+        .or_else(|_| input.to().map(|kuryr: KuryrMigration| kuryr.migration))
+        .ok()
 }

@@ -1,6 +1,7 @@
 //! A plan's summary: the target, node reboots, approvals and duration.
 //!
-//! It comes from the same draft as the plan but is not covered by the approval, so its wording may change.
+//! It comes from the same draft as the plan but is not covered by the approval, so its wording may
+//! change.
 
 use serde::Serialize;
 use windlass_activities::update::canary::{AwaitWaveHealthy, ChooseWaves, Wave, Waves};
@@ -73,25 +74,42 @@ pub struct PlanSection {
 /// Summarizes the plan made from these findings. Pure.
 pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
     let path = from_results::<ResolvePath, _>(sources, |path: UpdatePath| vec![path]).pop();
-    let target = from_results::<ResolveTarget, _>(sources, |target: UpdateTarget| vec![target]).pop();
-    let from = path.as_ref().map(|path| &path.from).or(target.as_ref().map(|target| &target.from));
+    let target =
+        from_results::<ResolveTarget, _>(sources, |target: UpdateTarget| vec![target]).pop();
+    let from = path
+        .as_ref()
+        .map(|path| &path.from)
+        .or(target.as_ref().map(|target| &target.from));
     let (p50_seconds, p90_seconds) = work(sources);
     let canaries = from_results::<ChooseWaves, _>(sources, |waves: Waves| {
-        let of = |wave: Wave| Canary { nodes: wave.nodes.iter().map(|node| node.name.to_string()).collect(), wave: wave.name };
+        let of = |wave: Wave| Canary {
+            nodes: wave
+                .nodes
+                .iter()
+                .map(|node| node.name.to_string())
+                .collect(),
+            wave: wave.name,
+        };
         waves.waves.into_iter().map(of).collect()
     });
     let ways = methods::compare(sources, p50_seconds);
     Outline {
         cluster_name: None,
         from: from.map(Release::title),
-        updates: activities::<AwaitControlPlane>(sources).filter_map(updated_to).collect(),
+        updates: activities::<AwaitControlPlane>(sources)
+            .filter_map(updated_to)
+            .collect(),
         nodes_rebooted: nodes_rebooted(sources),
         approvals: plan.gates().len(),
         p50_seconds,
         p90_seconds,
         ends: sources.draft.dry_run.deeds.last().map(|deed| deed.ends),
         canaries,
-        facts: [facts(sources, path.as_ref(), target.as_ref()), methods::describe(&ways)].concat(),
+        facts: [
+            facts(sources, path.as_ref(), target.as_ref()),
+            methods::describe(&ways),
+        ]
+        .concat(),
         ways,
         parts: parts(sources, &plan.steps),
     }
@@ -103,29 +121,60 @@ fn updated_to(asked: &ActivityRequest) -> Option<String> {
 
 /// Step time only, excluding waits for windows.
 fn work(sources: &PlanSources<'_>) -> (u64, u64) {
-    let deeds = sources.draft.dry_run.deeds.iter().zip(&sources.draft.spreads);
-    let steps = deeds.filter(|(deed, _)| matches!(&deed.what, DryRunStep::Activity { asked, .. } if is_step(asked)));
-    steps.fold((0, 0), |(p50, p90), (_, spread)| (p50 + spread.p50_seconds, p90 + spread.p90_seconds))
+    let deeds = sources
+        .draft
+        .dry_run
+        .deeds
+        .iter()
+        .zip(&sources.draft.spreads);
+    let steps = deeds.filter(
+        |(deed, _)| matches!(&deed.what, DryRunStep::Activity { asked, .. } if is_step(asked)),
+    );
+    steps.fold((0, 0), |(p50, p90), (_, spread)| {
+        (p50 + spread.p50_seconds, p90 + spread.p90_seconds)
+    })
 }
 
-/// Each release ships its own OS, so an update reboots the control plane and every pool it waits for. A network migration reboots all nodes.
+/// Each release ships its own OS, so an update reboots the control plane and every pool it waits
+/// for. A network migration reboots all nodes.
 fn nodes_rebooted(sources: &PlanSources<'_>) -> usize {
     let of_pools = |pools: &[PoolState]| pools.iter().map(|pool| pool.nodes as usize).sum();
     if let Some(migration) = &sources.draft.migration {
         return of_pools(&migration.pools);
     }
     if let Some(adoption) = &sources.draft.adoption {
-        let paused = adoption.rendered.iter().chain(&adoption.unrendered).filter(|pool| pool.waits_for_update());
-        return adoption.left.all().count().max(paused.map(|pool| pool.nodes as usize).sum());
+        let paused = adoption
+            .rendered
+            .iter()
+            .chain(&adoption.unrendered)
+            .filter(|pool| pool.waits_for_update());
+        return adoption
+            .left
+            .all()
+            .count()
+            .max(paused.map(|pool| pool.nodes as usize).sum());
     }
     let updates = activities::<AwaitControlPlane>(sources).next().is_some();
-    let mut pools = from_results::<ListPools, _>(sources, |pools: Vec<PoolState>| vec![pools]).pop().unwrap_or_default();
-    let waited_for: Vec<_> = activities::<AwaitPool>(sources).filter_map(|asked| asked.input.to().ok()).collect();
-    pools.retain(|pool| updates && pool.required || waited_for.iter().any(|wait: &AwaitPool| wait.pool == pool.name));
+    let mut pools = from_results::<ListPools, _>(sources, |pools: Vec<PoolState>| vec![pools])
+        .pop()
+        .unwrap_or_default();
+    let waited_for: Vec<_> = activities::<AwaitPool>(sources)
+        .filter_map(|asked| asked.input.to().ok())
+        .collect();
+    pools.retain(|pool| {
+        updates && pool.required
+            || waited_for
+                .iter()
+                .any(|wait: &AwaitPool| wait.pool == pool.name)
+    });
     of_pools(&pools)
 }
 
-fn facts(sources: &PlanSources<'_>, path: Option<&UpdatePath>, target: Option<&UpdateTarget>) -> Vec<(&'static str, String)> {
+fn facts(
+    sources: &PlanSources<'_>,
+    path: Option<&UpdatePath>,
+    target: Option<&UpdateTarget>,
+) -> Vec<(&'static str, String)> {
     let mut facts = Vec::new();
     if let Some(path) = path {
         let hops = path.hops.iter().map(|hop| match &hop.release {
@@ -137,31 +186,76 @@ fn facts(sources: &PlanSources<'_>, path: Option<&UpdatePath>, target: Option<&U
         facts.push(("update graph", path.source.clone()));
     }
     if let Some(target) = target {
-        facts.push(("releases", format!("{}, then {}", target.from.title(), target.release.title())));
+        facts.push((
+            "releases",
+            format!("{}, then {}", target.from.title(), target.release.title()),
+        ));
         facts.push(("update graph", target.source.clone()));
         let accepted = |accepted: bool| if accepted { "accepted" } else { "not accepted" };
-        facts.extend(
-            target.risks.iter().map(|risk| ("risk", format!("{}, {}: {}", risk.name, accepted(risk.accepted), risk.message))),
-        );
+        facts.extend(target.risks.iter().map(|risk| {
+            (
+                "risk",
+                format!(
+                    "{}, {}: {}",
+                    risk.name,
+                    accepted(risk.accepted),
+                    risk.message
+                ),
+            )
+        }));
     }
-    facts.extend(sources.draft.central.iter().flat_map(of_central).map(|line| ("ovn-central", line)));
-    facts.extend(sources.draft.adoption.iter().flat_map(of_adoption).map(|line| ("found", line)));
-    let migrated = sources.draft.migration.as_ref().map(|migration| migration.pools.clone());
-    let listed = || from_results::<ListPools, _>(sources, |pools: Vec<PoolState>| vec![pools]).pop();
-    facts.extend(migrated.or_else(listed).iter().flatten().map(|pool| ("pools", of_pool(pool))));
-    facts.extend(methods::reboots_per_node(sources).map(|times| ("reboots", format!("{times} per node"))));
+    facts.extend(
+        sources
+            .draft
+            .central
+            .iter()
+            .flat_map(of_central)
+            .map(|line| ("ovn-central", line)),
+    );
+    facts.extend(
+        sources
+            .draft
+            .adoption
+            .iter()
+            .flat_map(of_adoption)
+            .map(|line| ("found", line)),
+    );
+    let migrated = sources
+        .draft
+        .migration
+        .as_ref()
+        .map(|migration| migration.pools.clone());
+    let listed =
+        || from_results::<ListPools, _>(sources, |pools: Vec<PoolState>| vec![pools]).pop();
+    facts.extend(
+        migrated
+            .or_else(listed)
+            .iter()
+            .flatten()
+            .map(|pool| ("pools", of_pool(pool))),
+    );
+    facts.extend(
+        methods::reboots_per_node(sources).map(|times| ("reboots", format!("{times} per node"))),
+    );
     facts.extend(outage(sources).map(|(p50, p90)| {
         let p50 = p50.div_ceil(60);
         let p90 = p90.div_ceil(60);
         let text = format!(
-            "no pod-to-pod traffic from the switch until all nodes have rebooted: about {p50} min (P90 {p90} min); the API is \
-             unavailable for part of it"
+            "no pod-to-pod traffic from the switch until all nodes have rebooted: about {p50} min \
+             (P90 {p90} min); the API is unavailable for part of it"
         );
         ("outage", text)
     }));
     // It concerns the control plane, which a run that only finishes paused pools leaves alone.
     let moves = activities::<AwaitControlPlane>(sources).next().is_some();
-    facts.extend(sources.inventory.objection.iter().filter(|_| moves).map(|objection| ("not upgradeable", objection.clone())));
+    facts.extend(
+        sources
+            .inventory
+            .objection
+            .iter()
+            .filter(|_| moves)
+            .map(|objection| ("not upgradeable", objection.clone())),
+    );
     facts
 }
 
@@ -169,7 +263,10 @@ fn of_pool(pool: &PoolState) -> String {
     match pool.nodes {
         0 => format!("{}: no nodes", pool.name),
         1 => format!("{}: 1 node", pool.name),
-        nodes => format!("{}: {nodes} nodes, {} at a time", pool.name, pool.max_unavailable),
+        nodes => format!(
+            "{}: {nodes} nodes, {} at a time",
+            pool.name, pool.max_unavailable
+        ),
     }
 }
 
@@ -177,32 +274,64 @@ fn of_pool(pool: &PoolState) -> String {
 fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
     let asked = |step: &PlannedStep| {
         let same = |deed: &&TimedStep| matches!(&deed.what, DryRunStep::Activity { asked, .. } if asked.summary == step.summary);
-        sources.draft.dry_run.deeds.iter().find(same).and_then(|deed| match &deed.what {
-            DryRunStep::Activity { asked, .. } => Some(asked),
-            DryRunStep::Gate { .. } | DryRunStep::Sleep | DryRunStep::Hold { .. } | DryRunStep::GiveBack { .. } => None,
-        })
+        sources
+            .draft
+            .dry_run
+            .deeds
+            .iter()
+            .find(same)
+            .and_then(|deed| match &deed.what {
+                DryRunStep::Activity { asked, .. } => Some(asked),
+                DryRunStep::Gate { .. }
+                | DryRunStep::Sleep
+                | DryRunStep::Hold { .. }
+                | DryRunStep::GiveBack { .. } => None,
+            })
     };
-    let steps: Vec<(&PlannedStep, Option<&ActivityRequest>)> = steps.iter().map(|step| (step, asked(step))).collect();
-    let Some(first_request) = steps.iter().position(|(step, _)| step.class == Effect::Once) else { return Vec::new() };
-    if !steps.iter().any(|(_, asked)| asked.is_some_and(|asked| updated_to(asked).is_some())) {
+    let steps: Vec<(&PlannedStep, Option<&ActivityRequest>)> =
+        steps.iter().map(|step| (step, asked(step))).collect();
+    let Some(first_request) = steps
+        .iter()
+        .position(|(step, _)| step.class == Effect::Once)
+    else {
+        return Vec::new();
+    };
+    if !steps
+        .iter()
+        .any(|(_, asked)| asked.is_some_and(|asked| updated_to(asked).is_some()))
+    {
         return Vec::new();
     }
     let mut parts = Vec::new();
     let mut first_step = 0;
-    if let Some(last) = steps[..first_request].iter().rposition(|(step, _)| step.class != Effect::Observe) {
-        parts.push(PlanSection { title: "prepare".to_owned(), first_step });
+    if let Some(last) = steps[..first_request]
+        .iter()
+        .rposition(|(step, _)| step.class != Effect::Observe)
+    {
+        parts.push(PlanSection {
+            title: "prepare".to_owned(),
+            first_step,
+        });
         first_step = last + 1;
     }
     for (place, (_, asked)) in steps.iter().enumerate().skip(first_step) {
-        let Some(title) = asked.and_then(ended_by) else { continue };
+        let Some(title) = asked.and_then(ended_by) else {
+            continue;
+        };
         parts.push(PlanSection { title, first_step });
         let belongs = |(step, asked): &&(&PlannedStep, Option<&ActivityRequest>)| {
-            step.gate.as_ref().is_some_and(|gate| gate.starts_with("layered-")) || asked.is_some_and(is::<AwaitWaveHealthy>)
+            step.gate
+                .as_ref()
+                .is_some_and(|gate| gate.starts_with("layered-"))
+                || asked.is_some_and(is::<AwaitWaveHealthy>)
         };
         first_step = place + 1 + steps[place + 1..].iter().take_while(belongs).count();
     }
     if first_step < steps.len() {
-        parts.push(PlanSection { title: "finish".to_owned(), first_step });
+        parts.push(PlanSection {
+            title: "finish".to_owned(),
+            first_step,
+        });
     }
     parts
 }

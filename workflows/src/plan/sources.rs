@@ -33,10 +33,16 @@ pub struct PlanSources<'a> {
 }
 
 /// Extracts values from an activity's predicted results, in order.
-pub(super) fn from_results<A: Activity, R>(sources: &PlanSources<'_>, extract: impl Fn(A::Output) -> Vec<R>) -> Vec<R> {
+pub(super) fn from_results<A: Activity, R>(
+    sources: &PlanSources<'_>,
+    extract: impl Fn(A::Output) -> Vec<R>,
+) -> Vec<R> {
     let mut lines = Vec::new();
     for deed in &sources.draft.dry_run.deeds {
-        if let DryRunStep::Activity { asked, result: Ok(output) } = &deed.what
+        if let DryRunStep::Activity {
+            asked,
+            result: Ok(output),
+        } = &deed.what
             && is::<A>(asked)
         {
             lines.extend(output.to().map(&extract).unwrap_or_default());
@@ -45,7 +51,8 @@ pub(super) fn from_results<A: Activity, R>(sources: &PlanSources<'_>, extract: i
     lines
 }
 
-/// P50 and P90 of the pod network outage, in seconds: from the plugin switch until the cluster is healthy.
+/// P50 and P90 of the pod network outage, in seconds: from the plugin switch until the cluster is
+/// healthy.
 pub(super) fn outage(sources: &PlanSources<'_>) -> Option<(u64, u64)> {
     let deeds = &sources.draft.dry_run.deeds;
     let at = |name: &str| {
@@ -55,18 +62,33 @@ pub(super) fn outage(sources: &PlanSources<'_>) -> Option<(u64, u64)> {
     let from = at(SwitchPlugin::NAME.as_str())?;
     let to = at(AwaitReboots::NAME.as_str())?;
     let within = sources.draft.spreads.get(from..=to)?;
-    Some((within.iter().map(|spread| spread.p50_seconds).sum(), within.iter().map(|spread| spread.p90_seconds).sum()))
+    Some((
+        within.iter().map(|spread| spread.p50_seconds).sum(),
+        within.iter().map(|spread| spread.p90_seconds).sum(),
+    ))
 }
 
 pub(super) fn is_step(asked: &ActivityRequest) -> bool {
-    let short_read = ["read-", "list-", "find-"].iter().any(|prefix| asked.activity.starts_with(prefix));
+    let short_read = ["read-", "list-", "find-"]
+        .iter()
+        .any(|prefix| asked.activity.starts_with(prefix));
     !(short_read && asked.class == Effect::Observe)
 }
 
-pub(super) fn activities<'a, A: Activity>(sources: &'a PlanSources<'_>) -> impl Iterator<Item = &'a ActivityRequest> {
-    let all = sources.draft.dry_run.deeds.iter().filter_map(|deed| match &deed.what {
-        DryRunStep::Activity { asked, .. } => Some(asked),
-        DryRunStep::Gate { .. } | DryRunStep::Sleep | DryRunStep::Hold { .. } | DryRunStep::GiveBack { .. } => None,
-    });
+pub(super) fn activities<'a, A: Activity>(
+    sources: &'a PlanSources<'_>,
+) -> impl Iterator<Item = &'a ActivityRequest> {
+    let all = sources
+        .draft
+        .dry_run
+        .deeds
+        .iter()
+        .filter_map(|deed| match &deed.what {
+            DryRunStep::Activity { asked, .. } => Some(asked),
+            DryRunStep::Gate { .. }
+            | DryRunStep::Sleep
+            | DryRunStep::Hold { .. }
+            | DryRunStep::GiveBack { .. } => None,
+        });
     all.filter(|asked| is::<A>(asked))
 }

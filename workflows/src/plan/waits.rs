@@ -11,8 +11,13 @@ use crate::duration::format_duration;
 use crate::temporary_changes::paused_pool;
 use crate::window::reason_to_wait;
 
-/// The plan step that waits for a window. Always present for a step bound to windows, so the plan is the same when one is open.
-pub(super) fn wait_for_window(now: Timestamp, asked: &ActivityRequest, output: &Json) -> Option<PlannedStep> {
+/// The plan step that waits for a window. Always present for a step bound to windows, so the plan
+/// is the same when one is open.
+pub(super) fn wait_for_window(
+    now: Timestamp,
+    asked: &ActivityRequest,
+    output: &Json,
+) -> Option<PlannedStep> {
     let find = asked.input.to::<FindWindow>().ok()?;
     let placement = output.to::<Placement>().ok()?;
     let wait = placement.begin_at.since(now).as_secs();
@@ -32,13 +37,18 @@ const LONG: Duration = Duration::from_secs(24 * 3600);
 
 /// A note that pools stay paused between windows, and why.
 pub(super) fn long_pause(deeds: &[TimedStep]) -> Option<String> {
-    let paused = deeds.iter().find(|deed| matches!(&deed.what, DryRunStep::Hold { key, .. } if paused_pool(key).is_some()))?;
-    let released = deeds.iter().rfind(|deed| matches!(&deed.what, DryRunStep::GiveBack { key } if paused_pool(key).is_some()))?;
+    let paused = deeds.iter().find(
+        |deed| matches!(&deed.what, DryRunStep::Hold { key, .. } if paused_pool(key).is_some()),
+    )?;
+    let released = deeds.iter().rfind(
+        |deed| matches!(&deed.what, DryRunStep::GiveBack { key } if paused_pool(key).is_some()),
+    )?;
     let length = released.begins.since(paused.begins);
     (length >= LONG).then(|| {
         format!(
-            "pools stay paused for up to {}, from the first window to the last: their nodes reboot only once, after the control plane is at its \
-             target. Until then they get no new configuration, and machine health checks do not replace machines",
+            "pools stay paused for up to {}, from the first window to the last: their nodes \
+             reboot only once, after the control plane is at its target. Until then they get no \
+             new configuration, and machine health checks do not replace machines",
             format_duration(length)
         )
     })
@@ -51,21 +61,51 @@ mod tests {
     #[test]
     fn only_multi_day_pauses_are_mentioned() {
         let at = |hours: i64| Timestamp::from_micros(hours * 3_600_000_000);
-        let deed = |hours: i64, what: DryRunStep| TimedStep { what, begins: at(hours), ends: at(hours) };
-        let hold = |key: &str| DryRunStep::Hold { key: key.to_owned(), text: String::new() };
+        let deed = |hours: i64, what: DryRunStep| TimedStep {
+            what,
+            begins: at(hours),
+            ends: at(hours),
+        };
+        let hold = |key: &str| DryRunStep::Hold {
+            key: key.to_owned(),
+            text: String::new(),
+        };
         let check = |until: i64, expect: Option<&str>| {
             let deeds = [
                 deed(0, hold("machine-health-check/workers/paused")),
                 deed(50, hold("pool/infra/paused")),
                 deed(50, hold("pool/worker/paused")),
-                deed(51, DryRunStep::GiveBack { key: "pool/infra/paused".to_owned() }),
-                deed(until, DryRunStep::GiveBack { key: "pool/worker/paused".to_owned() }),
-                deed(900, DryRunStep::GiveBack { key: "machine-health-check/workers/paused".to_owned() }),
+                deed(
+                    51,
+                    DryRunStep::GiveBack {
+                        key: "pool/infra/paused".to_owned(),
+                    },
+                ),
+                deed(
+                    until,
+                    DryRunStep::GiveBack {
+                        key: "pool/worker/paused".to_owned(),
+                    },
+                ),
+                deed(
+                    900,
+                    DryRunStep::GiveBack {
+                        key: "machine-health-check/workers/paused".to_owned(),
+                    },
+                ),
             ];
             let warning = long_pause(&deeds);
-            assert_eq!(warning.as_deref().map(|text| text.split(',').next().unwrap_or_default()), expect);
+            assert_eq!(
+                warning
+                    .as_deref()
+                    .map(|text| text.split(',').next().unwrap_or_default()),
+                expect
+            );
         };
         check(60, None);
-        check(50 + 14 * 24 + 3, Some("pools stay paused for up to 14 d 3 h"));
+        check(
+            50 + 14 * 24 + 3,
+            Some("pools stay paused for up to 14 d 3 h"),
+        );
     }
 }

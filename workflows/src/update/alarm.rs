@@ -6,52 +6,88 @@ use std::time::Duration;
 use windlass_activities::update::deadline::{Deadline, PausedPool, ReadDeadlines};
 use windlass_engine::{Gate, RetryPolicy, Timestamp, WorkflowContext, WorkflowError};
 
-/// Deadlines are read again at least this often: certificates are renewed, and the cluster may have been replaced under us.
+/// Deadlines are read again at least this often: certificates are renewed, and the cluster may have
+/// been replaced under us.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The watch must never park its run.
-const UNLIMITED: RetryPolicy =
-    RetryPolicy { initial: Duration::from_secs(60), factor: 2.0, longest: Duration::from_secs(6 * 3600), attempts: u32::MAX };
+const UNLIMITED: RetryPolicy = RetryPolicy {
+    initial: Duration::from_secs(60),
+    factor: 2.0,
+    longest: Duration::from_secs(6 * 3600),
+    attempts: u32::MAX,
+};
 
-/// Reads the deadlines periodically, and opens a gate before one expires. Ends only when the run is cancelled.
+/// Reads the deadlines periodically, and opens a gate before one expires. Ends only when the run is
+/// cancelled.
 pub(super) async fn watch(ctx: &WorkflowContext, paused: &[PausedPool]) {
     let mut shown = BTreeSet::new();
     loop {
-        let deadlines = match ctx.run(ReadDeadlines { paused: paused.to_vec() }).retry(UNLIMITED).await {
+        let deadlines = match ctx
+            .run(ReadDeadlines {
+                paused: paused.to_vec(),
+            })
+            .retry(UNLIMITED)
+            .await
+        {
             Ok(deadlines) => deadlines,
             // Failed reads are retried in the next round.
             Err(WorkflowError::Activity { .. }) => Vec::new(),
             Err(_) => return,
         };
         let now = ctx.now();
-        for deadline in deadlines.iter().filter(|deadline| deadline.escalate_at() <= now) {
-            if shown.insert(deadline.what.clone()) && request_approval(ctx, deadline, shown.len()).await.is_err() {
+        for deadline in deadlines
+            .iter()
+            .filter(|deadline| deadline.escalate_at() <= now)
+        {
+            if shown.insert(deadline.what.clone())
+                && request_approval(ctx, deadline, shown.len()).await.is_err()
+            {
                 return;
             }
         }
-        if ctx.sleep_until(next_check(&deadlines, ctx.now())).because("the next deadline check").await.is_err() {
+        if ctx
+            .sleep_until(next_check(&deadlines, ctx.now()))
+            .because("the next deadline check")
+            .await
+            .is_err()
+        {
             return;
         }
     }
 }
 
 /// A rejection also shows that the user has seen it. Only a cancellation is propagated.
-async fn request_approval(ctx: &WorkflowContext, deadline: &Deadline, number: usize) -> Result<(), WorkflowError> {
+async fn request_approval(
+    ctx: &WorkflowContext,
+    deadline: &Deadline,
+    number: usize,
+) -> Result<(), WorkflowError> {
     let question = format!(
-        "Deadline ahead: {} at {} ({}).\n{}\nUnpause the pools before that. If no window comes in time, `windlass resume --now` starts the \
-         next step outside of one.\nEither answer only confirms that you have seen this; the run continues.",
+        "Deadline ahead: {} at {} ({}).\n{}\nUnpause the pools before that. If no window comes in \
+         time, `windlass resume --now` starts the next step outside of one.\nEither answer only \
+         confirms that you have seen this; the run continues.",
         deadline.what,
         deadline.at.to_datetime().format("%Y-%m-%d %H:%M UTC"),
         deadline.source,
         deadline.consequence
     );
-    match ctx.gate(Gate::new(format!("deadline-{number}"), question)).await {
+    match ctx
+        .gate(Gate::new(format!("deadline-{number}"), question))
+        .await
+    {
         Ok(_) | Err(WorkflowError::Rejected { .. }) => Ok(()),
         Err(other) => Err(other),
     }
 }
 
 fn next_check(deadlines: &[Deadline], now: Timestamp) -> Timestamp {
-    let ahead = deadlines.iter().map(Deadline::escalate_at).filter(|at| *at > now);
-    ahead.min().unwrap_or_else(|| now.plus(RECHECK_INTERVAL)).min(now.plus(RECHECK_INTERVAL))
+    let ahead = deadlines
+        .iter()
+        .map(Deadline::escalate_at)
+        .filter(|at| *at > now);
+    ahead
+        .min()
+        .unwrap_or_else(|| now.plus(RECHECK_INTERVAL))
+        .min(now.plus(RECHECK_INTERVAL))
 }

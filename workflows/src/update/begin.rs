@@ -23,8 +23,13 @@ pub(super) struct Disruptive<'a> {
     pub(super) before_hop: bool,
 }
 
-/// Waits for the window and a healthy cluster, moving to the next window if this one closes first. Returns the latest start time; `None` without a window.
-pub(super) async fn ready(ctx: &WorkflowContext, terms: &Terms, step: &Disruptive<'_>) -> WorkflowResult<Option<Timestamp>> {
+/// Waits for the window and a healthy cluster, moving to the next window if this one closes first.
+/// Returns the latest start time; `None` without a window.
+pub(super) async fn ready(
+    ctx: &WorkflowContext,
+    terms: &Terms,
+    step: &Disruptive<'_>,
+) -> WorkflowResult<Option<Timestamp>> {
     loop {
         let latest_start = match &terms.windows {
             Some(calendar) => in_window(ctx, calendar, step.name, step.what, step.needs).await?,
@@ -36,14 +41,19 @@ pub(super) async fn ready(ctx: &WorkflowContext, terms: &Terms, step: &Disruptiv
     }
 }
 
-/// The same for a step already in its window. Waits for the next one only if too little time is left.
+/// The same for a step already in its window. Waits for the next one only if too little time is
+/// left.
 pub(super) async fn still_ready(
     ctx: &WorkflowContext,
     terms: &Terms,
     step: &Disruptive<'_>,
     latest_start: Option<Timestamp>,
 ) -> WorkflowResult<()> {
-    if healthy_by(ctx, terms, step, latest_start).await? { Ok(()) } else { ready(ctx, terms, step).await.map(drop) }
+    if healthy_by(ctx, terms, step, latest_start).await? {
+        Ok(())
+    } else {
+        ready(ctx, terms, step).await.map(drop)
+    }
 }
 
 /// Waits until the cluster is healthy; returns whether that was in time.
@@ -56,17 +66,37 @@ async fn healthy_by(
     healthy(ctx, terms, step).await?;
     let in_time = latest_start.is_none_or(|latest| ctx.now() <= latest);
     if !in_time {
-        ctx.status(format!("too late in this window to {}: waiting for the next one", step.what));
+        ctx.status(format!(
+            "too late in this window to {}: waiting for the next one",
+            step.what
+        ));
     }
     Ok(in_time)
 }
 
-async fn healthy(ctx: &WorkflowContext, terms: &Terms, step: &Disruptive<'_>) -> WorkflowResult<()> {
-    let check = |_| ctx.run(CheckHealth { before_hop: step.before_hop }).timeout(HEALTH_LIMIT).retry(WAIT_RETRIES);
+async fn healthy(
+    ctx: &WorkflowContext,
+    terms: &Terms,
+    step: &Disruptive<'_>,
+) -> WorkflowResult<()> {
+    let check = |_| {
+        ctx.run(CheckHealth {
+            before_hop: step.before_hop,
+        })
+        .timeout(HEALTH_LIMIT)
+        .retry(WAIT_RETRIES)
+    };
     retry_or_ask(ctx, &format!("health-before-{}", step.name), check).await?;
     if terms.probes.is_empty() {
         return Ok(());
     }
-    let probe = ProbeHealth { probes: terms.probes.clone(), label: format!("before {}", step.name) };
-    retry_or_ask(ctx, &format!("probes-before-{}", step.name), |_| ctx.run(probe.clone())).await.map(drop)
+    let probe = ProbeHealth {
+        probes: terms.probes.clone(),
+        label: format!("before {}", step.name),
+    };
+    retry_or_ask(ctx, &format!("probes-before-{}", step.name), |_| {
+        ctx.run(probe.clone())
+    })
+    .await
+    .map(drop)
 }

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use windlass_activities::update::admin_ack::{self, AcknowledgeGate, ReadGates};
 use windlass_activities::update::channel::AwaitUpdatesRetrieved;
-use windlass_activities::update::control_plane::{AwaitControlPlane, ReadUpdateState, RequestUpdate, UpdateState};
+use windlass_activities::update::control_plane::{
+    AwaitControlPlane, ReadUpdateState, RequestUpdate, UpdateState,
+};
 use windlass_activities::update::path::{Hop, ResolveHop};
 use windlass_activities::update::release::{Minor, Release};
 use windlass_activities::update::target::CheckRisks;
@@ -15,7 +17,8 @@ use crate::retry_or_ask::retry_or_ask;
 use crate::update::UpdateRun;
 use crate::update::begin::{Disruptive, ready, still_ready};
 
-/// Measured control plane updates: P50 81 minutes, P90 under 15 hours. Beyond that a person should check, and with retries that is when the run parks.
+/// Measured control plane updates: P50 81 minutes, P90 under 15 hours. Beyond that a person should
+/// check, and with retries that is when the run parks.
 const HOP_LIMIT: Duration = Duration::from_secs(4 * 3600);
 
 /// The operator reads the graph every few minutes and at once after a change of the channel.
@@ -59,9 +62,21 @@ pub(super) async fn hop(
         let seen = seen.clone();
         let accepted_risks = update.terms.accepted_risks.clone();
         async move {
-            let seen = if tries == 0 { seen } else { ctx.run(ReadUpdateState {}).await? };
-            ctx.run(RequestUpdate { release: release.clone(), seen, accepted_risks }).await?;
-            ctx.run(AwaitControlPlane { release }).timeout(HOP_LIMIT).retry(WAIT_RETRIES).await
+            let seen = if tries == 0 {
+                seen
+            } else {
+                ctx.run(ReadUpdateState {}).await?
+            };
+            ctx.run(RequestUpdate {
+                release: release.clone(),
+                seen,
+                accepted_risks,
+            })
+            .await?;
+            ctx.run(AwaitControlPlane { release })
+                .timeout(HOP_LIMIT)
+                .retry(WAIT_RETRIES)
+                .await
         }
     })
     .await?;
@@ -71,7 +86,8 @@ pub(super) async fn hop(
     Ok(release)
 }
 
-/// A hop's preconditions: the release is offered, the vendor's acknowledgements are confirmed, and the cluster is healthy.
+/// A hop's preconditions: the release is offered, the vendor's acknowledgements are confirmed, and
+/// the cluster is healthy.
 async fn prepare(
     ctx: &WorkflowContext,
     update: &UpdateRun<'_>,
@@ -83,10 +99,19 @@ async fn prepare(
         let wait = AwaitUpdatesRetrieved {
             channel: channel.clone(),
             offers: hop.release.clone(),
-            minor: hop.release.is_none().then_some(hop.minor).filter(|_| ctx.patched("offers-of-minor")),
+            minor: hop
+                .release
+                .is_none()
+                .then_some(hop.minor)
+                .filter(|_| ctx.patched("offers-of-minor")),
             accepted_risks: update.terms.accepted_risks.clone(),
         };
-        retry_or_ask(ctx, &format!("{name}-offered"), |_| ctx.run(wait.clone()).timeout(OFFER_LIMIT).retry(WAIT_RETRIES)).await?;
+        retry_or_ask(ctx, &format!("{name}-offered"), |_| {
+            ctx.run(wait.clone())
+                .timeout(OFFER_LIMIT)
+                .retry(WAIT_RETRIES)
+        })
+        .await?;
     }
     let release = pin(ctx, update, name, hop).await?;
     let prepared_for = match (&update.terms.credentials, agreed) {
@@ -106,25 +131,44 @@ async fn prepare(
     for gate in acknowledged {
         ctx.run(AcknowledgeGate { gate }).await?;
     }
-    let step = Disruptive { name, what: &title(&release), needs: needed(update), before_hop: new_minor };
+    let step = Disruptive {
+        name,
+        what: &title(&release),
+        needs: needed(update),
+        before_hop: new_minor,
+    };
     match agreed {
         Some(agreed) => still_ready(ctx, update.terms, &step, agreed.latest_start).await?,
         None => drop(ready(ctx, update.terms, &step).await?),
     }
     if !update.terms.accepted_risks.is_empty() {
-        let check = CheckRisks { release: release.clone(), accepted: update.terms.accepted_risks.clone() };
+        let check = CheckRisks {
+            release: release.clone(),
+            accepted: update.terms.accepted_risks.clone(),
+        };
         retry_or_ask(ctx, &format!("{name}-risks"), |_| ctx.run(check.clone())).await?;
     }
     Ok(release)
 }
 
 /// The release of a hop; the newest that the cluster recommends now if none could be pinned before.
-pub(super) async fn pin(ctx: &WorkflowContext, update: &UpdateRun<'_>, name: &str, hop: &Hop) -> WorkflowResult<Release> {
+pub(super) async fn pin(
+    ctx: &WorkflowContext,
+    update: &UpdateRun<'_>,
+    name: &str,
+    hop: &Hop,
+) -> WorkflowResult<Release> {
     if let Some(release) = &hop.release {
         return Ok(release.clone());
     }
-    let resolve = ResolveHop { minor: hop.minor, accept_risks: update.terms.accepted_risks.clone() };
-    retry_or_ask(ctx, &format!("{name}-release"), |_| ctx.run(resolve.clone())).await
+    let resolve = ResolveHop {
+        minor: hop.minor,
+        accept_risks: update.terms.accepted_risks.clone(),
+    };
+    retry_or_ask(ctx, &format!("{name}-release"), |_| {
+        ctx.run(resolve.clone())
+    })
+    .await
 }
 
 /// Whether a hop leaves the minor release that the update began at.
@@ -142,7 +186,8 @@ pub(super) fn needed(update: &UpdateRun<'_>) -> Duration {
     Duration::from_secs(update.terms.estimates().hop.p90_seconds)
 }
 
-/// Has the user confirm the vendor's acknowledgements for this hop. Returns those to write to the cluster.
+/// Has the user confirm the vendor's acknowledgements for this hop. Returns those to write to the
+/// cluster.
 pub(super) async fn confirm_acknowledgements(
     ctx: &WorkflowContext,
     name: &str,
@@ -150,10 +195,14 @@ pub(super) async fn confirm_acknowledgements(
 ) -> WorkflowResult<Vec<admin_ack::AdminGate>> {
     let wanted = ctx.run(ReadGates {}).await?;
     if !wanted.missing.is_empty() {
-        let texts: Vec<String> = wanted.missing.iter().map(|gate| format!("- {}\n  ({})", gate.text, gate.key)).collect();
+        let texts: Vec<String> = wanted
+            .missing
+            .iter()
+            .map(|gate| format!("- {}\n  ({})", gate.text, gate.key))
+            .collect();
         let question = format!(
-            "Confirm what the vendor requires before {}:\n{}\nApproving confirms this to the cluster in your name; it then accepts the update. \
-             Rejecting ends the run.",
+            "Confirm what the vendor requires before {}:\n{}\nApproving confirms this to the \
+             cluster in your name; it then accepts the update. Rejecting ends the run.",
             release.title(),
             texts.join("\n")
         );
@@ -163,18 +212,25 @@ pub(super) async fn confirm_acknowledgements(
 }
 
 /// Layered products are updated after each hop, before the next starts.
-async fn pause_for_layered(ctx: &WorkflowContext, update: &UpdateRun<'_>, name: &str, release: &Release) -> WorkflowResult<()> {
+async fn pause_for_layered(
+    ctx: &WorkflowContext,
+    update: &UpdateRun<'_>,
+    name: &str,
+    release: &Release,
+) -> WorkflowResult<()> {
     if update.terms.layered.is_empty() {
         return Ok(());
     }
     let products = update.terms.layered.join(", ");
     let question = format!(
-        "The control plane is at {}. Now update these products to versions that support it: {products}.\n\
-         Approve once they report that they are updated and healthy: the run then continues. Rejecting ends it, with the pools still \
-         paused.",
+        "The control plane is at {}. Now update these products to versions that support it: \
+         {products}.\nApprove once they report that they are updated and healthy: the run then \
+         continues. Rejecting ends it, with the pools still paused.",
         release.title()
     );
-    ctx.gate(Gate::new(format!("layered-{name}"), question)).await.map(drop)
+    ctx.gate(Gate::new(format!("layered-{name}"), question))
+        .await
+        .map(drop)
 }
 
 /// The gate at which a hop's acknowledgements are shown.

@@ -1,6 +1,7 @@
 //! Diagnostics reported alongside a wait. They never affect its condition.
 //!
-//! Some require comparing snapshots: a second reboot, a changed target, a stalled update. That state lasts for one attempt.
+//! Some require comparing snapshots: a second reboot, a changed target, a stalled update. That
+//! state lasts for one attempt.
 
 mod nodes;
 mod pools;
@@ -27,27 +28,41 @@ impl Diagnostics {
         let mut found = self.nodes.look(snapshot);
         found.extend(self.pools.look(snapshot));
         found.extend(self.progress.look(snapshot));
-        let operators = snapshot.operators.values().flat_map(|operator| operator_troubles(operator, snapshot.now));
+        let operators = snapshot
+            .operators
+            .values()
+            .flat_map(|operator| operator_troubles(operator, snapshot.now));
         // Normal operator progress is not worth reporting.
         found.extend(operators.filter(|trouble| trouble.concern != Concern::Waiting));
         found
     }
 }
 
-/// Merges a condition's reasons with the diagnostics. Keeps only the most severe per node. For a failed drain, reports the node but not the pool and operator it degrades.
+/// Merges a condition's reasons with the diagnostics. Keeps only the most severe per node. For a
+/// failed drain, reports the node but not the pool and operator it degrades.
 pub fn merged(reasons: &[Reason], diagnostics: Vec<Reason>) -> Vec<Reason> {
     let outdone = |reason: &&Reason| {
-        let graver = |other: &Reason| other.subject == reason.subject && other.concern < reason.concern;
-        let better = |aside: &Reason| aside.subject == reason.subject && aside.concern <= reason.concern;
-        reason.subject.starts_with("node ") && (reasons.iter().any(graver) || diagnostics.iter().any(better))
+        let graver =
+            |other: &Reason| other.subject == reason.subject && other.concern < reason.concern;
+        let better =
+            |aside: &Reason| aside.subject == reason.subject && aside.concern <= reason.concern;
+        reason.subject.starts_with("node ")
+            && (reasons.iter().any(graver) || diagnostics.iter().any(better))
     };
-    let mut told: Vec<Reason> = reasons.iter().filter(|reason| !outdone(reason)).cloned().collect();
+    let mut told: Vec<Reason> = reasons
+        .iter()
+        .filter(|reason| !outdone(reason))
+        .cloned()
+        .collect();
     for aside in diagnostics {
         if !told.contains(&aside) {
             told.push(aside);
         }
     }
-    if told.iter().any(|reason| matches!(reason.concern, Concern::BlockedDrain(_))) {
+    if told
+        .iter()
+        .any(|reason| matches!(reason.concern, Concern::BlockedDrain(_)))
+    {
         told.retain(|reason| reason.subject.starts_with("node ") || !repeats_drains(reason));
     }
     told.sort_by(|a, b| a.concern.cmp(&b.concern));
@@ -72,7 +87,13 @@ mod tests {
     fn healthy_cluster_has_no_diagnostics() {
         let mut diagnostics = Diagnostics::default();
         assert_eq!(diagnostics.look(&healthy()), []);
-        assert_eq!(diagnostics.look(&Snapshot { now: at(300), ..healthy() }), []);
+        assert_eq!(
+            diagnostics.look(&Snapshot {
+                now: at(300),
+                ..healthy()
+            }),
+            []
+        );
     }
 
     #[test]
@@ -85,16 +106,27 @@ mod tests {
                 dns.status.conditions[2] = degraded;
             });
             let found = Diagnostics::default().look(&snapshot);
-            assert_eq!(found.iter().map(ToString::to_string).collect::<Vec<_>>(), expect);
+            assert_eq!(
+                found.iter().map(ToString::to_string).collect::<Vec<_>>(),
+                expect
+            );
         };
         check(4, &[]);
-        check(6, &["slow: operator dns is degraded: pods are missing (since 2026-03-01 11:54:00Z)"]);
-        check(41, &["!! operator dns is degraded: pods are missing (since 2026-03-01 11:19:00Z)"]);
+        check(
+            6,
+            &["slow: operator dns is degraded: pods are missing (since 2026-03-01 11:54:00Z)"],
+        );
+        check(
+            41,
+            &["!! operator dns is degraded: pods are missing (since 2026-03-01 11:19:00Z)"],
+        );
     }
 
     #[test]
     fn reports_most_severe_reason_per_node_without_duplicates() {
-        let reason = |subject: &str, what: &str, concern: Concern| Reason::waiting(subject, what).graded(concern);
+        let reason = |subject: &str, what: &str, concern: Concern| {
+            Reason::waiting(subject, what).graded(concern)
+        };
         let verdict = [
             reason("node a", "is not ready", Concern::Waiting),
             reason("pool worker", "is moving", Concern::Waiting),
@@ -105,7 +137,10 @@ mod tests {
             reason("node a", "does not come back", Concern::Broken),
             reason("pool worker", "has another target", Concern::Odd),
         ];
-        let told: Vec<String> = merged(&verdict, diagnostics).iter().map(ToString::to_string).collect();
+        let told: Vec<String> = merged(&verdict, diagnostics)
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         assert_eq!(
             told,
             [

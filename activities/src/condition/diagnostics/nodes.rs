@@ -52,14 +52,29 @@ impl NodeDiagnostics {
             return Vec::new();
         }
         self.compare(snapshot);
-        self.known.retain(|_, memory| memory.gone_since.is_none_or(|since| snapshot.now.since(since) < REMEMBERED));
+        self.known.retain(|_, memory| {
+            memory
+                .gone_since
+                .is_none_or(|since| snapshot.now.since(since) < REMEMBERED)
+        });
         let limit = self.limit();
-        let restless = snapshot.nodes.values().filter(|node| !node.is_at_rest() || self.often.contains(node.name()));
-        let mut found: Vec<Reason> = restless.flat_map(|node| self.told(node, snapshot.now, limit)).collect();
-        let gone = self.known.iter().filter(|(_, memory)| memory.gone_since.is_some());
+        let restless = snapshot
+            .nodes
+            .values()
+            .filter(|node| !node.is_at_rest() || self.often.contains(node.name()));
+        let mut found: Vec<Reason> = restless
+            .flat_map(|node| self.told(node, snapshot.now, limit))
+            .collect();
+        let gone = self
+            .known
+            .iter()
+            .filter(|(_, memory)| memory.gone_since.is_some());
         found.extend(gone.map(|(name, memory)| {
-            let what = "has left the cluster: its Node object is gone; find out who deleted its machine";
-            Reason::waiting(format!("node {name}"), what).since(memory.gone_since).graded(Concern::Broken)
+            let what =
+                "has left the cluster: its Node object is gone; find out who deleted its machine";
+            Reason::waiting(format!("node {name}"), what)
+                .since(memory.gone_since)
+                .graded(Concern::Broken)
         }));
         found
     }
@@ -73,13 +88,19 @@ impl NodeDiagnostics {
         let mut before = seen.iter().peekable();
         let mut left = Vec::new();
         for (name, node) in snapshot.nodes.iter() {
-            if before.next_if(|(_, same)| Arc::ptr_eq(same, node)).is_some() {
+            if before
+                .next_if(|(_, same)| Arc::ptr_eq(same, node))
+                .is_some()
+            {
                 continue;
             }
             while let Some((gone, _)) = before.next_if(|(earlier, _)| *earlier < name) {
                 left.push(gone);
             }
-            if before.next_if(|(earlier, _)| *earlier == name).is_some_and(|(_, same)| Arc::ptr_eq(same, node)) {
+            if before
+                .next_if(|(earlier, _)| *earlier == name)
+                .is_some_and(|(_, same)| Arc::ptr_eq(same, node))
+            {
                 continue;
             }
             let memory = self.known.entry(name.clone()).or_default();
@@ -90,32 +111,60 @@ impl NodeDiagnostics {
             }
         }
         for gone in left.into_iter().chain(before.map(|(gone, _)| gone)) {
-            self.known.entry(gone.clone()).or_default().gone_since.get_or_insert(snapshot.now);
+            self.known
+                .entry(gone.clone())
+                .or_default()
+                .gone_since
+                .get_or_insert(snapshot.now);
         }
     }
 
     fn limit(&self) -> Duration {
-        self.slowest_boot.map_or(UNKNOWN, |boot| (boot * WAIT_LIMIT).clamp(SHORTEST, LONGEST))
+        self.slowest_boot
+            .map_or(UNKNOWN, |boot| (boot * WAIT_LIMIT).clamp(SHORTEST, LONGEST))
     }
 
     fn told(&self, node: &Node, now: Timestamp, limit: Duration) -> Vec<Reason> {
-        let Some(memory) = self.known.get(node.name()) else { return Vec::new() };
-        let lost = memory.away_since.filter(|since| now.since(*since) >= limit && not_ready(node).is_some());
-        let lost = lost.map(|since| Reason::waiting(subject(node), self.lost()).since(Some(since)).graded(Concern::Broken));
+        let Some(memory) = self.known.get(node.name()) else {
+            return Vec::new();
+        };
+        let lost = memory
+            .away_since
+            .filter(|since| now.since(*since) >= limit && not_ready(node).is_some());
+        let lost = lost.map(|since| {
+            Reason::waiting(subject(node), self.lost())
+                .since(Some(since))
+                .graded(Concern::Broken)
+        });
         let leaving = node.metadata.deletion_timestamp.is_some().then(|| {
             let what = "is being deleted; find out what is deleting its machine, and pause that";
             Reason::waiting(subject(node), what).graded(Concern::Broken)
         });
         let broken = configuring(node).filter(|reason| reason.concern == Concern::Broken);
-        [lost, leaving, broken, odd_boots(node, memory), cordoned(node), uncordoned(node, memory)].into_iter().flatten().collect()
+        [
+            lost,
+            leaving,
+            broken,
+            odd_boots(node, memory),
+            cordoned(node),
+            uncordoned(node, memory),
+        ]
+        .into_iter()
+        .flatten()
+        .collect()
     }
 
     fn lost(&self) -> String {
         let measure = match self.slowest_boot {
-            Some(boot) => format!("others were back within {} min", boot.as_secs().div_ceil(60)),
+            Some(boot) => format!(
+                "others were back within {} min",
+                boot.as_secs().div_ceil(60)
+            ),
             None => format!("{} min is long for a boot", UNKNOWN.as_secs() / 60),
         };
-        format!("has not come back ({measure}); check its console, then restart or replace it by hand")
+        format!(
+            "has not come back ({measure}); check its console, then restart or replace it by hand"
+        )
     }
 }
 
@@ -137,9 +186,15 @@ impl NodeHistory {
         let ready = node.condition("Ready");
         if ready.is_some_and(|ready| ready.status == Status::True) {
             // A brief kubelet outage must not count as a boot time.
-            return self.away_since.take().filter(|_| booted).map(|since| now.since(since));
+            return self
+                .away_since
+                .take()
+                .filter(|_| booted)
+                .map(|since| now.since(since));
         }
-        let since = ready.and_then(windlass_cluster::views::Condition::since).unwrap_or(now);
+        let since = ready
+            .and_then(windlass_cluster::views::Condition::since)
+            .unwrap_or(now);
         self.away_since.get_or_insert(since);
         None
     }
@@ -154,14 +209,24 @@ fn odd_boots(node: &Node, memory: &NodeHistory) -> Option<Reason> {
 
 /// Cordoned although the operator is neither draining it nor about to uncordon it.
 fn cordoned(node: &Node) -> Option<Reason> {
-    let foreign = node.spec.unschedulable && !node.is_drained_by_operator() && !node.has_pending_drain_request();
-    let what = "is cordoned, and not by the update: it counts as unavailable and may hold up others";
-    foreign.then(|| Reason::waiting(subject(node), what).since(node.cordoned_at()).graded(Concern::Odd))
+    let foreign = node.spec.unschedulable
+        && !node.is_drained_by_operator()
+        && !node.has_pending_drain_request();
+    let what =
+        "is cordoned, and not by the update: it counts as unavailable and may hold up others";
+    foreign.then(|| {
+        Reason::waiting(subject(node), what)
+            .since(node.cordoned_at())
+            .graded(Concern::Odd)
+    })
 }
 
 fn uncordoned(node: &Node, memory: &NodeHistory) -> Option<Reason> {
-    let what = "was uncordoned during its drain; pods may come back until the operator cordons it again";
-    memory.uncordoned.then(|| Reason::waiting(subject(node), what).graded(Concern::Odd))
+    let what =
+        "was uncordoned during its drain; pods may come back until the operator cordons it again";
+    memory
+        .uncordoned
+        .then(|| Reason::waiting(subject(node), what).graded(Concern::Odd))
 }
 
 #[cfg(test)]
@@ -179,7 +244,10 @@ mod tests {
 
     fn annotate(node: &mut Node, key: &str, value: &str) {
         let annotations = node.metadata.annotations.get_or_insert_default();
-        annotations.insert(format!("machineconfiguration.openshift.io/{key}"), value.to_owned());
+        annotations.insert(
+            format!("machineconfiguration.openshift.io/{key}"),
+            value.to_owned(),
+        );
     }
 
     type Picture<'a> = (i64, &'a dyn Fn(&mut Snapshot));
@@ -204,8 +272,8 @@ mod tests {
     #[test]
     fn lost_node_timeout_follows_observed_boot_times() {
         let away = on("worker-0", ready(0, Status::Unknown));
-        let lost = "!! node worker-0 has not come back (20 min is long for a boot); check its console, then restart or \
-                    replace it by hand (since 2026-03-01 12:00:00Z)";
+        let lost = "!! node worker-0 has not come back (20 min is long for a boot); check its \
+             console, then restart or replace it by hand (since 2026-03-01 12:00:00Z)";
         assert_eq!(told(&[(0, &away), (19, &|_| {})]), [""; 0]);
         assert_eq!(told(&[(0, &away), (20, &|_| {})]), [lost]);
         // Another node boots in five minutes, so the timeout is three times that.
@@ -215,17 +283,36 @@ mod tests {
             node.status.node_info.boot_id = "b1".to_owned();
         });
         let away = on("worker-0", ready(10, Status::Unknown));
-        let measured = "!! node worker-0 has not come back (others were back within 5 min); check its console, then restart or \
-                        replace it by hand (since 2026-03-01 12:10:00Z)";
-        assert_eq!(told(&[(0, &begins), (5, &back), (10, &away), (24, &|_| {})]), [""; 0]);
-        assert_eq!(told(&[(0, &begins), (5, &back), (10, &away), (25, &|_| {})]), [measured]);
+        let measured = "!! node worker-0 has not come back (others were back within 5 min); check \
+             its console, then restart or replace it by hand (since 2026-03-01 12:10:00Z)";
+        assert_eq!(
+            told(&[(0, &begins), (5, &back), (10, &away), (24, &|_| {})]),
+            [""; 0]
+        );
+        assert_eq!(
+            told(&[(0, &begins), (5, &back), (10, &away), (25, &|_| {})]),
+            [measured]
+        );
         let returns = on("worker-0", ready(26, Status::True));
-        assert_eq!(told(&[(0, &begins), (5, &back), (10, &away), (25, &|_| {}), (26, &returns)]), [""; 0]);
+        assert_eq!(
+            told(&[
+                (0, &begins),
+                (5, &back),
+                (10, &away),
+                (25, &|_| {}),
+                (26, &returns)
+            ]),
+            [""; 0]
+        );
     }
 
     #[test]
     fn a_second_boot_is_noted() {
-        let boot = |id: &'static str| on("master-0", move |node| node.status.node_info.boot_id = id.to_owned());
+        let boot = |id: &'static str| {
+            on("master-0", move |node| {
+                node.status.node_info.boot_id = id.to_owned()
+            })
+        };
         let first = boot("b1");
         let second = boot("b2");
         assert_eq!(told(&[(0, &|_| {}), (1, &first)]), [""; 0]);
@@ -237,7 +324,8 @@ mod tests {
 
     #[test]
     fn cordon_is_reported_unless_operator_is_draining_or_uncordoning() {
-        let cordoned = "note: node worker-0 is cordoned, and not by the update: it counts as unavailable and may hold up others";
+        let cordoned = "note: node worker-0 is cordoned, and not by the update: it counts as \
+             unavailable and may hold up others";
         let check = |wished: &'static str, applied: &'static str, expect: &[&str]| {
             let edit = on("worker-0", move |node| {
                 node.spec.unschedulable = true;
@@ -262,19 +350,27 @@ mod tests {
         };
         let cordoned = draining(true);
         let free = draining(false);
-        let note = "note: node worker-0 was uncordoned during its drain; pods may come back until the operator cordons it again";
+        let note = "note: node worker-0 was uncordoned during its drain; pods may come back until \
+             the operator cordons it again";
         assert_eq!(told(&[(0, &free)]), [""; 0]);
         assert_eq!(told(&[(0, &free), (1, &cordoned), (2, &free)]), [note]);
         assert_eq!(told(&[(0, &cordoned), (1, &free), (2, &cordoned)]), [note]);
-        let done = on("worker-0", |node| annotate(node, "lastAppliedDrain", "drain-r1"));
-        assert_eq!(told(&[(0, &cordoned), (1, &free), (2, &cordoned), (3, &done)]), [""; 0]);
+        let done = on("worker-0", |node| {
+            annotate(node, "lastAppliedDrain", "drain-r1")
+        });
+        assert_eq!(
+            told(&[(0, &cordoned), (1, &free), (2, &cordoned), (3, &done)]),
+            [""; 0]
+        );
     }
 
     #[test]
     fn a_node_that_leaves_or_fails_is_named_with_the_reason() {
-        let leaves = |snapshot: &mut Snapshot| drop(std::sync::Arc::make_mut(&mut snapshot.nodes).remove("worker-1"));
-        let gone = "!! node worker-1 has left the cluster: its Node object is gone; find out who deleted its machine \
-                    (since 2026-03-01 12:01:00Z)";
+        let leaves = |snapshot: &mut Snapshot| {
+            drop(std::sync::Arc::make_mut(&mut snapshot.nodes).remove("worker-1"))
+        };
+        let gone = "!! node worker-1 has left the cluster: its Node object is gone; find out who \
+             deleted its machine (since 2026-03-01 12:01:00Z)";
         assert_eq!(told(&[(0, &|_| {}), (1, &leaves)]), [gone]);
         assert_eq!(told(&[(0, &|_| {}), (1, &leaves), (30, &|_| {})]), [gone]);
         assert_eq!(told(&[(0, &|_| {}), (1, &leaves), (31, &|_| {})]), [""; 0]);
@@ -283,11 +379,18 @@ mod tests {
             annotate(node, "state", "Degraded");
             annotate(node, "reason", "unexpected on-disk state");
         });
-        assert_eq!(told(&[(0, &failing)]), ["!! node worker-0 cannot apply its configuration: unexpected on-disk state"]);
+        assert_eq!(
+            told(&[(0, &failing)]),
+            ["!! node worker-0 cannot apply its configuration: unexpected on-disk state"]
+        );
         let deleted = on("worker-0", |node| {
-            node.metadata.deletion_timestamp = Some(serde_json::from_value(serde_json::json!("2026-03-01T12:00:00Z")).unwrap());
+            node.metadata.deletion_timestamp =
+                Some(serde_json::from_value(serde_json::json!("2026-03-01T12:00:00Z")).unwrap());
         });
         let told = told(&[(0, &deleted)]);
-        assert!(told[0].starts_with("!! node worker-0 is being deleted;"), "{told:?}");
+        assert!(
+            told[0].starts_with("!! node worker-0 is being deleted;"),
+            "{told:?}"
+        );
     }
 }

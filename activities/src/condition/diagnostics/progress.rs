@@ -8,7 +8,8 @@ use windlass_engine::Timestamp;
 
 use crate::condition::{Concern, Reason};
 
-/// The cluster-version operator reports failure after 40 minutes on one task, and for some tasks never.
+/// The cluster-version operator reports failure after 40 minutes on one task, and for some tasks
+/// never.
 const STANDSTILL: Duration = Duration::from_secs(40 * 60);
 
 /// A fingerprint of the update's progress, and when it last changed.
@@ -19,7 +20,9 @@ pub(super) struct UpdateProgress {
 
 impl UpdateProgress {
     pub(super) fn look(&mut self, snapshot: &Snapshot) -> Option<Reason> {
-        let told = snapshot.version().and_then(|version| version.holds("Progressing"));
+        let told = snapshot
+            .version()
+            .and_then(|version| version.holds("Progressing"));
         let (Some(told), Some(version)) = (told, snapshot.version()) else {
             self.last = None;
             return None;
@@ -31,21 +34,46 @@ impl UpdateProgress {
         };
         self.last = Some((now, since));
         let still = snapshot.now.since(since) >= STANDSTILL;
-        let what = format!("has made no progress for {} min: {}", STANDSTILL.as_secs() / 60, told.explanation());
-        still.then(|| Reason::waiting("the update", what).since(Some(since)).graded(Concern::Broken))
+        let what = format!(
+            "has made no progress for {} min: {}",
+            STANDSTILL.as_secs() / 60,
+            told.explanation()
+        );
+        still.then(|| {
+            Reason::waiting("the update", what)
+                .since(Some(since))
+                .graded(Concern::Broken)
+        })
     }
 }
 
 /// The message alone can stay the same for an hour while control-plane nodes reboot in turn.
 fn fingerprint(version: &ClusterVersion, snapshot: &Snapshot) -> String {
-    let told = version.condition("Progressing").map(|condition| condition.message.as_str()).unwrap_or_default();
+    let told = version
+        .condition("Progressing")
+        .map(|condition| condition.message.as_str())
+        .unwrap_or_default();
     let mut parts = vec![version.status.desired.image.clone(), told.to_owned()];
-    parts.extend(snapshot.operators.values().map(|operator| operator.rolled_out().unwrap_or_default().to_owned()));
-    let masters = snapshot.nodes.values().filter(|node| node.is_control_plane());
+    parts.extend(
+        snapshot
+            .operators
+            .values()
+            .map(|operator| operator.rolled_out().unwrap_or_default().to_owned()),
+    );
+    let masters = snapshot
+        .nodes
+        .values()
+        .filter(|node| node.is_control_plane());
     parts.extend(masters.map(|node| {
         let info = &node.status.node_info;
         let ready = node.says("Ready");
-        format!("{} {} {} {} {ready:?}", node.name(), node.current_config(), node.config_state(), info.boot_id)
+        format!(
+            "{} {} {} {} {ready:?}",
+            node.name(),
+            node.current_config(),
+            node.config_state(),
+            info.boot_id
+        )
     }));
     parts.join("\n")
 }
@@ -60,8 +88,14 @@ mod tests {
     fn moving(message: &str) -> Snapshot {
         let mut snapshot = healthy();
         version(&mut snapshot, |version| {
-            version.status.conditions.retain(|condition| condition.kind != "Progressing");
-            version.status.conditions.push(condition("Progressing", Status::True, message));
+            version
+                .status
+                .conditions
+                .retain(|condition| condition.kind != "Progressing");
+            version
+                .status
+                .conditions
+                .push(condition("Progressing", Status::True, message));
         });
         snapshot
     }
@@ -76,15 +110,59 @@ mod tests {
             edit(&mut snapshot);
             assert_eq!(progress.look(&snapshot), None);
             snapshot.now = at(41);
-            assert_eq!(progress.look(&snapshot).iter().map(ToString::to_string).collect::<Vec<_>>(), expect);
+            assert_eq!(
+                progress
+                    .look(&snapshot)
+                    .iter()
+                    .map(ToString::to_string)
+                    .collect::<Vec<_>>(),
+                expect
+            );
         };
-        let still = "!! the update has made no progress for 40 min: Working towards 4.17.9: 300 of 900 done, waiting on etcd \
-                     (since 2026-03-01 12:00:00Z)";
+        let still = "!! the update has made no progress for 40 min: Working towards 4.17.9: 300 \
+             of 900 done, waiting on etcd (since 2026-03-01 12:00:00Z)";
         check(&|_| {}, &[still]);
-        check(&|snapshot| *snapshot = Snapshot { now: at(30), ..moving("Working towards 4.17.9: 301 of 900 done") }, &[]);
-        check(&|snapshot| node(snapshot, "master-1", |node| node.status.node_info.boot_id = "b1".to_owned()), &[]);
-        check(&|snapshot| operator(snapshot, "etcd", |etcd| etcd.status.versions[0].version = "4.17.9".to_owned()), &[]);
-        check(&|snapshot| node(snapshot, "worker-1", |node| node.status.node_info.boot_id = "b1".to_owned()), &[still]);
-        check(&|snapshot| *snapshot = Snapshot { now: at(30), ..healthy() }, &[]);
+        check(
+            &|snapshot| {
+                *snapshot = Snapshot {
+                    now: at(30),
+                    ..moving("Working towards 4.17.9: 301 of 900 done")
+                }
+            },
+            &[],
+        );
+        check(
+            &|snapshot| {
+                node(snapshot, "master-1", |node| {
+                    node.status.node_info.boot_id = "b1".to_owned()
+                })
+            },
+            &[],
+        );
+        check(
+            &|snapshot| {
+                operator(snapshot, "etcd", |etcd| {
+                    etcd.status.versions[0].version = "4.17.9".to_owned()
+                })
+            },
+            &[],
+        );
+        check(
+            &|snapshot| {
+                node(snapshot, "worker-1", |node| {
+                    node.status.node_info.boot_id = "b1".to_owned()
+                })
+            },
+            &[still],
+        );
+        check(
+            &|snapshot| {
+                *snapshot = Snapshot {
+                    now: at(30),
+                    ..healthy()
+                }
+            },
+            &[],
+        );
     }
 }

@@ -3,8 +3,9 @@
 use semver::Version;
 use serde_json::Value;
 use windlass_cluster::views::{
-    ApiResource, ClusterNetwork, ClusterVersion, ConfigMap, DaemonSet, Infrastructure, MachineConfigPool, MutatingWebhooks,
-    Namespace, NetworkOperator, Node, NodeNetworkPolicy, NodeNetworkState, OvnConfig, SdnConfig, ValidatingWebhooks, Webhook,
+    ApiResource, ClusterNetwork, ClusterVersion, ConfigMap, DaemonSet, Infrastructure,
+    MachineConfigPool, MutatingWebhooks, Namespace, NetworkOperator, Node, NodeNetworkPolicy,
+    NodeNetworkState, OvnConfig, SdnConfig, ValidatingWebhooks, Webhook,
 };
 use windlass_cluster::{CallError, Cluster, Query};
 
@@ -48,11 +49,15 @@ pub(super) struct NetworkFacts {
 }
 
 impl NetworkFacts {
-    pub(super) async fn read(cluster: &Cluster, from: NetworkPlugin) -> Result<Self, windlass_engine::ActivityError> {
+    pub(super) async fn read(
+        cluster: &Cluster,
+        from: NetworkPlugin,
+    ) -> Result<Self, windlass_engine::ActivityError> {
         let all = Query::default();
         let operator: NetworkOperator = cluster.must_get(None, CLUSTER).await?;
         let version: ClusterVersion = cluster.must_get(None, "version").await?;
-        let (egress, moved_egress) = EgressObjects::read_both(cluster, from, &operator.spec.migration.network_type).await?;
+        let (egress, moved_egress) =
+            EgressObjects::read_both(cluster, from, &operator.spec.migration.network_type).await?;
         let mut facts = Self {
             network: cluster.must_get(None, CLUSTER).await?,
             operator,
@@ -62,7 +67,9 @@ impl NetworkFacts {
             policies: cluster.list_if_served(&all).await?,
             states: cluster.list_if_served(&all).await?,
             namespace: cluster.get(None, from.namespace()).await?,
-            installed: cluster.get(Some(INSTALL_CONFIG.0), INSTALL_CONFIG.1).await?,
+            installed: cluster
+                .get(Some(INSTALL_CONFIG.0), INSTALL_CONFIG.1)
+                .await?,
             login_needs_pods: cluster.login_needs_pods().await,
             infrastructure: cluster.get(None, CLUSTER).await?.unwrap_or_default(),
             egress,
@@ -75,49 +82,95 @@ impl NetworkFacts {
     }
 
     /// Reads resources that the roles of earlier versions do not cover.
-    pub(super) async fn read_optional(&mut self, cluster: &Cluster, from: NetworkPlugin) -> Result<(), CallError> {
+    pub(super) async fn read_optional(
+        &mut self,
+        cluster: &Cluster,
+        from: NetworkPlugin,
+    ) -> Result<(), CallError> {
         let all = Query::default();
         let unchecked = &mut self.unchecked;
         let objects = |api_version: &'static str, plural: &'static str| async move {
             let mut objects = Vec::new();
-            cluster.each_object(ApiResource { api_version, plural }, None, |object| objects.push(object)).await.map(|()| objects)
+            cluster
+                .each_object(
+                    ApiResource {
+                        api_version,
+                        plural,
+                    },
+                    None,
+                    |object| objects.push(object),
+                )
+                .await
+                .map(|()| objects)
         };
-        let probed: Option<ConfigMap> = unchecked.note("the hosts' MTU", cluster.get(Some(PROBED_MTU.0), PROBED_MTU.1).await)?;
+        let probed: Option<ConfigMap> = unchecked.note(
+            "the hosts' MTU",
+            cluster.get(Some(PROBED_MTU.0), PROBED_MTU.1).await,
+        )?;
         self.probed_mtu = probed.and_then(|map| map.data.get("mtu")?.parse().ok());
-        let validating: Vec<ValidatingWebhooks> = unchecked.note("validating webhooks", cluster.list_if_served(&all).await)?;
-        let mutating: Vec<MutatingWebhooks> = unchecked.note("mutating webhooks", cluster.list_if_served(&all).await)?;
-        self.webhooks.extend(validating.into_iter().flat_map(|configuration| configuration.webhooks));
-        self.webhooks.extend(mutating.into_iter().flat_map(|configuration| configuration.webhooks));
+        let validating: Vec<ValidatingWebhooks> =
+            unchecked.note("validating webhooks", cluster.list_if_served(&all).await)?;
+        let mutating: Vec<MutatingWebhooks> =
+            unchecked.note("mutating webhooks", cluster.list_if_served(&all).await)?;
+        self.webhooks.extend(
+            validating
+                .into_iter()
+                .flat_map(|configuration| configuration.webhooks),
+        );
+        self.webhooks.extend(
+            mutating
+                .into_iter()
+                .flat_map(|configuration| configuration.webhooks),
+        );
         if from != NetworkPlugin::Kuryr {
-            self.feature_gates = unchecked.note("feature gates", objects("config.openshift.io/v1", "featuregates").await)?;
+            self.feature_gates = unchecked.note(
+                "feature gates",
+                objects("config.openshift.io/v1", "featuregates").await,
+            )?;
         }
         if from != NetworkPlugin::OvnKubernetes {
-            self.attachments =
-                unchecked.note("secondary networks", objects("k8s.cni.cncf.io/v1", "network-attachment-definitions").await)?;
-            self.sriov_states =
-                unchecked.note("SR-IOV", objects("sriovnetwork.openshift.io/v1", "sriovnetworknodestates").await)?;
-            self.ptp_configs = unchecked.note("PTP", objects("ptp.openshift.io/v1", "ptpconfigs").await)?;
+            self.attachments = unchecked.note(
+                "secondary networks",
+                objects("k8s.cni.cncf.io/v1", "network-attachment-definitions").await,
+            )?;
+            self.sriov_states = unchecked.note(
+                "SR-IOV",
+                objects("sriovnetwork.openshift.io/v1", "sriovnetworknodestates").await,
+            )?;
+            self.ptp_configs =
+                unchecked.note("PTP", objects("ptp.openshift.io/v1", "ptpconfigs").await)?;
         }
         if from == NetworkPlugin::OpenShiftSdn {
-            let within = Query { namespace: Some(from.namespace().to_owned()), ..all };
-            self.sdn_daemons = unchecked.note("your own DaemonSets", cluster.list_if_served(&within).await)?;
-            self.cluster_roles =
-                unchecked.note("rights to egress firewalls", objects("rbac.authorization.k8s.io/v1", "clusterroles").await)?;
-            self.network_policies =
-                unchecked.note("network policies", objects("networking.k8s.io/v1", "networkpolicies").await)?;
+            let within = Query {
+                namespace: Some(from.namespace().to_owned()),
+                ..all
+            };
+            self.sdn_daemons =
+                unchecked.note("your own DaemonSets", cluster.list_if_served(&within).await)?;
+            self.cluster_roles = unchecked.note(
+                "rights to egress firewalls",
+                objects("rbac.authorization.k8s.io/v1", "clusterroles").await,
+            )?;
+            self.network_policies = unchecked.note(
+                "network policies",
+                objects("networking.k8s.io/v1", "networkpolicies").await,
+            )?;
         }
         Ok(())
     }
 
     /// Whether the release is 4.`minor` or later.
     pub(super) fn is_at_least(&self, minor: u64) -> bool {
-        self.release.as_ref().is_some_and(|release| (release.major, release.minor) >= (4, minor))
+        self.release
+            .as_ref()
+            .is_some_and(|release| (release.major, release.minor) >= (4, minor))
     }
 
     /// The target of a requested offline migration.
     pub(super) fn offline_migration(&self) -> Option<&str> {
         let migration = &self.operator.spec.migration;
-        Some(migration.network_type.as_str()).filter(|to| !to.is_empty() && migration.mode != "Live")
+        Some(migration.network_type.as_str())
+            .filter(|to| !to.is_empty() && migration.mode != "Live")
     }
 
     pub(super) fn platform(&self) -> &str {
@@ -125,11 +178,21 @@ impl NetworkFacts {
     }
 
     pub(super) fn ovn(&self) -> OvnConfig {
-        self.operator.spec.default_network.ovn.clone().unwrap_or_default()
+        self.operator
+            .spec
+            .default_network
+            .ovn
+            .clone()
+            .unwrap_or_default()
     }
 
     pub(super) fn sdn(&self) -> SdnConfig {
-        self.operator.spec.default_network.sdn.clone().unwrap_or_default()
+        self.operator
+            .spec
+            .default_network
+            .sdn
+            .clone()
+            .unwrap_or_default()
     }
 }
 
@@ -138,10 +201,15 @@ impl NetworkFacts {
 pub(super) struct Unchecked(Vec<String>);
 
 impl Unchecked {
-    fn note<T: Default>(&mut self, subject: &str, read: Result<T, CallError>) -> Result<T, CallError> {
+    fn note<T: Default>(
+        &mut self,
+        subject: &str,
+        read: Result<T, CallError>,
+    ) -> Result<T, CallError> {
         match read {
             Err(error) if error.is_forbidden() => {
-                self.0.push(format!("{subject} ({})", error.call.permission()));
+                self.0
+                    .push(format!("{subject} ({})", error.call.permission()));
                 Ok(T::default())
             }
             outcome => outcome,
@@ -150,8 +218,12 @@ impl Unchecked {
 
     pub(super) fn warning(&self) -> Option<String> {
         let subjects = self.0.join(", ");
-        (!subjects.is_empty())
-            .then(|| format!("not checked, because this login lacks permissions: {subjects}; `windlass rbac` prints the roles"))
+        (!subjects.is_empty()).then(|| {
+            format!(
+                "not checked, because this login lacks permissions: {subjects}; `windlass rbac` \
+                 prints the roles"
+            )
+        })
     }
 }
 

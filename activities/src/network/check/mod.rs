@@ -1,6 +1,7 @@
 //! Detects migration blockers before anything is changed.
 //!
-//! The cluster is read once; each check is a pure function of the result. `docs/network-checks.md` lists them.
+//! The cluster is read once; each check is a pure function of the result. `docs/network-checks.md`
+//! lists them.
 
 mod facts;
 mod hosts;
@@ -21,7 +22,10 @@ use super::machines::INSTALL_CONFIG;
 use super::policies::{HostPolicy, in_the_way};
 use super::settings::{ClusterRange, Features, OvnSettings};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
-use crate::network::rbac::{CHECK_FROM_SDN, CHECK_TO_OVN, FEATURE_GATES, HOST_POLICIES, LIST_EGRESS, READ_CONFIG, READ_OPERATOR};
+use crate::network::rbac::{
+    CHECK_FROM_SDN, CHECK_TO_OVN, FEATURE_GATES, HOST_POLICIES, LIST_EGRESS, READ_CONFIG,
+    READ_OPERATOR,
+};
 use crate::rbac::{CONFIG, MACHINE_CONFIG, Permission, on, within};
 use crate::update::pool::PoolState;
 use facts::NetworkFacts;
@@ -69,10 +73,12 @@ pub struct MigrationReport {
     /// Host network policies that conflict with the new plugin's bridge.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub host_policies: Vec<HostPolicy>,
-    /// Egress config for the operator to migrate, if the plugin supports it. Absent in reports from older builds.
+    /// Egress config for the operator to migrate, if the plugin supports it. Absent in reports from
+    /// older builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress: Option<Egress>,
-    /// Method-specific blockers. Absent for Kuryr, which has one method, and in reports from older builds.
+    /// Method-specific blockers. Absent for Kuryr, which has one method, and in reports from older
+    /// builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ways: Option<ModeBlockers>,
 }
@@ -91,7 +97,10 @@ impl Activity for CheckMigration {
     type Output = MigrationReport;
 
     fn summary(&self) -> String {
-        format!("check what blocks the migration from {} to {}", self.from, self.to)
+        format!(
+            "check what blocks the migration from {} to {}",
+            self.from, self.to
+        )
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationReport, ActivityError> {
@@ -118,8 +127,16 @@ const CHECK_REQUIRED: &[Permission] = &[
 /// Without one of these, or of the next two lists, the check warns that it skipped the subject.
 const CHECK_OPTIONAL: &[Permission] = &[
     within(PROBED_MTU.0, "get", "", "configmaps").named(PROBED_MTU.1),
-    on("list", "admissionregistration.k8s.io", "mutatingwebhookconfigurations"),
-    on("list", "admissionregistration.k8s.io", "validatingwebhookconfigurations"),
+    on(
+        "list",
+        "admissionregistration.k8s.io",
+        "mutatingwebhookconfigurations",
+    ),
+    on(
+        "list",
+        "admissionregistration.k8s.io",
+        "validatingwebhookconfigurations",
+    ),
     FEATURE_GATES,
 ];
 
@@ -128,7 +145,14 @@ impl ClusterActivity for CheckMigration {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        [CHECK_REQUIRED, LIST_EGRESS, CHECK_OPTIONAL, CHECK_TO_OVN, CHECK_FROM_SDN].concat()
+        [
+            CHECK_REQUIRED,
+            LIST_EGRESS,
+            CHECK_OPTIONAL,
+            CHECK_TO_OVN,
+            CHECK_FROM_SDN,
+        ]
+        .concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -158,25 +182,46 @@ impl CheckMigration {
             // The operator continues regardless of these findings.
             found.live.warnings.extend(state::stalled_pools(facts));
         } else {
-            for subject in
-                [state::check, live::check, packets::check, subnets::check, hosts::check, workloads::check, Self::egress]
-            {
+            for subject in [
+                state::check,
+                live::check,
+                packets::check,
+                subnets::check,
+                hosts::check,
+                workloads::check,
+                Self::egress,
+            ] {
                 subject(self, facts, &mut found);
             }
             found.both.warnings.extend(facts.unchecked.warning());
         }
-        let ways = ModeBlockers { offline: found.offline.blockers.clone(), live: found.live.blockers.clone() };
+        let ways = ModeBlockers {
+            offline: found.offline.blockers.clone(),
+            live: found.live.blockers.clone(),
+        };
         let chosen = if self.live { found.live } else { found.offline };
-        let mut pools: Vec<PoolState> = facts.pools.iter().map(PoolState::of).filter(|pool| pool.nodes > 0).collect();
+        let mut pools: Vec<PoolState> = facts
+            .pools
+            .iter()
+            .map(PoolState::of)
+            .filter(|pool| pool.nodes > 0)
+            .collect();
         pools.sort_by(|a, b| a.name.cmp(&b.name));
         let needs_bridge = self.to == NetworkPlugin::OvnKubernetes && !accepted;
         MigrationReport {
             blockers: [found.both.blockers, chosen.blockers].concat(),
             warnings: [found.both.warnings, chosen.warnings].concat(),
             pools,
-            old_namespace: facts.namespace.as_ref().map(|namespace| namespace.uid_text().to_owned()),
+            old_namespace: facts
+                .namespace
+                .as_ref()
+                .map(|namespace| namespace.uid_text().to_owned()),
             leftover: facts.offline_migration().map(str::to_owned),
-            host_policies: if needs_bridge { in_the_way(&facts.policies, &facts.states) } else { Vec::new() },
+            host_policies: if needs_bridge {
+                in_the_way(&facts.policies, &facts.states)
+            } else {
+                Vec::new()
+            },
             egress: self.carried(facts),
             ways: (self.from != NetworkPlugin::Kuryr).then_some(ways),
         }
@@ -185,24 +230,54 @@ impl CheckMigration {
     fn egress(&self, facts: &NetworkFacts, found: &mut ByMode) {
         let features = self.features(facts);
         found.both.blockers.extend(facts.egress.blockers(features));
-        found.offline.warnings.extend(facts.egress.early_removal(features));
+        found
+            .offline
+            .warnings
+            .extend(facts.egress.early_removal(features));
         found.both.warnings.extend(facts.egress.warnings(features));
-        if self.to == NetworkPlugin::OpenShiftSdn && self.carried(facts).is_some_and(|egress| !egress.ips.is_empty()) {
-            found.offline.warnings.extend(ranges_unknown(&facts.nodes, facts.is_at_least(16)));
+        if self.to == NetworkPlugin::OpenShiftSdn
+            && self
+                .carried(facts)
+                .is_some_and(|egress| !egress.ips.is_empty())
+        {
+            found
+                .offline
+                .warnings
+                .extend(ranges_unknown(&facts.nodes, facts.is_at_least(16)));
         }
-        found.live.blockers.extend(stalls_live_rollback(&facts.nodes).filter(|_| self.to == NetworkPlugin::OpenShiftSdn));
+        found.live.blockers.extend(
+            stalls_live_rollback(&facts.nodes).filter(|_| self.to == NetworkPlugin::OpenShiftSdn),
+        );
     }
 
     /// The egress config that the new plugin must end up with.
     fn carried(&self, facts: &NetworkFacts) -> Option<Egress> {
         let moved = facts.moved_egress.egress().unwrap_or_default();
-        Some(facts.egress.egress()?.with_moved(moved).carried(self.features(facts)))
+        Some(
+            facts
+                .egress
+                .egress()?
+                .with_moved(moved)
+                .carried(self.features(facts)),
+        )
     }
 
     /// An adopted migration's features are read from the cluster.
     fn features(&self, facts: &NetworkFacts) -> Features {
-        let MigrationFeatures { egress_ip, egress_firewall, multicast } = facts.operator.spec.migration.features;
-        if self.adopt { Features { egress_ip, egress_firewall, multicast } } else { self.features }
+        let MigrationFeatures {
+            egress_ip,
+            egress_firewall,
+            multicast,
+        } = facts.operator.spec.migration.features;
+        if self.adopt {
+            Features {
+                egress_ip,
+                egress_firewall,
+                multicast,
+            }
+        } else {
+            self.features
+        }
     }
 }
 

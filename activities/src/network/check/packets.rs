@@ -1,4 +1,5 @@
-//! The new plugin's tunnels: MTU, port and encryption. Options are merged into what the operator's object already has.
+//! The new plugin's tunnels: MTU, port and encryption. Options are merged into what the operator's
+//! object already has.
 
 use super::{ByMode, CheckMigration, NetworkFacts};
 use crate::network::NetworkPlugin;
@@ -26,20 +27,30 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
         overhead: overhead(asked.to, facts),
         back,
     };
-    match asked.settings.mtu.or(if back { facts.sdn().mtu } else { facts.ovn().mtu }) {
+    match asked.settings.mtu.or(if back {
+        facts.sdn().mtu
+    } else {
+        facts.ovn().mtu
+    }) {
         Some(mtu) => sizes.given(mtu, facts, found),
         None => sizes.left_to_operator(facts, found),
     }
-    let is_stale = |probed: &u32| *probed < sizes.on_the_wire || sizes.hosts.smallest().is_some_and(|least| *probed > least);
+    let is_stale = |probed: &u32| {
+        *probed < sizes.on_the_wire || sizes.hosts.smallest().is_some_and(|least| *probed > least)
+    };
     if let Some(probed) = facts.probed_mtu.filter(is_stale) {
         found.live.warnings.push(format!(
-            "the operator takes {probed} for the hosts' MTU during a live migration, which does not match this cluster; correct \
-             it: `oc -n openshift-network-operator edit configmap mtu`"
+            "the operator takes {probed} for the hosts' MTU during a live migration, which does \
+             not match this cluster; correct it: `oc -n openshift-network-operator edit \
+             configmap mtu`"
         ));
     }
     ports(asked, facts, found);
     if back && facts.ovn().encrypts() {
-        found.offline.warnings.push("OpenShift SDN has no IPsec: traffic between pods will no longer be encrypted".to_owned());
+        found.offline.warnings.push(
+            "OpenShift SDN has no IPsec: traffic between pods will no longer be encrypted"
+                .to_owned(),
+        );
     }
 }
 
@@ -72,13 +83,18 @@ impl Sizes {
     }
 
     fn given(&self, mtu: u32, facts: &NetworkFacts, found: &mut ByMode) {
-        let has_ipv6 = facts.network.spec.service_network.iter().any(|range| range.contains(':'));
+        let has_ipv6 = facts
+            .network
+            .spec
+            .service_network
+            .iter()
+            .any(|range| range.contains(':'));
         let least = if has_ipv6 { LEAST_MTU_IPV6 } else { LEAST_MTU };
         if !(least..=LARGEST_MTU).contains(&mtu) {
-            return found
-                .both
-                .blockers
-                .push(format!("the operator refuses an MTU of {mtu}; choose one from {least} to {LARGEST_MTU} with --mtu"));
+            return found.both.blockers.push(format!(
+                "the operator refuses an MTU of {mtu}; choose one from {least} to {LARGEST_MTU} \
+                 with --mtu"
+            ));
         }
         found.both.blockers.extend(self.hosts.troubles(mtu));
         if self.now == 0 {
@@ -89,15 +105,17 @@ impl Sizes {
         let known = self.on_the_wire.max(facts.probed_mtu.unwrap_or_default());
         if self.hosts.smallest().is_none() && needed > known {
             found.both.warnings.push(format!(
-                "an MTU of {mtu} needs {needed} between all hosts, and the cluster shows only that they have {known}; check the \
-                 hosts, or use --mtu {equivalent}"
+                "an MTU of {mtu} needs {needed} between all hosts, and the cluster shows only \
+                 that they have {known}; check the hosts, or use --mtu {equivalent}"
             ));
         }
-        // The operator limits route MTUs only for the old plugin's pods; on rollback, for the new plugin's.
+        // The operator limits route MTUs only for the old plugin's pods; on rollback, for the new
+        // plugin's.
         let shared = if self.back { self.now } else { equivalent };
         if mtu < shared || (mtu > shared && !self.back) {
             found.live.blockers.push(format!(
-                "both plugins must use an MTU of {shared} during a live migration, not {mtu}; use --mtu {equivalent}, or migrate offline"
+                "both plugins must use an MTU of {shared} during a live migration, not {mtu}; use \
+                 --mtu {equivalent}, or migrate offline"
             ));
         }
     }
@@ -112,14 +130,20 @@ impl Sizes {
         match self.hosts.smallest().or(facts.probed_mtu) {
             Some(hosts) if now > 0 && hosts > self.on_the_wire => {
                 let line = format!(
-                    "pods have a custom MTU of {now} on hosts with {hosts}, and the operator would set {}; {remedy}",
+                    "pods have a custom MTU of {now} on hosts with {hosts}, and the operator \
+                     would set {}; {remedy}",
                     hosts.saturating_sub(self.overhead)
                 );
                 found.offline.warnings.push(line.clone());
-                if self.back { found.live.warnings.push(line) } else { found.live.blockers.push(line) }
+                if self.back {
+                    found.live.warnings.push(line)
+                } else {
+                    found.live.blockers.push(line)
+                }
             }
             None if now > 0 && !is_usual => found.both.warnings.push(format!(
-                "the pods' MTU of {now} looks like a custom MTU, which the operator would replace with the hosts' less {}; {remedy}",
+                "the pods' MTU of {now} looks like a custom MTU, which the operator would replace \
+                 with the hosts' less {}; {remedy}",
                 self.overhead
             )),
             Some(_) | None => found.both.warnings.extend(self.hosts.unequal()),
@@ -130,32 +154,58 @@ impl Sizes {
 fn ports(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
     let back = asked.to == NetworkPlugin::OpenShiftSdn;
     let settings = &asked.settings;
-    let for_ovn =
-        settings.geneve_port.is_some() || settings.v4_internal_subnet.is_some() || settings.v6_internal_subnet.is_some();
+    let for_ovn = settings.geneve_port.is_some()
+        || settings.v4_internal_subnet.is_some()
+        || settings.v6_internal_subnet.is_some();
     if back && for_ovn {
-        found.both.blockers.push("OpenShift SDN has no Geneve port and no internal subnets; drop these settings".to_owned());
+        found.both.blockers.push(
+            "OpenShift SDN has no Geneve port and no internal subnets; drop these settings"
+                .to_owned(),
+        );
     } else if !back && settings.vxlan_port.is_some() {
-        found.both.blockers.push("OVN-Kubernetes has no VXLAN port; drop that setting".to_owned());
-    }
-    let geneve = ("Geneve", settings.geneve_port.or(facts.ovn().geneve_port).unwrap_or(GENEVE_PORT));
-    let vxlan = ("VXLAN", settings.vxlan_port.or(facts.sdn().vxlan_port).unwrap_or(VXLAN_PORT));
-    let ((new, port), (old, taken), option) =
-        if back { (vxlan, geneve, "--vxlan-port") } else { (geneve, vxlan, "--geneve-port") };
-    if port == 0 {
-        found.both.blockers.push(format!("the operator refuses the {new} port 0; choose another with {option}"));
-    } else if port == taken {
         found
             .both
             .blockers
-            .push(format!("the {new} port {port} is the {old} port of the current network; choose another with {option}"));
+            .push("OVN-Kubernetes has no VXLAN port; drop that setting".to_owned());
     }
-    // Clouds have firewalls between the nodes. Those under Kuryr are checked in the cloud, and the installer opens the usual VXLAN port.
+    let geneve = (
+        "Geneve",
+        settings
+            .geneve_port
+            .or(facts.ovn().geneve_port)
+            .unwrap_or(GENEVE_PORT),
+    );
+    let vxlan = (
+        "VXLAN",
+        settings
+            .vxlan_port
+            .or(facts.sdn().vxlan_port)
+            .unwrap_or(VXLAN_PORT),
+    );
+    let ((new, port), (old, taken), option) = if back {
+        (vxlan, geneve, "--vxlan-port")
+    } else {
+        (geneve, vxlan, "--geneve-port")
+    };
+    if port == 0 {
+        found.both.blockers.push(format!(
+            "the operator refuses the {new} port 0; choose another with {option}"
+        ));
+    } else if port == taken {
+        found.both.blockers.push(format!(
+            "the {new} port {port} is the {old} port of the current network; choose another with \
+             {option}"
+        ));
+    }
+    // Clouds have firewalls between the nodes. Those under Kuryr are checked in the cloud, and the
+    // installer opens the usual VXLAN port.
     let platform = facts.platform();
-    let is_open = matches!(platform, "" | "None" | "BareMetal" | "VSphere" | "Nutanix") || (back && port == VXLAN_PORT);
+    let is_open = matches!(platform, "" | "None" | "BareMetal" | "VSphere" | "Nutanix")
+        || (back && port == VXLAN_PORT);
     if !is_open && asked.from != NetworkPlugin::Kuryr {
         found.both.warnings.push(format!(
-            "the firewalls of {platform} must allow UDP {port} between all nodes, which can't be checked from here: check the \
-             security groups"
+            "the firewalls of {platform} must allow UDP {port} between all nodes, which can't be \
+             checked from here: check the security groups"
         ));
     }
 }

@@ -13,10 +13,19 @@ fn of<T: DeserializeOwned>(value: Value) -> T {
 fn on_sdn() -> NetworkFacts {
     let spec = json!({"networkType": "OpenShiftSDN", "serviceNetwork": ["172.30.0.0/16"],
         "clusterNetwork": [{"cidr": "10.128.0.0/14", "hostPrefix": 23}]});
-    let node = json!({"metadata": {"name": "quay-0"}, "status": {"conditions": [{"type": "Ready", "status": "True"}],
-        "nodeInfo": {"bootID": "b"}, "addresses": [{"type": "InternalIP", "address": "10.0.0.5"}]}});
+    let node = json!({
+        "metadata": {"name": "quay-0"},
+        "status": {
+            "conditions": [{"type": "Ready", "status": "True"}],
+            "nodeInfo": {"bootID": "b"},
+            "addresses": [{"type": "InternalIP", "address": "10.0.0.5"}],
+        },
+    });
     NetworkFacts {
-        network: of(json!({"spec": spec, "status": {"networkType": "OpenShiftSDN", "clusterNetworkMTU": 1450}})),
+        network: of(json!({
+            "spec": spec,
+            "status": {"networkType": "OpenShiftSDN", "clusterNetworkMTU": 1450},
+        })),
         release: "4.16.21".parse().ok(),
         nodes: of(json!([node, node, node])),
         ..NetworkFacts::default()
@@ -31,11 +40,18 @@ fn on_ovn() -> NetworkFacts {
 }
 
 fn with_host(address: &str, route: &Value) -> NetworkFacts {
-    let default =
-        json!({"destination": "0.0.0.0/0", "next-hop-interface": "ens3", "next-hop-address": "10.0.0.1", "table-id": 254});
+    let default = json!({
+        "destination": "0.0.0.0/0",
+        "next-hop-interface": "ens3",
+        "next-hop-address": "10.0.0.1",
+        "table-id": 254,
+    });
     let interface = json!({"name": "ens3", "mtu": 1500, "ipv4": {"address": [{"ip": address}]}});
     let state = json!({"interfaces": [interface], "routes": {"running": [default, route]}});
-    NetworkFacts { states: of(json!([{"metadata": {"name": "quay-0"}, "status": {"currentState": state}}])), ..on_sdn() }
+    NetworkFacts {
+        states: of(json!([{"metadata": {"name": "quay-0"}, "status": {"currentState": state}}])),
+        ..on_sdn()
+    }
 }
 
 fn forward(mut input: Value) -> CheckMigration {
@@ -45,7 +61,11 @@ fn forward(mut input: Value) -> CheckMigration {
 }
 
 fn back(input: Value) -> CheckMigration {
-    CheckMigration { from: NetworkPlugin::OvnKubernetes, to: NetworkPlugin::OpenShiftSdn, ..forward(input) }
+    CheckMigration {
+        from: NetworkPlugin::OvnKubernetes,
+        to: NetworkPlugin::OpenShiftSdn,
+        ..forward(input)
+    }
 }
 
 fn offline() -> CheckMigration {
@@ -57,7 +77,10 @@ fn live() -> CheckMigration {
 }
 
 fn with(settings: Value) -> CheckMigration {
-    CheckMigration { settings: of(settings), ..offline() }
+    CheckMigration {
+        settings: of(settings),
+        ..offline()
+    }
 }
 
 /// Expects exactly these blockers and warnings, matched by substring.
@@ -65,7 +88,14 @@ fn with(settings: Value) -> CheckMigration {
 fn expect(asked: &CheckMigration, facts: &NetworkFacts, blockers: &[&str], warnings: &[&str]) {
     let report = asked.judge(facts);
     for (found, parts) in [(&report.blockers, blockers), (&report.warnings, warnings)] {
-        assert!(found.len() == parts.len() && found.iter().zip(parts).all(|(line, part)| line.contains(part)), "{report:#?}");
+        assert!(
+            found.len() == parts.len()
+                && found
+                    .iter()
+                    .zip(parts)
+                    .all(|(line, part)| line.contains(part)),
+            "{report:#?}"
+        );
     }
 }
 
@@ -73,20 +103,50 @@ fn expect(asked: &CheckMigration, facts: &NetworkFacts, blockers: &[&str], warni
 fn healthy_cluster_passes_for_both_methods_and_directions() {
     for input in [json!({}), json!({"live": true})] {
         expect(&forward(input.clone()), &on_sdn(), &[], &[]);
-        expect(&forward(input.clone()), &with_host("10.0.0.5", &json!({})), &[], &[]);
+        expect(
+            &forward(input.clone()),
+            &with_host("10.0.0.5", &json!({})),
+            &[],
+            &[],
+        );
         expect(&back(input), &on_ovn(), &[], &[]);
     }
-    assert_eq!(offline().judge(&on_sdn()).ways, Some(ModeBlockers::default()));
-    assert_eq!(CheckMigration { from: NetworkPlugin::Kuryr, ..offline() }.judge(&on_sdn()).ways, None);
+    assert_eq!(
+        offline().judge(&on_sdn()).ways,
+        Some(ModeBlockers::default())
+    );
+    assert_eq!(
+        CheckMigration {
+            from: NetworkPlugin::Kuryr,
+            ..offline()
+        }
+        .judge(&on_sdn())
+        .ways,
+        None
+    );
 }
 
 #[test]
 fn login_and_annotation_block_only_offline_migration() {
-    let mut facts = NetworkFacts { login_needs_pods: true, ..on_sdn() };
+    let mut facts = NetworkFacts {
+        login_needs_pods: true,
+        ..on_sdn()
+    };
     facts.network.metadata.annotations = of(json!({ANNOTATION: ""}));
-    expect(&offline(), &facts, &["network-type-migration-`", "token from `oc login`"], &[]);
+    expect(
+        &offline(),
+        &facts,
+        &["network-type-migration-`", "token from `oc login`"],
+        &[],
+    );
     expect(&live(), &facts, &[], &[]);
-    assert_eq!(live().judge(&facts).ways, Some(ModeBlockers { offline: offline().judge(&facts).blockers, live: Vec::new() }));
+    assert_eq!(
+        live().judge(&facts).ways,
+        Some(ModeBlockers {
+            offline: offline().judge(&facts).blockers,
+            live: Vec::new()
+        })
+    );
     facts.release = "4.14.9".parse().ok();
     expect(&offline(), &facts, &["token from `oc login`"], &[]);
 }
@@ -97,12 +157,22 @@ fn a_custom_mtu_is_named_and_can_be_kept() {
     let mut facts = on_sdn();
     facts.network.status.mtu = 1350;
     expect(&offline(), &facts, &[], &["--mtu 1300"]);
-    expect(&with(json!({"mtu": 1350})), &facts, &[], &["needs 1450 between all hosts"]);
+    expect(
+        &with(json!({"mtu": 1350})),
+        &facts,
+        &[],
+        &["needs 1450 between all hosts"],
+    );
     facts.probed_mtu = Some(1500);
     expect(&offline(), &facts, &[], &["would set 1400; --mtu 1300"]);
     expect(&with(json!({"mtu": 1350})), &facts, &[], &[]);
     expect(&live(), &facts, &["--mtu 1300"], &[]);
-    expect(&forward(json!({"live": true, "settings": {"mtu": 1350}})), &facts, &["--mtu 1300"], &[]);
+    expect(
+        &forward(json!({"live": true, "settings": {"mtu": 1350}})),
+        &facts,
+        &["--mtu 1300"],
+        &[],
+    );
     facts.operator.spec.default_network.ovn = of(json!({"mtu": 1300}));
     expect(&live(), &facts, &[], &[]);
     facts.probed_mtu = Some(1280);
@@ -118,18 +188,45 @@ fn settings_that_the_operator_would_refuse_are_refused_first() {
         (json!({"geneve_port": 0}), "Geneve port 0"),
         (json!({"geneve_port": 4789}), "is the VXLAN port"),
         (json!({"vxlan_port": 4790}), "has no VXLAN port"),
-        (json!({"v6_internal_subnet": "fd99::/64"}), "an IP family that"),
-        (json!({"v4_internal_subnet": "100.68.0.0/23"}), "room for 512 nodes"),
-        (json!({"v4_internal_subnet": "10.129.0.0/16"}), "overlaps the cluster network"),
-        (json!({"v4_internal_subnet": "10.0.0.0/16"}), "overlaps the machine network"),
-        (json!({"v4_internal_subnet": "100.88.0.0/17"}), "overlaps the transit subnet"),
-        (json!({"v4_internal_subnet": "169.254.0.0/16"}), "overlaps the masquerade subnet"),
+        (
+            json!({"v6_internal_subnet": "fd99::/64"}),
+            "an IP family that",
+        ),
+        (
+            json!({"v4_internal_subnet": "100.68.0.0/23"}),
+            "room for 512 nodes",
+        ),
+        (
+            json!({"v4_internal_subnet": "10.129.0.0/16"}),
+            "overlaps the cluster network",
+        ),
+        (
+            json!({"v4_internal_subnet": "10.0.0.0/16"}),
+            "overlaps the machine network",
+        ),
+        (
+            json!({"v4_internal_subnet": "100.88.0.0/17"}),
+            "overlaps the transit subnet",
+        ),
+        (
+            json!({"v4_internal_subnet": "169.254.0.0/16"}),
+            "overlaps the masquerade subnet",
+        ),
     ] {
         expect(&with(settings), &on_sdn(), &[blocker], &[]);
     }
-    expect(&with(json!({"mtu": 576, "v4_internal_subnet": "100.68.0.0/22"})), &on_sdn(), &[], &[]);
+    expect(
+        &with(json!({"mtu": 576, "v4_internal_subnet": "100.68.0.0/22"})),
+        &on_sdn(),
+        &[],
+        &[],
+    );
     for (cidr, prefix, blocker) in [
-        ("10.132.0.0/22", 23, "room for 2 nodes, but the cluster has 3"),
+        (
+            "10.132.0.0/22",
+            23,
+            "room for 2 nodes, but the cluster has 3",
+        ),
         ("10.132.0.0/22", 20, "/20 does not fit"),
         ("10.132.0.0/22", 31, "/31 does not fit"),
         ("172.30.128.0/17", 23, "overlaps the service network"),
@@ -142,27 +239,77 @@ fn settings_that_the_operator_would_refuse_are_refused_first() {
 
 #[test]
 fn rollback_has_its_own_limits() {
-    let mut facts = NetworkFacts { states: with_host("10.0.0.5", &json!({})).states, ..on_ovn() };
-    expect(&back(json!({"settings": {"mtu": 1450, "vxlan_port": 4790}})), &facts, &[], &[]);
-    expect(&back(json!({"settings": {"mtu": 1451, "vxlan_port": 6081}})), &facts, &["--mtu 1450", "--vxlan-port"], &[]);
-    expect(&back(json!({"live": true, "settings": {"mtu": 1399}})), &facts, &["--mtu 1450"], &[]);
+    let mut facts = NetworkFacts {
+        states: with_host("10.0.0.5", &json!({})).states,
+        ..on_ovn()
+    };
+    expect(
+        &back(json!({"settings": {"mtu": 1450, "vxlan_port": 4790}})),
+        &facts,
+        &[],
+        &[],
+    );
+    expect(
+        &back(json!({"settings": {"mtu": 1451, "vxlan_port": 6081}})),
+        &facts,
+        &["--mtu 1450", "--vxlan-port"],
+        &[],
+    );
+    expect(
+        &back(json!({"live": true, "settings": {"mtu": 1399}})),
+        &facts,
+        &["--mtu 1450"],
+        &[],
+    );
     facts.network.status.mtu = 1354;
     facts.operator.spec.default_network.ovn = of(json!({"ipsecConfig": {}}));
     expect(&back(json!({"live": true})), &facts, &["IPsec"], &[]);
-    facts.network.spec.service_network.push("fd02::/112".to_owned());
-    facts.network.spec.cluster_network.push(of(json!({"cidr": "fd01::/48", "hostPrefix": 64})));
-    expect(&back(json!({})), &facts, &["dual stack"], &["no longer be encrypted"]);
+    facts
+        .network
+        .spec
+        .service_network
+        .push("fd02::/112".to_owned());
+    facts
+        .network
+        .spec
+        .cluster_network
+        .push(of(json!({"cidr": "fd01::/48", "hostPrefix": 64})));
+    expect(
+        &back(json!({})),
+        &facts,
+        &["dual stack"],
+        &["no longer be encrypted"],
+    );
 }
 
 #[test]
 fn only_an_adopted_offline_rollback_may_have_paused_pools() {
-    let pool =
-        |nodes: u32| of(json!([{"metadata": {"name": "worker"}, "spec": {"paused": true}, "status": {"machineCount": nodes}}]));
-    let facts = NetworkFacts { pools: pool(3), ..on_ovn() };
+    let pool = |nodes: u32| {
+        of(json!([{
+            "metadata": {"name": "worker"},
+            "spec": {"paused": true},
+            "status": {"machineCount": nodes},
+        }]))
+    };
+    let facts = NetworkFacts {
+        pools: pool(3),
+        ..on_ovn()
+    };
     expect(&back(json!({"adopt": true})), &facts, &[], &[]);
     expect(&back(json!({})), &facts, &["is paused"], &[]);
-    expect(&forward(json!({"adopt": true})), &NetworkFacts { pools: pool(3), ..on_sdn() }, &["is paused"], &[]);
-    let empty = NetworkFacts { pools: pool(0), ..on_sdn() };
+    expect(
+        &forward(json!({"adopt": true})),
+        &NetworkFacts {
+            pools: pool(3),
+            ..on_sdn()
+        },
+        &["is paused"],
+        &[],
+    );
+    let empty = NetworkFacts {
+        pools: pool(0),
+        ..on_sdn()
+    };
     expect(&offline(), &empty, &[], &[]);
     expect(&live(), &empty, &["without nodes"], &[]);
 }
@@ -172,28 +319,52 @@ fn only_an_adopted_offline_rollback_may_have_paused_pools() {
 fn subnets_that_were_moved_beforehand_count() {
     let mut facts = on_sdn();
     facts.network.spec.service_network = vec!["100.64.0.0/11".to_owned()];
-    expect(&offline(), &facts, &["internalTransitSwitchSubnet", "--v4-internal-subnet"], &[]);
+    expect(
+        &offline(),
+        &facts,
+        &["internalTransitSwitchSubnet", "--v4-internal-subnet"],
+        &[],
+    );
     let other = with(json!({"v4_internal_subnet": "100.97.0.0/16"}));
-    let early = NetworkFacts { release: "4.13.9".parse().ok(), network: facts.network.clone(), ..on_sdn() };
+    let early = NetworkFacts {
+        release: "4.13.9".parse().ok(),
+        network: facts.network.clone(),
+        ..on_sdn()
+    };
     expect(&other, &early, &[], &["from 4.14 on, the transit subnet"]);
-    let moved = json!({"internalJoinSubnet": "100.98.0.0/16", "internalTransitSwitchSubnet": "100.99.0.0/16"});
+    let moved = json!({
+        "internalJoinSubnet": "100.98.0.0/16",
+        "internalTransitSwitchSubnet": "100.99.0.0/16",
+    });
     facts.operator.spec.default_network.ovn = of(json!({"ipv4": moved}));
     expect(&offline(), &facts, &[], &[]);
-    expect(&other, &facts, &["differs from ipv4.internalJoinSubnet"], &[]);
+    expect(
+        &other,
+        &facts,
+        &["differs from ipv4.internalJoinSubnet"],
+        &[],
+    );
 }
 
 /// upstream: migration-considerations
 #[test]
 fn static_routes_need_routing_via_the_host() {
-    let via = |gateway: &str| with_host("10.0.0.5", &json!({"destination": "192.0.2.0/24", "next-hop-address": gateway}));
+    let via = |gateway: &str| {
+        with_host(
+            "10.0.0.5",
+            &json!({"destination": "192.0.2.0/24", "next-hop-address": gateway}),
+        )
+    };
     for gateway in ["", "0.0.0.0", "10.0.0.1"] {
         expect(&offline(), &via(gateway), &[], &[]);
     }
     let mut facts = via("10.0.0.9");
     expect(&offline(), &facts, &[], &["192.0.2.0/24 via 10.0.0.9"]);
-    facts.operator.spec.default_network.ovn = of(json!({"gatewayConfig": {"routingViaHost": true}}));
+    facts.operator.spec.default_network.ovn =
+        of(json!({"gatewayConfig": {"routingViaHost": true}}));
     expect(&live(), &facts, &[], &["ipForwarding"]);
-    facts.operator.spec.default_network.ovn = of(json!({"gatewayConfig": {"routingViaHost": true, "ipForwarding": "Global"}}));
+    facts.operator.spec.default_network.ovn =
+        of(json!({"gatewayConfig": {"routingViaHost": true, "ipForwarding": "Global"}}));
     expect(&offline(), &facts, &[], &[]);
 }
 
@@ -205,11 +376,19 @@ fn object(name: &str, spec: &Value) -> Value {
 fn users_of_the_default_interface_are_named() {
     let attachment = |name, config: Value| object(name, &json!({"config": config.to_string()}));
     let functions = |name| object(name, &json!({"interfaces": [{"name": name, "numVfs": 4}]}));
-    let ptp = |name, options: &str, file: &str| object(name, &json!({"profile": [{"ptp4lOpts": options, "ptp4lConf": file}]}));
+    let ptp = |name, options: &str, file: &str| {
+        object(
+            name,
+            &json!({"profile": [{"ptp4lOpts": options, "ptp4lConf": file}]}),
+        )
+    };
     let facts = NetworkFacts {
         attachments: vec![
             attachment("implied", json!({"type": "macvlan"})),
-            attachment("chained", json!({"plugins": [{"type": "ipvlan", "master": "ens3"}]})),
+            attachment(
+                "chained",
+                json!({"plugins": [{"type": "ipvlan", "master": "ens3"}]}),
+            ),
             attachment("apart", json!({"type": "macvlan", "master": "ens4"})),
         ],
         sriov_states: vec![functions("ens3"), functions("ens4")],
@@ -221,14 +400,24 @@ fn users_of_the_default_interface_are_named() {
         ],
         ..with_host("10.0.0.5", &json!({}))
     };
-    expect(&offline(), &facts, &[], &[": implied/x, chained/x;", ": ens3/x;", ": udp/x;"]);
+    expect(
+        &offline(),
+        &facts,
+        &[],
+        &[": implied/x, chained/x;", ": ens3/x;", ": udp/x;"],
+    );
 }
 
 #[test]
 fn pod_webhooks_are_reported_for_offline_migration() {
     let hook = |name: &str, policy: &str, seconds: u32, resource: &str| {
-        json!({"name": name, "failurePolicy": policy, "timeoutSeconds": seconds, "rules": [{"resources": [resource]}],
-            "clientConfig": {"service": {"namespace": name, "name": "hook"}}})
+        json!({
+            "name": name,
+            "failurePolicy": policy,
+            "timeoutSeconds": seconds,
+            "rules": [{"resources": [resource]}],
+            "clientConfig": {"service": {"namespace": name, "name": "hook"}},
+        })
     };
     let webhooks = of(json!([
         hook("strict", "Fail", 3, "deployments"),
@@ -237,48 +426,116 @@ fn pod_webhooks_are_reported_for_offline_migration() {
         hook("openshift-machine-api", "Fail", 10, "machines"),
         {"name": "outside"},
     ]));
-    let facts = NetworkFacts { webhooks, ..on_sdn() };
+    let facts = NetworkFacts {
+        webhooks,
+        ..on_sdn()
+    };
     expect(&offline(), &facts, &[], &[": strict, slow;"]);
     expect(&live(), &facts, &[], &[]);
 }
 
 #[test]
 fn daemon_sets_roles_and_policies_of_users_are_named() {
-    let role = |name: &str, verb: &str| json!({"metadata": {"name": name}, "rules": [{"verbs": [verb], "resources": ["egressnetworkpolicies"]}]});
+    let role = |name: &str, verb: &str| {
+        json!({
+            "metadata": {"name": name},
+            "rules": [{"verbs": [verb], "resources": ["egressnetworkpolicies"]}],
+        })
+    };
     let from = |name, peer: Value| object(name, &json!({"ingress": [{"from": [peer]}]}));
     let facts = NetworkFacts {
         egress_routers: vec!["pier/router".to_owned()],
         sdn_daemons: of(json!([{"metadata": {"name": "sdn"}}, {"metadata": {"name": "capture"}}])),
-        cluster_roles: vec![role("owners", "create"), role("readers", "get"), role("openshift-sdn-controller", "update")],
+        cluster_roles: vec![
+            role("owners", "create"),
+            role("readers", "get"),
+            role("openshift-sdn-controller", "update"),
+        ],
         network_policies: vec![
             from("closed", json!({"podSelector": {}})),
-            from("open", json!({"namespaceSelector": {"matchLabels": {"network.openshift.io/policy-group": "ingress"}}})),
+            from(
+                "open",
+                json!({
+                    "namespaceSelector": {
+                        "matchLabels": {"network.openshift.io/policy-group": "ingress"},
+                    },
+                }),
+            ),
             object("open", &json!({})),
             object("outgoing", &json!({"policyTypes": ["Egress"]})),
         ],
         ..on_sdn()
     };
-    expect(&offline(), &facts, &[], &[": owners;", ": closed;", ": pier/router;", ": capture;"]);
-    expect(&live(), &facts, &[": pier/router;", ": capture;"], &[": owners;", ": closed;"]);
+    expect(
+        &offline(),
+        &facts,
+        &[],
+        &[": owners;", ": closed;", ": pier/router;", ": capture;"],
+    );
+    expect(
+        &live(),
+        &facts,
+        &[": pier/router;", ": capture;"],
+        &[": owners;", ": closed;"],
+    );
 }
 
 /// upstream: live-preconditions
 #[test]
 fn live_migration_has_its_own_preconditions() {
-    let gates = json!({"status": {"featureGates": [{"version": "4.16.21", "disabled": [{"name": "NetworkLiveMigration"}]}]}});
+    let gates = json!({
+        "status": {
+            "featureGates": [{
+                "version": "4.16.21",
+                "disabled": [{"name": "NetworkLiveMigration"}],
+            }],
+        },
+    });
     for (facts, blocker) in [
-        (NetworkFacts { release: "4.15.30".parse().ok(), ..on_sdn() }, "4.15.31 or later"),
-        (NetworkFacts { feature_gates: vec![gates], ..on_sdn() }, "feature gate"),
-        (NetworkFacts { infrastructure: of(json!({"status": {"controlPlaneTopology": "External"}})), ..on_sdn() }, "hosted"),
+        (
+            NetworkFacts {
+                release: "4.15.30".parse().ok(),
+                ..on_sdn()
+            },
+            "4.15.31 or later",
+        ),
+        (
+            NetworkFacts {
+                feature_gates: vec![gates],
+                ..on_sdn()
+            },
+            "feature gate",
+        ),
+        (
+            NetworkFacts {
+                infrastructure: of(json!({"status": {"controlPlaneTopology": "External"}})),
+                ..on_sdn()
+            },
+            "hosted",
+        ),
         (with_host("192.0.2.5", &json!({})), "the node IP of quay-0"),
     ] {
         expect(&live(), &facts, &[blocker], &[]);
         expect(&offline(), &facts, &[], &[]);
     }
-    expect(&live(), &NetworkFacts { release: "4.15.31".parse().ok(), ..on_sdn() }, &[], &[]);
+    expect(
+        &live(),
+        &NetworkFacts {
+            release: "4.15.31".parse().ok(),
+            ..on_sdn()
+        },
+        &[],
+        &[],
+    );
     let ranges = json!([{"cidr": "10.132.0.0/14", "hostPrefix": 23}]);
-    let options = json!({"live": true, "features": {"multicast": false}, "cluster_network": ranges});
-    expect(&forward(options), &on_sdn(), &["--cluster-network", "--leave-behind"], &[]);
+    let options =
+        json!({"live": true, "features": {"multicast": false}, "cluster_network": ranges});
+    expect(
+        &forward(options),
+        &on_sdn(),
+        &["--cluster-network", "--leave-behind"],
+        &[],
+    );
 }
 
 #[test]
@@ -292,12 +549,20 @@ fn a_live_migration_is_adopted_only_as_such() {
     expect(&adopt, &facts, &["an offline migration"], &[]);
     facts.network.metadata.annotations = of(json!({ANNOTATION: ""}));
     facts.network.spec.network_type = "OVNKubernetes".to_owned();
-    for migration in [json!({}), json!({"networkType": "OVNKubernetes", "mode": "Live", "mtu": {}})] {
+    for migration in [
+        json!({}),
+        json!({"networkType": "OVNKubernetes", "mode": "Live", "mtu": {}}),
+    ] {
         facts.operator.spec.migration = of(migration);
         expect(&adopt, &facts, &[], &[]);
         assert_eq!(adopt.judge(&facts).leftover, None);
         for other in [live(), offline()] {
-            expect(&other, &facts, &["`windlass adopt-procedure sdn-to-ovn --live`"], &[]);
+            expect(
+                &other,
+                &facts,
+                &["`windlass adopt-procedure sdn-to-ovn --live`"],
+                &[],
+            );
         }
     }
     expect(&adopt, &on_ovn(), &[], &[]);
@@ -309,8 +574,21 @@ async fn a_forbidden_read_is_a_warning_and_an_outage_is_an_error() {
     let mut facts = on_sdn();
     let cluster = server.cluster().await;
     server.fail_next(&http::Method::GET, Fault::Code(403));
-    facts.read_optional(&cluster, NetworkPlugin::OpenShiftSdn).await.unwrap();
-    expect(&offline(), &facts, &[], &["lacks permissions: the hosts' MTU (get configmaps in namespace"]);
+    facts
+        .read_optional(&cluster, NetworkPlugin::OpenShiftSdn)
+        .await
+        .unwrap();
+    expect(
+        &offline(),
+        &facts,
+        &[],
+        &["lacks permissions: the hosts' MTU (get configmaps in namespace"],
+    );
     server.fail_all(Some(Fault::ResetBefore));
-    assert!(facts.read_optional(&cluster, NetworkPlugin::OpenShiftSdn).await.is_err());
+    assert!(
+        facts
+            .read_optional(&cluster, NetworkPlugin::OpenShiftSdn)
+            .await
+            .is_err()
+    );
 }

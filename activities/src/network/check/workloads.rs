@@ -23,35 +23,73 @@ const ROUTER_LABELS: [(&str, &str); 4] = [
 ];
 
 pub(super) fn check(_: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
-    let line =
-        |what: &str, names: &[&str], remedy: &str| (!names.is_empty()).then(|| format!("{what}: {}; {remedy}", named(names)));
-    let hooks: Vec<&str> = facts.webhooks.iter().filter(|hook| holds_up(hook)).map(|hook| hook.name.as_str()).collect();
+    let line = |what: &str, names: &[&str], remedy: &str| {
+        (!names.is_empty()).then(|| format!("{what}: {}; {remedy}", named(names)))
+    };
+    let hooks: Vec<&str> = facts
+        .webhooks
+        .iter()
+        .filter(|hook| holds_up(hook))
+        .map(|hook| hook.name.as_str())
+        .collect();
     found.offline.warnings.extend(line(
-        "admission webhooks that run in pods are unreachable after the switch, and can keep pods from being created",
+        "admission webhooks that run in pods are unreachable after the switch, and can keep pods \
+         from being created",
         &hooks,
-        &format!("remove them for the migration, or set failurePolicy Ignore and timeoutSeconds {SHORT_TIMEOUT}"),
+        &format!(
+            "remove them for the migration, or set failurePolicy Ignore and timeoutSeconds \
+             {SHORT_TIMEOUT}"
+        ),
     ));
 
     let routers: Vec<&str> = facts.egress_routers.iter().map(String::as_str).collect();
     let what = "egress router pods only work on OpenShift SDN";
-    found.offline.warnings.extend(line(what, &routers, "replace them with an EgressRouter afterwards"));
-    found.live.blockers.extend(line(what, &routers, "the operator refuses a live migration until they are removed"));
+    found.offline.warnings.extend(line(
+        what,
+        &routers,
+        "replace them with an EgressRouter afterwards",
+    ));
+    found.live.blockers.extend(line(
+        what,
+        &routers,
+        "the operator refuses a live migration until they are removed",
+    ));
 
-    let daemons: Vec<&str> = facts.sdn_daemons.iter().filter(|daemons| !is_operators(daemons)).map(View::name).collect();
+    let daemons: Vec<&str> = facts
+        .sdn_daemons
+        .iter()
+        .filter(|daemons| !is_operators(daemons))
+        .map(View::name)
+        .collect();
     let what = "openshift-sdn has DaemonSets that are not the network operator's";
-    found.offline.warnings.extend(line(what, &daemons, "they are deleted with the namespace, so move those you need"));
-    found.live.blockers.extend(line(what, &daemons, "a live migration does not finish until they are removed"));
+    found.offline.warnings.extend(line(
+        what,
+        &daemons,
+        "they are deleted with the namespace, so move those you need",
+    ));
+    found.live.blockers.extend(line(
+        what,
+        &daemons,
+        "a live migration does not finish until they are removed",
+    ));
 
-    let roles = facts.cluster_roles.iter().filter(|role| loses_egress_rights(role));
+    let roles = facts
+        .cluster_roles
+        .iter()
+        .filter(|role| loses_egress_rights(role));
     found.both.warnings.extend(line(
-        "cluster roles allow changing egress network policies, but not the egress firewalls that replace them",
-        &roles.map(|role| text(&role["metadata"]["name"])).collect::<Vec<_>>(),
+        "cluster roles allow changing egress network policies, but not the egress firewalls that \
+         replace them",
+        &roles
+            .map(|role| text(&role["metadata"]["name"]))
+            .collect::<Vec<_>>(),
         "add egressfirewalls of k8s.ovn.org to them",
     ));
     found.both.warnings.extend(line(
         "network policies admit no traffic from openshift-ingress in these namespaces",
         &closed_to_routers(&facts.network_policies),
-        "where they serve routes, admit namespaces with the label policy-group.network.openshift.io/ingress",
+        "where they serve routes, admit namespaces with the label \
+         policy-group.network.openshift.io/ingress",
     ));
 }
 
@@ -61,23 +99,37 @@ fn is_platform(name: &str) -> bool {
 }
 
 fn holds_up(hook: &Webhook) -> bool {
-    let Some(service) = &hook.client_config.service else { return false };
+    let Some(service) = &hook.client_config.service else {
+        return false;
+    };
     if is_platform(&service.namespace) {
         return hook.fails_closed() && hook.guards_drains();
     }
-    hook.fails_closed() || (hook.guards_drains() && hook.timeout_seconds.unwrap_or(DEFAULT_TIMEOUT) > SHORT_TIMEOUT)
+    hook.fails_closed()
+        || (hook.guards_drains() && hook.timeout_seconds.unwrap_or(DEFAULT_TIMEOUT) > SHORT_TIMEOUT)
 }
 
 fn is_operators(daemons: &DaemonSet) -> bool {
     matches!(daemons.name(), "sdn" | "sdn-controller")
-        || daemons.metadata.owner_references.iter().flatten().any(|owner| owner.kind == "Network")
+        || daemons
+            .metadata
+            .owner_references
+            .iter()
+            .flatten()
+            .any(|owner| owner.kind == "Network")
 }
 
 /// An aggregated role only repeats the rules of others.
 fn loses_egress_rights(role: &Value) -> bool {
     let changes = |resource: &str| {
-        let rules = items(&role["rules"]).iter().filter(|rule| items(&rule["resources"]).iter().any(|name| name == resource));
-        rules.flat_map(|rule| items(&rule["verbs"])).any(|verb| !matches!(text(verb), "get" | "list" | "watch"))
+        let rules = items(&role["rules"]).iter().filter(|rule| {
+            items(&rule["resources"])
+                .iter()
+                .any(|name| name == resource)
+        });
+        rules
+            .flat_map(|rule| items(&rule["verbs"]))
+            .any(|verb| !matches!(text(verb), "get" | "list" | "watch"))
     };
     let is_own = !is_platform(text(&role["metadata"]["name"])) && role["aggregationRule"].is_null();
     is_own && changes("egressnetworkpolicies") && !changes("egressfirewalls")
@@ -85,19 +137,30 @@ fn loses_egress_rights(role: &Value) -> bool {
 
 /// The namespaces that restrict incoming traffic and have no rule for the routers.
 fn closed_to_routers(policies: &[Value]) -> Vec<&str> {
-    let labels = ROUTER_LABELS.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    let labels = ROUTER_LABELS
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .into();
     let is_router = |peer: &Value| {
-        LabelSelector::deserialize(&peer["namespaceSelector"]).is_ok_and(|selector| selector.selects(Some(&labels)))
+        LabelSelector::deserialize(&peer["namespaceSelector"])
+            .is_ok_and(|selector| selector.selects(Some(&labels)))
             || peer["ipBlock"]["cidr"] == "0.0.0.0/0"
     };
-    let admits = |rule: &Value| items(&rule["from"]).is_empty() || items(&rule["from"]).iter().any(is_router);
+    let admits = |rule: &Value| {
+        items(&rule["from"]).is_empty() || items(&rule["from"]).iter().any(is_router)
+    };
     let mut open: BTreeMap<&str, bool> = BTreeMap::new();
     for policy in policies {
         let namespace = text(&policy["metadata"]["namespace"]);
         let types = items(&policy["spec"]["policyTypes"]);
-        if !is_platform(namespace) && (types.is_empty() || types.iter().any(|kind| kind == "Ingress")) {
-            *open.entry(namespace).or_default() |= items(&policy["spec"]["ingress"]).iter().any(admits);
+        if !is_platform(namespace)
+            && (types.is_empty() || types.iter().any(|kind| kind == "Ingress"))
+        {
+            *open.entry(namespace).or_default() |=
+                items(&policy["spec"]["ingress"]).iter().any(admits);
         }
     }
-    open.into_iter().filter(|(_, open)| !open).map(|(namespace, _)| namespace).collect()
+    open.into_iter()
+        .filter(|(_, open)| !open)
+        .map(|(namespace, _)| namespace)
+        .collect()
 }

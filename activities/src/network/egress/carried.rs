@@ -13,7 +13,8 @@ use crate::rbac::Permission;
 /// Poll interval.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// Waits until a plugin has all of the previous plugin's egress config. Bounded, because lost config never reappears.
+/// Waits until a plugin has all of the previous plugin's egress config. Bounded, because lost
+/// config never reappears.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitEgress {
     pub plugin: NetworkPlugin,
@@ -35,7 +36,10 @@ impl Activity for AwaitEgress {
     type Output = EgressObservation;
 
     fn summary(&self) -> String {
-        format!("check that all egress IPs, egress firewalls and multicast were migrated to {}", self.plugin)
+        format!(
+            "check that all egress IPs, egress firewalls and multicast were migrated to {}",
+            self.plugin
+        )
     }
 
     fn assumed(&self) -> Option<EgressObservation> {
@@ -46,11 +50,16 @@ impl Activity for AwaitEgress {
         let limit = Duration::from_secs(u64::from(self.minutes) * 60);
         let begun = cx.now();
         loop {
-            let astray = EgressObjects::read(cx.world(), self.plugin).await?.astray(&self.expected);
+            let astray = EgressObjects::read(cx.world(), self.plugin)
+                .await?
+                .astray(&self.expected);
             if astray.is_empty() || cx.now().since(begun) >= limit {
                 return Ok(EgressObservation { astray });
             }
-            cx.progress(format!("not everything has been migrated yet: {}", astray.join("; ")));
+            cx.progress(format!(
+                "not everything has been migrated yet: {}",
+                astray.join("; ")
+            ));
             cx.sleep(PAUSE).await;
         }
     }

@@ -1,4 +1,5 @@
-//! A plugin-independent model of egress IPs, egress firewalls and multicast, to verify their migration. The network operator migrates them but does not report losses.
+//! A plugin-independent model of egress IPs, egress firewalls and multicast, to verify their
+//! migration. The network operator migrates them but does not report losses.
 
 mod carried;
 mod ovn;
@@ -25,14 +26,16 @@ use sdn::SdnEgress;
 pub(super) use ovn::{ranges_unknown, stalls_live_rollback};
 pub(super) use sdn::egress_routers;
 
-/// A firewall may have thousands of rules, and a journal record is limited to 4 MiB. Rules beyond this are kept as a digest.
+/// A firewall may have thousands of rules, and a journal record is limited to 4 MiB. Rules beyond
+/// this are kept as a digest.
 const MAX_RULES: usize = 50;
 
 /// Maximum namespaces or nodes listed per line.
 const MAX_LISTED: usize = 6;
 
 /// Lets a node of OpenShift SDN host egress IPs.
-const ASSIGN_RANGE: &str = r#"`oc patch hostsubnet NODE --type=merge -p '{"egressCIDRs":["CIDR"]}'`"#;
+const ASSIGN_RANGE: &str =
+    r#"`oc patch hostsubnet NODE --type=merge -p '{"egressCIDRs":["CIDR"]}'`"#;
 
 /// Egress config by namespace.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -68,25 +71,48 @@ impl EgressObjects {
         })
     }
 
-    /// The objects of the applied plugin, and those of the target of `migration` if that is another one. They are read in the
-    /// direction in which the operator moves things, so that nothing is missed in between.
-    pub(super) async fn read_both(cluster: &Cluster, applied: NetworkPlugin, migration: &str) -> Result<(Self, Self), CallError> {
+    /// The objects of the applied plugin, and those of the target of `migration` if that is another
+    /// one. They are read in the direction in which the operator moves things, so that nothing is
+    /// missed in between.
+    pub(super) async fn read_both(
+        cluster: &Cluster,
+        applied: NetworkPlugin,
+        migration: &str,
+    ) -> Result<(Self, Self), CallError> {
         let own = Self::read(cluster, applied).await?;
         match NetworkPlugin::named(migration) {
-            Some(to) if to != applied && applied != NetworkPlugin::Kuryr => Ok((own, Self::read(cluster, to).await?)),
+            Some(to) if to != applied && applied != NetworkPlugin::Kuryr => {
+                Ok((own, Self::read(cluster, to).await?))
+            }
             Some(_) | None => Ok((own, Self::None)),
         }
     }
 
-    /// Why a migration must not be reverted: the operator would delete the `moved` objects and move nothing back. Based on the objects, not the release, because the timing changed within 4.16. A rollback removes nothing early.
+    /// Why a migration must not be reverted: the operator would delete the `moved` objects and move
+    /// nothing back. Based on the objects, not the release, because the timing changed within 4.16.
+    /// A rollback removes nothing early.
     pub(super) fn egress_ips_lost(&self, moved: &Self) -> Option<String> {
-        let (Self::Sdn(sdn), Self::Ovn(ovn)) = (self, moved) else { return None };
-        let is_kept = |ip: &String| sdn.can_host(ip) && sdn.namespaces.iter().any(|namespace| namespace.egress_ips.contains(ip));
-        let lost: Vec<&String> = ovn.ips.iter().flat_map(|object| &object.spec.egress_ips).filter(|ip| !is_kept(ip)).collect();
+        let (Self::Sdn(sdn), Self::Ovn(ovn)) = (self, moved) else {
+            return None;
+        };
+        let is_kept = |ip: &String| {
+            sdn.can_host(ip)
+                && sdn
+                    .namespaces
+                    .iter()
+                    .any(|namespace| namespace.egress_ips.contains(ip))
+        };
+        let lost: Vec<&String> = ovn
+            .ips
+            .iter()
+            .flat_map(|object| &object.spec.egress_ips)
+            .filter(|ip| !is_kept(ip))
+            .collect();
         (!lost.is_empty()).then(|| {
             format!(
-                "a migration to OVNKubernetes was already requested, and reverting it would delete the egress IPs that were moved \
-                 to EgressIP objects ({}); continue it instead: `windlass adopt-procedure sdn-to-ovn`",
+                "a migration to OVNKubernetes was already requested, and reverting it would \
+                 delete the egress IPs that were moved to EgressIP objects ({}); continue it \
+                 instead: `windlass adopt-procedure sdn-to-ovn`",
                 named(&lost)
             )
         })
@@ -97,30 +123,41 @@ impl EgressObjects {
         let now = self.egress().unwrap_or_default();
         let mut lines = expected.astray(&now);
         let Self::Sdn(sdn) = self else { return lines };
-        for (namespace, ips) in now.ips.iter().filter(|(namespace, _)| expected.ips.contains_key(*namespace)) {
+        for (namespace, ips) in now
+            .ips
+            .iter()
+            .filter(|(namespace, _)| expected.ips.contains_key(*namespace))
+        {
             let unhosted = ips.iter().filter(|ip| !sdn.can_host(ip));
-            lines.extend(
-                unhosted.map(|ip| format!("{namespace} has the egress IP {ip}, but no node may host it: {ASSIGN_RANGE}")),
-            );
+            lines.extend(unhosted.map(|ip| {
+                format!(
+                    "{namespace} has the egress IP {ip}, but no node may host it: {ASSIGN_RANGE}"
+                )
+            }));
         }
         lines
     }
 
-    /// Most releases take egress IPs off the nodes when an offline migration is requested, not at the switch (OCPBUGS-43803).
+    /// Most releases take egress IPs off the nodes when an offline migration is requested, not at
+    /// the switch (OCPBUGS-43803).
     pub(super) fn early_removal(&self, features: Features) -> Option<String> {
         let Self::Sdn(sdn) = self else { return None };
         let namespaces: Vec<String> = sdn.egress().carried(features).ips.into_keys().collect();
-        (!namespaces.is_empty() && sdn.hosts.iter().any(|host| !host.egress_ips.is_empty())).then(|| {
-            format!(
-                "{} may have no egress IPs from the preparation of the nodes until all have rebooted: in most releases the network \
-                 operator removes them that early",
-                named(&namespaces)
-            )
-        })
+        (!namespaces.is_empty() && sdn.hosts.iter().any(|host| !host.egress_ips.is_empty())).then(
+            || {
+                format!(
+                    "{} may have no egress IPs from the preparation of the nodes until all have \
+                     rebooted: in most releases the network operator removes them that early",
+                    named(&namespaces)
+                )
+            },
+        )
     }
 
     /// A plugin's egress kinds: version, plural, name.
-    pub(super) fn kinds(plugin: NetworkPlugin) -> &'static [(&'static str, &'static str, &'static str)] {
+    pub(super) fn kinds(
+        plugin: NetworkPlugin,
+    ) -> &'static [(&'static str, &'static str, &'static str)] {
         match plugin {
             NetworkPlugin::OpenShiftSdn => &sdn::KINDS,
             NetworkPlugin::OvnKubernetes => &ovn::KINDS,
@@ -153,7 +190,11 @@ impl EgressObjects {
             Self::Sdn(sdn) => sdn.warnings(features),
             Self::Ovn(ovn) => ovn.warnings(features),
         };
-        found.extend(self.egress().iter().flat_map(|egress| egress.left_behind(features)));
+        found.extend(
+            self.egress()
+                .iter()
+                .flat_map(|egress| egress.left_behind(features)),
+        );
         found
     }
 }
@@ -188,12 +229,30 @@ impl Egress {
     }
 
     fn left_behind(&self, features: Features) -> Vec<String> {
-        let ips = (features.keeps_egress_ips(), "with egress IPs", self.ips.keys().collect::<Vec<_>>());
-        let firewalls = (features.keeps_egress_firewalls(), "with an egress firewall", self.firewalls.keys().collect());
-        let multicast = (features.keeps_multicast(), "with multicast", self.multicast.iter().collect());
-        let left = [ips, firewalls, multicast].into_iter().filter(|(kept, _, namespaces)| !kept && !namespaces.is_empty());
+        let ips = (
+            features.keeps_egress_ips(),
+            "with egress IPs",
+            self.ips.keys().collect::<Vec<_>>(),
+        );
+        let firewalls = (
+            features.keeps_egress_firewalls(),
+            "with an egress firewall",
+            self.firewalls.keys().collect(),
+        );
+        let multicast = (
+            features.keeps_multicast(),
+            "with multicast",
+            self.multicast.iter().collect(),
+        );
+        let left = [ips, firewalls, multicast]
+            .into_iter()
+            .filter(|(kept, _, namespaces)| !kept && !namespaces.is_empty());
         left.map(|(_, what, namespaces)| {
-            format!("{} {what} will be without: {}", count(namespaces.len(), "namespace"), named(&namespaces))
+            format!(
+                "{} {what} will be without: {}",
+                count(namespaces.len(), "namespace"),
+                named(&namespaces)
+            )
         })
         .collect()
     }
@@ -201,19 +260,44 @@ impl Egress {
     /// A summary: `3 egress IPs, 1 egress firewall, multicast in 2 namespaces`.
     pub fn describe(&self) -> String {
         let of = |number: usize, what: &str| (number > 0).then(|| count(number, what));
-        let multicast = of(self.multicast.len(), "namespace").map(|namespaces| format!("multicast in {namespaces}"));
+        let multicast = of(self.multicast.len(), "namespace")
+            .map(|namespaces| format!("multicast in {namespaces}"));
         let ips = of(self.ips.values().map(Vec::len).sum(), "egress IP");
         let firewalls = of(self.firewalls.len(), "egress firewall");
-        [ips, firewalls, multicast].into_iter().flatten().collect::<Vec<_>>().join(", ")
+        [ips, firewalls, multicast]
+            .into_iter()
+            .flatten()
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 
-    /// Items missing, duplicated or changed in `now`: one line each, with enough detail to recreate them.
+    /// Items missing, duplicated or changed in `now`: one line each, with enough detail to recreate
+    /// them.
     pub(super) fn astray(&self, now: &Self) -> Vec<String> {
-        let of = |namespace: &String| now.ips.get(namespace).map(Vec::as_slice).unwrap_or_default();
-        let ips = self.ips.iter().filter_map(|(namespace, was)| ip_mismatches(namespace, was, of(namespace)));
-        let of = |namespace: &String| now.firewalls.get(namespace).map(Vec::as_slice).unwrap_or_default();
-        let firewalls = self.firewalls.iter().filter_map(|(namespace, was)| firewall_mismatch(namespace, was, of(namespace)));
-        let multicast = self.multicast.difference(&now.multicast).map(|namespace| format!("{namespace} no longer has multicast"));
+        let of = |namespace: &String| {
+            now.ips
+                .get(namespace)
+                .map(Vec::as_slice)
+                .unwrap_or_default()
+        };
+        let ips = self
+            .ips
+            .iter()
+            .filter_map(|(namespace, was)| ip_mismatches(namespace, was, of(namespace)));
+        let of = |namespace: &String| {
+            now.firewalls
+                .get(namespace)
+                .map(Vec::as_slice)
+                .unwrap_or_default()
+        };
+        let firewalls = self
+            .firewalls
+            .iter()
+            .filter_map(|(namespace, was)| firewall_mismatch(namespace, was, of(namespace)));
+        let multicast = self
+            .multicast
+            .difference(&now.multicast)
+            .map(|namespace| format!("{namespace} no longer has multicast"));
         ips.chain(firewalls).chain(multicast).collect()
     }
 }
@@ -228,22 +312,41 @@ fn ip_mismatches(namespace: &str, was: &[String], now: &[String]) -> Option<Stri
     }
     let had = before.join(", ");
     if after.is_empty() {
-        return Some(format!("{namespace} no longer has an egress IP; it had {had}"));
+        return Some(format!(
+            "{namespace} no longer has an egress IP; it had {had}"
+        ));
     }
     let all = after.join(", ");
     after.dedup();
     let twice = if before == after { " twice" } else { "" };
-    Some(format!("{namespace} has the egress IPs {all}{twice}; it had {had}"))
+    Some(format!(
+        "{namespace} has the egress IPs {all}{twice}; it had {had}"
+    ))
 }
 
 fn firewall_mismatch(namespace: &str, was: &[Vec<String>], now: &[Vec<String>]) -> Option<String> {
-    let describe = |firewalls: &[Vec<String>]| firewalls.iter().map(|rules| rules.join(", ")).collect::<Vec<_>>().join("; and ");
+    let describe = |firewalls: &[Vec<String>]| {
+        firewalls
+            .iter()
+            .map(|rules| rules.join(", "))
+            .collect::<Vec<_>>()
+            .join("; and ")
+    };
     let had = describe(was);
     match now {
         now if now == was => None,
-        [] => Some(format!("{namespace} no longer has an egress firewall; it had: {had}")),
-        [_] => Some(format!("{namespace} has another egress firewall: {}; it had: {had}", describe(now))),
-        _ => Some(format!("{namespace} has {} egress firewalls: {}; it had: {had}", now.len(), describe(now))),
+        [] => Some(format!(
+            "{namespace} no longer has an egress firewall; it had: {had}"
+        )),
+        [_] => Some(format!(
+            "{namespace} has another egress firewall: {}; it had: {had}",
+            describe(now)
+        )),
+        _ => Some(format!(
+            "{namespace} has {} egress firewalls: {}; it had: {had}",
+            now.len(),
+            describe(now)
+        )),
     }
 }
 
@@ -253,7 +356,11 @@ fn describe(rules: &EgressRules) -> Vec<String> {
     let more = lines.split_off(lines.len().min(MAX_RULES));
     if !more.is_empty() {
         let digest = hex(&digest(&SHA256, more.join("\n").as_bytes()));
-        lines.push(format!("and {} more (sha256 {})", more.len(), &digest[..16]));
+        lines.push(format!(
+            "and {} more (sha256 {})",
+            more.len(),
+            &digest[..16]
+        ));
     }
     lines
 }
@@ -261,14 +368,29 @@ fn describe(rules: &EgressRules) -> Vec<String> {
 fn describe_rule(rule: &EgressRule) -> String {
     let to = &rule.to;
     let nodes = to.node_selector.iter().map(|selector| {
-        let labels = selector.match_labels.iter().map(|(key, value)| format!("{key}={value}"));
-        let others =
-            selector.match_expressions.iter().map(|one| format!("{} {} {}", one.key, one.operator, one.values.join("|")));
-        format!("nodes {}", labels.chain(others).collect::<Vec<_>>().join(" "))
+        let labels = selector
+            .match_labels
+            .iter()
+            .map(|(key, value)| format!("{key}={value}"));
+        let others = selector
+            .match_expressions
+            .iter()
+            .map(|one| format!("{} {} {}", one.key, one.operator, one.values.join("|")));
+        format!(
+            "nodes {}",
+            labels.chain(others).collect::<Vec<_>>().join(" ")
+        )
     });
-    let names = [&to.cidr_selector, &to.dns_name].into_iter().filter(|name| !name.is_empty()).cloned();
+    let names = [&to.cidr_selector, &to.dns_name]
+        .into_iter()
+        .filter(|name| !name.is_empty())
+        .cloned();
     let to: Vec<String> = names.chain(nodes).collect();
-    let ports: Vec<String> = rule.ports.iter().map(|port| format!(" {} {}", port.protocol, port.port)).collect();
+    let ports: Vec<String> = rule
+        .ports
+        .iter()
+        .map(|port| format!(" {} {}", port.protocol, port.port))
+        .collect();
     format!("{} {}{}", rule.kind, to.join(" "), ports.concat())
 }
 

@@ -6,8 +6,10 @@ use windlass_cluster::{CallError, Cluster, Query};
 use super::{ASSIGN_RANGE, Egress, describe, named};
 use crate::network::settings::Features;
 
-pub(super) const KINDS: [(&str, &str, &str); 2] =
-    [("k8s.ovn.org/v1", "egressips", "EgressIP"), ("k8s.ovn.org/v1", "egressfirewalls", "EgressFirewall")];
+pub(super) const KINDS: [(&str, &str, &str); 2] = [
+    ("k8s.ovn.org/v1", "egressips", "EgressIP"),
+    ("k8s.ovn.org/v1", "egressfirewalls", "EgressFirewall"),
+];
 
 /// Allows multicast in a namespace, with the value `true`.
 const MULTICAST: &str = "k8s.ovn.org/multicast-enabled";
@@ -18,36 +20,49 @@ const NAME: &str = "kubernetes.io/metadata.name";
 /// The label of the nodes that may host egress IPs.
 const ASSIGNABLE: &str = "k8s.ovn.org/egress-assignable";
 
-/// The annotations in which the operator finds a node's range: from the migration to OVN-Kubernetes, or from the cloud.
-const RANGES: [&str; 2] = ["networkoperator.openshift.io/sdn-to-ovn-migration", "cloud.network.openshift.io/egress-ipconfig"];
+/// The annotations in which the operator finds a node's range: from the migration to
+/// OVN-Kubernetes, or from the cloud.
+const RANGES: [&str; 2] = [
+    "networkoperator.openshift.io/sdn-to-ovn-migration",
+    "cloud.network.openshift.io/egress-ipconfig",
+];
 
-/// On rollback, the operator stops at the first egress node without a known range. Late 4.16 builds use the node's subnet.
+/// On rollback, the operator stops at the first egress node without a known range. Late 4.16 builds
+/// use the node's subnet.
 pub(in crate::network) fn ranges_unknown(nodes: &[Node], may_use_subnet: bool) -> Option<String> {
     let names = without_range(nodes);
-    let unless = if may_use_subnet { ", unless this 4.16 release is from April 2025 or later" } else { "" };
+    let unless = if may_use_subnet {
+        ", unless this 4.16 release is from April 2025 or later"
+    } else {
+        ""
+    };
     (!names.is_empty()).then(|| {
         format!(
-            "egress IPs will not work after the switch{unless}: the operator finds no address range for {}; assign one to each \
-             egress node afterwards: {ASSIGN_RANGE}",
+            "egress IPs will not work after the switch{unless}: the operator finds no address \
+             range for {}; assign one to each egress node afterwards: {ASSIGN_RANGE}",
             named(&names)
         )
     })
 }
 
-/// That error also keeps the operator from writing the network's status, by which a live migration advances.
+/// That error also keeps the operator from writing the network's status, by which a live migration
+/// advances.
 pub(in crate::network) fn stalls_live_rollback(nodes: &[Node]) -> Option<String> {
     let names = without_range(nodes);
     (!names.is_empty()).then(|| {
         format!(
-            "a live rollback can stall, because the operator has no address range for the egress nodes {}; run `oc label node --all \
-             {ASSIGNABLE}-` and assign ranges afterwards, or roll back offline",
+            "a live rollback can stall, because the operator has no address range for the egress \
+             nodes {}; run `oc label node --all {ASSIGNABLE}-` and assign ranges afterwards, or \
+             roll back offline",
             named(&names)
         )
     })
 }
 
 fn without_range(nodes: &[Node]) -> Vec<&str> {
-    let lacks_range = |node: &&Node| node.has_label(ASSIGNABLE) && RANGES.iter().all(|key| node.annotation(key).is_none());
+    let lacks_range = |node: &&Node| {
+        node.has_label(ASSIGNABLE) && RANGES.iter().all(|key| node.annotation(key).is_none())
+    };
     nodes.iter().filter(lacks_range).map(View::name).collect()
 }
 
@@ -72,8 +87,17 @@ impl OvnEgress {
         let mut egress = Egress::default();
         for namespace in &self.namespaces {
             let name = namespace.name().to_owned();
-            let selects = |ip: &&EgressIp| ip.spec.namespace_selector.selects(namespace.metadata.labels.as_ref());
-            let ips: Vec<String> = self.ips.iter().filter(selects).flat_map(|ip| ip.spec.egress_ips.clone()).collect();
+            let selects = |ip: &&EgressIp| {
+                ip.spec
+                    .namespace_selector
+                    .selects(namespace.metadata.labels.as_ref())
+            };
+            let ips: Vec<String> = self
+                .ips
+                .iter()
+                .filter(selects)
+                .flat_map(|ip| ip.spec.egress_ips.clone())
+                .collect();
             if !ips.is_empty() {
                 egress.ips.insert(name.clone(), ips);
             }
@@ -82,21 +106,30 @@ impl OvnEgress {
             }
         }
         for firewall in &self.firewalls {
-            let of_namespace = egress.firewalls.entry(firewall.namespace_name().to_owned()).or_default();
+            let of_namespace = egress
+                .firewalls
+                .entry(firewall.namespace_name().to_owned())
+                .or_default();
             of_namespace.push(describe(&firewall.spec));
         }
         egress
     }
 
-    /// OpenShift SDN assigns egress IPs by namespace name. The network operator stops at the first one without a name and migrates no others.
+    /// OpenShift SDN assigns egress IPs by namespace name. The network operator stops at the first
+    /// one without a name and migrates no others.
     pub(super) fn blockers(&self, features: Features) -> Vec<String> {
         let nameless = |ip: &&EgressIp| !ip.spec.namespace_selector.match_labels.contains_key(NAME);
-        let found = self.ips.iter().filter(|_| features.keeps_egress_ips()).filter(nameless);
+        let found = self
+            .ips
+            .iter()
+            .filter(|_| features.keeps_egress_ips())
+            .filter(nameless);
         found
             .map(|ip| {
                 format!(
-                    "egressip {} does not select its namespace by {NAME}: the network operator can't migrate it, nor any after \
-                     it; select one namespace by that label, or delete it",
+                    "egressip {} does not select its namespace by {NAME}: the network operator \
+                     can't migrate it, nor any after it; select one namespace by that label, or \
+                     delete it",
                     ip.name()
                 )
             })
@@ -107,12 +140,22 @@ impl OvnEgress {
     pub(super) fn warnings(&self, features: Features) -> Vec<String> {
         let mut found = Vec::new();
         let finer = |firewall: &&EgressFirewall| {
-            firewall.spec.egress.iter().any(|rule| !rule.ports.is_empty() || rule.to.node_selector.is_some())
+            firewall
+                .spec
+                .egress
+                .iter()
+                .any(|rule| !rule.ports.is_empty() || rule.to.node_selector.is_some())
         };
-        let finer: Vec<&str> = self.firewalls.iter().filter(finer).map(View::namespace_name).collect();
+        let finer: Vec<&str> = self
+            .firewalls
+            .iter()
+            .filter(finer)
+            .map(View::namespace_name)
+            .collect();
         if features.keeps_egress_firewalls() && !finer.is_empty() {
             found.push(format!(
-                "OpenShift SDN does not support ports or nodes in egress firewalls: the rules will change in {}",
+                "OpenShift SDN does not support ports or nodes in egress firewalls: the rules \
+                 will change in {}",
                 named(&finer)
             ));
         }
@@ -120,7 +163,8 @@ impl OvnEgress {
         let of_some: Vec<&str> = self.ips.iter().filter(of_some).map(View::name).collect();
         if features.keeps_egress_ips() && !of_some.is_empty() {
             found.push(format!(
-                "OpenShift SDN applies an egress IP to all pods of a namespace, not to some of them: {}",
+                "OpenShift SDN applies an egress IP to all pods of a namespace, not to some of \
+                 them: {}",
                 named(&of_some)
             ));
         }

@@ -8,15 +8,25 @@ use super::super::reboot::{Boot, Boots};
 use super::snapshot::{MigratingNode, MigrationSnapshot, OtherNetworkChange};
 use super::{Inferred, MigrationStep};
 
-/// Allowed clock skew between hosts and the API server. A boot this close to the switch is inconclusive.
+/// Allowed clock skew between hosts and the API server. A boot this close to the switch is
+/// inconclusive.
 const SKEW: Duration = Duration::from_secs(60);
 
 pub(super) fn decide(picture: &MigrationSnapshot) -> Inferred {
     let fates = RebootProgress::of(picture);
-    let boots = |seen: &[&MigratingNode]| -> Vec<Boot> { seen.iter().map(|node| node.boot.clone()).collect() };
+    let boots = |seen: &[&MigratingNode]| -> Vec<Boot> {
+        seen.iter().map(|node| node.boot.clone()).collect()
+    };
     let (control_plane, workers): (Vec<&MigratingNode>, Vec<&MigratingNode>) =
         fates.left.iter().partition(|node| node.control_plane);
-    let of = |rendered: bool| picture.pools.iter().filter(move |pool| pool.1 == rendered).map(|pool| pool.0.clone()).collect();
+    let of = |rendered: bool| {
+        picture
+            .pools
+            .iter()
+            .filter(move |pool| pool.1 == rendered)
+            .map(|pool| pool.0.clone())
+            .collect()
+    };
     let mut inferred = Inferred {
         step: None,
         evidence: evidence(picture, &fates),
@@ -33,7 +43,10 @@ pub(super) fn decide(picture: &MigrationSnapshot) -> Inferred {
             inferred.step = Some(step);
             (inferred.done, inferred.next) = describe(picture, &fates, step);
             if step == MigrationStep::Switched {
-                inferred.left = Boots { control_plane: boots(&control_plane), workers: boots(&workers) };
+                inferred.left = Boots {
+                    control_plane: boots(&control_plane),
+                    workers: boots(&workers),
+                };
             }
         }
         Err(refusals) => inferred.refusals = refusals,
@@ -51,8 +64,16 @@ struct RebootProgress<'a> {
 
 impl<'a> RebootProgress<'a> {
     fn of(picture: &'a MigrationSnapshot) -> Self {
-        let mut fates = Self { rebooted: Vec::new(), left: Vec::new(), unknown: Vec::new() };
-        for node in picture.nodes.iter().filter(|_| picture.applied == picture.to.name()) {
+        let mut fates = Self {
+            rebooted: Vec::new(),
+            left: Vec::new(),
+            unknown: Vec::new(),
+        };
+        for node in picture
+            .nodes
+            .iter()
+            .filter(|_| picture.applied == picture.to.name())
+        {
             match has_rebooted(picture, node) {
                 Ok(true) => fates.rebooted.push(node),
                 Ok(false) => fates.left.push(node),
@@ -63,7 +84,8 @@ impl<'a> RebootProgress<'a> {
     }
 }
 
-/// Whether a node booted after the switch. The namespace may predate the switch and the DaemonSet may postdate it, so a boot between them is inconclusive.
+/// Whether a node booted after the switch. The namespace may predate the switch and the DaemonSet
+/// may postdate it, so a boot between them is inconclusive.
 fn has_rebooted(picture: &MigrationSnapshot, node: &MigratingNode) -> Result<bool, String> {
     let is_way_back = picture.to.is_prepared_after_switch();
     // Its pool was unpaused and is rebooting it now.
@@ -74,7 +96,8 @@ fn has_rebooted(picture: &MigrationSnapshot, node: &MigratingNode) -> Result<boo
     let (Some(namespace), Some(daemons)) = (picture.new_namespace, picture.new_daemons) else {
         return Err("the time of the network switch is unknown".to_owned());
     };
-    // The operator never deletes a namespace, so that of OpenShift SDN is often as old as the cluster.
+    // The operator never deletes a namespace, so that of OpenShift SDN is often as old as the
+    // cluster.
     let namespace = if is_way_back { daemons } else { namespace };
     let first = namespace.min(daemons);
     let last = namespace.max(daemons);
@@ -83,46 +106,67 @@ fn has_rebooted(picture: &MigrationSnapshot, node: &MigratingNode) -> Result<boo
     } else if booted.plus(SKEW) <= first {
         Ok(false)
     } else {
-        Err(format!("it booted at {booted}, too close to the switch, which was at {}", between(first, last)))
+        Err(format!(
+            "it booted at {booted}, too close to the switch, which was at {}",
+            between(first, last)
+        ))
     }
 }
 
 fn between(first: Timestamp, last: Timestamp) -> String {
-    if last.since(first) <= SKEW { first.to_string() } else { format!("some time between {first} and {last}") }
+    if last.since(first) <= SKEW {
+        first.to_string()
+    } else {
+        format!("some time between {first} and {last}")
+    }
 }
 
 /// The step, or why it is unsafe to continue.
-fn standing(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Result<MigrationStep, Vec<String>> {
+fn standing(
+    picture: &MigrationSnapshot,
+    fates: &RebootProgress<'_>,
+) -> Result<MigrationStep, Vec<String>> {
     let one = |line: String| Err(vec![line]);
     let from = picture.from.name();
     let to = picture.to.name();
     match picture.otherwise {
         Some(OtherNetworkChange::Live) => {
             let workflow = picture.from.workflow();
-            return one(format!("a live migration was requested; continue it with `windlass adopt-procedure {workflow} --live`"));
+            return one(format!(
+                "a live migration was requested; continue it with `windlass adopt-procedure \
+                 {workflow} --live`"
+            ));
         }
         Some(OtherNetworkChange::Mtu) => {
-            return one("a change of the MTU is in progress; finish it the way it was started".to_owned());
+            return one(
+                "a change of the MTU is in progress; finish it the way it was started".to_owned(),
+            );
         }
         None => {}
     }
     if let Some(refused) = &picture.refused {
         let look = "`oc get clusteroperator network -o yaml`";
-        return one(format!("the network operator rejects its configuration: {refused} Revert that ({look}), then adopt again"));
+        return one(format!(
+            "the network operator rejects its configuration: {refused} Revert that ({look}), then \
+             adopt again"
+        ));
     }
     if picture.nodes.is_empty() {
         return one("the cluster has no nodes; check `oc get nodes`".to_owned());
     }
     if !picture.asked.is_empty() && picture.asked != to {
         return one(format!(
-            "a migration to {} was requested, not to {to}; find out who requested it, and finish that one",
+            "a migration to {} was requested, not to {to}; find out who requested it, and finish \
+             that one",
             picture.asked
         ));
     }
     match picture.applied.as_str() {
         applied if applied == from => before_the_switch(picture),
         applied if applied == to => after_the_switch(picture, fates),
-        other => one(format!("the cluster's network is {other}, neither {from} nor {to}")),
+        other => one(format!(
+            "the cluster's network is {other}, neither {from} nor {to}"
+        )),
     }
 }
 
@@ -134,28 +178,40 @@ fn before_the_switch(picture: &MigrationSnapshot) -> Result<MigrationStep, Vec<S
         let namespace = picture.to.namespace();
         let daemons = picture.to.daemons();
         return one(format!(
-            "{from} is applied, but {namespace} has the daemons of {to}: check `oc get clusteroperator network` and `oc -n \
-             {namespace} get daemonset {daemons}`, and find out who created them"
+            "{from} is applied, but {namespace} has the daemons of {to}: check `oc get \
+             clusteroperator network` and `oc -n {namespace} get daemonset {daemons}`, and find \
+             out who created them"
         ));
     }
     if picture.wished == to {
         return one(format!(
-            "spec.networkType is {to} and {from} is still applied: the network operator is working on it; wait until `oc get \
-             network.config cluster -o jsonpath='{{.status.networkType}}'` says {to}, then adopt again"
+            "spec.networkType is {to} and {from} is still applied: the network operator is \
+             working on it; wait until `oc get network.config cluster -o \
+             jsonpath='{{.status.networkType}}'` says {to}, then adopt again"
         ));
     }
     if picture.wished != from {
-        return one(format!("spec.networkType is {}, neither {from} nor {to}; set it back to {from} first", picture.wished));
+        return one(format!(
+            "spec.networkType is {}, neither {from} nor {to}; set it back to {from} first",
+            picture.wished
+        ));
     }
-    let prepared = picture.nodes.iter().filter(|node| node.unprepared.is_none()).count();
+    let prepared = picture
+        .nodes
+        .iter()
+        .filter(|node| node.unprepared.is_none())
+        .count();
     if picture.asked.is_empty() {
         if prepared == 0 && picture.accepted.is_empty() {
             let workflow = picture.from.workflow();
-            return one(format!("no migration to {to} has started yet; run it with `windlass start {workflow}`"));
+            return one(format!(
+                "no migration to {to} has started yet; run it with `windlass start {workflow}`"
+            ));
         }
         return one(format!(
-            "the migration was withdrawn, and {prepared} of {} nodes are still prepared for {to}: they are being rolled back; \
-             wait until `oc get mcp` shows every pool updated, then `windlass start {}`",
+            "the migration was withdrawn, and {prepared} of {} nodes are still prepared for {to}: \
+             they are being rolled back; wait until `oc get mcp` shows every pool updated, then \
+             `windlass start {}`",
             picture.nodes.len(),
             picture.from.workflow()
         ));
@@ -164,34 +220,47 @@ fn before_the_switch(picture: &MigrationSnapshot) -> Result<MigrationStep, Vec<S
         return pools_paused(picture).map(|()| MigrationStep::Prepared);
     }
     let all = prepared == picture.nodes.len() && picture.accepted == to;
-    Ok(if all { MigrationStep::Prepared } else { MigrationStep::Preparing })
+    Ok(if all {
+        MigrationStep::Prepared
+    } else {
+        MigrationStep::Preparing
+    })
 }
 
-fn after_the_switch(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Result<MigrationStep, Vec<String>> {
+fn after_the_switch(
+    picture: &MigrationSnapshot,
+    fates: &RebootProgress<'_>,
+) -> Result<MigrationStep, Vec<String>> {
     let one = |line: String| Err(vec![line]);
     let to = picture.to.name();
     if picture.wished != picture.applied {
         return one(format!(
-            "{to} is applied but spec.networkType is {}: someone is switching it back; find out who, and agree on who finishes",
+            "{to} is applied but spec.networkType is {}: someone is switching it back; find out \
+             who, and agree on who finishes",
             picture.wished
         ));
     }
     if picture.asked != picture.accepted || picture.old_daemons || picture.new_daemons.is_none() {
         return one(
-            "the network operator has not applied its configuration yet; wait until `oc get clusteroperator network` is not \
-             progressing, then adopt again"
+            "the network operator has not applied its configuration yet; wait until `oc get \
+             clusteroperator network` is not progressing, then adopt again"
                 .to_owned(),
         );
     }
     if picture.is_clean() && picture.unwell.is_empty() {
-        return Ok(if pools_are_left(picture) { MigrationStep::CleanedInPart } else { MigrationStep::Done });
+        return Ok(if pools_are_left(picture) {
+            MigrationStep::CleanedInPart
+        } else {
+            MigrationStep::Done
+        });
     }
     if !fates.unknown.is_empty() {
         let look = |(node, why): &(&MigratingNode, String)| {
             let name = &node.boot.node;
             format!(
-                "can't tell whether {name} has rebooted since the switch: {why}; check with `oc debug node/{name} -- chroot \
-                 /host uptime -s`, reboot it by hand if it has not, then adopt again"
+                "can't tell whether {name} has rebooted since the switch: {why}; check with `oc \
+                 debug node/{name} -- chroot /host uptime -s`, reboot it by hand if it has not, \
+                 then adopt again"
             )
         };
         return Err(fates.unknown.iter().map(look).collect());
@@ -199,16 +268,21 @@ fn after_the_switch(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> 
     if picture.asked.is_empty() && !fates.left.is_empty() {
         let node = &fates.left[0].boot.node;
         return one(format!(
-            "the migration was ended, but {} have not rebooted since the switch; windlass won't do that on its own: reboot each \
-             of them by hand (`oc debug node/{node} -- chroot /host shutdown -r +1`), then adopt again",
+            "the migration was ended, but {} have not rebooted since the switch; windlass won't \
+             do that on its own: reboot each of them by hand (`oc debug node/{node} -- chroot \
+             /host shutdown -r +1`), then adopt again",
             names(&fates.left)
         ));
     }
     if picture.to.is_prepared_after_switch() && !fates.left.is_empty() {
         return pools_paused(picture).map(|()| MigrationStep::Switched);
     }
-    let lost: Vec<String> =
-        fates.left.iter().filter_map(|node| node.unprepared.as_ref()).map(|why| without_network(why)).collect();
+    let lost: Vec<String> = fates
+        .left
+        .iter()
+        .filter_map(|node| node.unprepared.as_ref())
+        .map(|why| without_network(why))
+        .collect();
     if !lost.is_empty() {
         return Err(lost);
     }
@@ -222,8 +296,8 @@ fn after_the_switch(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> 
 
 fn without_network(why: &str) -> String {
     format!(
-        "{why}: it would come back from its reboot without a network; let its pool finish the rollout first, then adopt \
-             again"
+        "{why}: it would come back from its reboot without a network; let its pool finish the \
+         rollout first, then adopt again"
     )
 }
 
@@ -231,22 +305,34 @@ fn without_network(why: &str) -> String {
 fn pools_paused(picture: &MigrationSnapshot) -> Result<(), Vec<String>> {
     let running = picture.pools.iter().filter(|(pool, _)| !pool.paused).map(|(pool, _)| {
         format!(
-            "pool {0} is not paused, and must not update its nodes until all have rebooted after the switch; pause it now with \
-             `oc patch mcp/{0} --type=merge -p '{{\"spec\":{{\"paused\":true}}}}'`, then adopt again",
+            "pool {0} is not paused, and must not update its nodes until all have rebooted after \
+             the switch; pause it now with `oc patch mcp/{0} --type=merge -p \
+             '{{\"spec\":{{\"paused\":true}}}}'`, then adopt again",
             pool.name
         )
     });
     let refusals: Vec<String> = running.collect();
-    if refusals.is_empty() { Ok(()) } else { Err(refusals) }
+    if refusals.is_empty() {
+        Ok(())
+    } else {
+        Err(refusals)
+    }
 }
 
 /// Whether a rollback still has pools to roll out.
 fn pools_are_left(picture: &MigrationSnapshot) -> bool {
-    picture.to.is_prepared_after_switch() && picture.nodes.iter().any(|node| node.unprepared.is_some())
+    picture.to.is_prepared_after_switch()
+        && picture.nodes.iter().any(|node| node.unprepared.is_some())
 }
 
 fn evidence(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Vec<String> {
-    let or_none = |text: &str| if text.is_empty() { "none".to_owned() } else { text.to_owned() };
+    let or_none = |text: &str| {
+        if text.is_empty() {
+            "none".to_owned()
+        } else {
+            text.to_owned()
+        }
+    };
     let there = |is: bool| if is { "there" } else { "not there" };
     let mut lines = vec![
         format!(
@@ -264,33 +350,85 @@ fn evidence(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Vec<Stri
     ];
     for (pool, prepares) in &picture.pools {
         let paused = if pool.paused { ", paused" } else { "" };
-        let not = if *prepares { "prepares them" } else { "does not prepare them" };
-        lines.push(format!("pool {}: {} nodes, target {}, which {not}{paused}", pool.name, pool.nodes, pool.target));
+        let not = if *prepares {
+            "prepares them"
+        } else {
+            "does not prepare them"
+        };
+        lines.push(format!(
+            "pool {}: {} nodes, target {}, which {not}{paused}",
+            pool.name, pool.nodes, pool.target
+        ));
     }
-    let unprepared: Vec<&str> = picture.nodes.iter().filter_map(|node| node.unprepared.as_deref()).collect();
+    let unprepared: Vec<&str> = picture
+        .nodes
+        .iter()
+        .filter_map(|node| node.unprepared.as_deref())
+        .collect();
     let prepared = picture.nodes.len() - unprepared.len();
-    lines.push(format!("{prepared} of {} nodes are prepared for {}", picture.nodes.len(), picture.to));
+    lines.push(format!(
+        "{prepared} of {} nodes are prepared for {}",
+        picture.nodes.len(),
+        picture.to
+    ));
     lines.extend(unprepared.into_iter().map(str::to_owned));
     let namespace = picture.old_namespace.as_ref();
     let going = namespace.is_some_and(|(_, going)| *going);
-    let state = if going { "there, being deleted" } else { there(namespace.is_some()) };
-    lines.push(format!("namespace {}: {state}, its daemons {}", picture.from.namespace(), there(picture.old_daemons)));
-    let since = |at: Option<Timestamp>| at.map_or_else(|| "not there".to_owned(), |at| format!("since {at}"));
+    let state = if going {
+        "there, being deleted"
+    } else {
+        there(namespace.is_some())
+    };
+    lines.push(format!(
+        "namespace {}: {state}, its daemons {}",
+        picture.from.namespace(),
+        there(picture.old_daemons)
+    ));
+    let since = |at: Option<Timestamp>| {
+        at.map_or_else(|| "not there".to_owned(), |at| format!("since {at}"))
+    };
     let namespace = since(picture.new_namespace);
     let daemons = since(picture.new_daemons);
-    lines.push(format!("namespace {}: {namespace}, its daemons {daemons}", picture.to.namespace()));
+    lines.push(format!(
+        "namespace {}: {namespace}, its daemons {daemons}",
+        picture.to.namespace()
+    ));
     if picture.applied == picture.to.name() {
-        let since = |node: &MigratingNode| node.booted.as_ref().map_or_else(Clone::clone, ToString::to_string);
-        lines.extend(fates.rebooted.iter().map(|node| format!("{} booted at {}, after the switch", node.boot.node, since(node))));
-        lines.extend(fates.left.iter().map(|node| format!("{} booted at {}, before the switch", node.boot.node, since(node))));
+        let since = |node: &MigratingNode| {
+            node.booted
+                .as_ref()
+                .map_or_else(Clone::clone, ToString::to_string)
+        };
+        lines.extend(fates.rebooted.iter().map(|node| {
+            format!(
+                "{} booted at {}, after the switch",
+                node.boot.node,
+                since(node)
+            )
+        }));
+        lines.extend(fates.left.iter().map(|node| {
+            format!(
+                "{} booted at {}, before the switch",
+                node.boot.node,
+                since(node)
+            )
+        }));
     }
-    let unwell = if picture.unwell.is_empty() { "none".to_owned() } else { picture.unwell.join(", ") };
+    let unwell = if picture.unwell.is_empty() {
+        "none".to_owned()
+    } else {
+        picture.unwell.join(", ")
+    };
     lines.push(format!("unhealthy operators: {unwell}"));
     lines
 }
 
 /// Describes the completed steps, which are not repeated, and the next ones.
-fn describe(picture: &MigrationSnapshot, fates: &RebootProgress<'_>, step: MigrationStep) -> (Vec<String>, Vec<String>) {
+fn describe(
+    picture: &MigrationSnapshot,
+    fates: &RebootProgress<'_>,
+    step: MigrationStep,
+) -> (Vec<String>, Vec<String>) {
     let from = picture.from;
     let to = picture.to;
     let count = picture.nodes.len();
@@ -300,13 +438,23 @@ fn describe(picture: &MigrationSnapshot, fates: &RebootProgress<'_>, step: Migra
     } else {
         format!("preparing the {count} nodes, with the reboot that each made for it")
     };
-    let pools = pools_are_left(picture).then(|| format!("let the pools prepare their nodes for {to}, with one reboot each"));
+    let pools = pools_are_left(picture)
+        .then(|| format!("let the pools prepare their nodes for {to}, with one reboot each"));
     let switched = format!("the switch from {from} to {to}");
-    let clean = format!("end the migration, remove the settings of {from}, delete namespace {}", from.namespace());
-    let clean = pools.as_ref().map_or(clean.clone(), |pools| format!("{pools}; then {clean}"));
-    let switch = format!("switch the network from {from} to {to}, after gate switch-network and in a window if one is named");
+    let clean = format!(
+        "end the migration, remove the settings of {from}, delete namespace {}",
+        from.namespace()
+    );
+    let clean = pools
+        .as_ref()
+        .map_or(clean.clone(), |pools| format!("{pools}; then {clean}"));
+    let switch = format!(
+        "switch the network from {from} to {to}, after gate switch-network and in a window if one \
+         is named"
+    );
     let reboot = format!("reboot each of the {count} nodes once");
-    let wait = "wait until every pool has rolled out, and verify that every node is prepared".to_owned();
+    let wait =
+        "wait until every pool has rolled out, and verify that every node is prepared".to_owned();
     match step {
         MigrationStep::Preparing => (vec![asked], vec![wait, switch, reboot, clean]),
         MigrationStep::Prepared => (vec![asked, prepared], vec![switch, reboot, clean]),
@@ -318,19 +466,46 @@ fn describe(picture: &MigrationSnapshot, fates: &RebootProgress<'_>, step: Migra
             }
             (done, vec![tell, clean])
         }
-        MigrationStep::Rebooted => (vec![asked, prepared, switched, format!("the reboot of all {count} nodes")], vec![clean]),
+        MigrationStep::Rebooted => (
+            vec![
+                asked,
+                prepared,
+                switched,
+                format!("the reboot of all {count} nodes"),
+            ],
+            vec![clean],
+        ),
         MigrationStep::CleanedInPart => {
-            let settings = picture.old_settings.then(|| format!("remove the settings of {from}"));
-            let namespace = picture.old_namespace.as_ref().map(|_| format!("delete namespace {}", from.namespace()));
-            let done = vec![switched, format!("the reboot of all {count} nodes"), "ending the migration".to_owned()];
-            (done, [pools, settings, namespace].into_iter().flatten().collect())
+            let settings = picture
+                .old_settings
+                .then(|| format!("remove the settings of {from}"));
+            let namespace = picture
+                .old_namespace
+                .as_ref()
+                .map(|_| format!("delete namespace {}", from.namespace()));
+            let done = vec![
+                switched,
+                format!("the reboot of all {count} nodes"),
+                "ending the migration".to_owned(),
+            ];
+            (
+                done,
+                [pools, settings, namespace].into_iter().flatten().collect(),
+            )
         }
-        MigrationStep::Done => (vec!["everything".to_owned()], vec!["wait until the cluster is healthy".to_owned()]),
+        MigrationStep::Done => (
+            vec!["everything".to_owned()],
+            vec!["wait until the cluster is healthy".to_owned()],
+        ),
     }
 }
 
 fn names(nodes: &[&MigratingNode]) -> String {
-    nodes.iter().map(|node| node.boot.node.as_str()).collect::<Vec<_>>().join(", ")
+    nodes
+        .iter()
+        .map(|node| node.boot.node.as_str())
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 #[cfg(test)]

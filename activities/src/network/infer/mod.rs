@@ -1,4 +1,5 @@
-//! Infers the progress of a manually started migration with a pure function over one snapshot. Refuses if it is ambiguous.
+//! Infers the progress of a manually started migration with a pure function over one snapshot.
+//! Refuses if it is ambiguous.
 
 mod decide;
 mod snapshot;
@@ -84,7 +85,10 @@ impl Activity for InferStep {
     type Output = Inferred;
 
     fn summary(&self) -> String {
-        format!("find out how far the migration from {} to {} got", self.from, self.to)
+        format!(
+            "find out how far the migration from {} to {} got",
+            self.from, self.to
+        )
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Inferred, ActivityError> {

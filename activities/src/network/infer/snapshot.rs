@@ -1,9 +1,10 @@
-//! A snapshot of a migrating cluster: both network objects, pools, nodes, DaemonSets and host boot times.
+//! A snapshot of a migrating cluster: both network objects, pools, nodes, DaemonSets and host boot
+//! times.
 
 use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::views::{
-    ClusterNetwork, ClusterOperator, Conditions as _, DaemonSet, MachineConfig, MachineConfigPool, Namespace, NetworkOperator,
-    Node, Status, View as _, timestamp,
+    ClusterNetwork, ClusterOperator, Conditions as _, DaemonSet, MachineConfig, MachineConfigPool,
+    Namespace, NetworkOperator, Node, Status, View as _, timestamp,
 };
 use windlass_cluster::{Cluster, NodeName, Query};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
@@ -87,7 +88,8 @@ pub(super) async fn take(
     let operators: Vec<ClusterOperator> = cluster.list(&Query::default()).await?;
     let old_namespace: Option<Namespace> = cluster.get(None, from.namespace()).await?;
     let new_namespace: Option<Namespace> = cluster.get(None, to.namespace()).await?;
-    let old_daemons: Option<DaemonSet> = cluster.get(Some(from.namespace()), from.daemons()).await?;
+    let old_daemons: Option<DaemonSet> =
+        cluster.get(Some(from.namespace()), from.daemons()).await?;
     let new_daemons: Option<DaemonSet> = cluster.get(Some(to.namespace()), to.daemons()).await?;
     let migration = &operator.spec.migration;
     let default = &operator.spec.default_network;
@@ -98,21 +100,35 @@ pub(super) async fn take(
         applied: network.status.network_type.clone(),
         accepted: network.status.migration.network_type.clone(),
         asked: migration.network_type.clone(),
-        otherwise: if migration.mode == "Live" || is_annotated(&network) && migration.network_type.is_empty() {
+        otherwise: if migration.mode == "Live"
+            || is_annotated(&network) && migration.network_type.is_empty()
+        {
             Some(OtherNetworkChange::Live)
         } else {
-            (migration.mtu.is_some() || network.status.migration.mtu.is_some()).then_some(OtherNetworkChange::Mtu)
+            (migration.mtu.is_some() || network.status.migration.mtu.is_some())
+                .then_some(OtherNetworkChange::Mtu)
         },
-        refused: operators.iter().find(|one| one.name() == "network").and_then(refusal).map(|found| found.message.clone()),
+        refused: operators
+            .iter()
+            .find(|one| one.name() == "network")
+            .and_then(refusal)
+            .map(|found| found.message.clone()),
         old_settings: match from {
             NetworkPlugin::OvnKubernetes => default.ovn.is_some(),
             NetworkPlugin::OpenShiftSdn => default.sdn.is_some(),
             NetworkPlugin::Kuryr => default.kuryr.is_some(),
         },
-        old_namespace: old_namespace.map(|found| (found.uid_text().to_owned(), found.metadata.deletion_timestamp.is_some())),
+        old_namespace: old_namespace.map(|found| {
+            (
+                found.uid_text().to_owned(),
+                found.metadata.deletion_timestamp.is_some(),
+            )
+        }),
         old_daemons: old_daemons.is_some(),
-        new_namespace: new_namespace.and_then(|found| found.metadata.creation_timestamp.as_ref().map(timestamp)),
-        new_daemons: new_daemons.and_then(|found| found.metadata.creation_timestamp.as_ref().map(timestamp)),
+        new_namespace: new_namespace
+            .and_then(|found| found.metadata.creation_timestamp.as_ref().map(timestamp)),
+        new_daemons: new_daemons
+            .and_then(|found| found.metadata.creation_timestamp.as_ref().map(timestamp)),
         pools,
         nodes: Vec::new(),
         unwell: operators.iter().filter_map(unwell).collect(),
@@ -121,19 +137,28 @@ pub(super) async fn take(
     let ask = picture.applied == to.name() && !(picture.is_clean() && picture.unwell.is_empty());
     picture.nodes = seen(cx, (to, &configs), nodes, ask).await?;
     let (then, still) = objects(cluster).await?;
-    if then.meta_version() != network.meta_version() || still.meta_version() != operator.meta_version() {
-        let message = "the network changed while it was being read; wait until no one else is working on it, then retry";
+    if then.meta_version() != network.meta_version()
+        || still.meta_version() != operator.meta_version()
+    {
+        let message = "the network changed while it was being read; wait until no one else is \
+             working on it, then retry";
         return Err(ActivityError::transient("changed-meanwhile", message));
     }
     Ok(picture)
 }
 
 async fn objects(cluster: &Cluster) -> Result<(ClusterNetwork, NetworkOperator), ActivityError> {
-    Ok((cluster.must_get(None, CLUSTER).await?, cluster.must_get(None, CLUSTER).await?))
+    Ok((
+        cluster.must_get(None, CLUSTER).await?,
+        cluster.must_get(None, CLUSTER).await?,
+    ))
 }
 
 /// The non-empty pools and their target configs.
-async fn pools(cluster: &Cluster, to: NetworkPlugin) -> Result<(Vec<(PoolState, bool)>, Configs), ActivityError> {
+async fn pools(
+    cluster: &Cluster,
+    to: NetworkPlugin,
+) -> Result<(Vec<(PoolState, bool)>, Configs), ActivityError> {
     let mut found: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
     found.retain(|pool| pool.status.machine_count > 0);
     found.sort_by(|a, b| a.name().cmp(b.name()));
@@ -143,7 +168,10 @@ async fn pools(cluster: &Cluster, to: NetworkPlugin) -> Result<(Vec<(PoolState, 
         let state = PoolState::of(pool);
         let target = state.target.as_str().to_owned();
         let config: Option<MachineConfig> = cluster.get(None, &target).await?;
-        pools.push((state, config.as_ref().is_some_and(|config| prepares(config, to))));
+        pools.push((
+            state,
+            config.as_ref().is_some_and(|config| prepares(config, to)),
+        ));
         configs.insert(target, config);
     }
     Ok((pools, configs))
@@ -156,12 +184,17 @@ async fn seen(
     ask: bool,
 ) -> Result<Vec<MigratingNode>, ActivityError> {
     nodes.sort_by(|a, b| a.name().cmp(b.name()));
-    let configs = CheckPrepared { to }.configs(cx.world(), &nodes, known).await?;
+    let configs = CheckPrepared { to }
+        .configs(cx.world(), &nodes, known)
+        .await?;
     let mut all = Vec::new();
     for (number, node) in (1..).zip(&nodes) {
         let boot = Boot::of(node);
         let booted = if ask {
-            cx.progress(format!("reading the boot times of the hosts: {number} of {}", nodes.len()));
+            cx.progress(format!(
+                "reading the boot times of the hosts: {number} of {}",
+                nodes.len()
+            ));
             booted(cx.world(), node, &boot.node).await?
         } else {
             Err("not asked".to_owned())
@@ -178,7 +211,11 @@ async fn seen(
 }
 
 /// A host's boot time from its kernel; the inner error explains why it is unknown.
-async fn booted(cluster: &Cluster, node: &Node, name: &NodeName) -> Result<Result<Timestamp, String>, ActivityError> {
+async fn booted(
+    cluster: &Cluster,
+    node: &Node,
+    name: &NodeName,
+) -> Result<Result<Timestamp, String>, ActivityError> {
     if node.says("Ready") != Status::True {
         return Ok(Err("it is not ready".to_owned()));
     }
@@ -188,7 +225,10 @@ async fn booted(cluster: &Cluster, node: &Node, name: &NodeName) -> Result<Resul
         Err(error) => Err(error),
     };
     match output {
-        Ok(ended) if ended.code == 0 => Ok(read_boot(&String::from_utf8_lossy(&ended.stdout), &node.status.node_info.boot_id)),
+        Ok(ended) if ended.code == 0 => Ok(read_boot(
+            &String::from_utf8_lossy(&ended.stdout),
+            &node.status.node_info.boot_id,
+        )),
         Ok(ended) => Ok(Err(format!("its daemon says: {}", ended.describe()))),
         Err(error) if ["forbidden", "unauthorized"].contains(&error.code.as_str()) => Err(error),
         Err(error) => Ok(Err(error.message)),
@@ -197,7 +237,9 @@ async fn booted(cluster: &Cluster, node: &Node, name: &NodeName) -> Result<Resul
 
 /// The boot time in `/proc/stat`, if the host's boot ID matches the node's.
 fn read_boot(text: &str, boot_id: &str) -> Result<Timestamp, String> {
-    let seconds = text.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse::<i64>().ok());
+    let seconds = text
+        .lines()
+        .find_map(|line| line.strip_prefix("btime ")?.trim().parse::<i64>().ok());
     let seconds = seconds.ok_or_else(|| "its kernel does not report when it booted".to_owned())?;
     if text.lines().last().map(str::trim) != Some(boot_id) {
         return Err("it rebooted just now".to_owned());
@@ -220,9 +262,18 @@ mod tests {
             let found = read_boot(text, "b1").map(|at| at.as_micros() / 1_000_000);
             assert_eq!(found, expect.map_err(str::to_owned), "{text}");
         };
-        check("cpu  1 2\nbtime 1772431200\nprocesses 9\nb1\n", Ok(1_772_431_200));
-        check("cpu  1 2\nbtime 1772431200\nb2\n", Err("it rebooted just now"));
-        check("cpu  1 2\nbtime soon\nb1\n", Err("its kernel does not report when it booted"));
+        check(
+            "cpu  1 2\nbtime 1772431200\nprocesses 9\nb1\n",
+            Ok(1_772_431_200),
+        );
+        check(
+            "cpu  1 2\nbtime 1772431200\nb2\n",
+            Err("it rebooted just now"),
+        );
+        check(
+            "cpu  1 2\nbtime soon\nb1\n",
+            Err("its kernel does not report when it booted"),
+        );
         check("", Err("its kernel does not report when it booted"));
     }
 }

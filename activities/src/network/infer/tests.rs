@@ -56,7 +56,10 @@ fn before() -> MigrationSnapshot {
         new_namespace: None,
         new_daemons: None,
         pools: vec![(pool, false)],
-        nodes: vec![node("master-0", not, Err("not asked".to_owned())), node("worker-0", not, Err("not asked".to_owned()))],
+        nodes: vec![
+            node("master-0", not, Err("not asked".to_owned())),
+            node("worker-0", not, Err("not asked".to_owned())),
+        ],
         unwell: Vec::new(),
     }
 }
@@ -75,9 +78,15 @@ fn prepared() -> MigrationSnapshot {
 fn switched(seconds: [i64; 2]) -> MigrationSnapshot {
     let mut picture = prepared();
     (picture.wished, picture.applied) = (OVN.to_owned(), OVN.to_owned());
-    (picture.old_daemons, picture.new_namespace, picture.new_daemons) = (false, Some(switch()), Some(switch()));
+    (
+        picture.old_daemons,
+        picture.new_namespace,
+        picture.new_daemons,
+    ) = (false, Some(switch()), Some(switch()));
     for (node, seconds) in picture.nodes.iter_mut().zip(seconds) {
-        node.booted = Ok(Timestamp::from_micros(switch().as_micros() + seconds * 1_000_000));
+        node.booted = Ok(Timestamp::from_micros(
+            switch().as_micros() + seconds * 1_000_000,
+        ));
     }
     picture
 }
@@ -90,24 +99,65 @@ fn ended(seconds: [i64; 2]) -> MigrationSnapshot {
 
 #[test]
 fn each_step_is_inferred_from_cluster_state() {
-    let check = |picture: MigrationSnapshot, edit: &dyn Fn(&mut MigrationSnapshot), step: MigrationStep, left: &[&str]| {
+    let check = |picture: MigrationSnapshot,
+                 edit: &dyn Fn(&mut MigrationSnapshot),
+                 step: MigrationStep,
+                 left: &[&str]| {
         let mut picture = picture;
         edit(&mut picture);
         let found = decide(&picture);
-        assert_eq!((found.step, found.refusals.as_slice()), (Some(step), [].as_slice()));
+        assert_eq!(
+            (found.step, found.refusals.as_slice()),
+            (Some(step), [].as_slice())
+        );
         let names: Vec<&str> = found.left.all().map(|boot| boot.node.as_str()).collect();
         assert_eq!(names, left);
-        assert!(!found.evidence.is_empty() && !found.done.is_empty() && !found.next.is_empty(), "{found:?}");
+        assert!(
+            !found.evidence.is_empty() && !found.done.is_empty() && !found.next.is_empty(),
+            "{found:?}"
+        );
     };
     check(prepared(), &|_| {}, MigrationStep::Prepared, &[]);
-    check(prepared(), &|picture| picture.accepted = String::new(), MigrationStep::Preparing, &[]);
-    check(prepared(), &|picture| picture.nodes[1].unprepared = Some("behind".to_owned()), MigrationStep::Preparing, &[]);
-    check(switched([-900, -900]), &|_| {}, MigrationStep::Switched, &["worker-0", "master-0"]);
-    check(switched([-900, 300]), &|_| {}, MigrationStep::Switched, &["master-0"]);
+    check(
+        prepared(),
+        &|picture| picture.accepted = String::new(),
+        MigrationStep::Preparing,
+        &[],
+    );
+    check(
+        prepared(),
+        &|picture| picture.nodes[1].unprepared = Some("behind".to_owned()),
+        MigrationStep::Preparing,
+        &[],
+    );
+    check(
+        switched([-900, -900]),
+        &|_| {},
+        MigrationStep::Switched,
+        &["worker-0", "master-0"],
+    );
+    check(
+        switched([-900, 300]),
+        &|_| {},
+        MigrationStep::Switched,
+        &["master-0"],
+    );
     check(switched([300, 300]), &|_| {}, MigrationStep::Rebooted, &[]);
-    check(ended([300, 300]), &|_| {}, MigrationStep::CleanedInPart, &[]);
-    check(ended([300, 300]), &|picture| picture.old_settings = false, MigrationStep::CleanedInPart, &[]);
-    let cleaned = |picture: &mut MigrationSnapshot| (picture.old_settings, picture.old_namespace) = (false, None);
+    check(
+        ended([300, 300]),
+        &|_| {},
+        MigrationStep::CleanedInPart,
+        &[],
+    );
+    check(
+        ended([300, 300]),
+        &|picture| picture.old_settings = false,
+        MigrationStep::CleanedInPart,
+        &[],
+    );
+    let cleaned = |picture: &mut MigrationSnapshot| {
+        (picture.old_settings, picture.old_namespace) = (false, None)
+    };
     check(ended([300, 300]), &cleaned, MigrationStep::Done, &[]);
     // Installed with OVN-Kubernetes, so boot times are irrelevant.
     check(ended([-900, -900]), &cleaned, MigrationStep::Done, &[]);
@@ -115,55 +165,156 @@ fn each_step_is_inferred_from_cluster_state() {
 
 #[test]
 fn mixed_or_contradictory_state_is_refused_with_advice() {
-    let check = |picture: MigrationSnapshot, edit: &dyn Fn(&mut MigrationSnapshot), parts: &[&str]| {
-        let mut picture = picture;
-        edit(&mut picture);
-        let found = decide(&picture);
-        let said = found.refusals.join("\n");
-        assert!(found.step.is_none() && found.left.all().next().is_none(), "{found:?}");
-        for part in parts {
-            assert!(said.contains(part), "{said}");
-        }
-    };
+    let check =
+        |picture: MigrationSnapshot, edit: &dyn Fn(&mut MigrationSnapshot), parts: &[&str]| {
+            let mut picture = picture;
+            edit(&mut picture);
+            let found = decide(&picture);
+            let said = found.refusals.join("\n");
+            assert!(
+                found.step.is_none() && found.left.all().next().is_none(),
+                "{found:?}"
+            );
+            for part in parts {
+                assert!(said.contains(part), "{said}");
+            }
+        };
     let set = |field: fn(&mut MigrationSnapshot) -> &mut String, text: &'static str| {
         move |picture: &mut MigrationSnapshot| *field(picture) = text.to_owned()
     };
-    check(before(), &|_| {}, &["no migration to OVNKubernetes has started yet", "windlass start sdn-to-ovn"]);
-    check(before(), &|picture| picture.nodes[0].unprepared = None, &["1 of 2 nodes", "they are being rolled back", "oc get mcp"]);
-    check(before(), &set(|picture| &mut picture.accepted, OVN), &["they are being rolled back"]);
+    check(
+        before(),
+        &|_| {},
+        &[
+            "no migration to OVNKubernetes has started yet",
+            "windlass start sdn-to-ovn",
+        ],
+    );
+    check(
+        before(),
+        &|picture| picture.nodes[0].unprepared = None,
+        &["1 of 2 nodes", "they are being rolled back", "oc get mcp"],
+    );
+    check(
+        before(),
+        &set(|picture| &mut picture.accepted, OVN),
+        &["they are being rolled back"],
+    );
     check(before(), &|picture| picture.nodes.clear(), &["no nodes"]);
     check(
         prepared(),
         &|picture| picture.otherwise = Some(OtherNetworkChange::Live),
         &["windlass adopt-procedure sdn-to-ovn --live"],
     );
-    let refused =
-        |picture: &mut MigrationSnapshot| picture.refused = Some("cannot change ServiceNetwork during migration.".to_owned());
-    check(prepared(), &refused, &["cannot change ServiceNetwork", "oc get clusteroperator network"]);
-    check(prepared(), &set(|picture| &mut picture.asked, "Calico"), &["a migration to Calico was requested"]);
-    check(prepared(), &set(|picture| &mut picture.applied, "Kuryr"), &["the cluster's network is Kuryr"]);
-    check(prepared(), &set(|picture| &mut picture.wished, OVN), &["the network operator is working on it; wait until"]);
-    check(prepared(), &set(|picture| &mut picture.wished, "Calico"), &["set it back to OpenShiftSDN"]);
-    check(prepared(), &|picture| picture.new_daemons = Some(switch()), &["has the daemons of", "get daemonset ovnkube-node"]);
-    check(switched([300, 300]), &set(|picture| &mut picture.wished, SDN), &["someone is switching it back"]);
-    check(switched([300, 300]), &set(|picture| &mut picture.accepted, ""), &["has not applied its configuration yet"]);
-    check(switched([300, 300]), &|picture| picture.old_daemons = true, &["has not applied its configuration yet"]);
-    check(switched([300, 300]), &|picture| picture.new_daemons = None, &["has not applied its configuration yet"]);
-    check(switched([30, 300]), &|_| {}, &["whether master-0 has rebooted", "too close to the switch", "oc debug node/master-0"]);
+    let refused = |picture: &mut MigrationSnapshot| {
+        picture.refused = Some("cannot change ServiceNetwork during migration.".to_owned())
+    };
+    check(
+        prepared(),
+        &refused,
+        &[
+            "cannot change ServiceNetwork",
+            "oc get clusteroperator network",
+        ],
+    );
+    check(
+        prepared(),
+        &set(|picture| &mut picture.asked, "Calico"),
+        &["a migration to Calico was requested"],
+    );
+    check(
+        prepared(),
+        &set(|picture| &mut picture.applied, "Kuryr"),
+        &["the cluster's network is Kuryr"],
+    );
+    check(
+        prepared(),
+        &set(|picture| &mut picture.wished, OVN),
+        &["the network operator is working on it; wait until"],
+    );
+    check(
+        prepared(),
+        &set(|picture| &mut picture.wished, "Calico"),
+        &["set it back to OpenShiftSDN"],
+    );
+    check(
+        prepared(),
+        &|picture| picture.new_daemons = Some(switch()),
+        &["has the daemons of", "get daemonset ovnkube-node"],
+    );
+    check(
+        switched([300, 300]),
+        &set(|picture| &mut picture.wished, SDN),
+        &["someone is switching it back"],
+    );
+    check(
+        switched([300, 300]),
+        &set(|picture| &mut picture.accepted, ""),
+        &["has not applied its configuration yet"],
+    );
+    check(
+        switched([300, 300]),
+        &|picture| picture.old_daemons = true,
+        &["has not applied its configuration yet"],
+    );
+    check(
+        switched([300, 300]),
+        &|picture| picture.new_daemons = None,
+        &["has not applied its configuration yet"],
+    );
+    check(
+        switched([30, 300]),
+        &|_| {},
+        &[
+            "whether master-0 has rebooted",
+            "too close to the switch",
+            "oc debug node/master-0",
+        ],
+    );
     check(switched([-30, 300]), &|_| {}, &["too close to the switch"]);
-    let hangs = |picture: &mut MigrationSnapshot| picture.nodes[1].booted = Err("it is not ready".to_owned());
-    check(switched([300, 300]), &hangs, &["can't tell whether worker-0 has rebooted since the switch: it is not ready"]);
-    // A namespace from an earlier migration: boots between its creation and the DaemonSet's are inconclusive.
-    let old = |picture: &mut MigrationSnapshot| picture.new_namespace = Some(Timestamp::from_micros(1_770_000_000_000_000));
-    check(switched([-900, 300]), &old, &["whether master-0 has rebooted", "some time between"]);
-    let bare = |picture: &mut MigrationSnapshot| picture.nodes[0].unprepared = Some("master-0 runs old".to_owned());
-    check(switched([-900, 300]), &bare, &["master-0 runs old: it would come back from its reboot without a network"]);
-    check(ended([-900, 300]), &|_| {}, &["the migration was ended, but master-0 have not rebooted", "shutdown -r +1"]);
+    let hangs = |picture: &mut MigrationSnapshot| {
+        picture.nodes[1].booted = Err("it is not ready".to_owned())
+    };
+    check(
+        switched([300, 300]),
+        &hangs,
+        &["can't tell whether worker-0 has rebooted since the switch: it is not ready"],
+    );
+    // A namespace from an earlier migration: boots between its creation and the DaemonSet's are
+    // inconclusive.
+    let old = |picture: &mut MigrationSnapshot| {
+        picture.new_namespace = Some(Timestamp::from_micros(1_770_000_000_000_000))
+    };
+    check(
+        switched([-900, 300]),
+        &old,
+        &["whether master-0 has rebooted", "some time between"],
+    );
+    let bare = |picture: &mut MigrationSnapshot| {
+        picture.nodes[0].unprepared = Some("master-0 runs old".to_owned())
+    };
+    check(
+        switched([-900, 300]),
+        &bare,
+        &["master-0 runs old: it would come back from its reboot without a network"],
+    );
+    check(
+        ended([-900, 300]),
+        &|_| {},
+        &[
+            "the migration was ended, but master-0 have not rebooted",
+            "shutdown -r +1",
+        ],
+    );
     let unwell = |picture: &mut MigrationSnapshot| {
         (picture.old_settings, picture.old_namespace) = (false, None);
         picture.unwell = vec!["ingress".to_owned()];
     };
-    check(ended([-900, 300]), &unwell, &["the migration was ended, but master-0"]);
+    check(
+        ended([-900, 300]),
+        &unwell,
+        &["the migration was ended, but master-0"],
+    );
 }
 
 #[test]
@@ -174,7 +325,10 @@ fn an_approval_covers_fewer_reboots_and_no_other_step() {
     again.left.control_plane[0].boot_id = "another".to_owned();
     assert!(both.covers(&one) && both.covers(&both));
     assert!(!one.covers(&both), "a node more would reboot");
-    assert!(!one.covers(&again), "it is in another boot than the one that was agreed to end");
+    assert!(
+        !one.covers(&again),
+        "it is in another boot than the one that was agreed to end"
+    );
     assert!(!both.covers(&decide(&switched([300, 300]))), "another step");
     assert!(!both.covers(&decide(&ended([-900, 300]))), "refused");
 }

@@ -1,4 +1,5 @@
-//! The limited live migration: one request starts it, and the network operator does the rest while pods keep their network.
+//! The limited live migration: one request starts it, and the network operator does the rest while
+//! pods keep their network.
 
 mod phase;
 mod wait;
@@ -7,7 +8,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::{ClusterNetwork, NetworkOperator};
 use windlass_cluster::{Cluster, Patch};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
+};
 
 use super::switch::PluginSwitched;
 use super::{CLUSTER, NetworkPlugin};
@@ -19,14 +22,20 @@ use crate::text::requests::patch_line;
 pub use phase::LivePhase;
 pub use wait::AwaitLivePhase;
 
-/// With this annotation on the cluster's network, whatever its value, a change of `spec.networkType` is a live migration.
+/// With this annotation on the cluster's network, whatever its value, a change of
+/// `spec.networkType` is a live migration.
 pub(super) const ANNOTATION: &str = "network.openshift.io/network-type-migration";
 
 pub(super) fn is_annotated(network: &ClusterNetwork) -> bool {
-    network.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(ANNOTATION))
+    network
+        .metadata
+        .annotations
+        .as_ref()
+        .is_some_and(|all| all.contains_key(ANNOTATION))
 }
 
-/// Requests the live migration. The annotation and the new type go in one patch: the type alone is refused by the operator.
+/// Requests the live migration. The annotation and the new type go in one patch: the type alone is
+/// refused by the operator.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct StartLiveMigration {
     /// The current plugin.
@@ -37,11 +46,16 @@ pub struct StartLiveMigration {
 
 impl StartLiveMigration {
     fn patch(&self) -> Patch {
-        Patch::Merge(json!({"metadata": {"annotations": {ANNOTATION: ""}}, "spec": {"networkType": self.to.name()}}))
+        Patch::Merge(json!({
+            "metadata": {"annotations": {ANNOTATION: ""}},
+            "spec": {"networkType": self.to.name()},
+        }))
     }
 
     fn started(&self) -> PluginSwitched {
-        PluginSwitched { network_type: self.to.name().to_owned() }
+        PluginSwitched {
+            network_type: self.to.name().to_owned(),
+        }
     }
 
     fn is_requested(&self, network: &ClusterNetwork) -> bool {
@@ -73,21 +87,38 @@ impl Activity for StartLiveMigration {
             return Ok(self.started());
         }
         let operator: NetworkOperator = cx.world().must_get(None, CLUSTER).await?;
-        if !LivePhase::Finished.is_reached(&network, self.from) || !operator.spec.migration.network_type.is_empty() {
-            let message = "someone started another change of the network since it was checked; see `oc get \
-                           network.config,network.operator cluster -o yaml`, then plan again";
+        if !LivePhase::Finished.is_reached(&network, self.from)
+            || !operator.spec.migration.network_type.is_empty()
+        {
+            let message = "someone started another change of the network since it was checked; \
+                 see `oc get network.config,network.operator cluster -o yaml`, then plan again";
             return Err(ActivityError::permanent("network-changed", message));
         }
-        cx.world().patch::<ClusterNetwork>(None, CLUSTER, &self.patch()).await?;
+        cx.world()
+            .patch::<ClusterNetwork>(None, CLUSTER, &self.patch())
+            .await?;
         Ok(self.started())
     }
 
-    async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<PluginSwitched>, ActivityError> {
+    async fn check_outcome(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<OutcomeCheck<PluginSwitched>, ActivityError> {
         let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
-        let with = if is_annotated(&network) { "with" } else { "without" };
-        let seen = format!("spec.networkType is {}, {with} the annotation {ANNOTATION}", network.spec.network_type);
+        let with = if is_annotated(&network) {
+            "with"
+        } else {
+            "without"
+        };
+        let seen = format!(
+            "spec.networkType is {}, {with} the annotation {ANNOTATION}",
+            network.spec.network_type
+        );
         Ok(if self.is_requested(&network) {
-            OutcomeCheck::Happened { output: self.started(), evidence: seen }
+            OutcomeCheck::Happened {
+                output: self.started(),
+                evidence: seen,
+            }
         } else if LivePhase::Finished.is_reached(&network, self.from) {
             OutcomeCheck::DidNotHappen(seen)
         } else {
@@ -109,7 +140,8 @@ impl ClusterActivity for StartLiveMigration {
     }
 }
 
-/// Removes the annotation, which would turn the next change of `spec.networkType` into another live migration.
+/// Removes the annotation, which would turn the next change of `spec.networkType` into another live
+/// migration.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct EndLiveMigration {
     /// The plugin that the migration must have reached.
@@ -148,13 +180,15 @@ impl Activity for EndLiveMigration {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<LiveMigrationEnded, ActivityError> {
         let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
         if !LivePhase::Finished.is_reached(&network, self.to) {
-            let message =
-                "a live migration is in progress, and needs its annotation; see `oc get network.config cluster -o yaml`";
+            let message = "a live migration is in progress, and needs its annotation; see `oc get \
+                 network.config cluster -o yaml`";
             return Err(ActivityError::permanent("too-early", message));
         }
         let already = !is_annotated(&network);
         if !already {
-            cx.world().patch::<ClusterNetwork>(None, CLUSTER, &Self::patch()).await?;
+            cx.world()
+                .patch::<ClusterNetwork>(None, CLUSTER, &Self::patch())
+                .await?;
         }
         Ok(LiveMigrationEnded { already })
     }

@@ -1,4 +1,6 @@
-//! The network operator's progress. Its conditions turn false again in later phases and are reset at the end, so a phase counts as reached if it or a later one is reported. A worker that was down for a day misses none.
+//! The network operator's progress. Its conditions turn false again in later phases and are reset
+//! at the end, so a phase counts as reached if it or a later one is reported. A worker that was
+//! down for a day misses none.
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{ClusterNetwork, Conditions as _};
@@ -59,7 +61,8 @@ fn reached(network: &ClusterNetwork, to: NetworkPlugin) -> Option<LivePhase> {
         None
     } else if !is_in_progress(network) {
         // The reason NetworkTypeMigrationCompleted also appears before a migration.
-        (is_applied && migration.network_type.is_empty() && migration.mtu.is_none()).then_some(LivePhase::Finished)
+        (is_applied && migration.network_type.is_empty() && migration.mtu.is_none())
+            .then_some(LivePhase::Finished)
     } else if holds(LivePhase::InUse) {
         Some(LivePhase::InUse)
     } else if holds(LivePhase::MtuReady) || is_applied && migration.mtu.is_none() {
@@ -81,11 +84,26 @@ mod tests {
     fn a_phase_stays_reached_when_its_condition_turns_false_again() {
         let sdn = NetworkPlugin::OpenShiftSdn;
         let ovn = NetworkPlugin::OvnKubernetes;
-        let check = |to: NetworkPlugin, applied: NetworkPlugin, migration: &Value, holding: &[&str], expect| {
-            let conditions: Vec<Value> =
-                holding.iter().map(|name| json!({"type": format!("NetworkTypeMigration{name}"), "status": "True"})).collect();
-            let status = json!({"networkType": applied.name(), "migration": migration, "conditions": conditions});
-            let network = serde_json::from_value(json!({"spec": {"networkType": to.name()}, "status": status})).unwrap();
+        let check = |to: NetworkPlugin,
+                     applied: NetworkPlugin,
+                     migration: &Value,
+                     holding: &[&str],
+                     expect| {
+            let conditions: Vec<Value> = holding
+                .iter()
+                .map(
+                    |name| json!({"type": format!("NetworkTypeMigration{name}"), "status": "True"}),
+                )
+                .collect();
+            let status = json!({
+                "networkType": applied.name(),
+                "migration": migration,
+                "conditions": conditions,
+            });
+            let network = serde_json::from_value(
+                json!({"spec": {"networkType": to.name()}, "status": status}),
+            )
+            .unwrap();
             assert_eq!(reached(&network, to), expect, "{status}");
         };
         let with_mtu = json!({"networkType": "OpenShiftSDN", "mtu": {}});
@@ -93,13 +111,37 @@ mod tests {
         check(ovn, sdn, &Value::Null, &[], None);
         check(ovn, sdn, &Value::Null, &["InProgress"], None);
         check(ovn, sdn, &with_mtu, &["InProgress"], Some(Deployed));
-        check(ovn, sdn, &with_mtu, &["InProgress", "MTUReady"], Some(MtuReady));
-        check(ovn, ovn, &without_mtu, &["InProgress", "TargetCNIAvailable"], Some(MtuReady));
-        check(ovn, ovn, &Value::Null, &["InProgress", "TargetCNIInUse"], Some(InUse));
+        check(
+            ovn,
+            sdn,
+            &with_mtu,
+            &["InProgress", "MTUReady"],
+            Some(MtuReady),
+        );
+        check(
+            ovn,
+            ovn,
+            &without_mtu,
+            &["InProgress", "TargetCNIAvailable"],
+            Some(MtuReady),
+        );
+        check(
+            ovn,
+            ovn,
+            &Value::Null,
+            &["InProgress", "TargetCNIInUse"],
+            Some(InUse),
+        );
         check(ovn, ovn, &Value::Null, &[], Some(Finished));
         // An offline migration after its switch.
         check(ovn, ovn, &without_mtu, &[], None);
         // On rollback, the type changes with the first rollout.
-        check(sdn, sdn, &with_mtu, &["InProgress", "TargetCNIAvailable"], Some(Deployed));
+        check(
+            sdn,
+            sdn,
+            &with_mtu,
+            &["InProgress", "TargetCNIAvailable"],
+            Some(Deployed),
+        );
     }
 }

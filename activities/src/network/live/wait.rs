@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use windlass_cluster::views::{ClusterNetwork, ClusterOperator, Conditions as _, View as _};
 use windlass_cluster::{Cluster, PoolName, Snapshot};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind,
+};
 
 use super::super::operator::{NetworkApplied, OPERATOR_LOG};
 use super::super::{CLUSTER, NetworkPlugin};
@@ -41,23 +43,35 @@ impl Activity for AwaitLivePhase {
     type Output = NetworkApplied;
 
     fn summary(&self) -> String {
-        format!("wait until {} (phase {} of {})", self.goal(), self.phase.number(), LivePhase::ALL.len())
+        format!(
+            "wait until {} (phase {} of {})",
+            self.goal(),
+            self.phase.number(),
+            LivePhase::ALL.len()
+        )
     }
 
     fn assumed(&self) -> Option<NetworkApplied> {
-        Some(NetworkApplied { evidence: ASSUMED.to_owned() })
+        Some(NetworkApplied {
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NetworkApplied, ActivityError> {
-        let (tell, told) = watch::channel(Reason::waiting(SUBJECT, "has not reported this phase yet"));
+        let (tell, told) =
+            watch::channel(Reason::waiting(SUBJECT, "has not reported this phase yet"));
         // Never met: it reports progress, and fails if the API server stays unreachable.
-        let explain = Box::pin(wait_for(&cx, WaitOptions::default(), |snapshot| why_not_yet(told.borrow().clone(), snapshot)));
+        let explain = Box::pin(wait_for(&cx, WaitOptions::default(), |snapshot| {
+            why_not_yet(told.borrow().clone(), snapshot)
+        }));
         tokio::select! {
             biased;
             reached = self.follow(&cx, &tell) => reached?,
             explained = explain => drop(explained?),
         }
-        Ok(NetworkApplied { evidence: format!("the network operator reports that {}", self.goal()) })
+        Ok(NetworkApplied {
+            evidence: format!("the network operator reports that {}", self.goal()),
+        })
     }
 }
 
@@ -66,11 +80,22 @@ impl ClusterActivity for AwaitLivePhase {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        [WAIT, &[READ_CONFIG, on("get", CONFIG, "clusteroperators").named("network")]].concat()
+        [
+            WAIT,
+            &[
+                READ_CONFIG,
+                on("get", CONFIG, "clusteroperators").named("network"),
+            ],
+        ]
+        .concat()
     }
 
     fn duration(&self, plan: &PlanState) -> Spread {
-        if self.phase.reboots() { plan.pools.iter().map(|(_, rollout)| *rollout).sum() } else { Spread::DAEMON_ROLLOUT }
+        if self.phase.reboots() {
+            plan.pools.iter().map(|(_, rollout)| *rollout).sum()
+        } else {
+            Spread::DAEMON_ROLLOUT
+        }
     }
 }
 
@@ -79,20 +104,28 @@ impl AwaitLivePhase {
         let Self { from, to, phase } = self;
         match phase {
             LivePhase::Deployed => format!("{to} runs beside {from}"),
-            LivePhase::MtuReady => "every node has rebooted with an MTU for both plugins".to_owned(),
+            LivePhase::MtuReady => {
+                "every node has rebooted with an MTU for both plugins".to_owned()
+            }
             LivePhase::InUse => format!("every node has rebooted with {to} alone"),
             LivePhase::Finished => format!("{from} is removed"),
         }
     }
 
-    async fn follow(&self, cx: &ActivityContext<Cluster>, tell: &watch::Sender<Reason>) -> Result<(), ActivityError> {
+    async fn follow(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        tell: &watch::Sender<Reason>,
+    ) -> Result<(), ActivityError> {
         loop {
             tell.send_replace(match self.pending(cx.world()).await {
                 Ok(None) => return Ok(()),
                 Ok(Some(reason)) => reason,
                 Err(error) if error.kind == FailureKind::Permanent => return Err(error),
                 // The control plane reboots twice.
-                Err(error) => Reason::waiting("the network's status", format!("can't be read: {error}")),
+                Err(error) => {
+                    Reason::waiting("the network's status", format!("can't be read: {error}"))
+                }
             });
             cx.sleep(PAUSE).await;
         }
@@ -106,23 +139,30 @@ impl AwaitLivePhase {
         }
         if network.spec.network_type != self.to.name() || !is_annotated(&network) {
             let message = format!(
-                "the live migration is no longer requested: it needs spec.networkType {} and the annotation {ANNOTATION}; \
-                 find out who changed them, and restore both with `oc edit network.config cluster`",
+                "the live migration is no longer requested: it needs spec.networkType {} and the \
+                 annotation {ANNOTATION}; find out who changed them, and restore both with `oc \
+                 edit network.config cluster`",
                 self.to.name()
             );
             return Err(ActivityError::permanent("taken-back", message));
         }
         if is_in_progress(&network) {
-            let says = network.condition(self.phase.condition()).map_or("nothing yet", |found| found.explanation());
+            let says = network
+                .condition(self.phase.condition())
+                .map_or("nothing yet", |found| found.explanation());
             return Ok(Some(Reason::waiting(SUBJECT, format!("reports: {says}"))));
         }
         let operator: ClusterOperator = cluster.must_get(None, "network").await?;
         let Some(refused) = operator.holds("Degraded") else {
-            return Ok(Some(Reason::waiting(SUBJECT, "has not started the migration yet").look(OPERATOR_LOG.to_owned())));
+            return Ok(Some(
+                Reason::waiting(SUBJECT, "has not started the migration yet")
+                    .look(OPERATOR_LOG.to_owned()),
+            ));
         };
         let message = format!(
-            "{} ({}) The migration starts by itself once that is fixed; to withdraw it instead: `oc patch network.config cluster \
-             --type=merge -p '{{\"spec\":{{\"networkType\":\"{}\"}}}}'`",
+            "{} ({}) The migration starts by itself once that is fixed; to withdraw it instead: \
+             `oc patch network.config cluster --type=merge -p \
+             '{{\"spec\":{{\"networkType\":\"{}\"}}}}'`",
             refused.explanation(),
             refused.reason,
             self.from.name()
@@ -131,18 +171,33 @@ impl AwaitLivePhase {
     }
 }
 
-/// A running migration resumes once a problem is fixed, so problems are shown but do not end the wait.
+/// A running migration resumes once a problem is fixed, so problems are shown but do not end the
+/// wait.
 fn why_not_yet(of_operator: Reason, snapshot: &Snapshot) -> Verdict {
     let mut reasons = Vec::new();
-    let operator = snapshot.operators.values().find(|operator| operator.name() == "network");
+    let operator = snapshot
+        .operators
+        .values()
+        .find(|operator| operator.name() == "network");
     if let Some(degraded) = operator.and_then(|operator| operator.holds("Degraded")) {
-        let what = format!("is degraded ({}): {}", degraded.reason, degraded.explanation());
-        reasons.push(Reason::waiting("operator network", what).since(degraded.since()).graded(Concern::Broken));
+        let what = format!(
+            "is degraded ({}): {}",
+            degraded.reason,
+            degraded.explanation()
+        );
+        reasons.push(
+            Reason::waiting("operator network", what)
+                .since(degraded.since())
+                .graded(Concern::Broken),
+        );
     }
     for pool in snapshot.pools.values() {
         let name = PoolName::new(pool.name());
         if pool.spec.paused {
-            let paused = Reason::waiting(format!("pool {name}"), "is paused, which holds up the migration");
+            let paused = Reason::waiting(
+                format!("pool {name}"),
+                "is paused, which holds up the migration",
+            );
             reasons.push(paused.remedy("unpause it").graded(Concern::Broken));
         } else {
             reasons.extend_from_slice(pool_rolled_out(snapshot, &name, None).reasons());

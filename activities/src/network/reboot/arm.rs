@@ -20,7 +20,8 @@ use crate::rbac::Permission;
 /// The delay for a reboot that is already due, so the response can arrive first.
 const CONCURRENCY: Duration = Duration::from_secs(10);
 
-/// Schedules a reboot with a transient unit that checks the boot ID first. Idempotent: before the reboot the unit already exists, and afterwards the boot ID differs.
+/// Schedules a reboot with a transient unit that checks the boot ID first. Idempotent: before the
+/// reboot the unit already exists, and afterwards the boot ID differs.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ArmReboot {
     /// The node and its boot ID before the reboot.
@@ -53,8 +54,13 @@ impl Activity for ArmReboot {
 
     fn summary(&self) -> String {
         match &self.way {
-            HostAccess::Daemon | HostAccess::Pod { .. } => format!("reboot {} once, unless it already has", self.boot.node),
-            HostAccess::Ssh { user } => format!("reboot {} once over ssh as {user}, unless it already has", self.boot.node),
+            HostAccess::Daemon | HostAccess::Pod { .. } => {
+                format!("reboot {} once, unless it already has", self.boot.node)
+            }
+            HostAccess::Ssh { user } => format!(
+                "reboot {} once over ssh as {user}, unless it already has",
+                self.boot.node
+            ),
         }
     }
 
@@ -95,7 +101,13 @@ impl Activity for ArmReboot {
             return Ok(RebootArmed::Armed);
         }
         let timer = format!("{}.timer", self.unit);
-        let show = ["systemctl", "show", "--property=ActiveState", "--value", &timer];
+        let show = [
+            "systemctl",
+            "show",
+            "--property=ActiveState",
+            "--value",
+            &timer,
+        ];
         let shown = host.command(&show, CommandEffect::Read).await?;
         if String::from_utf8_lossy(&shown.stdout).trim() == "active" {
             return Ok(RebootArmed::AlreadyArmed);
@@ -125,10 +137,21 @@ impl ClusterActivity for ArmReboot {
 
 impl ArmReboot {
     fn words(&self, seconds: u64) -> Vec<String> {
-        let script = format!("[ \"$(cat /proc/sys/kernel/random/boot_id)\" = \"{}\" ] && systemctl reboot", self.boot.boot_id);
+        let script = format!(
+            "[ \"$(cat /proc/sys/kernel/random/boot_id)\" = \"{}\" ] && systemctl reboot",
+            self.boot.boot_id
+        );
         let unit = format!("--unit={}", self.unit);
         let active = format!("--on-active={seconds}");
-        let words = ["systemd-run", &unit, &active, "--timer-property=AccuracySec=1s", "/bin/sh", "-c", &script];
+        let words = [
+            "systemd-run",
+            &unit,
+            &active,
+            "--timer-property=AccuracySec=1s",
+            "/bin/sh",
+            "-c",
+            &script,
+        ];
         words.into_iter().map(str::to_owned).collect()
     }
 }
@@ -142,16 +165,39 @@ mod tests {
     fn plan_shows_reboot_method_and_old_histories_default_to_daemon() {
         let old = serde_json::json!({"boot": {"node": "a", "boot_id": "1"}, "at": 0, "unit": "u"});
         let daemon: ArmReboot = serde_json::from_value(old.clone()).unwrap();
-        assert_eq!((daemon.way.clone(), serde_json::to_value(&daemon).unwrap()), (HostAccess::Daemon, old));
+        assert_eq!(
+            (daemon.way.clone(), serde_json::to_value(&daemon).unwrap()),
+            (HostAccess::Daemon, old)
+        );
         let check = |arm: &ArmReboot, summary: &str, request: &str| {
-            assert_eq!((arm.summary().as_str(), arm.requests()), (summary, vec![request.to_owned()]));
-            assert_eq!(serde_json::from_value::<ArmReboot>(serde_json::to_value(arm).unwrap()).unwrap(), *arm);
+            assert_eq!(
+                (arm.summary().as_str(), arm.requests()),
+                (summary, vec![request.to_owned()])
+            );
+            assert_eq!(
+                serde_json::from_value::<ArmReboot>(serde_json::to_value(arm).unwrap()).unwrap(),
+                *arm
+            );
         };
-        let exec = "EXEC openshift-machine-config-operator/machine-config-daemon on a: systemd-run … systemctl reboot";
+        let exec = "EXEC openshift-machine-config-operator/machine-config-daemon on a: \
+             systemd-run … systemctl reboot";
         check(&daemon, "reboot a once, unless it already has", exec);
-        let boot = Boot { addresses: vec!["10.0.0.5".parse().unwrap()], ..daemon.boot.clone() };
-        let ssh = ArmReboot { boot, way: HostAccess::Ssh { user: "core".to_owned() }, ..daemon };
+        let boot = Boot {
+            addresses: vec!["10.0.0.5".parse().unwrap()],
+            ..daemon.boot.clone()
+        };
+        let ssh = ArmReboot {
+            boot,
+            way: HostAccess::Ssh {
+                user: "core".to_owned(),
+            },
+            ..daemon
+        };
         let words = "ssh core@10.0.0.5 sudo -n systemd-run … systemctl reboot";
-        check(&ssh, "reboot a once over ssh as core, unless it already has", words);
+        check(
+            &ssh,
+            "reboot a once over ssh as core, unless it already has",
+            words,
+        );
     }
 }

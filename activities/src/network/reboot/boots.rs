@@ -72,11 +72,18 @@ impl Activity for ReadBoots {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Boots, ActivityError> {
         let mut nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
         nodes.sort_by(|a, b| a.name().cmp(b.name()));
-        if let Some(silent) = nodes.iter().find(|node| node.status.node_info.boot_id.is_empty()) {
-            let message = format!("node {} does not report its boot ID, so its reboot could not be verified", silent.name());
+        if let Some(silent) = nodes
+            .iter()
+            .find(|node| node.status.node_info.boot_id.is_empty())
+        {
+            let message = format!(
+                "node {} does not report its boot ID, so its reboot could not be verified",
+                silent.name()
+            );
             return Err(ActivityError::permanent("no-boot-id", message));
         }
-        let (control_plane, workers): (Vec<&Node>, Vec<&Node>) = nodes.iter().partition(|node| node.is_control_plane());
+        let (control_plane, workers): (Vec<&Node>, Vec<&Node>) =
+            nodes.iter().partition(|node| node.is_control_plane());
         Ok(Boots {
             control_plane: control_plane.into_iter().map(Boot::of).collect(),
             workers: workers.into_iter().map(Boot::of).collect(),

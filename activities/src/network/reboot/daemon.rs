@@ -22,14 +22,26 @@ pub(in crate::network) struct Daemon<'a> {
 }
 
 impl<'a> Daemon<'a> {
-    pub(in crate::network) async fn on(cluster: &'a Cluster, node: &NodeName) -> Result<Self, ActivityError> {
-        let query = Query { namespace: Some(NAMESPACE.to_owned()), fields: Some(format!("spec.nodeName={node}")), labels: None };
+    pub(in crate::network) async fn on(
+        cluster: &'a Cluster,
+        node: &NodeName,
+    ) -> Result<Self, ActivityError> {
+        let query = Query {
+            namespace: Some(NAMESPACE.to_owned()),
+            fields: Some(format!("spec.nodeName={node}")),
+            labels: None,
+        };
         let pods: Vec<Pod> = cluster.list(&query).await?;
         let is_daemon = |pod: &&Pod| {
             let owners = pod.metadata.owner_references.iter().flatten();
-            owners.into_iter().any(|owner| owner.kind == "DaemonSet" && owner.name == DAEMON)
+            owners
+                .into_iter()
+                .any(|owner| owner.kind == "DaemonSet" && owner.name == DAEMON)
         };
-        let running = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()).find(is_daemon);
+        let running = pods
+            .iter()
+            .filter(|pod| pod.metadata.deletion_timestamp.is_none())
+            .find(is_daemon);
         let pod = running.map(|pod| pod.name().to_owned()).ok_or_else(|| {
             let advice = format!("check `oc -n {NAMESPACE} get pods -o wide`, then retry");
             ActivityError::transient("no-daemon", format!("no {DAEMON} runs on {node}; {advice}"))
@@ -46,7 +58,15 @@ impl<'a> Daemon<'a> {
         let namespace = NAMESPACE;
         let pod = self.pod.as_str();
         let container = DAEMON;
-        let exec = Exec { namespace, pod, container, words: &words, effect, limit: LIMIT, max_bytes: MAX_BYTES };
+        let exec = Exec {
+            namespace,
+            pod,
+            container,
+            words: &words,
+            effect,
+            limit: LIMIT,
+            max_bytes: MAX_BYTES,
+        };
         Ok(self.cluster.exec(&exec).await?)
     }
 

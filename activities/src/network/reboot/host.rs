@@ -19,7 +19,11 @@ pub(super) enum RebootHost<'a> {
 
 impl<'a> RebootHost<'a> {
     /// Resolves access to a host without running anything.
-    pub(super) async fn reach(cluster: &'a Cluster, boot: &'a Boot, way: &'a HostAccess) -> Result<Self, ActivityError> {
+    pub(super) async fn reach(
+        cluster: &'a Cluster,
+        boot: &'a Boot,
+        way: &'a HostAccess,
+    ) -> Result<Self, ActivityError> {
         match way {
             HostAccess::Daemon => Daemon::on(cluster, &boot.node).await.map(Self::Daemon),
             HostAccess::Ssh { user } => SshHost::to(cluster, boot, user).map(Self::Ssh),
@@ -39,7 +43,11 @@ impl<'a> RebootHost<'a> {
     }
 
     /// Runs a command on the host as root.
-    pub(super) async fn command(&self, words: &[&str], effect: CommandEffect) -> Result<CommandOutput, ActivityError> {
+    pub(super) async fn command(
+        &self,
+        words: &[&str],
+        effect: CommandEffect,
+    ) -> Result<CommandOutput, ActivityError> {
         match self {
             Self::Daemon(daemon) => daemon.command(words, effect).await,
             Self::Ssh(login) => login.command(words, effect).await,

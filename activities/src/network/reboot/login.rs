@@ -35,19 +35,34 @@ impl Activity for CheckLogins {
     type Output = Logins;
 
     fn summary(&self) -> String {
-        format!("check that {} can log in to every host and use sudo there", self.user)
+        format!(
+            "check that {} can log in to every host and use sudo there",
+            self.user
+        )
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Logins, ActivityError> {
         let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
         let mut boots: Vec<Boot> = nodes.iter().map(Boot::of).collect();
         boots.sort_by(|a, b| a.node.cmp(&b.node));
-        let logins: Vec<_> = boots.iter().map(|boot| self.trouble(cx.world(), boot).boxed()).collect();
+        let logins: Vec<_> = boots
+            .iter()
+            .map(|boot| self.trouble(cx.world(), boot).boxed())
+            .collect();
         let found = futures::future::join_all(logins).await;
-        let blockers = by_cause(boots.iter().zip(found)).into_iter().map(|(names, cause)| {
-            format!("{names} can't be rebooted over ssh as {}: {cause}; fix that, or choose --reboot-by daemon", self.user)
-        });
-        Ok(Logins { hosts: u32::try_from(boots.len()).unwrap_or(u32::MAX), blockers: blockers.collect() })
+        let blockers = by_cause(boots.iter().zip(found))
+            .into_iter()
+            .map(|(names, cause)| {
+                format!(
+                    "{names} can't be rebooted over ssh as {}: {cause}; fix that, or choose \
+                     --reboot-by daemon",
+                    self.user
+                )
+            });
+        Ok(Logins {
+            hosts: u32::try_from(boots.len()).unwrap_or(u32::MAX),
+            blockers: blockers.collect(),
+        })
     }
 }
 
@@ -65,20 +80,27 @@ impl ClusterActivity for CheckLogins {
 }
 
 /// Groups the names of failing hosts by cause.
-pub(super) fn by_cause<'a>(found: impl Iterator<Item = (&'a Boot, Option<String>)>) -> Vec<(String, String)> {
+pub(super) fn by_cause<'a>(
+    found: impl Iterator<Item = (&'a Boot, Option<String>)>,
+) -> Vec<(String, String)> {
     let mut causes: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (boot, cause) in found {
         if let Some(cause) = cause {
             causes.entry(cause).or_default().push(boot.node.as_str());
         }
     }
-    causes.into_iter().map(|(cause, names)| (names.join(", "), cause)).collect()
+    causes
+        .into_iter()
+        .map(|(cause, names)| (names.join(", "), cause))
+        .collect()
 }
 
 impl CheckLogins {
     /// Why a host is inaccessible. The same cause gives the same text on every host.
     async fn trouble(&self, cluster: &Cluster, boot: &Boot) -> Option<String> {
-        let Some(address) = boot.addresses.first().copied() else { return Some("it has no address".to_owned()) };
+        let Some(address) = boot.addresses.first().copied() else {
+            return Some("it has no address".to_owned());
+        };
         let ssh = match Ssh::new(cluster, address, &self.user) {
             Ok(ssh) => ssh,
             Err(error) => return Some(error.message),
@@ -91,7 +113,8 @@ impl CheckLogins {
             return Some(tail(without_place(&output.describe())).to_owned());
         }
         let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-        (said != boot.boot_id).then(|| "another host answers at its address: its boot ID differs".to_owned())
+        (said != boot.boot_id)
+            .then(|| "another host answers at its address: its boot ID differs".to_owned())
     }
 }
 

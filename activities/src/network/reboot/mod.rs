@@ -1,6 +1,9 @@
-//! Exactly-once reboots. Each host gets a scheduled unit that reboots only from the journaled boot ID, so the host need not be reachable at that time. Alternatively the cloud reboots it immediately, and is checked before any retry.
+//! Exactly-once reboots. Each host gets a scheduled unit that reboots only from the journaled boot
+//! ID, so the host need not be reachable at that time. Alternatively the cloud reboots it
+//! immediately, and is checked before any retry.
 //!
-//! In migration order: [`CheckLogins`] or [`CheckServers`]; [`ReadBoots`]; [`ArmReboot`], or [`ReadServers`] and [`RebootServer`], depending on the method; [`AwaitReboots`].
+//! In migration order: [`CheckLogins`] or [`CheckServers`]; [`ReadBoots`]; [`ArmReboot`], or
+//! [`ReadServers`] and [`RebootServer`], depending on the method; [`AwaitReboots`].
 
 mod arm;
 mod boots;

@@ -1,4 +1,5 @@
-//! Reboots a host through Nova, which supports neither scheduling nor idempotency keys. The request is sent once, and its outcome is read from the server's instance actions.
+//! Reboots a host through Nova, which supports neither scheduling nor idempotency keys. The request
+//! is sent once, and its outcome is read from the server's instance actions.
 
 use std::time::Duration;
 
@@ -8,7 +9,9 @@ use serde_json::{Value, json};
 use windlass_cluster::Cluster;
 use windlass_cluster::openstack::{CloudError, Server};
 use windlass_cluster::views::Node;
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
+};
 
 use super::HostServer;
 use super::server_status::ServerObservation;
@@ -16,7 +19,8 @@ use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
 use crate::rbac::{Permission, on};
 use crate::text::requests::ASSUMED;
 
-/// How long a request with a lost response may be in flight: cloud load balancers time out after a minute or two.
+/// How long a request with a lost response may be in flight: cloud load balancers time out after a
+/// minute or two.
 const ARRIVES_WITHIN: Duration = Duration::from_secs(120);
 
 /// Poll interval during that time.
@@ -57,7 +61,10 @@ impl Activity for RebootServer {
     type Output = ServerRebooted;
 
     fn summary(&self) -> String {
-        format!("have cloud {} reboot {} once, unless it already has", self.cloud, self.host.node)
+        format!(
+            "have cloud {} reboot {} once, unless it already has",
+            self.cloud, self.host.node
+        )
     }
 
     fn requests(&self) -> Vec<String> {
@@ -65,7 +72,9 @@ impl Activity for RebootServer {
     }
 
     fn assumed(&self) -> Option<ServerRebooted> {
-        Some(ServerRebooted { evidence: ASSUMED.to_owned() })
+        Some(ServerRebooted {
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ServerRebooted, ActivityError> {
@@ -76,13 +85,20 @@ impl Activity for RebootServer {
             RebootState::Idle(_) => {}
             RebootState::Busy(seen) => return Err(ActivityError::transient("server-busy", seen)),
             RebootState::Off(seen) => {
-                let message = format!("{seen}; check `openstack server show {id}`, start the server, then retry");
+                let message = format!(
+                    "{seen}; check `openstack server show {id}`, start the server, then retry"
+                );
                 return Err(ActivityError::permanent("server-off", message));
             }
         }
         let cloud = cluster.cloud(&self.cloud).await?;
-        match cloud.change::<Server>(Method::POST, id.as_str(), "action", &soft()).await {
-            Ok(_) => Ok(ServerRebooted { evidence: format!("cloud {} is rebooting server {id}", self.cloud) }),
+        match cloud
+            .change::<Server>(Method::POST, id.as_str(), "action", &soft())
+            .await
+        {
+            Ok(_) => Ok(ServerRebooted {
+                evidence: format!("cloud {} is rebooting server {id}", self.cloud),
+            }),
             Err(CloudError::Conflict(said)) => match self.look(cluster).await? {
                 RebootState::Requested(evidence) => Ok(ServerRebooted { evidence }),
                 RebootState::Idle(_) | RebootState::Busy(_) | RebootState::Off(_) => {
@@ -93,17 +109,29 @@ impl Activity for RebootServer {
         }
     }
 
-    async fn check_outcome(&self, cx: ActivityContext<Cluster>) -> Result<OutcomeCheck<ServerRebooted>, ActivityError> {
+    async fn check_outcome(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<OutcomeCheck<ServerRebooted>, ActivityError> {
         let until = cx.now().plus(ARRIVES_WITHIN);
         loop {
             let is_over = cx.now() >= until;
             match self.look(cx.world()).await? {
                 RebootState::Requested(evidence) => {
-                    return Ok(OutcomeCheck::Happened { output: ServerRebooted { evidence: evidence.clone() }, evidence });
+                    return Ok(OutcomeCheck::Happened {
+                        output: ServerRebooted {
+                            evidence: evidence.clone(),
+                        },
+                        evidence,
+                    });
                 }
-                RebootState::Idle(seen) | RebootState::Off(seen) if is_over => return Ok(OutcomeCheck::DidNotHappen(seen)),
+                RebootState::Idle(seen) | RebootState::Off(seen) if is_over => {
+                    return Ok(OutcomeCheck::DidNotHappen(seen));
+                }
                 RebootState::Busy(seen) if is_over => return Ok(OutcomeCheck::CannotTell(seen)),
-                RebootState::Idle(_) | RebootState::Off(_) | RebootState::Busy(_) => cx.sleep(PAUSE).await,
+                RebootState::Idle(_) | RebootState::Off(_) | RebootState::Busy(_) => {
+                    cx.sleep(PAUSE).await
+                }
             }
         }
     }
@@ -129,9 +157,17 @@ fn soft() -> Value {
 impl RebootServer {
     async fn look(&self, cluster: &Cluster) -> Result<RebootState, ActivityError> {
         let node = cluster.get::<Node>(None, self.host.node.as_str());
-        let (seen, node) = futures::future::join(ServerObservation::of(cluster, &self.cloud, &self.host.id), node).await;
-        // Once most of the control plane is rebooting, the API is down and the cloud's status must suffice.
-        let boot_id = node.ok().flatten().map(|node| node.status.node_info.boot_id);
+        let (seen, node) = futures::future::join(
+            ServerObservation::of(cluster, &self.cloud, &self.host.id),
+            node,
+        )
+        .await;
+        // Once most of the control plane is rebooting, the API is down and the cloud's status must
+        // suffice.
+        let boot_id = node
+            .ok()
+            .flatten()
+            .map(|node| node.status.node_info.boot_id);
         self.judge(boot_id.as_deref(), seen)
     }
 
@@ -140,15 +176,26 @@ impl RebootServer {
         boot_id: Option<&str>,
         seen: Result<Option<ServerObservation>, ActivityError>,
     ) -> Result<RebootState, ActivityError> {
-        let HostServer { node, id, reboots, .. } = &self.host;
+        let HostServer {
+            node, id, reboots, ..
+        } = &self.host;
         if let Some(now) = boot_id.filter(|now| !now.is_empty() && *now != self.host.boot_id) {
-            return Ok(RebootState::Requested(format!("{node} has rebooted, its boot ID is now {now}")));
+            return Ok(RebootState::Requested(format!(
+                "{node} has rebooted, its boot ID is now {now}"
+            )));
         }
         let Some(seen) = seen? else {
-            let message = format!("cloud {} has no server {id}, which was {node}; nothing was changed", self.cloud);
+            let message = format!(
+                "cloud {} has no server {id}, which was {node}; nothing was changed",
+                self.cloud
+            );
             return Err(ActivityError::permanent("no-server", message));
         };
-        if let Some(reboot) = seen.reboots.iter().find(|reboot| !reboots.contains(&reboot.request_id)) {
+        if let Some(reboot) = seen
+            .reboots
+            .iter()
+            .find(|reboot| !reboots.contains(&reboot.request_id))
+        {
             let request = &reboot.request_id;
             let at = &reboot.start_time;
             return Ok(RebootState::Requested(format!(
@@ -158,7 +205,10 @@ impl RebootServer {
         }
         let status = &seen.server.status;
         let task = &seen.server.task_state;
-        let words = format!("cloud {} has no record of a new reboot of {node}, whose server {id} is {status}", self.cloud);
+        let words = format!(
+            "cloud {} has no record of a new reboot of {node}, whose server {id} is {status}",
+            self.cloud
+        );
         Ok(match task.as_str() {
             "" if status == "ACTIVE" => RebootState::Idle(words),
             "" if !seen.runs() => RebootState::Off(words),
@@ -174,9 +224,19 @@ mod tests {
     /// Catches: a missing boot ID is treated as a new one.
     #[test]
     fn only_a_new_request_or_boot_id_counts_as_requested() {
-        let host = HostServer { node: "a".into(), boot_id: "1".to_owned(), id: "s1".into(), reboots: vec!["old".to_owned()] };
-        let reboot = RebootServer { cloud: "prod".to_owned(), host };
-        let check = |boot_id: Option<&str>, seen: Result<Option<ServerObservation>, ActivityError>, expect: &str| {
+        let host = HostServer {
+            node: "a".into(),
+            boot_id: "1".to_owned(),
+            id: "s1".into(),
+            reboots: vec!["old".to_owned()],
+        };
+        let reboot = RebootServer {
+            cloud: "prod".to_owned(),
+            host,
+        };
+        let check = |boot_id: Option<&str>,
+                     seen: Result<Option<ServerObservation>, ActivityError>,
+                     expect: &str| {
             let found = match reboot.judge(boot_id, seen) {
                 Ok(RebootState::Requested(seen)) => format!("told: {seen}"),
                 Ok(RebootState::Idle(_)) => "idle".to_owned(),
@@ -186,19 +246,37 @@ mod tests {
             };
             assert_eq!(found, expect);
         };
-        let seen = |status: &str, task: &str, reboots: &[&str]| Ok(Some(ServerObservation::new(status, task, reboots)));
+        let seen = |status: &str, task: &str, reboots: &[&str]| {
+            Ok(Some(ServerObservation::new(status, task, reboots)))
+        };
         let away = || Err(ActivityError::transient("unreachable", "no connection"));
         let by_request = "told: cloud prod has been rebooting server s1 since noon, by request new";
         check(Some("1"), seen("ACTIVE", "", &["old"]), "idle");
         check(None, seen("ACTIVE", "", &["old"]), "idle");
         check(Some("1"), seen("ACTIVE", "", &["new", "old"]), by_request);
-        check(None, seen("REBOOT", "rebooting", &["new", "old"]), by_request);
-        check(Some("2"), seen("ACTIVE", "", &["old"]), "told: a has rebooted, its boot ID is now 2");
-        check(Some("2"), away(), "told: a has rebooted, its boot ID is now 2");
+        check(
+            None,
+            seen("REBOOT", "rebooting", &["new", "old"]),
+            by_request,
+        );
+        check(
+            Some("2"),
+            seen("ACTIVE", "", &["old"]),
+            "told: a has rebooted, its boot ID is now 2",
+        );
+        check(
+            Some("2"),
+            away(),
+            "told: a has rebooted, its boot ID is now 2",
+        );
         check(Some("1"), away(), "unreachable");
         // Nova has started but not yet recorded the action.
         check(Some("1"), seen("REBOOT", "rebooting", &["old"]), "busy");
-        check(Some("1"), seen("ACTIVE", "image_snapshot", &["old"]), "busy");
+        check(
+            Some("1"),
+            seen("ACTIVE", "image_snapshot", &["old"]),
+            "busy",
+        );
         check(Some("1"), seen("SHUTOFF", "", &["old"]), "off");
         check(Some("1"), Ok(None), "no-server");
         // An empty boot ID does not imply a reboot.

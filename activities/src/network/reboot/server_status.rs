@@ -33,17 +33,32 @@ pub(super) struct ServerObservation {
 
 impl ServerObservation {
     /// Reads both; `None` if the cloud has no such server.
-    pub(super) async fn of(cluster: &Cluster, cloud: &str, id: &ServerId) -> Result<Option<Self>, ActivityError> {
+    pub(super) async fn of(
+        cluster: &Cluster,
+        cloud: &str,
+        id: &ServerId,
+    ) -> Result<Option<Self>, ActivityError> {
         let cloud = cluster.cloud(cloud).await?;
-        // Nova reports the reboot before it records the action, so the next read covers anything missed here.
-        let actions = match cloud.look::<Server>(id.as_str(), "os-instance-actions").await {
+        // Nova reports the reboot before it records the action, so the next read covers anything
+        // missed here.
+        let actions = match cloud
+            .look::<Server>(id.as_str(), "os-instance-actions")
+            .await
+        {
             Err(error) if error.code == "not-found" => return Ok(None),
             outcome => outcome?,
         };
         let actions: InstanceActions = serde_json::from_value(actions).map_err(|error| {
-            ActivityError::permanent("unreadable", format!("the action log of server {id} can't be read: {error}"))
+            ActivityError::permanent(
+                "unreadable",
+                format!("the action log of server {id} can't be read: {error}"),
+            )
         })?;
-        let reboots = actions.all.into_iter().filter(|action| action.action == "reboot").collect();
+        let reboots = actions
+            .all
+            .into_iter()
+            .filter(|action| action.action == "reboot")
+            .collect();
         let server = cloud.get::<Server>(id.as_str()).await?;
         Ok(server.map(|server| Self { server, reboots }))
     }
@@ -64,7 +79,14 @@ impl ServerObservation {
             request_id: (*id).to_owned(),
             start_time: "noon".to_owned(),
         };
-        let server = Server { status: status.to_owned(), task_state: task.to_owned(), ..Server::default() };
-        Self { server, reboots: reboots.iter().map(reboot).collect() }
+        let server = Server {
+            status: status.to_owned(),
+            task_state: task.to_owned(),
+            ..Server::default()
+        };
+        Self {
+            server,
+            reboots: reboots.iter().map(reboot).collect(),
+        }
     }
 }

@@ -4,7 +4,9 @@ use futures::{FutureExt as _, StreamExt as _};
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::Node;
 use windlass_cluster::{Cluster, NodeName, Query, ServerId};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, FailureKind,
+};
 
 use super::login::by_cause;
 use super::server_status::ServerObservation;
@@ -40,7 +42,10 @@ impl Activity for CheckServers {
     type Output = Logins;
 
     fn summary(&self) -> String {
-        format!("check that every host is a running server in cloud {}", self.cloud)
+        format!(
+            "check that every host is a running server in cloud {}",
+            self.cloud
+        )
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Logins, ActivityError> {
@@ -51,7 +56,10 @@ impl Activity for CheckServers {
         let blockers = troubles(boots.iter(), &found)
             .into_iter()
             .map(|trouble| format!("{trouble}; fix that, or choose another --reboot-by"));
-        Ok(Logins { hosts: u32::try_from(boots.len()).unwrap_or(u32::MAX), blockers: blockers.collect() })
+        Ok(Logins {
+            hosts: u32::try_from(boots.len()).unwrap_or(u32::MAX),
+            blockers: blockers.collect(),
+        })
     }
 }
 
@@ -90,10 +98,15 @@ impl ReadServers {
     /// Derives the servers from the nodes, so a plan need not query the cloud again.
     pub fn foreseen(&self) -> HostServers {
         let named = |boots: &[Boot]| {
-            let each = boots.iter().filter_map(|boot| Some(HostServer::new(boot, boot.server.clone()?, Vec::new())));
+            let each = boots
+                .iter()
+                .filter_map(|boot| Some(HostServer::new(boot, boot.server.clone()?, Vec::new())));
             each.collect()
         };
-        HostServers { control_plane: named(&self.boots.control_plane), workers: named(&self.boots.workers) }
+        HostServers {
+            control_plane: named(&self.boots.control_plane),
+            workers: named(&self.boots.workers),
+        }
     }
 }
 
@@ -104,7 +117,10 @@ impl Activity for ReadServers {
     type Output = HostServers;
 
     fn summary(&self) -> String {
-        format!("read the earlier reboots of every host in cloud {}", self.cloud)
+        format!(
+            "read the earlier reboots of every host in cloud {}",
+            self.cloud
+        )
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<HostServers, ActivityError> {
@@ -112,13 +128,23 @@ impl Activity for ReadServers {
         let troubles = troubles(self.boots.all(), &found);
         if !troubles.is_empty() {
             let message = format!("{}; fix that, then retry", troubles.join("; "));
-            let passes = found.iter().filter_map(|found| found.as_ref().err()).any(|error| error.kind == FailureKind::Transient);
-            let error = if passes { ActivityError::transient } else { ActivityError::permanent };
+            let passes = found
+                .iter()
+                .filter_map(|found| found.as_ref().err())
+                .any(|error| error.kind == FailureKind::Transient);
+            let error = if passes {
+                ActivityError::transient
+            } else {
+                ActivityError::permanent
+            };
             return Err(error("servers", message));
         }
         let mut workers: Vec<HostServer> = found.into_iter().flatten().collect();
         let control_plane = workers.split_off(self.boots.workers.len());
-        Ok(HostServers { control_plane, workers })
+        Ok(HostServers {
+            control_plane,
+            workers,
+        })
     }
 }
 
@@ -137,36 +163,70 @@ impl ClusterActivity for ReadServers {
 
 impl HostServer {
     fn new(boot: &Boot, id: ServerId, reboots: Vec<String>) -> Self {
-        Self { node: boot.node.clone(), boot_id: boot.boot_id.clone(), id, reboots }
+        Self {
+            node: boot.node.clone(),
+            boot_id: boot.boot_id.clone(),
+            id,
+            reboots,
+        }
     }
 
     /// Reads one server. The same failure gives the same text on every host.
     async fn read(cluster: &Cluster, cloud: &str, boot: &Boot) -> Result<Self, ActivityError> {
         let off = |cause: String| ActivityError::permanent("no-server", cause);
-        let id = boot.server.clone().ok_or_else(|| off("its spec.providerID is not an OpenStack server".to_owned()))?;
-        let seen = ServerObservation::of(cluster, cloud, &id).await.map_err(|error| {
-            let message = error.message.replace(&format!("/{id}"), "");
-            ActivityError { message: message.trim_end_matches("; fix that, then retry").to_owned(), ..error }
-        })?;
+        let id = boot
+            .server
+            .clone()
+            .ok_or_else(|| off("its spec.providerID is not an OpenStack server".to_owned()))?;
+        let seen = ServerObservation::of(cluster, cloud, &id)
+            .await
+            .map_err(|error| {
+                let message = error.message.replace(&format!("/{id}"), "");
+                ActivityError {
+                    message: message
+                        .trim_end_matches("; fix that, then retry")
+                        .to_owned(),
+                    ..error
+                }
+            })?;
         let seen = seen.ok_or_else(|| off(format!("cloud {cloud} does not have its server")))?;
         if !seen.runs() {
             return Err(off(format!("its server is {}", seen.server.status)));
         }
         // A reboot already in progress suffices; no new request is needed.
         let under_way = usize::from(seen.is_rebooting());
-        let before = seen.reboots.into_iter().skip(under_way).map(|reboot| reboot.request_id);
+        let before = seen
+            .reboots
+            .into_iter()
+            .skip(under_way)
+            .map(|reboot| reboot.request_id);
         Ok(Self::new(boot, id, before.collect()))
     }
 }
 
-async fn read_all(cluster: &Cluster, cloud: &str, boots: impl Iterator<Item = &Boot>) -> Vec<Result<HostServer, ActivityError>> {
-    let reads: Vec<_> = boots.map(|boot| HostServer::read(cluster, cloud, boot).boxed()).collect();
-    futures::stream::iter(reads).buffered(CONCURRENCY).collect().await
+async fn read_all(
+    cluster: &Cluster,
+    cloud: &str,
+    boots: impl Iterator<Item = &Boot>,
+) -> Vec<Result<HostServer, ActivityError>> {
+    let reads: Vec<_> = boots
+        .map(|boot| HostServer::read(cluster, cloud, boot).boxed())
+        .collect();
+    futures::stream::iter(reads)
+        .buffered(CONCURRENCY)
+        .collect()
+        .await
 }
 
 /// Hosts that cannot be rebooted, one line per cause.
-fn troubles<'a>(boots: impl Iterator<Item = &'a Boot>, found: &[Result<HostServer, ActivityError>]) -> Vec<String> {
-    let causes = found.iter().map(|found| found.as_ref().err().map(|error| error.message.clone()));
+fn troubles<'a>(
+    boots: impl Iterator<Item = &'a Boot>,
+    found: &[Result<HostServer, ActivityError>],
+) -> Vec<String> {
+    let causes = found
+        .iter()
+        .map(|found| found.as_ref().err().map(|error| error.message.clone()));
     let each = by_cause(boots.zip(causes)).into_iter();
-    each.map(|(names, cause)| format!("{names} can't be rebooted by OpenStack: {cause}")).collect()
+    each.map(|(names, cause)| format!("{names} can't be rebooted by OpenStack: {cause}"))
+        .collect()
 }

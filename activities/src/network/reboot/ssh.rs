@@ -21,16 +21,31 @@ pub(super) struct SshHost<'a> {
 }
 
 impl<'a> SshHost<'a> {
-    pub(super) fn to(cluster: &'a Cluster, boot: &'a Boot, user: &'a str) -> Result<Self, ActivityError> {
+    pub(super) fn to(
+        cluster: &'a Cluster,
+        boot: &'a Boot,
+        user: &'a str,
+    ) -> Result<Self, ActivityError> {
         let nowhere = || {
-            let message = format!("node {} has no address to log in to; nothing was changed", boot.node);
+            let message = format!(
+                "node {} has no address to log in to; nothing was changed",
+                boot.node
+            );
             ActivityError::permanent("no-address", message)
         };
         let address = boot.addresses.first().copied().ok_or_else(nowhere)?;
-        Ok(Self { cluster, boot, ssh: Ssh::new(cluster, address, user)? })
+        Ok(Self {
+            cluster,
+            boot,
+            ssh: Ssh::new(cluster, address, user)?,
+        })
     }
 
-    pub(super) async fn command(&self, words: &[&str], effect: CommandEffect) -> Result<CommandOutput, ActivityError> {
+    pub(super) async fn command(
+        &self,
+        words: &[&str],
+        effect: CommandEffect,
+    ) -> Result<CommandOutput, ActivityError> {
         self.ssh.command(words, effect).await
     }
 
@@ -43,25 +58,42 @@ impl<'a> SshHost<'a> {
         let output = self.command(&["cat", BOOT_ID], CommandEffect::Read).await?;
         let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
         if output.code != 0 || said.is_empty() {
-            let message = format!("{} does not report its boot ID: {}", self.ssh.place(), output.describe());
+            let message = format!(
+                "{} does not report its boot ID: {}",
+                self.ssh.place(),
+                output.describe()
+            );
             return Err(ActivityError::transient("no-boot-id", message));
         }
         if said == self.boot.boot_id {
             return Ok(BootComparison::SameBoot);
         }
-        judge(&said, self.boot, &self.ssh.place(), &self.cluster.list(&Query::default()).await?)
+        judge(
+            &said,
+            self.boot,
+            &self.ssh.place(),
+            &self.cluster.list(&Query::default()).await?,
+        )
     }
 }
 
 /// Interprets a host boot ID that differs from the node's recorded one.
-fn judge(said: &str, boot: &Boot, place: &str, nodes: &[Node]) -> Result<BootComparison, ActivityError> {
-    let owner = nodes.iter().find(|node| node.status.node_info.boot_id == said).map(Node::name);
+fn judge(
+    said: &str,
+    boot: &Boot,
+    place: &str,
+    nodes: &[Node],
+) -> Result<BootComparison, ActivityError> {
+    let owner = nodes
+        .iter()
+        .find(|node| node.status.node_info.boot_id == said)
+        .map(Node::name);
     match owner {
         Some(name) if name == boot.node.as_str() => Ok(BootComparison::OtherBoot(said.to_owned())),
         Some(other) => {
             let message = format!(
-                "{place} is not {}: its boot ID is {said}, and that is {other}; nothing was changed; fix the address or the ssh \
-                 configuration, then retry",
+                "{place} is not {}: its boot ID is {said}, and that is {other}; nothing was \
+                 changed; fix the address or the ssh configuration, then retry",
                 boot.node
             );
             Err(ActivityError::permanent("wrong-host", message))
@@ -69,8 +101,9 @@ fn judge(said: &str, boot: &Boot, place: &str, nodes: &[Node]) -> Result<BootCom
         // Right after a reboot, the kubelet has not reported the new boot ID yet.
         None => {
             let message = format!(
-                "{place} has boot ID {said}, but {} had {}; no node of this cluster has that boot ID, so it is another host, or \
-                 has just rebooted; nothing was changed; check `ssh {place} hostname`, then retry",
+                "{place} has boot ID {said}, but {} had {}; no node of this cluster has that boot \
+                 ID, so it is another host, or has just rebooted; nothing was changed; check \
+                 `ssh {place} hostname`, then retry",
                 boot.node, boot.boot_id
             );
             Err(ActivityError::transient("unknown-boot", message))
@@ -92,11 +125,21 @@ mod tests {
     /// Catches: any different boot ID is treated as a reboot.
     #[test]
     fn different_boot_id_must_belong_to_the_node() {
-        let boot = Boot { node: "a".into(), boot_id: "1".to_owned(), addresses: Vec::new(), control_plane: false, server: None };
+        let boot = Boot {
+            node: "a".into(),
+            boot_id: "1".to_owned(),
+            addresses: Vec::new(),
+            control_plane: false,
+            server: None,
+        };
         let nodes = [node("a", "2"), node("b", "3")];
         let check = |said: &str| judge(said, &boot, "core@10.0.0.5", &nodes);
         assert!(matches!(check("2"), Ok(BootComparison::OtherBoot(boot)) if boot == "2"));
-        let code = |said: &str| check(said).err().map(|error| error.code.as_str().to_owned());
+        let code = |said: &str| {
+            check(said)
+                .err()
+                .map(|error| error.code.as_str().to_owned())
+        };
         assert_eq!(code("3").as_deref(), Some("wrong-host"));
         assert_eq!(code("4").as_deref(), Some("unknown-boot"));
     }

@@ -45,17 +45,28 @@ impl Activity for AwaitReboots {
     type Output = Rebooted;
 
     fn summary(&self) -> String {
-        format!("wait until {} nodes have rebooted and are ready", self.boots.len())
+        format!(
+            "wait until {} nodes have rebooted and are ready",
+            self.boots.len()
+        )
     }
 
     fn assumed(&self) -> Option<Rebooted> {
-        Some(Rebooted { boots: self.boots.clone(), evidence: ASSUMED.to_owned() })
+        Some(Rebooted {
+            boots: self.boots.clone(),
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Rebooted, ActivityError> {
         let outage_budget = Duration::from_secs(u64::from(self.outage_minutes) * 60);
         // Without a network everything else is unhealthy, so reporting it is noise.
-        let wait = WaitOptions { outage_budget, alone: true, outage_reported_elsewhere: true, ..WaitOptions::default() };
+        let wait = WaitOptions {
+            outage_budget,
+            alone: true,
+            outage_reported_elsewhere: true,
+            ..WaitOptions::default()
+        };
         let seen = tokio::select! {
             seen = wait_for(&cx, wait, |snapshot| self.judge(snapshot)) => seen?,
             never = reachability::report_reachability(&cx, &self, outage_budget) => match never {},
@@ -64,7 +75,10 @@ impl Activity for AwaitReboots {
             let node = seen.snapshot.nodes.get(boot.node.as_str())?;
             Some(Boot::of(node))
         });
-        Ok(Rebooted { boots: boots.collect(), evidence: seen.evidence })
+        Ok(Rebooted {
+            boots: boots.collect(),
+            evidence: seen.evidence,
+        })
     }
 }
 
@@ -98,8 +112,13 @@ impl AwaitReboots {
         }
         let reasons = waiting.into_iter().map(|(what, nodes)| {
             let names = list::with_ellipsis(&nodes, MAX_LISTED);
-            Reason::waiting(format!("{} of {} nodes", nodes.len(), self.boots.len()), format!("{what}: {names}"))
+            Reason::waiting(
+                format!("{} of {} nodes", nodes.len(), self.boots.len()),
+                format!("{what}: {names}"),
+            )
         });
-        Verdict::from_reasons(reasons.collect(), || format!("{} nodes have rebooted and are ready", self.boots.len()))
+        Verdict::from_reasons(reasons.collect(), || {
+            format!("{} nodes have rebooted and are ready", self.boots.len())
+        })
     }
 }

@@ -31,23 +31,33 @@ pub(super) async fn create(path: &Path) -> Result<fs::File, ActivityError> {
     options.write(true).create(true).truncate(true);
     #[cfg(unix)]
     options.mode(0o600);
-    options.open(path).await.map_err(|error| not_written(path, &error))
+    options
+        .open(path)
+        .await
+        .map_err(|error| not_written(path, &error))
 }
 
 /// Syncs and closes a file.
 pub(super) async fn close(file: fs::File, path: &Path) -> Result<(), ActivityError> {
-    file.sync_all().await.map_err(|error| not_written(path, &error))
+    file.sync_all()
+        .await
+        .map_err(|error| not_written(path, &error))
 }
 
 /// Durably renames a file.
 pub(super) async fn publish(from: &Path, to: &Path, folder: &Path) -> Result<(), ActivityError> {
-    fs::rename(from, to).await.map_err(|error| not_written(to, &error))?;
+    fs::rename(from, to)
+        .await
+        .map_err(|error| not_written(to, &error))?;
     let synced = async { fs::File::open(folder).await?.sync_all().await };
     synced.await.map_err(|error| not_written(to, &error))
 }
 
 fn not_written(path: &Path, error: &std::io::Error) -> ActivityError {
-    let message = format!("{} can't be written: {error}; free up space or choose another journal, then retry", path.display());
+    let message = format!(
+        "{} can't be written: {error}; free up space or choose another journal, then retry",
+        path.display()
+    );
     ActivityError::transient("backup-not-written", message)
 }
 
@@ -59,15 +69,27 @@ pub(super) async fn is_same(path: &Path, copy: &Copy) -> bool {
         whole.skip()?;
         Ok::<_, std::io::Error>(whole.end())
     });
-    read.await.is_ok_and(|read| read.is_ok_and(|(bytes, sha256)| bytes == copy.bytes && sha256 == copy.sha256))
+    read.await.is_ok_and(|read| {
+        read.is_ok_and(|(bytes, sha256)| bytes == copy.bytes && sha256 == copy.sha256)
+    })
 }
 
 /// Reads a whole backup; the inner error explains why it is not a complete database of this schema.
-pub(super) async fn examine(path: PathBuf, schema: &'static str) -> Result<Result<Copy, String>, ActivityError> {
+pub(super) async fn examine(
+    path: PathBuf,
+    schema: &'static str,
+) -> Result<Result<Copy, String>, ActivityError> {
     let examined = tokio::task::spawn_blocking(move || (examine_file(&path, schema), path));
     match examined.await {
-        Ok((examined, path)) => Ok(examined.map(|(bytes, sha256)| Copy { path, bytes, sha256 })),
-        Err(error) => Err(ActivityError::transient("backup-not-read", format!("the copy can't be read back: {error}"))),
+        Ok((examined, path)) => Ok(examined.map(|(bytes, sha256)| Copy {
+            path,
+            bytes,
+            sha256,
+        })),
+        Err(error) => Err(ActivityError::transient(
+            "backup-not-read",
+            format!("the copy can't be read back: {error}"),
+        )),
     }
 }
 
@@ -76,7 +98,12 @@ fn examine_file(path: &Path, schema: &str) -> Result<(u64, String), String> {
     let mut whole = Reader::open(path).map_err(unread)?;
     let mut records = 0_u64;
     while let Some(header) = whole.line().map_err(unread)? {
-        let wrong = || format!("the copy is not a complete database: record {} is damaged", records + 1);
+        let wrong = || {
+            format!(
+                "the copy is not a complete database: record {} is damaged",
+                records + 1
+            )
+        };
         let (length, hash) = parse(&header).ok_or_else(wrong)?;
         let keep = if records == 0 { LARGEST_SCHEMA } else { 0 };
         let (found, text) = whole.record(length, keep).map_err(|_| wrong())?;
@@ -89,14 +116,20 @@ fn examine_file(path: &Path, schema: &str) -> Result<(u64, String), String> {
         records += 1;
     }
     if records < 2 {
-        return Err(format!("the copy is not a complete database: it has {records} records, but schema and content make two"));
+        return Err(format!(
+            "the copy is not a complete database: it has {records} records, but schema and \
+             content make two"
+        ));
     }
     Ok(whole.end())
 }
 
 /// `OVSDB JSON 14411 50d10d93980859ae89306dae6418f19d1ad3e3eb`: the record's length and SHA-1.
 fn parse(header: &str) -> Option<(u64, String)> {
-    let (length, hash) = header.strip_suffix('\n')?.strip_prefix("OVSDB JSON ")?.split_once(' ')?;
+    let (length, hash) = header
+        .strip_suffix('\n')?
+        .strip_prefix("OVSDB JSON ")?
+        .split_once(' ')?;
     Some((length.parse().ok()?, hash.to_owned()))
 }
 
@@ -105,9 +138,16 @@ fn is_schema(text: &[u8], schema: &str) -> Result<(), String> {
     struct OvsdbSchema {
         name: String,
     }
-    let found =
-        serde_json::from_slice::<OvsdbSchema>(text).map_err(|error| format!("the schema in the copy can't be read: {error}"))?;
-    if found.name == schema { Ok(()) } else { Err(format!("the copy is of the database {}, not {schema}", found.name)) }
+    let found = serde_json::from_slice::<OvsdbSchema>(text)
+        .map_err(|error| format!("the schema in the copy can't be read: {error}"))?;
+    if found.name == schema {
+        Ok(())
+    } else {
+        Err(format!(
+            "the copy is of the database {}, not {schema}",
+            found.name
+        ))
+    }
 }
 
 /// Reads a file sequentially while hashing it.
@@ -119,7 +159,11 @@ struct Reader {
 
 impl Reader {
     fn open(path: &Path) -> std::io::Result<Self> {
-        Ok(Self { file: BufReader::with_capacity(PIECE, File::open(path)?), sha256: Context::new(&SHA256), bytes: 0 })
+        Ok(Self {
+            file: BufReader::with_capacity(PIECE, File::open(path)?),
+            sha256: Context::new(&SHA256),
+            bytes: 0,
+        })
     }
 
     fn note(&mut self, read: &[u8]) {
@@ -130,7 +174,9 @@ impl Reader {
     /// The next line; `None` at EOF.
     fn line(&mut self) -> std::io::Result<Option<String>> {
         let mut line = Vec::new();
-        (&mut self.file).take(LONGEST_LINE).read_until(b'\n', &mut line)?;
+        (&mut self.file)
+            .take(LONGEST_LINE)
+            .read_until(b'\n', &mut line)?;
         self.note(&line);
         Ok((!line.is_empty()).then(|| String::from_utf8_lossy(&line).into_owned()))
     }

@@ -10,7 +10,11 @@ use super::*;
 
 fn record(text: &str) -> String {
     let text = format!("{text}\n");
-    format!("OVSDB JSON {} {}\n{text}", text.len(), hex(&digest(&SHA1_FOR_LEGACY_USE_ONLY, text.as_bytes())))
+    format!(
+        "OVSDB JSON {} {}\n{text}",
+        text.len(),
+        hex(&digest(&SHA1_FOR_LEGACY_USE_ONLY, text.as_bytes()))
+    )
 }
 
 fn whole() -> String {
@@ -18,7 +22,8 @@ fn whole() -> String {
     record(&schema) + &record(r#"{"_date":1}"#)
 }
 
-/// Catches: record hashes are not compared; a file truncated after the schema is accepted; the name is not compared.
+/// Catches: record hashes are not compared; a file truncated after the schema is accepted; the name
+/// is not compared.
 #[tokio::test]
 async fn backup_must_be_complete_and_match_the_schema() {
     let folder = tempfile::tempdir().unwrap();
@@ -38,31 +43,63 @@ async fn backup_must_be_complete_and_match_the_schema() {
     let schema_only = &good[..good.rfind("OVSDB").unwrap()];
     check(schema_only, Err("it has 1 records")).await;
     check(&good[..good.len() - 1], Err("record 2 is damaged")).await;
-    check(&good.replace("_date\":1", "_date\":2"), Err("record 2 is damaged")).await;
+    check(
+        &good.replace("_date\":1", "_date\":2"),
+        Err("record 2 is damaged"),
+    )
+    .await;
     check(&format!("{good}trailing"), Err("record 3 is damaged")).await;
-    check(&good.replace("OVSDB JSON", "OVSDB CLUSTER"), Err("record 1 is damaged")).await;
+    check(
+        &good.replace("OVSDB JSON", "OVSDB CLUSTER"),
+        Err("record 1 is damaged"),
+    )
+    .await;
     let other = record(r#"{"name":"OVN_Southbound"}"#) + &record("{}");
-    check(&other, Err("the copy is of the database OVN_Southbound, not OVN_Northbound")).await;
-    check(&(record("[]") + &record("{}")), Err("the schema in the copy can't be read")).await;
+    check(
+        &other,
+        Err("the copy is of the database OVN_Southbound, not OVN_Northbound"),
+    )
+    .await;
+    check(
+        &(record("[]") + &record("{}")),
+        Err("the schema in the copy can't be read"),
+    )
+    .await;
 }
 
 /// Catches: a corrupted existing copy is not replaced.
 #[tokio::test]
 async fn the_same_copy_is_kept_once_and_privately() {
     let files = tempfile::tempdir().unwrap();
-    let back_up = BackUpDatabase { database: Database::Northbound, folder: "run".to_owned(), namespace: OvnNamespace::default() };
+    let back_up = BackUpDatabase {
+        database: Database::Northbound,
+        folder: "run".to_owned(),
+        namespace: OvnNamespace::default(),
+    };
     let folder = make_folder(files.path(), &back_up.folder).await.unwrap();
-    let source = BackupSource { pod: "c-1".to_owned(), role: "follower" };
+    let source = BackupSource {
+        pod: "c-1".to_owned(),
+        role: "follower",
+    };
     let kept = async || {
         let part = folder.join(".part");
         let file = copy::create(&part).await.unwrap();
         std::fs::write(&part, whole()).unwrap();
         copy::close(file, &part).await.unwrap();
-        let copy = copy::examine(part, "OVN_Northbound").await.unwrap().unwrap();
+        let copy = copy::examine(part, "OVN_Northbound")
+            .await
+            .unwrap()
+            .unwrap();
         back_up.keep(&folder, copy, &source).await.unwrap()
     };
     let first = kept().await;
-    assert_eq!(first.path, folder.join(format!("OVN_Northbound-{}.db", &first.sha256[..16])).display().to_string());
+    assert_eq!(
+        first.path,
+        folder
+            .join(format!("OVN_Northbound-{}.db", &first.sha256[..16]))
+            .display()
+            .to_string()
+    );
     assert_eq!(std::fs::read_to_string(&first.path).unwrap(), whole());
     let inode = || std::os::unix::fs::MetadataExt::ino(&std::fs::metadata(&first.path).unwrap());
     let before = inode();
@@ -73,17 +110,36 @@ async fn the_same_copy_is_kept_once_and_privately() {
     assert_eq!(std::fs::read_to_string(&first.path).unwrap(), whole());
     assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 1);
     let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
-    assert_eq!((mode(&folder), mode(Path::new(&first.path))), (0o700, 0o600));
-    assert!(first.evidence.contains("ovsdb-client restore unix:/var/run/ovn/ovnnb_db.sock OVN_Northbound < "), "{first:?}");
+    assert_eq!(
+        (mode(&folder), mode(Path::new(&first.path))),
+        (0o700, 0o600)
+    );
+    assert!(
+        first
+            .evidence
+            .contains("ovsdb-client restore unix:/var/run/ovn/ovnnb_db.sock OVN_Northbound < "),
+        "{first:?}"
+    );
 }
 
 #[tokio::test]
 async fn backup_cannot_escape_the_backup_directory() {
     let files = tempfile::tempdir().unwrap();
     for folder in ["/etc", "../other", "a/../../b"] {
-        assert_eq!(make_folder(files.path(), folder).await.unwrap_err().code, "bad-folder", "{folder}");
+        assert_eq!(
+            make_folder(files.path(), folder).await.unwrap_err().code,
+            "bad-folder",
+            "{folder}"
+        );
     }
     let cluster = FakeApiServer::healthy().cluster().await;
-    let back_up = BackUpDatabase { database: Database::Southbound, folder: "run".to_owned(), namespace: OvnNamespace::default() };
-    assert_eq!(back_up.run(attempt(&cluster).0).await.unwrap_err().code, "no-place");
+    let back_up = BackUpDatabase {
+        database: Database::Southbound,
+        folder: "run".to_owned(),
+        namespace: OvnNamespace::default(),
+    };
+    assert_eq!(
+        back_up.run(attempt(&cluster).0).await.unwrap_err().code,
+        "no-place"
+    );
 }

@@ -16,7 +16,9 @@ use crate::ovn::{Central, CentralPod, DisruptiveAction, OvnNamespace, list};
 use crate::rbac::Permission;
 use crate::text::requests::patch_line;
 
-/// Sets ovn-central's `spec.replicas` and `NODE_IPS` in one patch, causing a rolling restart. Refuses if either has neither its old nor its new value, if the quorum guard forbids a restart, or if the eligible nodes are not the members.
+/// Sets ovn-central's `spec.replicas` and `NODE_IPS` in one patch, causing a rolling restart.
+/// Refuses if either has neither its old nor its new value, if the quorum guard forbids a restart,
+/// or if the eligible nodes are not the members.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SetCentralMembers {
     /// The desired `NODE_IPS`, with a new address last.
@@ -44,37 +46,78 @@ impl Activity for SetCentralMembers {
     type Output = CentralSet;
 
     fn summary(&self) -> String {
-        let switch = self.switch_to.as_ref().map(|label| format!(", on nodes with {label}")).unwrap_or_default();
-        format!("set ovn-central to {} replicas and NODE_IPS {}{switch}", self.node_ips.len(), list(&self.node_ips))
+        let switch = self
+            .switch_to
+            .as_ref()
+            .map(|label| format!(", on nodes with {label}"))
+            .unwrap_or_default();
+        format!(
+            "set ovn-central to {} replicas and NODE_IPS {}{switch}",
+            self.node_ips.len(),
+            list(&self.node_ips)
+        )
     }
 
     fn requests(&self) -> Vec<String> {
-        let replicas = json!({"op": "replace", "path": "/spec/replicas", "value": self.node_ips.len()});
-        let members = [replicas, describe_change(CONTAINER, NODE_IPS, &self.node_ips)];
-        let patch = Patch::Json(members.into_iter().chain(self.switch_to.iter().flat_map(planned_switch)).collect());
-        vec![patch_line::<Deployment>(Some(self.namespace.as_str()), DEPLOYMENT, &patch)]
+        let replicas =
+            json!({"op": "replace", "path": "/spec/replicas", "value": self.node_ips.len()});
+        let members = [
+            replicas,
+            describe_change(CONTAINER, NODE_IPS, &self.node_ips),
+        ];
+        let patch = Patch::Json(
+            members
+                .into_iter()
+                .chain(self.switch_to.iter().flat_map(planned_switch))
+                .collect(),
+        );
+        vec![patch_line::<Deployment>(
+            Some(self.namespace.as_str()),
+            DEPLOYMENT,
+            &patch,
+        )]
     }
 
     fn assumed(&self) -> Option<CentralSet> {
-        Some(CentralSet { generation: 0, already: false })
+        Some(CentralSet {
+            generation: 0,
+            already: false,
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CentralSet, ActivityError> {
         let permanent = |message| ActivityError::permanent("members-refused", message);
         self.keeps_order().map_err(permanent)?;
-        let deployment: Deployment = cx.world().must_get(Some(self.namespace.as_str()), DEPLOYMENT).await?;
+        let deployment: Deployment = cx
+            .world()
+            .must_get(Some(self.namespace.as_str()), DEPLOYMENT)
+            .await?;
         let told = told(&deployment)?;
         let Some(operations) = self.decide(&deployment, &told).map_err(permanent)? else {
-            return Ok(CentralSet { generation: deployment.generation(), already: true });
+            return Ok(CentralSet {
+                generation: deployment.generation(),
+                already: true,
+            });
         };
         let look = permitted(&cx, &self.namespace, DisruptiveAction::RestartAll).await?;
         self.keeps_members(&look.central).map_err(permanent)?;
-        placement::guard(look.template(), self.switch_to.as_ref(), &look.nodes, &self.node_ips)?;
+        placement::guard(
+            look.template(),
+            self.switch_to.as_ref(),
+            &look.nodes,
+            &self.node_ips,
+        )?;
         self.spares_members(&look.central.pods)?;
         let patch = Patch::Json(Value::Array(operations));
-        let set: Deployment =
-            cx.world().patch(Some(self.namespace.as_str()), DEPLOYMENT, &patch).await.map_err(retry_on_conflict)?;
-        Ok(CentralSet { generation: set.generation(), already: false })
+        let set: Deployment = cx
+            .world()
+            .patch(Some(self.namespace.as_str()), DEPLOYMENT, &patch)
+            .await
+            .map_err(retry_on_conflict)?;
+        Ok(CentralSet {
+            generation: set.generation(),
+            already: false,
+        })
     }
 }
 
@@ -93,11 +136,19 @@ impl ClusterActivity for SetCentralMembers {
 
 impl SetCentralMembers {
     /// The patch operations; `None` if already applied. The error explains a refusal.
-    fn decide(&self, deployment: &Deployment, told: &AddressVariable) -> Result<Option<Vec<Value>>, String> {
+    fn decide(
+        &self,
+        deployment: &Deployment,
+        told: &AddressVariable,
+    ) -> Result<Option<Vec<Value>>, String> {
         let was = count(&self.was);
         let goal = count(&self.node_ips);
         let replicas = deployment.spec.replicas.unwrap_or(1);
-        let switch = self.switch_to.as_ref().map(|label| switch_patch(&deployment.spec.template.spec, label)).unwrap_or_default();
+        let switch = self
+            .switch_to
+            .as_ref()
+            .map(|label| switch_patch(&deployment.spec.template.spec, label))
+            .unwrap_or_default();
         if told.addresses == self.node_ips && replicas == goal && switch.is_empty() {
             return Ok(None);
         }
@@ -106,8 +157,8 @@ impl SetCentralMembers {
         }
         if replicas != was && replicas != goal {
             return Err(format!(
-                "ovn-central has {replicas} replicas; it had {was} when this was planned and should get {goal}: someone else \
-                 changed that; find out who, then plan again"
+                "ovn-central has {replicas} replicas; it had {was} when this was planned and \
+                 should get {goal}: someone else changed that; find out who, then plan again"
             ));
         }
         let mut operations = vec![
@@ -119,24 +170,52 @@ impl SetCentralMembers {
         Ok(Some(operations))
     }
 
-    /// Until the switch, the old template can start a pod on a non-member node. A shrinking ReplicaSet deletes unready pods first, so that must be the only unready one.
+    /// Until the switch, the old template can start a pod on a non-member node. A shrinking
+    /// ReplicaSet deletes unready pods first, so that must be the only unready one.
     fn spares_members(&self, pods: &[CentralPod]) -> Result<(), ActivityError> {
-        let is_member = |pod: &CentralPod| pod.address.is_some_and(|address| self.node_ips.contains(&address));
+        let is_member = |pod: &CentralPod| {
+            pod.address
+                .is_some_and(|address| self.node_ips.contains(&address))
+        };
         let shrinks = self.switch_to.is_some() && self.node_ips.len() < self.was.len();
-        let Some(pod) = pods.iter().find(|pod| shrinks && pod.runs && pod.ready != is_member(pod)) else { return Ok(()) };
-        let state = if pod.ready { "is ready but not a member" } else { "is a member but not ready" };
-        let message = format!("pod {} {state}, so scaling down could delete a member's pod; check it, then retry", pod.name);
+        let Some(pod) = pods
+            .iter()
+            .find(|pod| shrinks && pod.runs && pod.ready != is_member(pod))
+        else {
+            return Ok(());
+        };
+        let state = if pod.ready {
+            "is ready but not a member"
+        } else {
+            "is a member but not ready"
+        };
+        let message = format!(
+            "pod {} {state}, so scaling down could delete a member's pod; check it, then retry",
+            pod.name
+        );
         Err(ActivityError::transient("quorum-guard", message))
     }
 
-    /// The pod with the first address bootstraps a new cluster if it reaches no leader, so new addresses must follow old ones.
+    /// The pod with the first address bootstraps a new cluster if it reaches no leader, so new
+    /// addresses must follow old ones.
     fn keeps_order(&self) -> Result<(), String> {
-        let stay: Vec<_> = self.was.iter().filter(|address| self.node_ips.contains(address)).collect();
-        let begins_so = self.node_ips.iter().zip(&stay).all(|(wished, stays)| wished == *stays);
+        let stay: Vec<_> = self
+            .was
+            .iter()
+            .filter(|address| self.node_ips.contains(address))
+            .collect();
+        let begins_so = self
+            .node_ips
+            .iter()
+            .zip(&stay)
+            .all(|(wished, stays)| wished == *stays);
         if stay.is_empty() || !begins_so {
             let was = list(&self.was);
             let wished = list(&self.node_ips);
-            return Err(format!("{wished} does not start with the members of {was} that stay, in their order; plan again"));
+            return Err(format!(
+                "{wished} does not start with the members of {was} that stay, in their order; \
+                 plan again"
+            ));
         }
         Ok(())
     }
@@ -144,10 +223,13 @@ impl SetCentralMembers {
     /// A pod exits if its address is not in `NODE_IPS`, so every voter must be listed.
     fn keeps_members(&self, central: &Central) -> Result<(), String> {
         for raft in &central.databases {
-            if let Some(lost) = raft.voters().find(|server| !self.node_ips.contains(&server.address)) {
+            if let Some(lost) = raft
+                .voters()
+                .find(|server| !self.node_ips.contains(&server.address))
+            {
                 return Err(format!(
-                    "{} is a member of the {} database and could not restart once it is missing from NODE_IPS {}; remove it \
-                     from the database first",
+                    "{} is a member of the {} database and could not restart once it is missing \
+                     from NODE_IPS {}; remove it from the database first",
                     lost.address,
                     raft.database,
                     list(&self.node_ips)
@@ -167,13 +249,17 @@ mod tests {
     use super::*;
 
     fn ips(text: &str) -> Vec<IpAddr> {
-        text.split(',').map(|last| format!("10.0.0.{last}").parse().unwrap()).collect()
+        text.split(',')
+            .map(|last| format!("10.0.0.{last}").parse().unwrap())
+            .collect()
     }
 
     fn deployment(replicas: i32, node_ips: &str) -> Deployment {
-        let env = json!([{"name": "POD_IP", "valueFrom": {}}, {"name": NODE_IPS, "value": node_ips}]);
+        let env =
+            json!([{"name": "POD_IP", "valueFrom": {}}, {"name": NODE_IPS, "value": node_ips}]);
         let template = json!({"spec": {"containers": [{"name": CONTAINER, "env": env}]}});
-        serde_json::from_value(json!({"spec": {"replicas": replicas, "template": template}})).unwrap()
+        serde_json::from_value(json!({"spec": {"replicas": replicas, "template": template}}))
+            .unwrap()
     }
 
     /// Catches: replicas are not compared; the patch omits the replicas `test`.
@@ -191,7 +277,10 @@ mod tests {
             let decided = decided.map(|operations| operations.unwrap_or_default().len());
             match expect {
                 Ok(operations) => assert_eq!(decided, Ok(operations)),
-                Err(part) => assert!(decided.as_ref().is_err_and(|why| why.contains(part)), "{decided:?}"),
+                Err(part) => assert!(
+                    decided.as_ref().is_err_and(|why| why.contains(part)),
+                    "{decided:?}"
+                ),
             }
         };
         check(3, "1,2,3", Ok(5));
@@ -199,7 +288,11 @@ mod tests {
         // Either half was already applied manually.
         check(2, "1,2,3", Ok(5));
         check(3, "1,3", Ok(5));
-        check(3, "1,2,4", Err("NODE_IPS of ovn-central is 10.0.0.1,10.0.0.2,10.0.0.4; it was"));
+        check(
+            3,
+            "1,2,4",
+            Err("NODE_IPS of ovn-central is 10.0.0.1,10.0.0.2,10.0.0.4; it was"),
+        );
         check(3, "3,2,1", Err("someone else changed it"));
         check(4, "1,2,3", Err("ovn-central has 4 replicas; it had 3"));
     }
@@ -207,8 +300,12 @@ mod tests {
     #[test]
     fn an_address_that_is_new_comes_last() {
         let check = |was: &str, node_ips: &str, expect: bool| {
-            let set =
-                SetCentralMembers { was: ips(was), node_ips: ips(node_ips), namespace: OvnNamespace::default(), switch_to: None };
+            let set = SetCentralMembers {
+                was: ips(was),
+                node_ips: ips(node_ips),
+                namespace: OvnNamespace::default(),
+                switch_to: None,
+            };
             assert_eq!(set.keeps_order().is_ok(), expect, "{was} -> {node_ips}");
         };
         check("1,2,3", "1,2", true);
@@ -223,17 +320,32 @@ mod tests {
 
     #[test]
     fn the_patch_tests_both_values_and_sets_both() {
-        let set =
-            SetCentralMembers { was: ips("1,2"), node_ips: ips("1,2,3"), namespace: OvnNamespace::default(), switch_to: None };
+        let set = SetCentralMembers {
+            was: ips("1,2"),
+            node_ips: ips("1,2,3"),
+            namespace: OvnNamespace::default(),
+            switch_to: None,
+        };
         let deployment = deployment(2, "10.0.0.1,10.0.0.2");
-        let operations = set.decide(&deployment, &told(&deployment).unwrap()).unwrap().unwrap();
+        let operations = set
+            .decide(&deployment, &told(&deployment).unwrap())
+            .unwrap()
+            .unwrap();
         let variable = "/spec/template/spec/containers/0/env/1";
         let expect = json!([
             {"op": "test", "path": "/spec/replicas", "value": 2},
             {"op": "replace", "path": "/spec/replicas", "value": 3},
             {"op": "test", "path": "/spec/template/spec/containers/0/name", "value": "ovn-central"},
-            {"op": "test", "path": variable, "value": {"name": "NODE_IPS", "value": "10.0.0.1,10.0.0.2"}},
-            {"op": "replace", "path": format!("{variable}/value"), "value": "10.0.0.1,10.0.0.2,10.0.0.3"},
+            {
+                "op": "test",
+                "path": variable,
+                "value": {"name": "NODE_IPS", "value": "10.0.0.1,10.0.0.2"},
+            },
+            {
+                "op": "replace",
+                "path": format!("{variable}/value"),
+                "value": "10.0.0.1,10.0.0.2,10.0.0.3",
+            },
         ]);
         assert_eq!(Value::Array(operations), expect);
     }

@@ -40,7 +40,10 @@ impl Activity for RemoveCentralPod {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("DELETE {}/… with its uid", Pod::RESOURCE.path(Some(self.namespace.as_str())))]
+        vec![format!(
+            "DELETE {}/… with its uid",
+            Pod::RESOURCE.path(Some(self.namespace.as_str()))
+        )]
     }
 
     fn assumed(&self) -> Option<PodRemoved> {
@@ -48,15 +51,37 @@ impl Activity for RemoveCentralPod {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PodRemoved, ActivityError> {
-        let query = Query { namespace: Some(self.namespace.to_string()), labels: Some(CENTRAL.to_owned()), ..Query::default() };
+        let query = Query {
+            namespace: Some(self.namespace.to_string()),
+            labels: Some(CENTRAL.to_owned()),
+            ..Query::default()
+        };
         let pods: Vec<Pod> = cx.world().list(&query).await?;
-        let here = |pod: &&Pod| pod.spec.node_name.as_deref() == Some(self.node.as_str()) || host(pod) == Some(self.address);
+        let here = |pod: &&Pod| {
+            pod.spec.node_name.as_deref() == Some(self.node.as_str())
+                || host(pod) == Some(self.address)
+        };
         let mut already = true;
-        for pod in pods.iter().filter(here).filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
+        for pod in pods
+            .iter()
+            .filter(here)
+            .filter(|pod| pod.metadata.deletion_timestamp.is_none())
+        {
             self.is_where_it_should_be(pod)?;
             // Check both databases immediately before deleting.
-            permitted(&cx, &self.namespace, DisruptiveAction::Delete { address: self.address }).await?;
-            match cx.world().delete::<Pod>(Some(self.namespace.as_str()), pod.name(), pod.uid_text()).await {
+            permitted(
+                &cx,
+                &self.namespace,
+                DisruptiveAction::Delete {
+                    address: self.address,
+                },
+            )
+            .await?;
+            match cx
+                .world()
+                .delete::<Pod>(Some(self.namespace.as_str()), pod.name(), pod.uid_text())
+                .await
+            {
                 Ok(()) => already = false,
                 // Gone, or replaced by a pod with the same name.
                 Err(error) if error.is_not_found() || error.is_precondition() => {}
@@ -90,11 +115,16 @@ fn host(pod: &Pod) -> Option<IpAddr> {
 
 impl RemoveCentralPod {
     fn is_where_it_should_be(&self, pod: &Pod) -> Result<(), ActivityError> {
-        let Some(host) = host(pod).filter(|host| *host != self.address) else { return Ok(()) };
+        let Some(host) = host(pod).filter(|host| *host != self.address) else {
+            return Ok(());
+        };
         let name = pod.name();
         let node = &self.node;
         let address = self.address;
-        let message = format!("pod {name} on {node} has the address {host}, not {address}: nothing was deleted; plan again");
+        let message = format!(
+            "pod {name} on {node} has the address {host}, not {address}: nothing was deleted; \
+             plan again"
+        );
         Err(ActivityError::permanent("wrong-host", message))
     }
 }

@@ -44,14 +44,23 @@ impl Activity for AwaitCentralRollout {
     }
 
     fn assumed(&self) -> Option<RolledOut> {
-        Some(RolledOut { evidence: crate::text::requests::ASSUMED.to_owned() })
+        Some(RolledOut {
+            evidence: crate::text::requests::ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<RolledOut, ActivityError> {
         let until = cx.now().plus(LIMIT);
-        let pods = Query { namespace: Some(self.namespace.to_string()), labels: Some(format!("app={DEPLOYMENT}")), fields: None };
+        let pods = Query {
+            namespace: Some(self.namespace.to_string()),
+            labels: Some(format!("app={DEPLOYMENT}")),
+            fields: None,
+        };
         loop {
-            let deployment: Deployment = cx.world().must_get(Some(self.namespace.as_str()), DEPLOYMENT).await?;
+            let deployment: Deployment = cx
+                .world()
+                .must_get(Some(self.namespace.as_str()), DEPLOYMENT)
+                .await?;
             let found = told(&deployment)?.addresses;
             if found != self.node_ips {
                 let message = changed(&found, &self.node_ips, &self.node_ips);
@@ -60,9 +69,13 @@ impl Activity for AwaitCentralRollout {
             let pods: Vec<Pod> = cx.world().list(&pods).await?;
             let why = match self.judge(&deployment, &pods) {
                 Ok(evidence) => return Ok(RolledOut { evidence }),
-                Err(RolloutBlocker { why, given_up: false }) if cx.now() < until => why,
+                Err(RolloutBlocker {
+                    why,
+                    given_up: false,
+                }) if cx.now() < until => why,
                 Err(RolloutBlocker { why, .. }) => {
-                    let message = format!("ovn-central is not rolled out: {why}; check its pods, then retry");
+                    let message =
+                        format!("ovn-central is not rolled out: {why}; check its pods, then retry");
                     return Err(ActivityError::transient("rollout-stuck", message));
                 }
             };
@@ -95,29 +108,59 @@ struct RolloutBlocker {
 impl AwaitCentralRollout {
     fn judge(&self, deployment: &Deployment, pods: &[Pod]) -> Result<String, RolloutBlocker> {
         let progress = of_deployment(deployment);
-        let staying = || pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none() && !pod.has_ended());
+        let staying = || {
+            pods.iter()
+                .filter(|pod| pod.metadata.deletion_timestamp.is_none() && !pod.has_ended())
+        };
         let (why, given_up) = match progress {
             WorkloadProgress::Waiting(why) => (why, false),
             WorkloadProgress::Stuck(why) => (why, true),
             // Verify the controller's counts against the pods themselves.
-            WorkloadProgress::Done => match staying().find(|pod| !self.has_them(pod) || !pod.is_ready()) {
-                Some(pod) => (format!("pod {} was started with other addresses or is not ready", pod.name()), false),
-                None => return Ok(self.evidence(staying())),
-            },
+            WorkloadProgress::Done => {
+                match staying().find(|pod| !self.has_them(pod) || !pod.is_ready()) {
+                    Some(pod) => (
+                        format!(
+                            "pod {} was started with other addresses or is not ready",
+                            pod.name()
+                        ),
+                        false,
+                    ),
+                    None => return Ok(self.evidence(staying())),
+                }
+            }
         };
         let troubles = troubles(pods);
-        Err(RolloutBlocker { why: if troubles.is_empty() { why } else { format!("{why}; {}", troubles.join("; ")) }, given_up })
+        Err(RolloutBlocker {
+            why: if troubles.is_empty() {
+                why
+            } else {
+                format!("{why}; {}", troubles.join("; "))
+            },
+            given_up,
+        })
     }
 
     fn has_them(&self, pod: &Pod) -> bool {
-        AddressVariable::read(&pod.spec, CONTAINER, NODE_IPS).is_ok_and(|told| told.addresses == self.node_ips)
+        AddressVariable::read(&pod.spec, CONTAINER, NODE_IPS)
+            .is_ok_and(|told| told.addresses == self.node_ips)
     }
 
     fn evidence<'a>(&self, pods: impl Iterator<Item = &'a Pod>) -> String {
-        let mut each: Vec<String> =
-            pods.map(|pod| format!("{} on {}", pod.name(), pod.spec.node_name.as_deref().unwrap_or("no node"))).collect();
+        let mut each: Vec<String> = pods
+            .map(|pod| {
+                format!(
+                    "{} on {}",
+                    pod.name(),
+                    pod.spec.node_name.as_deref().unwrap_or("no node")
+                )
+            })
+            .collect();
         each.sort();
-        format!("ready with NODE_IPS {}: {}", list(&self.node_ips), each.join(", "))
+        format!(
+            "ready with NODE_IPS {}: {}",
+            list(&self.node_ips),
+            each.join(", ")
+        )
     }
 }
 
@@ -139,19 +182,42 @@ mod tests {
     /// Catches: the pods' environment is not checked; terminating pods are counted.
     #[test]
     fn a_rollout_is_done_when_the_pods_themselves_show_it() {
-        let wait = AwaitCentralRollout { node_ips: vec!["10.0.0.1".parse().unwrap()], namespace: OvnNamespace::default() };
+        let wait = AwaitCentralRollout {
+            node_ips: vec!["10.0.0.1".parse().unwrap()],
+            namespace: OvnNamespace::default(),
+        };
         let check = |available: i32, pods: &[Pod], expect: Result<&str, &str>| {
-            let status = json!({"observedGeneration": 1, "replicas": 1, "updatedReplicas": 1, "availableReplicas": available});
-            let deployment = json!({"metadata": {"generation": 1}, "spec": {"replicas": 1}, "status": status});
-            let judged = wait.judge(&serde_json::from_value(deployment).unwrap(), pods).map_err(|held| held.why);
+            let status = json!({
+                "observedGeneration": 1,
+                "replicas": 1,
+                "updatedReplicas": 1,
+                "availableReplicas": available,
+            });
+            let deployment =
+                json!({"metadata": {"generation": 1}, "spec": {"replicas": 1}, "status": status});
+            let judged = wait
+                .judge(&serde_json::from_value(deployment).unwrap(), pods)
+                .map_err(|held| held.why);
             assert_eq!(judged, expect.map(str::to_owned).map_err(str::to_owned));
         };
         let nothing = json!({});
         let ending = json!({"metadata": {"deletionTimestamp": "2026-03-01T12:00:00Z"}});
         let good = pod("c-1", "10.0.0.1", &nothing);
-        check(1, std::slice::from_ref(&good), Ok("ready with NODE_IPS 10.0.0.1: c-1 on a"));
-        check(1, &[good.clone(), pod("c-0", "10.0.0.9", &ending)], Ok("ready with NODE_IPS 10.0.0.1: c-1 on a"));
-        check(1, &[pod("c-1", "10.0.0.9", &nothing)], Err("pod c-1 was started with other addresses or is not ready"));
+        check(
+            1,
+            std::slice::from_ref(&good),
+            Ok("ready with NODE_IPS 10.0.0.1: c-1 on a"),
+        );
+        check(
+            1,
+            &[good.clone(), pod("c-0", "10.0.0.9", &ending)],
+            Ok("ready with NODE_IPS 10.0.0.1: c-1 on a"),
+        );
+        check(
+            1,
+            &[pod("c-1", "10.0.0.9", &nothing)],
+            Err("pod c-1 was started with other addresses or is not ready"),
+        );
         let message = "0/3 nodes are available";
         let pending = json!({"spec": {"nodeName": null}, "status": {"phase": "Pending",
             "conditions": [{"type": "PodScheduled", "status": "False", "message": message}]}});

@@ -1,4 +1,5 @@
-//! Restarts DaemonSet pods one at a time, by UID, when the strategy requires it or an unready node stalls the rollout.
+//! Restarts DaemonSet pods one at a time, by UID, when the strategy requires it or an unready node
+//! stalls the rollout.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -31,7 +32,8 @@ pub struct OvsPod {
     pub node: NodeName,
 }
 
-/// Lists a DaemonSet's pods with stale addresses, by node. Skips unready nodes; empty if the DaemonSet can replace them itself.
+/// Lists a DaemonSet's pods with stale addresses, by node. Skips unready nodes; empty if the
+/// DaemonSet can replace them itself.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ListStalePods {
     /// The DaemonSet.
@@ -46,7 +48,10 @@ impl Activity for ListStalePods {
     type Output = Vec<OvsPod>;
 
     fn summary(&self) -> String {
-        format!("list the pods of {} that were started with old addresses", self.client.name)
+        format!(
+            "list the pods of {} that were started with old addresses",
+            self.client.name
+        )
     }
 
     fn assumed(&self) -> Option<Vec<OvsPod>> {
@@ -54,15 +59,29 @@ impl Activity for ListStalePods {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<OvsPod>, ActivityError> {
-        let Some((_, _, pods)) = read(cx.world(), &self.client).await? else { return Ok(Vec::new()) };
+        let Some((_, _, pods)) = read(cx.world(), &self.client).await? else {
+            return Ok(Vec::new());
+        };
         if !pods.unready.is_empty() {
-            cx.progress(format!("{}: pods on nodes that are not ready are left alone{}", self.client.name, pods.left_out()));
+            cx.progress(format!(
+                "{}: pods on nodes that are not ready are left alone{}",
+                self.client.name,
+                pods.left_out()
+            ));
         }
-        let look = ClientObservation { container: &self.client.container, addresses: &self.addresses, pods: &pods };
+        let look = ClientObservation {
+            container: &self.client.container,
+            addresses: &self.addresses,
+            pods: &pods,
+        };
         let stale = pods.within_reach().filter(|pod| look.is_stale(pod));
         let described = |pod: &Pod| {
             let node = NodeName::new(pod.spec.node_name.clone().unwrap_or_default());
-            OvsPod { name: pod.name().to_owned(), uid: pod.uid_text().to_owned(), node }
+            OvsPod {
+                name: pod.name().to_owned(),
+                uid: pod.uid_text().to_owned(),
+                node,
+            }
         };
         Ok(stale.map(described).collect())
     }
@@ -82,7 +101,10 @@ impl ClusterActivity for ListStalePods {
 }
 
 /// The DaemonSet, its template's addresses and its pods; `None` if we need not delete them.
-async fn read(cluster: &Cluster, client: &OvnClient) -> Result<Option<(DaemonSet, Vec<IpAddr>, ClientPods)>, ActivityError> {
+async fn read(
+    cluster: &Cluster,
+    client: &OvnClient,
+) -> Result<Option<(DaemonSet, Vec<IpAddr>, ClientPods)>, ActivityError> {
     if client.kind == ClientKind::Deployment {
         return Ok(None);
     }
@@ -95,12 +117,17 @@ async fn read(cluster: &Cluster, client: &OvnClient) -> Result<Option<(DaemonSet
 
 fn by_hand(found: ClientWorkload, pods: &ClientPods) -> Option<DaemonSet> {
     match found {
-        ClientWorkload::DaemonSet(set) if set.spec.update_strategy.kind == "OnDelete" || !pods.unready.is_empty() => Some(set),
+        ClientWorkload::DaemonSet(set)
+            if set.spec.update_strategy.kind == "OnDelete" || !pods.unready.is_empty() =>
+        {
+            Some(set)
+        }
         ClientWorkload::DaemonSet(_) | ClientWorkload::Deployment(_) => None,
     }
 }
 
-/// Deletes a DaemonSet pod by UID if all others are ready, and waits for a ready replacement. Does nothing if the DaemonSet can replace its pods itself.
+/// Deletes a DaemonSet pod by UID if all others are ready, and waits for a ready replacement. Does
+/// nothing if the DaemonSet can replace its pods itself.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RestartOvsPod {
     /// The DaemonSet.
@@ -119,7 +146,10 @@ impl Activity for RestartOvsPod {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("DELETE /api/v1/namespaces/{}/pods/{} with its uid", self.client.namespace, self.pod.name)]
+        vec![format!(
+            "DELETE /api/v1/namespaces/{}/pods/{} with its uid",
+            self.client.namespace, self.pod.name
+        )]
     }
 
     fn assumed(&self) -> Option<PodRemoved> {
@@ -131,8 +161,14 @@ impl Activity for RestartOvsPod {
         let mut until = cx.now().plus(LIMIT);
         loop {
             let found = read(cx.world(), &self.client).await?;
-            let Some((set, addresses, pods)) = found else { return Ok(PodRemoved { already: true }) };
-            let look = ClientObservation { container: &self.client.container, addresses: &addresses, pods: &pods };
+            let Some((set, addresses, pods)) = found else {
+                return Ok(PodRemoved { already: true });
+            };
+            let look = ClientObservation {
+                container: &self.client.container,
+                addresses: &addresses,
+                pods: &pods,
+            };
             match decide(&self.pod, &look, &set) {
                 RestartAction::Done => return Ok(PodRemoved { already }),
                 RestartAction::Delete => {
@@ -164,21 +200,34 @@ impl ClusterActivity for RestartOvsPod {
 impl RestartOvsPod {
     /// Returns false if the pod was gone or replaced by one with the same name.
     async fn delete(&self, cx: &ActivityContext<Cluster>) -> Result<bool, ActivityError> {
-        match cx.world().delete::<Pod>(Some(self.client.namespace.as_str()), &self.pod.name, &self.pod.uid).await {
+        match cx
+            .world()
+            .delete::<Pod>(
+                Some(self.client.namespace.as_str()),
+                &self.pod.name,
+                &self.pod.uid,
+            )
+            .await
+        {
             Ok(()) => Ok(true),
             Err(error) if error.is_not_found() || error.is_precondition() => Ok(false),
             Err(error) => Err(error.into()),
         }
     }
 
-    async fn wait(&self, cx: &ActivityContext<Cluster>, until: Timestamp, why: String) -> Result<(), ActivityError> {
+    async fn wait(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        until: Timestamp,
+        why: String,
+    ) -> Result<(), ActivityError> {
         if cx.now() >= until {
             let name = &self.client.name;
             let node = &self.pod.node;
             let minutes = LIMIT.as_secs() / 60;
             let message = format!(
-                "the restart of {name} on {node} has been waiting for {minutes} min: {why}; check its pods, \
-                                   then retry"
+                "the restart of {name} on {node} has been waiting for {minutes} min: {why}; check \
+                 its pods, then retry"
             );
             return Err(ActivityError::transient("restart-limit", message));
         }
@@ -197,7 +246,11 @@ enum RestartAction {
 }
 
 fn decide(pod: &OvsPod, look: &ClientObservation<'_>, set: &DaemonSet) -> RestartAction {
-    let ClientPods { pods, ready, unready } = look.pods;
+    let ClientPods {
+        pods,
+        ready,
+        unready,
+    } = look.pods;
     let node = pod.node.as_str();
     let here = |one: &&Pod| one.spec.node_name.as_deref() == Some(node);
     let stays = |one: &&Pod| one.metadata.deletion_timestamp.is_none();
@@ -206,11 +259,17 @@ fn decide(pod: &OvsPod, look: &ClientObservation<'_>, set: &DaemonSet) -> Restar
             return RestartAction::Wait(format!("pod {} on {node} is terminating", pod.name));
         }
         if unready.contains(node) {
-            return RestartAction::Wait(format!("node {node} is not ready: pod {} would not come back", pod.name));
+            return RestartAction::Wait(format!(
+                "node {node} is not ready: pod {} would not come back",
+                pod.name
+            ));
         }
         return match disturbed(pod, look, set) {
             None => RestartAction::Delete,
-            Some(why) => RestartAction::Wait(format!("pod {} on {node} is left alone while {why}", pod.name)),
+            Some(why) => RestartAction::Wait(format!(
+                "pod {} on {node} is left alone while {why}",
+                pod.name
+            )),
         };
     }
     if !ready.contains(node) && !unready.contains(node) {
@@ -219,7 +278,10 @@ fn decide(pod: &OvsPod, look: &ClientObservation<'_>, set: &DaemonSet) -> Restar
     let new = pods.iter().filter(here).find(stays);
     match new {
         Some(new) if new.is_ready() && !look.is_stale(new) => RestartAction::Done,
-        Some(new) if look.is_stale(new) => RestartAction::Wait(format!("pod {} on {node} still has old addresses", new.name())),
+        Some(new) if look.is_stale(new) => RestartAction::Wait(format!(
+            "pod {} on {node} still has old addresses",
+            new.name()
+        )),
         Some(new) => RestartAction::Wait(troubles(std::slice::from_ref(new)).join("; ")),
         None => RestartAction::Wait(format!("{node} has no new pod yet")),
     }
@@ -227,7 +289,11 @@ fn decide(pod: &OvsPod, look: &ClientObservation<'_>, set: &DaemonSet) -> Restar
 
 /// Why no further pod may be deleted now: a node's pod is missing or not ready.
 fn disturbed(pod: &OvsPod, look: &ClientObservation<'_>, set: &DaemonSet) -> Option<String> {
-    let others = || look.pods.within_reach().filter(|one| one.uid_text() != pod.uid);
+    let others = || {
+        look.pods
+            .within_reach()
+            .filter(|one| one.uid_text() != pod.uid)
+    };
     if let Some(ending) = others().find(|one| one.metadata.deletion_timestamp.is_some()) {
         return Some(format!("pod {} is terminating", ending.name()));
     }

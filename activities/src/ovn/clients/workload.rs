@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use windlass_cluster::views::{Conditions as _, DaemonSet, Deployment, LabelSelector, Node, Pod, PodTemplate, Status, View as _};
+use windlass_cluster::views::{
+    Conditions as _, DaemonSet, Deployment, LabelSelector, Node, Pod, PodTemplate, Status,
+    View as _,
+};
 use windlass_cluster::{CallError, Cluster, Patch, Query};
 use windlass_engine::ActivityError;
 
@@ -17,10 +20,19 @@ pub(super) enum ClientWorkload {
 
 impl ClientWorkload {
     pub(super) async fn read(cluster: &Cluster, client: &OvnClient) -> Result<Self, ActivityError> {
-        let OvnClient { kind, name, namespace, .. } = client;
+        let OvnClient {
+            kind,
+            name,
+            namespace,
+            ..
+        } = client;
         Ok(match kind {
-            ClientKind::Deployment => Self::Deployment(cluster.must_get(Some(namespace.as_str()), name).await?),
-            ClientKind::DaemonSet => Self::DaemonSet(cluster.must_get(Some(namespace.as_str()), name).await?),
+            ClientKind::Deployment => {
+                Self::Deployment(cluster.must_get(Some(namespace.as_str()), name).await?)
+            }
+            ClientKind::DaemonSet => {
+                Self::DaemonSet(cluster.must_get(Some(namespace.as_str()), name).await?)
+            }
         })
     }
 
@@ -47,15 +59,28 @@ impl ClientWorkload {
 
     pub(super) async fn patch(&self, cluster: &Cluster, patch: &Patch) -> Result<(), CallError> {
         match self {
-            Self::Deployment(one) => cluster.patch::<Deployment>(Some(self.namespace()), one.name(), patch).await.map(drop),
-            Self::DaemonSet(one) => cluster.patch::<DaemonSet>(Some(self.namespace()), one.name(), patch).await.map(drop),
+            Self::Deployment(one) => cluster
+                .patch::<Deployment>(Some(self.namespace()), one.name(), patch)
+                .await
+                .map(drop),
+            Self::DaemonSet(one) => cluster
+                .patch::<DaemonSet>(Some(self.namespace()), one.name(), patch)
+                .await
+                .map(drop),
         }
     }
 
     pub(super) fn patch_line(client: &OvnClient, patch: &Patch) -> String {
-        let OvnClient { kind, name, namespace, .. } = client;
+        let OvnClient {
+            kind,
+            name,
+            namespace,
+            ..
+        } = client;
         match kind {
-            ClientKind::Deployment => patch_line::<Deployment>(Some(namespace.as_str()), name, patch),
+            ClientKind::Deployment => {
+                patch_line::<Deployment>(Some(namespace.as_str()), name, patch)
+            }
             ClientKind::DaemonSet => patch_line::<DaemonSet>(Some(namespace.as_str()), name, patch),
         }
     }
@@ -63,15 +88,29 @@ impl ClientWorkload {
     /// Its non-terminated pods, and the cluster's nodes.
     pub(super) async fn pods(&self, cluster: &Cluster) -> Result<ClientPods, CallError> {
         let selector = self.selector();
-        let labels: Vec<String> = selector.match_labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        let query = Query { namespace: Some(self.namespace().to_owned()), labels: Some(labels.join(",")), ..Query::default() };
+        let labels: Vec<String> = selector
+            .match_labels
+            .iter()
+            .map(|(key, value)| format!("{key}={value}"))
+            .collect();
+        let query = Query {
+            namespace: Some(self.namespace().to_owned()),
+            labels: Some(labels.join(",")),
+            ..Query::default()
+        };
         let mut pods: Vec<Pod> = cluster.list(&query).await?;
         pods.retain(|pod| selector.selects(pod.metadata.labels.as_ref()) && !pod.has_ended());
         pods.sort_by(|a, b| (&a.spec.node_name, a.name()).cmp(&(&b.spec.node_name, b.name())));
         let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
-        let (ready, unready): (Vec<Node>, Vec<Node>) = nodes.into_iter().partition(|node| node.says("Ready") == Status::True);
+        let (ready, unready): (Vec<Node>, Vec<Node>) = nodes
+            .into_iter()
+            .partition(|node| node.says("Ready") == Status::True);
         let names = |nodes: Vec<Node>| nodes.iter().map(|node| node.name().to_owned()).collect();
-        Ok(ClientPods { pods, ready: names(ready), unready: names(unready) })
+        Ok(ClientPods {
+            pods,
+            ready: names(ready),
+            unready: names(unready),
+        })
     }
 }
 
@@ -87,12 +126,20 @@ pub(super) struct ClientPods {
 impl ClientPods {
     /// The pods on nodes that are ready.
     pub(super) fn within_reach(&self) -> impl Iterator<Item = &Pod> {
-        self.pods.iter().filter(|pod| pod.spec.node_name.as_ref().is_some_and(|node| self.ready.contains(node)))
+        self.pods.iter().filter(|pod| {
+            pod.spec
+                .node_name
+                .as_ref()
+                .is_some_and(|node| self.ready.contains(node))
+        })
     }
 
     /// Whether a pod is on a node that cannot be awaited.
     pub(super) fn is_out_of_reach(&self, pod: &Pod) -> bool {
-        pod.spec.node_name.as_ref().is_some_and(|node| !self.ready.contains(node))
+        pod.spec
+            .node_name
+            .as_ref()
+            .is_some_and(|node| !self.ready.contains(node))
     }
 
     /// A note on the skipped nodes; empty if there are none.
@@ -101,6 +148,9 @@ impl ClientPods {
             return String::new();
         }
         let names: Vec<&str> = self.unready.iter().map(String::as_str).collect();
-        format!("; did not wait for pods on {}, which is not ready", names.join(", "))
+        format!(
+            "; did not wait for pods on {}, which is not ready",
+            names.join(", ")
+        )
     }
 }

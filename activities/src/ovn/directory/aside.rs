@@ -52,17 +52,32 @@ impl Activity for MoveDirectoryAside {
 
     fn requests(&self) -> Vec<String> {
         let directory = self.directory.clone().unwrap_or_default();
-        self.place(&directory).requests(&self.access, &["mv", "-T", "-n", &directory.to_string(), &self.target(&directory)])
+        self.place(&directory).requests(
+            &self.access,
+            &[
+                "mv",
+                "-T",
+                "-n",
+                &directory.to_string(),
+                &self.target(&directory),
+            ],
+        )
     }
 
     fn assumed(&self) -> Option<DirectoryMoved> {
-        Some(DirectoryMoved { to: None, already: false })
+        Some(DirectoryMoved {
+            to: None,
+            already: false,
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<DirectoryMoved, ActivityError> {
-        let directory = DatabaseDirectory::read(cx.world(), &self.namespace, self.directory.as_ref()).await?;
+        let directory =
+            DatabaseDirectory::read(cx.world(), &self.namespace, self.directory.as_ref()).await?;
         self.check_marker()?;
-        self.place(&directory).check(cx.world(), &self.access).await?;
+        self.place(&directory)
+            .check(cx.world(), &self.access)
+            .await?;
         // Check before creating the pod, and again just before the move.
         self.is_free(&cx).await?;
         let host = HostDisk::new(&cx, self.place(&directory), &self.access)?;
@@ -95,7 +110,12 @@ enum MoveDecision {
 
 impl MoveDirectoryAside {
     fn place<'a>(&'a self, directory: &'a DatabaseDirectory) -> DiskLocation<'a> {
-        DiskLocation { node: &self.node, address: self.address, namespace: &self.namespace, directory }
+        DiskLocation {
+            node: &self.node,
+            address: self.address,
+            namespace: &self.namespace,
+            directory,
+        }
     }
 
     /// The new name or path.
@@ -109,16 +129,32 @@ impl MoveDirectoryAside {
         if (1..=80).contains(&self.marker.len()) && self.marker.chars().all(plain) {
             return Ok(());
         }
-        Err(ActivityError::permanent("bad-marker", format!("{:?} can't be part of a name; plan again", self.marker)))
+        Err(ActivityError::permanent(
+            "bad-marker",
+            format!("{:?} can't be part of a name; plan again", self.marker),
+        ))
     }
 
     /// Checks that the host has no vote in either database and no ovn-central pod.
     async fn is_free(&self, cx: &ActivityContext<Cluster>) -> Result<(), ActivityError> {
-        let central = permitted(cx, &self.namespace, DisruptiveAction::MoveDirectory { address: self.address }).await?.central;
-        let here = |pod: &&CentralPod| pod.node.as_ref() == Some(&self.node) || pod.address == Some(self.address);
-        let Some(pod) = central.pods.iter().find(here) else { return Ok(()) };
+        let central = permitted(
+            cx,
+            &self.namespace,
+            DisruptiveAction::MoveDirectory {
+                address: self.address,
+            },
+        )
+        .await?
+        .central;
+        let here = |pod: &&CentralPod| {
+            pod.node.as_ref() == Some(&self.node) || pod.address == Some(self.address)
+        };
+        let Some(pod) = central.pods.iter().find(here) else {
+            return Ok(());
+        };
         let message = format!(
-            "pod {} of ovn-central is on {} and may use its databases; wait until it is gone, then retry",
+            "pod {} of ovn-central is on {} and may use its databases; wait until it is gone, \
+             then retry",
             pod.name, self.node
         );
         Err(ActivityError::transient("central-pod-there", message))
@@ -133,12 +169,17 @@ impl MoveDirectoryAside {
         host.open(self.place(directory)).await?;
         let to = Some(self.target(directory));
         match self.judge(directory.name(), &host.names("").await?) {
-            MoveDecision::Nothing => return Ok(DirectoryMoved { to: None, already: false }),
+            MoveDecision::Nothing => {
+                return Ok(DirectoryMoved {
+                    to: None,
+                    already: false,
+                });
+            }
             MoveDecision::Moved => return Ok(DirectoryMoved { to, already: true }),
             MoveDecision::Both => {
                 let message = format!(
-                    "{directory} and {} both exist on {}: something was created there after the move; find out which \
-                     is which, move one away by hand, then retry",
+                    "{directory} and {} both exist on {}: something was created there after the \
+                     move; find out which is which, move one away by hand, then retry",
                     self.target(directory),
                     self.node
                 );
@@ -150,12 +191,18 @@ impl MoveDirectoryAside {
         self.is_free(cx).await?;
         let from = host.path(directory.name());
         let target = host.path(&self.target(directory.name()));
-        let ended = host.command(&["mv", "-T", "-n", &from, &target], CommandEffect::Write).await?;
+        let ended = host
+            .command(&["mv", "-T", "-n", &from, &target], CommandEffect::Write)
+            .await?;
         // A no-clobber `mv` may report success without moving anything.
         if self.judge(directory.name(), &host.names("").await?) == MoveDecision::Moved {
             return Ok(DirectoryMoved { to, already: false });
         }
-        let message = format!("{from} was not moved: mv ended with {}: {}; fix that, then retry", ended.code, ended.describe());
+        let message = format!(
+            "{from} was not moved: mv ended with {}: {}; fix that, then retry",
+            ended.code,
+            ended.describe()
+        );
         Err(ActivityError::transient("not-moved", message))
     }
 
@@ -170,21 +217,32 @@ impl MoveDirectoryAside {
     }
 
     /// Checks that the databases belong to this host; if not, it is probably the wrong host.
-    async fn is_its_own(&self, host: &HostDisk<'_>, directory: &DatabaseDirectory) -> Result<(), ActivityError> {
+    async fn is_its_own(
+        &self,
+        host: &HostDisk<'_>,
+        directory: &DatabaseDirectory,
+    ) -> Result<(), ActivityError> {
         let names = host.names(directory.name()).await?;
         // A configured directory may be shared with other software, whose files must stay.
-        if let Some(other) = names.iter().find(|name| directory.name() != "ovn" && !name.contains("ovn")) {
+        if let Some(other) = names
+            .iter()
+            .find(|name| directory.name() != "ovn" && !name.contains("ovn"))
+        {
             let message = format!(
-                "{directory} on {} also holds {other}, which is not OVN's, so it was not moved; move ovnnb_db.* and ovnsb_db.* away \
-                 by hand, then `windlass skip` this step",
+                "{directory} on {} also holds {other}, which is not OVN's, so it was not moved; \
+                 move ovnnb_db.* and ovnsb_db.* away by hand, then `windlass skip` this step",
                 self.node
             );
             return Err(ActivityError::transient("shared-directory", message));
         }
         let owners = host.owners(directory.name(), &names).await?;
-        let foreign = owners.iter().find(|owner| address_of(owner).is_some_and(|address| address != self.address));
+        let foreign = owners
+            .iter()
+            .find(|owner| address_of(owner).is_some_and(|address| address != self.address));
         let Some(owner) = foreign else { return Ok(()) };
-        Err(self.place(directory).wrong(&format!("the databases in {directory} there belong to {owner}")))
+        Err(self.place(directory).wrong(&format!(
+            "the databases in {directory} there belong to {owner}"
+        )))
     }
 }
 
@@ -202,7 +260,9 @@ mod tests {
     /// Catches: both directories existing counts as already moved.
     #[test]
     fn existing_directories_determine_the_action() {
-        let access = HostAccess::Ssh { user: "root".to_owned() };
+        let access = HostAccess::Ssh {
+            user: "root".to_owned(),
+        };
         let aside = MoveDirectoryAside {
             node: "a".into(),
             address: "10.0.0.1".parse().unwrap(),
@@ -225,7 +285,9 @@ mod tests {
     #[test]
     fn marker_cannot_escape_the_directory() {
         let check = |marker: &str, expect: bool| {
-            let access = HostAccess::Ssh { user: "root".to_owned() };
+            let access = HostAccess::Ssh {
+                user: "root".to_owned(),
+            };
             let address = "10.0.0.1".parse().unwrap();
             let aside = MoveDirectoryAside {
                 node: "a".into(),
@@ -246,7 +308,13 @@ mod tests {
     #[test]
     fn the_address_of_a_database_is_read() {
         let check = |text: &str, expect: Option<&str>| {
-            assert_eq!(address_of(text).map(|address| address.to_string()).as_deref(), expect, "{text}");
+            assert_eq!(
+                address_of(text)
+                    .map(|address| address.to_string())
+                    .as_deref(),
+                expect,
+                "{text}"
+            );
         };
         check("tcp:[172.18.0.5]:6643", Some("172.18.0.5"));
         check("tcp:127.77.0.1:6643", Some("127.77.0.1"));

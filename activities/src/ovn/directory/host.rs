@@ -27,11 +27,14 @@ impl<'a> HostDisk<'a> {
     ) -> Result<Self, ActivityError> {
         Ok(match access {
             HostAccess::Daemon => {
-                let message = "the database directory can only be reached through a pod or ssh; plan again";
+                let message =
+                    "the database directory can only be reached through a pod or ssh; plan again";
                 return Err(ActivityError::permanent("bad-access", message));
             }
             HostAccess::Pod { image } => Self::Pod(HostPod::new(cx, place, image)),
-            HostAccess::Ssh { user } => Self::Ssh(Ssh::new(cx.world(), place.address, user)?, place.directory),
+            HostAccess::Ssh { user } => {
+                Self::Ssh(Ssh::new(cx.world(), place.address, user)?, place.directory)
+            }
         })
     }
 
@@ -44,7 +47,10 @@ impl<'a> HostDisk<'a> {
     }
 
     /// Cleans up on the cluster, whatever the outcome.
-    pub(super) async fn close<T>(self, outcome: Result<T, ActivityError>) -> Result<T, ActivityError> {
+    pub(super) async fn close<T>(
+        self,
+        outcome: Result<T, ActivityError>,
+    ) -> Result<T, ActivityError> {
         match self {
             Self::Pod(pod) => pod.close(outcome).await,
             Self::Ssh(..) => outcome,
@@ -52,7 +58,11 @@ impl<'a> HostDisk<'a> {
     }
 
     /// Runs a command on the node, without a local shell.
-    pub(super) async fn command(&self, words: &[&str], effect: CommandEffect) -> Result<CommandOutput, ActivityError> {
+    pub(super) async fn command(
+        &self,
+        words: &[&str],
+        effect: CommandEffect,
+    ) -> Result<CommandOutput, ActivityError> {
         match self {
             Self::Pod(pod) => pod.command(words, effect).await,
             Self::Ssh(ssh, _) => ssh.command(words, effect).await,
@@ -65,28 +75,58 @@ impl<'a> HostDisk<'a> {
             Self::Pod(_) => HostPod::MOUNTED,
             Self::Ssh(_, directory) => directory.parent(),
         };
-        if name.is_empty() { parent.to_owned() } else { format!("{parent}/{name}") }
+        if name.is_empty() {
+            parent.to_owned()
+        } else {
+            format!("{parent}/{name}")
+        }
     }
 
     /// Lists a directory under the parent, which may itself be missing.
     pub(super) async fn names(&self, directory: &str) -> Result<Vec<String>, ActivityError> {
         let path = self.path(directory);
-        let listed = self.command(&["ls", "-1A", &path], CommandEffect::Read).await?;
+        let listed = self
+            .command(&["ls", "-1A", &path], CommandEffect::Read)
+            .await?;
         if listed.code == 0 {
-            return Ok(String::from_utf8_lossy(&listed.stdout).lines().map(str::to_owned).collect());
+            return Ok(String::from_utf8_lossy(&listed.stdout)
+                .lines()
+                .map(str::to_owned)
+                .collect());
         }
-        if matches!(self, Self::Ssh(..)) && self.command(&["test", "-e", &path], CommandEffect::Read).await?.code == 1 {
+        if matches!(self, Self::Ssh(..))
+            && self
+                .command(&["test", "-e", &path], CommandEffect::Read)
+                .await?
+                .code
+                == 1
+        {
             return Ok(Vec::new());
         }
-        Err(ActivityError::transient("not-listed", format!("{path} can't be listed: {}", listed.describe())))
+        Err(ActivityError::transient(
+            "not-listed",
+            format!("{path} can't be listed: {}", listed.describe()),
+        ))
     }
 
     /// The Raft addresses recorded in the directory's database files, where available.
-    pub(super) async fn owners(&self, directory: &str, names: &[String]) -> Result<Vec<String>, ActivityError> {
+    pub(super) async fn owners(
+        &self,
+        directory: &str,
+        names: &[String],
+    ) -> Result<Vec<String>, ActivityError> {
         let mut owners = Vec::new();
-        for database in Database::BOTH.into_iter().filter(|database| names.iter().any(|name| name == database.file())) {
+        for database in Database::BOTH
+            .into_iter()
+            .filter(|database| names.iter().any(|name| name == database.file()))
+        {
             let file = self.path(&format!("{directory}/{}", database.file()));
-            let output = self.command(&["ovsdb-tool", "db-local-address", &file], CommandEffect::Read).await?;
+            let output = self
+                .command(
+                    &["ovsdb-tool", "db-local-address", &file],
+                    CommandEffect::Read,
+                )
+                .await?;
             if output.code == 0 {
                 owners.push(String::from_utf8_lossy(&output.stdout).trim().to_owned());
             }

@@ -52,11 +52,15 @@ impl Activity for LookAtDirectory {
     }
 
     fn assumed(&self) -> Option<DirectoryFound> {
-        Some(DirectoryFound { stale: Vec::new(), belongs_to: Vec::new() })
+        Some(DirectoryFound {
+            stale: Vec::new(),
+            belongs_to: Vec::new(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<DirectoryFound, ActivityError> {
-        let directory = DatabaseDirectory::read(cx.world(), &self.namespace, self.directory.as_ref()).await?;
+        let directory =
+            DatabaseDirectory::read(cx.world(), &self.namespace, self.directory.as_ref()).await?;
         let place = self.place(&directory);
         place.check(cx.world(), &self.access).await?;
         let host = HostDisk::new(&cx, place, &self.access)?;
@@ -80,14 +84,30 @@ impl ClusterActivity for LookAtDirectory {
 
 impl LookAtDirectory {
     fn place<'a>(&'a self, directory: &'a DatabaseDirectory) -> DiskLocation<'a> {
-        DiskLocation { node: &self.node, address: self.address, namespace: &self.namespace, directory }
+        DiskLocation {
+            node: &self.node,
+            address: self.address,
+            namespace: &self.namespace,
+            directory,
+        }
     }
 }
 
-async fn found(host: &HostDisk<'_>, place: DiskLocation<'_>) -> Result<DirectoryFound, ActivityError> {
+async fn found(
+    host: &HostDisk<'_>,
+    place: DiskLocation<'_>,
+) -> Result<DirectoryFound, ActivityError> {
     host.open(place).await?;
-    if !host.names("").await?.iter().any(|name| name == place.directory.name()) {
-        return Ok(DirectoryFound { stale: Vec::new(), belongs_to: Vec::new() });
+    if !host
+        .names("")
+        .await?
+        .iter()
+        .any(|name| name == place.directory.name())
+    {
+        return Ok(DirectoryFound {
+            stale: Vec::new(),
+            belongs_to: Vec::new(),
+        });
     }
     let mut stale = host.names(place.directory.name()).await?;
     stale.retain(|name| is_stale(name));

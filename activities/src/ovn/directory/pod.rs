@@ -15,7 +15,8 @@ use windlass_engine::{ActivityContext, ActivityError};
 use super::location::DiskLocation;
 use crate::ovn::rollout::troubles;
 
-/// The image is usually present, but may need a slow pull. Shorter than the attempt timeout and pod eviction from a dead node, so this timeout fires first and gives the reason.
+/// The image is usually present, but may need a slow pull. Shorter than the attempt timeout and pod
+/// eviction from a dead node, so this timeout fires first and gives the reason.
 const START_LIMIT: Duration = Duration::from_secs(4 * 60);
 /// A pod without a grace period disappears immediately if its node is up.
 const END_LIMIT: Duration = Duration::from_secs(60);
@@ -47,57 +48,104 @@ impl<'a> HostPod<'a> {
     /// Where the pod mounts the parent of the databases' directory.
     pub(super) const MOUNTED: &'static str = "/host/origin";
 
-    pub(super) fn new(cx: &'a ActivityContext<Cluster>, place: DiskLocation<'a>, image: &'a str) -> Self {
+    pub(super) fn new(
+        cx: &'a ActivityContext<Cluster>,
+        place: DiskLocation<'a>,
+        image: &'a str,
+    ) -> Self {
         let attempt = cx.attempt();
         // Stable across a step's attempts, so each finds the previous one's pod.
         let seed = format!("{}/{}/{}", attempt.run, attempt.command.0, place.node);
-        let name = format!("windlass-host-{}", &hex(&digest(&SHA256, seed.as_bytes()))[..16]);
-        Self { cx, place, image, name }
+        let name = format!(
+            "windlass-host-{}",
+            &hex(&digest(&SHA256, seed.as_bytes()))[..16]
+        );
+        Self {
+            cx,
+            place,
+            image,
+            name,
+        }
     }
 
     /// Recreates the pod and waits until it runs on the right host.
     pub(super) async fn open(&self) -> Result<(), ActivityError> {
         if let Some(left) = self.find().await? {
-            self.cx.progress(format!("deleting pod {} of an earlier attempt", self.name));
+            self.cx
+                .progress(format!("deleting pod {} of an earlier attempt", self.name));
             self.delete(&left).await?;
             self.await_gone().await?;
         }
-        self.cx.world().create::<Pod>(Some(self.place.namespace.as_str()), &self.manifest()).await?;
+        self.cx
+            .world()
+            .create::<Pod>(Some(self.place.namespace.as_str()), &self.manifest())
+            .await?;
         let pod = self.await_running().await?;
         let host = pod.status.host_ip.as_deref().unwrap_or("no address");
         if host.parse::<IpAddr>().ok() != Some(self.place.address) {
-            return Err(self.place.wrong(&format!("a pod on it reports that its host is {host}")));
+            return Err(self
+                .place
+                .wrong(&format!("a pod on it reports that its host is {host}")));
         }
         Ok(())
     }
 
-    /// Deletes the pod. A failure fails the step; the next attempt finds both the pod and the completed work.
-    pub(super) async fn close<T>(&self, outcome: Result<T, ActivityError>) -> Result<T, ActivityError> {
-        let Err(left) = self.sweep().await else { return outcome };
+    /// Deletes the pod. A failure fails the step; the next attempt finds both the pod and the
+    /// completed work.
+    pub(super) async fn close<T>(
+        &self,
+        outcome: Result<T, ActivityError>,
+    ) -> Result<T, ActivityError> {
+        let Err(left) = self.sweep().await else {
+            return outcome;
+        };
         match outcome {
             Ok(_) => Err(left),
-            Err(error) => Err(ActivityError { message: format!("{error}; and {left}"), ..error }),
+            Err(error) => Err(ActivityError {
+                message: format!("{error}; and {left}"),
+                ..error
+            }),
         }
     }
 
-    pub(super) async fn command(&self, words: &[&str], effect: CommandEffect) -> Result<CommandOutput, ActivityError> {
+    pub(super) async fn command(
+        &self,
+        words: &[&str],
+        effect: CommandEffect,
+    ) -> Result<CommandOutput, ActivityError> {
         let namespace = self.place.namespace.as_str();
         let container = CONTAINER;
         let limit = COMMAND_LIMIT;
         let max_bytes = MAX_BYTES;
-        let exec = Exec { namespace, pod: &self.name, container, words, effect, limit, max_bytes };
+        let exec = Exec {
+            namespace,
+            pod: &self.name,
+            container,
+            words,
+            effect,
+            limit,
+            max_bytes,
+        };
         Ok(self.cx.world().exec(&exec).await?)
     }
 
     /// The pod of that name, which must be this step's.
     async fn find(&self) -> Result<Option<Pod>, ActivityError> {
         let namespace = self.place.namespace;
-        let found: Option<Pod> = self.cx.world().get(Some(self.place.namespace.as_str()), &self.name).await?;
+        let found: Option<Pod> = self
+            .cx
+            .world()
+            .get(Some(self.place.namespace.as_str()), &self.name)
+            .await?;
         let (run, step) = self.owner();
         match found {
-            Some(pod) if pod.annotation(RUN) != Some(run.as_str()) || pod.annotation(STEP) != Some(step.as_str()) => {
+            Some(pod)
+                if pod.annotation(RUN) != Some(run.as_str())
+                    || pod.annotation(STEP) != Some(step.as_str()) =>
+            {
                 let message = format!(
-                    "pod {} in {namespace} was not created by this step; find out whose it is, delete it, then retry",
+                    "pod {} in {namespace} was not created by this step; find out whose it is, \
+                     delete it, then retry",
                     self.name
                 );
                 Err(ActivityError::permanent("foreign-pod", message))
@@ -119,7 +167,10 @@ impl<'a> HostPod<'a> {
                 Ok(()) => return Ok(()),
                 Err(_) if tried < DELETIONS => tried += 1,
                 Err(error) => {
-                    let message = format!("pod {} in {namespace} could not be deleted: {error}; a retry deletes it", self.name);
+                    let message = format!(
+                        "pod {} in {namespace} could not be deleted: {error}; a retry deletes it",
+                        self.name
+                    );
                     return Err(ActivityError { message, ..error });
                 }
             }
@@ -131,7 +182,16 @@ impl<'a> HostPod<'a> {
         if pod.metadata.deletion_timestamp.is_some() {
             return Ok(());
         }
-        match self.cx.world().delete::<Pod>(Some(self.place.namespace.as_str()), pod.name(), pod.uid_text()).await {
+        match self
+            .cx
+            .world()
+            .delete::<Pod>(
+                Some(self.place.namespace.as_str()),
+                pod.name(),
+                pod.uid_text(),
+            )
+            .await
+        {
             Err(error) if error.is_not_found() || error.is_precondition() => Ok(()),
             outcome => outcome,
         }
@@ -142,7 +202,10 @@ impl<'a> HostPod<'a> {
         let until = self.cx.now().plus(END_LIMIT);
         while self.find().await?.is_some() {
             if self.cx.now() >= until {
-                let message = format!("pod {} in {namespace} is not gone yet; is {} up?", self.name, self.place.node);
+                let message = format!(
+                    "pod {} in {namespace} is not gone yet; is {} up?",
+                    self.name, self.place.node
+                );
                 return Err(ActivityError::transient("host-pod-left", message));
             }
             self.cx.sleep(POLL_INTERVAL).await;
@@ -155,19 +218,29 @@ impl<'a> HostPod<'a> {
         loop {
             let found = self.find().await?;
             let pod = found.ok_or_else(|| {
-                ActivityError::transient("host-pod-gone", format!("pod {} was deleted by someone else; retry", self.name))
+                ActivityError::transient(
+                    "host-pod-gone",
+                    format!("pod {} was deleted by someone else; retry", self.name),
+                )
             })?;
             if pod.runs() {
                 return Ok(pod);
             }
-            let why = [&pod.status.message, &pod.status.reason].into_iter().flatten().next().cloned();
+            let why = [&pod.status.message, &pod.status.reason]
+                .into_iter()
+                .flatten()
+                .next()
+                .cloned();
             let why = why.unwrap_or_else(|| troubles(std::slice::from_ref(&pod)).join("; "));
             if pod.has_ended() || self.cx.now() >= until {
-                let message =
-                    format!("the helper pod for the disk of {} does not start: {why}; fix that, then retry", self.place.node);
+                let message = format!(
+                    "the helper pod for the disk of {} does not start: {why}; fix that, then retry",
+                    self.place.node
+                );
                 return Err(ActivityError::transient("host-pod-stuck", message));
             }
-            self.cx.progress(format!("waiting for a pod on {}: {why}", self.place.node));
+            self.cx
+                .progress(format!("waiting for a pod on {}: {why}", self.place.node));
             self.cx.sleep(POLL_INTERVAL).await;
         }
     }
@@ -177,29 +250,50 @@ impl<'a> HostPod<'a> {
         (attempt.run.to_string(), attempt.command.0.to_string())
     }
 
-    /// The minimum needed to move another user's directory under SELinux: root, one capability and no pod network. No grace period, so deletion is immediate.
+    /// The minimum needed to move another user's directory under SELinux: root, one capability and
+    /// no pod network. No grace period, so deletion is immediate.
     fn manifest(&self) -> Value {
         let (run, step) = self.owner();
         json!({
-            "apiVersion": "v1", "kind": "Pod",
+            "apiVersion": "v1",
+            "kind": "Pod",
             "metadata": {
-                "name": self.name, "namespace": self.place.namespace, "labels": {OURS.0: OURS.1},
+                "name": self.name,
+                "namespace": self.place.namespace,
+                "labels": {OURS.0: OURS.1},
                 "annotations": {RUN: run, STEP: step},
             },
             "spec": {
-                "nodeName": self.place.node, "hostNetwork": true, "tolerations": [{"operator": "Exists"}],
-                "restartPolicy": "Never", "activeDeadlineSeconds": LIFE_SECONDS, "terminationGracePeriodSeconds": 0,
-                "automountServiceAccountToken": false, "enableServiceLinks": false,
+                "nodeName": self.place.node,
+                "hostNetwork": true,
+                "tolerations": [{"operator": "Exists"}],
+                "restartPolicy": "Never",
+                "activeDeadlineSeconds": LIFE_SECONDS,
+                "terminationGracePeriodSeconds": 0,
+                "automountServiceAccountToken": false,
+                "enableServiceLinks": false,
                 "containers": [{
-                    "name": CONTAINER, "image": self.image, "imagePullPolicy": "IfNotPresent",
+                    "name": CONTAINER,
+                    "image": self.image,
+                    "imagePullPolicy": "IfNotPresent",
                     "command": ["sleep", LIFE_SECONDS.to_string()],
                     "volumeMounts": [{"name": "origin", "mountPath": Self::MOUNTED}],
                     "securityContext": {
-                        "runAsUser": 0, "runAsNonRoot": false, "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
-                        "capabilities": {"drop": ["ALL"], "add": ["DAC_OVERRIDE"]}, "seLinuxOptions": {"type": "spc_t"},
+                        "runAsUser": 0,
+                        "runAsNonRoot": false,
+                        "allowPrivilegeEscalation": false,
+                        "readOnlyRootFilesystem": true,
+                        "capabilities": {"drop": ["ALL"], "add": ["DAC_OVERRIDE"]},
+                        "seLinuxOptions": {"type": "spc_t"},
                     },
                 }],
-                "volumes": [{"name": "origin", "hostPath": {"path": self.place.directory.parent(), "type": "DirectoryOrCreate"}}],
+                "volumes": [{
+                    "name": "origin",
+                    "hostPath": {
+                        "path": self.place.directory.parent(),
+                        "type": "DirectoryOrCreate",
+                    },
+                }],
             },
         })
     }

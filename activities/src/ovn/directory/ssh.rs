@@ -11,16 +11,24 @@ use super::location::DiskLocation;
 
 /// Verifies the host's own addresses: a route or hosts entry may lead elsewhere.
 pub(super) async fn check(ssh: &Ssh<'_>, place: DiskLocation<'_>) -> Result<(), ActivityError> {
-    let mut output = ssh.command(&["hostname", "-I"], CommandEffect::Read).await?;
+    let mut output = ssh
+        .command(&["hostname", "-I"], CommandEffect::Read)
+        .await?;
     if output.code != 0 {
-        output = ssh.command(&["ip", "-o", "addr"], CommandEffect::Read).await?;
+        output = ssh
+            .command(&["ip", "-o", "addr"], CommandEffect::Read)
+            .await?;
     }
     let own = addresses(&String::from_utf8_lossy(&output.stdout));
     if own.contains(&place.address) {
         return Ok(());
     }
     let own: Vec<String> = own.iter().map(ToString::to_string).collect();
-    let own = if own.is_empty() { tail(&output.describe()).to_owned() } else { own.join(", ") };
+    let own = if own.is_empty() {
+        tail(&output.describe()).to_owned()
+    } else {
+        own.join(", ")
+    };
     Err(place.wrong(&format!("over ssh it reports these addresses: {own}")))
 }
 

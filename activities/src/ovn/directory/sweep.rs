@@ -42,11 +42,16 @@ impl Activity for SweepHostPods {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("DELETE {}/windlass-host-… with its uid, if one is left", Pod::RESOURCE.path(Some(self.namespace.as_str())))]
+        vec![format!(
+            "DELETE {}/windlass-host-… with its uid, if one is left",
+            Pod::RESOURCE.path(Some(self.namespace.as_str()))
+        )]
     }
 
     fn assumed(&self) -> Option<HostPodsSwept> {
-        Some(HostPodsSwept { deleted: Vec::new() })
+        Some(HostPodsSwept {
+            deleted: Vec::new(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<HostPodsSwept, ActivityError> {
@@ -62,8 +67,15 @@ impl Activity for SweepHostPods {
         loop {
             let mut pods: Vec<Pod> = cx.world().list(&query).await?;
             pods.retain(|pod| pod.annotation(RUN) == Some(run.as_str()));
-            for pod in pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
-                match cx.world().delete::<Pod>(Some(self.namespace.as_str()), pod.name(), pod.uid_text()).await {
+            for pod in pods
+                .iter()
+                .filter(|pod| pod.metadata.deletion_timestamp.is_none())
+            {
+                match cx
+                    .world()
+                    .delete::<Pod>(Some(self.namespace.as_str()), pod.name(), pod.uid_text())
+                    .await
+                {
                     Ok(()) => deleted.push(pod.name().to_owned()),
                     Err(error) if error.is_not_found() || error.is_precondition() => {}
                     Err(error) => return Err(error.into()),
@@ -92,13 +104,23 @@ impl ClusterActivity for SweepHostPods {
     }
 }
 
-fn still_there(cx: &ActivityContext<Cluster>, pods: &[Pod], until: Timestamp) -> Result<(), ActivityError> {
-    let Some(pod) = pods.first() else { return Ok(()) };
+fn still_there(
+    cx: &ActivityContext<Cluster>,
+    pods: &[Pod],
+    until: Timestamp,
+) -> Result<(), ActivityError> {
+    let Some(pod) = pods.first() else {
+        return Ok(());
+    };
     let node = pod.spec.node_name.as_deref().unwrap_or("no node");
     if cx.now() < until {
         cx.progress(format!("pod {} on {node} is terminating", pod.name()));
         return Ok(());
     }
-    let message = format!("pod {} in {} is not gone yet; is {node} up?", pod.name(), pod.namespace_name());
+    let message = format!(
+        "pod {} in {} is not gone yet; is {node} up?",
+        pod.name(),
+        pod.namespace_name()
+    );
     Err(ActivityError::transient("host-pod-left", message))
 }

@@ -15,9 +15,13 @@ const STATES: [MemberFixture; 8] = [
     MemberFixture::Leaving,
 ];
 
-/// For every action on every cluster of up to five members, an allowed action leaves a live quorum. Counts are derived independently from the states. Each cluster is checked again without its problems, so the count alone must suffice.
+/// For every action on every cluster of up to five members, an allowed action leaves a live quorum.
+/// Counts are derived independently from the states. Each cluster is checked again without its
+/// problems, so the count alone must suffice.
 ///
-/// Catches: a lagging member is counted; the removed member counts as staying; the only member is removed; a single restart is not counted; restarting a pair is not declared an outage; a member's pod is deleted.
+/// Catches: a lagging member is counted; the removed member counts as staying; the only member is
+/// removed; a single restart is not counted; restarting a pair is not declared an outage; a
+/// member's pod is deleted.
 #[test]
 fn every_allowed_action_leaves_a_live_quorum() {
     let mut allowed = 0;
@@ -25,7 +29,13 @@ fn every_allowed_action_leaves_a_live_quorum() {
         for states in cases(members) {
             let raft = raft(&states);
             allowed += every_act(&states, &raft);
-            every_act(&states, &Raft { troubles: Vec::new(), ..raft });
+            every_act(
+                &states,
+                &Raft {
+                    troubles: Vec::new(),
+                    ..raft
+                },
+            );
         }
     }
     assert!(allowed > 100, "only {allowed} acts were allowed at all");
@@ -35,8 +45,19 @@ fn every_allowed_action_leaves_a_live_quorum() {
 fn cases(members: usize) -> Vec<Vec<MemberFixture>> {
     let mut cases = vec![Vec::new()];
     for member in 1..=members {
-        let states = if member == 5 { &STATES[..3] } else { &STATES[..] };
-        cases = cases.iter().flat_map(|case| states.iter().map(move |is| [case.as_slice(), &[*is]].concat())).collect();
+        let states = if member == 5 {
+            &STATES[..3]
+        } else {
+            &STATES[..]
+        };
+        cases = cases
+            .iter()
+            .flat_map(|case| {
+                states
+                    .iter()
+                    .map(move |is| [case.as_slice(), &[*is]].concat())
+            })
+            .collect();
     }
     cases
 }
@@ -44,10 +65,15 @@ fn cases(members: usize) -> Vec<Vec<MemberFixture>> {
 fn every_act(states: &[MemberFixture], raft: &Raft) -> u32 {
     let members = states.len();
     let leader = states.iter().position(|is| *is == MemberFixture::Leading);
-    let alive = |at: usize| leader.is_some() && (leader == Some(at) || states[at] == MemberFixture::Following);
+    let alive = |at: usize| {
+        leader.is_some() && (leader == Some(at) || states[at] == MemberFixture::Following)
+    };
     // A lagging member still supports its leader, but is not counted on afterwards.
-    let following =
-        (0..members).filter(|at| alive(*at) || (leader.is_some() && matches!(states[*at], MemberFixture::Lagging(_)))).count();
+    let following = (0..members)
+        .filter(|at| {
+            alive(*at) || (leader.is_some() && matches!(states[*at], MemberFixture::Lagging(_)))
+        })
+        .count();
     let without = |gone: usize| (0..members).filter(|at| *at != gone && alive(*at)).count();
     let all = (0..members).all(alive);
     let mut allowed = 0;
@@ -65,53 +91,123 @@ fn every_act(states: &[MemberFixture], raft: &Raft) -> u32 {
             members > 1 && following > members / 2 && without(gone) > (members - 1) / 2,
             false,
         );
-        let restart = if members > 2 { without(gone) > members / 2 } else { all };
-        check(DisruptiveAction::RestartOne { address: at }, restart, members <= 2);
+        let restart = if members > 2 {
+            without(gone) > members / 2
+        } else {
+            all
+        };
+        check(
+            DisruptiveAction::RestartOne { address: at },
+            restart,
+            members <= 2,
+        );
         check(DisruptiveAction::Delete { address: at }, false, false);
-        check(DisruptiveAction::MoveDirectory { address: at }, false, false);
+        check(
+            DisruptiveAction::MoveDirectory { address: at },
+            false,
+            false,
+        );
     }
     check(DisruptiveAction::RestartAll, all, members <= 2);
     allowed
 }
 
-/// Catches: every problem forbids every action; the old quorum is required of the remaining members.
+/// Catches: every problem forbids every action; the old quorum is required of the remaining
+/// members.
 #[test]
 fn necessary_actions_are_allowed() {
     use MemberFixture::{Cut, Following as F, Foreign, Leading as L, Seeking, Silent};
     let check = |states: &[MemberFixture], act: DisruptiveAction| {
-        assert_eq!(allow(&raft(states), act).err(), None, "{act} for {states:?}")
+        assert_eq!(
+            allow(&raft(states), act).err(),
+            None,
+            "{act} for {states:?}"
+        )
     };
     for member in 1..=3 {
-        check(&[L, F, F], DisruptiveAction::Kick { address: address(member) });
-        check(&[L, F, F], DisruptiveAction::RestartOne { address: address(member) });
+        check(
+            &[L, F, F],
+            DisruptiveAction::Kick {
+                address: address(member),
+            },
+        );
+        check(
+            &[L, F, F],
+            DisruptiveAction::RestartOne {
+                address: address(member),
+            },
+        );
     }
     for gone in [Silent, Cut, Seeking, Foreign] {
-        check(&[L, F, gone], DisruptiveAction::Kick { address: address(3) });
-        check(&[L, F, F, gone], DisruptiveAction::Kick { address: address(4) });
+        check(
+            &[L, F, gone],
+            DisruptiveAction::Kick {
+                address: address(3),
+            },
+        );
+        check(
+            &[L, F, F, gone],
+            DisruptiveAction::Kick {
+                address: address(4),
+            },
+        );
     }
-    check(&[L, F, F, F], DisruptiveAction::Kick { address: address(1) });
+    check(
+        &[L, F, F, F],
+        DisruptiveAction::Kick {
+            address: address(1),
+        },
+    );
     check(&[L, F, F], DisruptiveAction::RestartAll);
     check(&[L, F], DisruptiveAction::RestartAll);
-    check(&[L, F], DisruptiveAction::Kick { address: address(2) });
+    check(
+        &[L, F],
+        DisruptiveAction::Kick {
+            address: address(2),
+        },
+    );
     // A removed server's pod keeps running without serving; that does not affect the members.
     let mut answers = answers(&[L, F]);
-    answers.push(StatusResponse { said: PodReport::NotServed, pod: "rest".to_owned(), address: Some(address(9)), runs: true });
+    answers.push(StatusResponse {
+        said: PodReport::NotServed,
+        pod: "rest".to_owned(),
+        address: Some(address(9)),
+        runs: true,
+    });
     let raft_of_two = Raft::of(Database::Northbound, &answers);
     for act in [
         DisruptiveAction::RestartAll,
-        DisruptiveAction::RestartOne { address: address(2) },
-        DisruptiveAction::Delete { address: address(9) },
+        DisruptiveAction::RestartOne {
+            address: address(2),
+        },
+        DisruptiveAction::Delete {
+            address: address(9),
+        },
     ] {
         assert_eq!(allow(&raft_of_two, act).err(), None, "{act}");
     }
-    check(&[L, F, F], DisruptiveAction::Delete { address: address(9) });
-    check(&[L, F, F], DisruptiveAction::MoveDirectory { address: address(9) });
+    check(
+        &[L, F, F],
+        DisruptiveAction::Delete {
+            address: address(9),
+        },
+    );
+    check(
+        &[L, F, F],
+        DisruptiveAction::MoveDirectory {
+            address: address(9),
+        },
+    );
 }
 
 /// Catches: no leader is required; no cluster ID is required.
 #[test]
 fn unknown_state_is_refused() {
-    let whole = raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]);
+    let whole = raft(&[
+        MemberFixture::Leading,
+        MemberFixture::Following,
+        MemberFixture::Following,
+    ]);
     let member = address(3);
     let other = address(9);
     for act in [
@@ -121,49 +217,83 @@ fn unknown_state_is_refused() {
         DisruptiveAction::Delete { address: other },
     ] {
         assert_eq!(allow(&whole, act).err(), None, "{act}");
-        assert!(allow(&Raft { leader: None, ..whole.clone() }, act).is_err(), "{act} without a leader");
-        assert!(allow(&Raft { cluster: None, ..whole.clone() }, act).is_err(), "{act} without a cluster");
+        assert!(
+            allow(
+                &Raft {
+                    leader: None,
+                    ..whole.clone()
+                },
+                act
+            )
+            .is_err(),
+            "{act} without a leader"
+        );
+        assert!(
+            allow(
+                &Raft {
+                    cluster: None,
+                    ..whole.clone()
+                },
+                act
+            )
+            .is_err(),
+            "{act} without a cluster"
+        );
     }
 }
 
 #[test]
 fn refusal_lists_every_blocker() {
     use MemberFixture::{Following as F, Lagging, Leading as L, Silent};
-    let refusal = |states: &[MemberFixture], act: DisruptiveAction| allow(&raft(states), act).unwrap_err().to_string();
-    let check = |states: &[MemberFixture], act: DisruptiveAction, expect: &str| assert_eq!(refusal(states, act), expect);
+    let refusal = |states: &[MemberFixture], act: DisruptiveAction| {
+        allow(&raft(states), act).unwrap_err().to_string()
+    };
+    let check = |states: &[MemberFixture], act: DisruptiveAction, expect: &str| {
+        assert_eq!(refusal(states, act), expect)
+    };
     let begin = "it is not safe to";
     let id = "cluster af0d3812-a907-40a2-b06c-26573f91e464, term 5";
     check(
         &[L, Silent, F],
-        DisruptiveAction::Kick { address: address(3) },
+        DisruptiveAction::Kick {
+            address: address(3),
+        },
         &format!(
-            "{begin} remove 172.18.0.5 (northbound database): 172.18.0.4 (2222) does not answer: pod ovn-central-2: no answer \
-             within 10 s; 1 of 2 members would be alive and caught up afterwards, but 2 are needed; seen: {id}: 172.18.0.3 \
-             (1111) leads, 172.18.0.4 (2222) does not answer, 172.18.0.5 (3333) follows"
+            "{begin} remove 172.18.0.5 (northbound database): 172.18.0.4 (2222) does not answer: \
+             pod ovn-central-2: no answer within 10 s; 1 of 2 members would be alive and caught \
+             up afterwards, but 2 are needed; seen: {id}: 172.18.0.3 (1111) leads, 172.18.0.4 \
+             (2222) does not answer, 172.18.0.5 (3333) follows"
         ),
     );
     check(
         &[L],
-        DisruptiveAction::Kick { address: address(1) },
+        DisruptiveAction::Kick {
+            address: address(1),
+        },
         &format!(
-            "{begin} remove 172.18.0.3 (northbound database): it is the only member: it would leave its own cluster; seen: {id}: 172.18.0.3 (1111) leads"
+            "{begin} remove 172.18.0.3 (northbound database): it is the only member: it would \
+             leave its own cluster; seen: {id}: 172.18.0.3 (1111) leads"
         ),
     );
     check(
         &[L, Lagging(5000)],
         DisruptiveAction::RestartAll,
         &format!(
-            "{begin} restart the members one after the other (northbound database): 172.18.0.4 (2222) is 5000 entries behind the \
-             leader; every member must be alive and caught up, and 172.18.0.4 (2222) is not; seen: {id}: \
-             172.18.0.3 (1111) leads, 172.18.0.4 (2222) follows, 5000 entries behind"
+            "{begin} restart the members one after the other (northbound database): 172.18.0.4 \
+             (2222) is 5000 entries behind the leader; every member must be alive and caught up, \
+             and 172.18.0.4 (2222) is not; seen: {id}: 172.18.0.3 (1111) leads, 172.18.0.4 \
+             (2222) follows, 5000 entries behind"
         ),
     );
     check(
         &[L, F, F],
-        DisruptiveAction::Delete { address: address(2) },
+        DisruptiveAction::Delete {
+            address: address(2),
+        },
         &format!(
-            "{begin} delete the pod at 172.18.0.4 (northbound database): 172.18.0.4 (2222) is a member: it must be removed \
-             first; seen: {id}: 172.18.0.3 (1111) leads, 172.18.0.4 (2222) follows, 172.18.0.5 (3333) follows"
+            "{begin} delete the pod at 172.18.0.4 (northbound database): 172.18.0.4 (2222) is a \
+             member: it must be removed first; seen: {id}: 172.18.0.3 (1111) leads, 172.18.0.4 \
+             (2222) follows, 172.18.0.5 (3333) follows"
         ),
     );
 }
@@ -172,20 +302,36 @@ fn refusal_lists_every_blocker() {
 #[test]
 fn nothing_else_is_done_while_members_change() {
     let check = |change: &dyn Fn(&mut [StatusResponse])| {
-        let mut answers = answers(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]);
+        let mut answers = answers(&[
+            MemberFixture::Leading,
+            MemberFixture::Following,
+            MemberFixture::Following,
+        ]);
         change(&mut answers);
         let raft = Raft::of(Database::Northbound, &answers);
         for act in [
-            DisruptiveAction::Kick { address: address(3) },
-            DisruptiveAction::RestartOne { address: address(3) },
+            DisruptiveAction::Kick {
+                address: address(3),
+            },
+            DisruptiveAction::RestartOne {
+                address: address(3),
+            },
             DisruptiveAction::RestartAll,
         ] {
             assert!(allow(&raft, act).is_err(), "{act}: {:?}", raft.troubles);
         }
     };
-    check(&|answers| edit(answers, 1, |status| status.servers[2].phase = Some(ChangePhase::Removing)));
+    check(&|answers| {
+        edit(answers, 1, |status| {
+            status.servers[2].phase = Some(ChangePhase::Removing)
+        })
+    });
     check(&|answers| edit(answers, 1, |status| status.not_committed = 1));
-    check(&|answers| edit(answers, 1, |status| status.election_timer_next = Some(std::time::Duration::from_secs(9))));
+    check(&|answers| {
+        edit(answers, 1, |status| {
+            status.election_timer_next = Some(std::time::Duration::from_secs(9))
+        })
+    });
     check(&|answers| {
         let change = super::super::PendingMemberChange {
             server: "abcd".to_owned(),
@@ -194,5 +340,9 @@ fn nothing_else_is_done_while_members_change() {
         };
         edit(answers, 1, |status| status.changes.push(change));
     });
-    check(&|answers| edit(answers, 3, |status| status.membership = super::super::Membership::Leaving));
+    check(&|answers| {
+        edit(answers, 3, |status| {
+            status.membership = super::super::Membership::Leaving
+        })
+    });
 }

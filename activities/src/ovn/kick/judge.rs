@@ -20,13 +20,18 @@ pub(super) enum KickOutcome {
 
 /// Whether a server matches the pinned one, by ID prefix.
 pub(super) fn is_pinned(kick: &KickServer, server: &RaftMember) -> bool {
-    let pinned = kick.id.map_or_else(|| kick.short.clone(), |id| id.to_string());
-    server.address == kick.address && (pinned.starts_with(&server.short) || server.short.starts_with(&pinned))
+    let pinned = kick
+        .id
+        .map_or_else(|| kick.short.clone(), |id| id.to_string());
+    server.address == kick.address
+        && (pinned.starts_with(&server.short) || server.short.starts_with(&pinned))
 }
 
 /// Evaluates one observation.
 ///
-/// A server is removed, irreversibly, once a majority-backed leader with nothing left to commit no longer lists it. It counts as still a member only if every possible recipient also responds, because a hung one may yet forward the request.
+/// A server is removed, irreversibly, once a majority-backed leader with nothing left to commit no
+/// longer lists it. It counts as still a member only if every possible recipient also responds,
+/// because a hung one may yet forward the request.
 pub(super) fn judge(kick: &KickServer, raft: &Raft) -> KickOutcome {
     let seen = raft.describe();
     if raft.leader.is_none() {
@@ -40,28 +45,45 @@ pub(super) fn judge(kick: &KickServer, raft: &Raft) -> KickOutcome {
     if let Some(trouble) = under_way {
         return KickOutcome::NotYet(trouble.to_string());
     }
-    let Some(target) = raft.voters().find(|server| is_pinned(kick, server)) else { return gone(kick, raft, &seen) };
+    let Some(target) = raft.voters().find(|server| is_pinned(kick, server)) else {
+        return gone(kick, raft, &seen);
+    };
     if target.standing == RaftMemberState::Leaving {
         return KickOutcome::NotYet(format!("{} is leaving on its own", target.label()));
     }
-    let unheard = raft.voters().find(|server| server.address != kick.address && !server.is_live());
+    let unheard = raft
+        .voters()
+        .find(|server| server.address != kick.address && !server.is_live());
     match unheard {
-        Some(unheard) => {
-            KickOutcome::NotYet(format!("{} may have received the request, and {}", unheard.label(), unheard.standing))
-        }
-        None => KickOutcome::Still(format!("{} is a member, and no change is in progress; seen: {seen}", target.label())),
+        Some(unheard) => KickOutcome::NotYet(format!(
+            "{} may have received the request, and {}",
+            unheard.label(),
+            unheard.standing
+        )),
+        None => KickOutcome::Still(format!(
+            "{} is a member, and no change is in progress; seen: {seen}",
+            target.label()
+        )),
     }
 }
 
 fn gone(kick: &KickServer, raft: &Raft, seen: &str) -> KickOutcome {
-    let at = raft.servers.iter().find(|server| server.address == kick.address);
+    let at = raft
+        .servers
+        .iter()
+        .find(|server| server.address == kick.address);
     let itself = match at {
-        Some(server) if server.votes => format!(", and another server has joined from its address, {}", server.short),
+        Some(server) if server.votes => format!(
+            ", and another server has joined from its address, {}",
+            server.short
+        ),
         Some(server) => format!(", and it {}", server.standing),
         None => String::new(),
     };
     let name = format!("{} ({})", kick.address, kick.short);
-    KickOutcome::Gone(format!("{name} is no longer a member{itself}; seen: {seen}"))
+    KickOutcome::Gone(format!(
+        "{name} is no longer a member{itself}; seen: {seen}"
+    ))
 }
 
 /// Consecutive samples needed to confirm membership: a forwarded request may be in flight.
@@ -85,12 +107,25 @@ pub(super) struct KickTracker {
 
 impl KickTracker {
     pub(super) fn begun(now: Timestamp) -> Self {
-        Self { begun: now, still: 0, term: 0, timer: Duration::ZERO, last: String::new() }
+        Self {
+            begun: now,
+            still: 0,
+            term: 0,
+            timer: Duration::ZERO,
+            last: String::new(),
+        }
     }
 
     /// Records an observation; returns the outcome once settled.
-    pub(super) fn take(&mut self, kick: &KickServer, raft: &Raft, now: Timestamp) -> Option<KickOutcome> {
-        self.timer = self.timer.max(Duration::from_millis(raft.election_timer_ms));
+    pub(super) fn take(
+        &mut self,
+        kick: &KickServer,
+        raft: &Raft,
+        now: Timestamp,
+    ) -> Option<KickOutcome> {
+        self.timer = self
+            .timer
+            .max(Duration::from_millis(raft.election_timer_ms));
         if self.term != raft.term {
             // An election invalidates earlier samples.
             (self.term, self.still) = (raft.term, 0);
@@ -120,7 +155,10 @@ impl KickTracker {
         };
         let limit = WAIT_LIMIT + self.timer * TIMERS;
         if now.since(self.begun) >= limit {
-            return Some(KickOutcome::NotYet(format!("not settled after {} s: {text}", limit.as_secs())));
+            return Some(KickOutcome::NotYet(format!(
+                "not settled after {} s: {text}",
+                limit.as_secs()
+            )));
         }
         self.last = text;
         None

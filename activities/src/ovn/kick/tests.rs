@@ -1,6 +1,8 @@
 use windlass_engine::{FailureKind, Timestamp};
 
-use super::super::fixtures::{CLUSTER, MemberFixture, OTHER, address, answers, edit, id, pod, raft, raft_address, short};
+use super::super::fixtures::{
+    CLUSTER, MemberFixture, OTHER, address, answers, edit, id, pod, raft, raft_address, short,
+};
 use super::super::raft::{PodReport, StatusResponse};
 use super::super::status::{ChangePhase, PendingMemberChange};
 use super::*;
@@ -18,7 +20,11 @@ fn kick(member: u8, of: u8) -> KickServer {
     }
 }
 
-const WHOLE: [MemberFixture; 3] = [MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following];
+const WHOLE: [MemberFixture; 3] = [
+    MemberFixture::Leading,
+    MemberFixture::Following,
+    MemberFixture::Following,
+];
 
 /// The responses after a member is removed and no longer serves the database.
 fn after(member: u8) -> Vec<StatusResponse> {
@@ -26,7 +32,9 @@ fn after(member: u8) -> Vec<StatusResponse> {
     for other in (1..=3).filter(|other| *other != member) {
         edit(&mut answers, other, |status| {
             status.servers.retain(|server| server.id != short(member));
-            status.connections.retain(|link| link.server != short(member));
+            status
+                .connections
+                .retain(|link| link.server != short(member));
         });
     }
     answers[usize::from(member) - 1].said = PodReport::NotServed;
@@ -37,24 +45,54 @@ fn look(answers: &[StatusResponse]) -> Raft {
     Raft::of_cluster(Database::Northbound, Some(CLUSTER), answers)
 }
 
-/// Catches: the request is sent in the target's own pod; the ID prefix is used instead of the full ID.
+/// Catches: the request is sent in the target's own pod; the ID prefix is used instead of the full
+/// ID.
 #[test]
 fn kick_goes_to_the_leader_unless_it_is_the_target() {
     let check = |kick: &KickServer, states: &[MemberFixture], teller: u8, server: &str| {
-        let expect = KickDecision::Kick(KickRequest { pod: pod(teller), server: server.to_owned() });
+        let expect = KickDecision::Kick(KickRequest {
+            pod: pod(teller),
+            server: server.to_owned(),
+        });
         assert_eq!(kick.decide(&raft(states)), Ok(expect), "{states:?}");
     };
     check(&kick(3, 3), &WHOLE, 1, &id(3).to_string());
     check(&kick(1, 3), &WHOLE, 2, &id(1).to_string());
-    check(&kick(3, 3), &[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent], 1, &id(3).to_string());
+    check(
+        &kick(3, 3),
+        &[
+            MemberFixture::Leading,
+            MemberFixture::Following,
+            MemberFixture::Silent,
+        ],
+        1,
+        &id(3).to_string(),
+    );
     // Without a reported ID, the exact Raft address also identifies the server.
-    let nameless = KickServer { id: None, ..kick(3, 3) };
-    check(&nameless, &[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent], 1, &raft_address(3));
+    let nameless = KickServer {
+        id: None,
+        ..kick(3, 3)
+    };
+    check(
+        &nameless,
+        &[
+            MemberFixture::Leading,
+            MemberFixture::Following,
+            MemberFixture::Silent,
+        ],
+        1,
+        &raft_address(3),
+    );
     check(&nameless, &WHOLE, 1, &id(3).to_string());
     // The caught-up follower forwards it.
     let mut answers = answers(&WHOLE);
-    edit(&mut answers, 1, |status| status.servers[1].indexes = Some((10_000, 9_990)));
-    let expect = KickDecision::Kick(KickRequest { pod: pod(3), server: id(1).to_string() });
+    edit(&mut answers, 1, |status| {
+        status.servers[1].indexes = Some((10_000, 9_990))
+    });
+    let expect = KickDecision::Kick(KickRequest {
+        pod: pod(3),
+        server: id(1).to_string(),
+    });
     assert_eq!(kick(1, 3).decide(&look(&answers)), Ok(expect));
 }
 
@@ -68,7 +106,11 @@ fn pinned_id_members_and_cluster_must_still_match() {
     };
     let whole = raft(&WHOLE);
     let permanent = FailureKind::Permanent;
-    let other_id = KickServer { id: Some(id(9)), short: short(9), ..kick(3, 3) };
+    let other_id = KickServer {
+        id: Some(id(9)),
+        short: short(9),
+        ..kick(3, 3)
+    };
     check(
         &other_id,
         &whole,
@@ -79,14 +121,20 @@ fn pinned_id_members_and_cluster_must_still_match() {
     // A different server with the same four-digit prefix.
     let alike = Uuid::from_u128(id(3).as_u128() + 1);
     check(
-        &KickServer { id: Some(alike), ..kick(3, 3) },
+        &KickServer {
+            id: Some(alike),
+            ..kick(3, 3)
+        },
         &whole,
         permanent,
         "members-changed",
         "33330000-0000-0000-0000-000000000001",
     );
     check(
-        &KickServer { voters: vec![address(2), address(3)], ..kick(3, 3) },
+        &KickServer {
+            voters: vec![address(2), address(3)],
+            ..kick(3, 3)
+        },
         &whole,
         permanent,
         "members-changed",
@@ -99,26 +147,46 @@ fn pinned_id_members_and_cluster_must_still_match() {
         "members-changed",
         "its members should be",
     );
-    let foreign =
-        Raft::of_cluster(Database::Northbound, Some(CLUSTER), &answers(&[MemberFixture::Foreign, MemberFixture::Foreign]));
-    check(&kick(2, 2), &foreign, permanent, "other-cluster", &OTHER.to_string());
+    let foreign = Raft::of_cluster(
+        Database::Northbound,
+        Some(CLUSTER),
+        &answers(&[MemberFixture::Foreign, MemberFixture::Foreign]),
+    );
+    check(
+        &kick(2, 2),
+        &foreign,
+        permanent,
+        "other-cluster",
+        &OTHER.to_string(),
+    );
     let transient = FailureKind::Transient;
     check(
         &kick(3, 3),
-        &raft(&[MemberFixture::Leading, MemberFixture::Silent, MemberFixture::Following]),
+        &raft(&[
+            MemberFixture::Leading,
+            MemberFixture::Silent,
+            MemberFixture::Following,
+        ]),
         transient,
         "quorum-guard",
         "1 of 2 members would be alive",
     );
     check(
         &kick(2, 3),
-        &raft(&[MemberFixture::Seeking, MemberFixture::Following, MemberFixture::Following]),
+        &raft(&[
+            MemberFixture::Seeking,
+            MemberFixture::Following,
+            MemberFixture::Following,
+        ]),
         transient,
         "quorum-guard",
         "no server leads",
     );
     check(
-        &KickServer { voters: vec![address(1)], ..kick(1, 1) },
+        &KickServer {
+            voters: vec![address(1)],
+            ..kick(1, 1)
+        },
         &raft(&[MemberFixture::Leading]),
         transient,
         "quorum-guard",
@@ -128,23 +196,35 @@ fn pinned_id_members_and_cluster_must_still_match() {
 
 #[test]
 fn a_server_that_left_by_itself_is_out() {
-    let Ok(KickDecision::Gone(evidence)) = kick(3, 3).decide(&look(&after(3))) else { panic!("an order") };
+    let Ok(KickDecision::Gone(evidence)) = kick(3, 3).decide(&look(&after(3))) else {
+        panic!("an order")
+    };
     assert_eq!(
         evidence,
-        "it was removed before anything was sent: 172.18.0.5 (3333) is no longer a member; seen: cluster \
-         af0d3812-a907-40a2-b06c-26573f91e464, term 5: 172.18.0.3 (1111) leads, 172.18.0.4 (2222) follows"
+        "it was removed before anything was sent: 172.18.0.5 (3333) is no longer a member; seen: \
+         cluster af0d3812-a907-40a2-b06c-26573f91e464, term 5: 172.18.0.3 (1111) leads, \
+         172.18.0.4 (2222) follows"
     );
     // An external removal is in progress.
     let mut answers = after(3);
     edit(&mut answers, 1, |status| status.changes.push(removing(3)));
-    assert_eq!(kick(3, 3).decide(&look(&answers)).unwrap_err().code, "kick-unsettled");
+    assert_eq!(
+        kick(3, 3).decide(&look(&answers)).unwrap_err().code,
+        "kick-unsettled"
+    );
 }
 
 fn removing(member: u8) -> PendingMemberChange {
-    PendingMemberChange { server: short(member), address: raft_address(member), phase: ChangePhase::Removing }
+    PendingMemberChange {
+        server: short(member),
+        address: raft_address(member),
+        phase: ChangePhase::Removing,
+    }
 }
 
-/// Catches: an uncommitted removal counts as done; one follower's list is ignored; a member counts as still present while a possible recipient is unresponsive; a new server at the address is mistaken for the old one.
+/// Catches: an uncommitted removal counts as done; one follower's list is ignored; a member counts
+/// as still present while a possible recipient is unresponsive; a new server at the address is
+/// mistaken for the old one.
 #[test]
 fn kick_outcome_considers_every_server() {
     let check = |raft: &Raft, expect: &str| {
@@ -153,60 +233,107 @@ fn kick_outcome_considers_every_server() {
             KickOutcome::Still(text) => ("still", text),
             KickOutcome::NotYet(text) => ("not yet", text),
         };
-        assert!(format!("{sort}: {text}").starts_with(expect), "{sort}: {text}");
+        assert!(
+            format!("{sort}: {text}").starts_with(expect),
+            "{sort}: {text}"
+        );
     };
     let with = |mut answers: Vec<StatusResponse>, change: &dyn Fn(&mut Vec<StatusResponse>)| {
         change(&mut answers);
         look(&answers)
     };
-    check(&look(&after(3)), "gone: 172.18.0.5 (3333) is no longer a member; seen: ");
     check(
-        &with(after(3), &|all| edit(all, 1, |s| s.changes.push(removing(3)))),
+        &look(&after(3)),
+        "gone: 172.18.0.5 (3333) is no longer a member; seen: ",
+    );
+    check(
+        &with(after(3), &|all| {
+            edit(all, 1, |s| s.changes.push(removing(3)))
+        }),
         "not yet: 3333 at tcp:[172.18.0.5]:6643 is being removed",
     );
-    check(&with(after(3), &|all| edit(all, 1, |s| s.not_committed = 1)), "not yet: the leader has 1 entries");
+    check(
+        &with(after(3), &|all| edit(all, 1, |s| s.not_committed = 1)),
+        "not yet: the leader has 1 entries",
+    );
     let late = |all: &mut Vec<StatusResponse>| {
         let listed = answers(&WHOLE).remove(0);
-        let PodReport::Status(listed, _) = listed.said else { panic!("it says nothing") };
-        edit(all, 2, |status| status.servers.push(listed.servers[2].clone()));
+        let PodReport::Status(listed, _) = listed.said else {
+            panic!("it says nothing")
+        };
+        edit(all, 2, |status| {
+            status.servers.push(listed.servers[2].clone())
+        });
     };
     check(&with(after(3), &late), "not yet: 172.18.0.3 lists 1111");
     check(
-        &raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]),
+        &raft(&[
+            MemberFixture::Leading,
+            MemberFixture::Following,
+            MemberFixture::Following,
+        ]),
         "still: 172.18.0.5 (3333) is a member, and no change is in progress",
     );
-    check(&raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent]), "still: ");
     check(
-        &raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Leaving]),
+        &raft(&[
+            MemberFixture::Leading,
+            MemberFixture::Following,
+            MemberFixture::Silent,
+        ]),
+        "still: ",
+    );
+    check(
+        &raft(&[
+            MemberFixture::Leading,
+            MemberFixture::Following,
+            MemberFixture::Leaving,
+        ]),
         "not yet: 172.18.0.5 (3333) is asking to leave",
     );
-    check(&raft(&[MemberFixture::Following, MemberFixture::Following, MemberFixture::Following]), "not yet: no server leads");
+    check(
+        &raft(&[
+            MemberFixture::Following,
+            MemberFixture::Following,
+            MemberFixture::Following,
+        ]),
+        "not yet: no server leads",
+    );
     // A hung server may still have the request queued.
     check(
-        &raft(&[MemberFixture::Leading, MemberFixture::Silent, MemberFixture::Following]),
-        "not yet: 172.18.0.4 (2222) may have received the request, and does \
-                                                             not answer",
+        &raft(&[
+            MemberFixture::Leading,
+            MemberFixture::Silent,
+            MemberFixture::Following,
+        ]),
+        "not yet: 172.18.0.4 (2222) may have received the request, and does not answer",
     );
     // It rejoined under a new ID, as the start script does if left alone.
     let mut answers = answers(&WHOLE);
     for member in 1..=3 {
-        edit(&mut answers, member, |status| status.servers[2].id = short(7));
+        edit(&mut answers, member, |status| {
+            status.servers[2].id = short(7)
+        });
     }
     edit(&mut answers, 3, |status| status.server = id(7));
     check(
         &look(&answers),
-        "gone: 172.18.0.5 (3333) is no longer a member, and another server has joined from its address, \
-                            7777",
+        "gone: 172.18.0.5 (3333) is no longer a member, and another server has joined from its \
+         address, 7777",
     );
 }
 
-/// Catches: one sample suffices to conclude nothing happened; samples from before an election are counted.
+/// Catches: one sample suffices to conclude nothing happened; samples from before an election are
+/// counted.
 #[test]
 fn still_a_member_needs_several_samples_in_one_term() {
     let kick = kick(3, 3);
     let still = raft(&WHOLE);
     let out = look(&after(3));
-    let unclear = raft(&[MemberFixture::Leading, MemberFixture::Silent, MemberFixture::Following]);
+    let unclear = raft(&[
+        MemberFixture::Leading,
+        MemberFixture::Silent,
+        MemberFixture::Following,
+    ]);
     let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
     let mut settling = KickTracker::begun(at(0));
     assert_eq!(settling.take(&kick, &still, at(0)), None);
@@ -216,12 +343,23 @@ fn still_a_member_needs_several_samples_in_one_term() {
     elected.term += 1;
     assert_eq!(settling.take(&kick, &elected, at(10)), None);
     assert_eq!(settling.take(&kick, &elected, at(15)), None);
-    assert!(matches!(settling.take(&kick, &elected, at(20)), Some(KickOutcome::Still(_))));
+    assert!(matches!(
+        settling.take(&kick, &elected, at(20)),
+        Some(KickOutcome::Still(_))
+    ));
     let mut settling = KickTracker::begun(at(0));
     assert_eq!(settling.take(&kick, &unclear, at(79)), None);
-    let Some(KickOutcome::NotYet(text)) = settling.take(&kick, &unclear, at(80)) else { panic!("it waits on") };
-    assert!(text.starts_with("not settled after 80 s: 172.18.0.4 (2222) may have received the request"), "{text}");
-    assert!(matches!(KickTracker::begun(at(0)).take(&kick, &out, at(0)), Some(KickOutcome::Gone(_))));
+    let Some(KickOutcome::NotYet(text)) = settling.take(&kick, &unclear, at(80)) else {
+        panic!("it waits on")
+    };
+    assert!(
+        text.starts_with("not settled after 80 s: 172.18.0.4 (2222) may have received the request"),
+        "{text}"
+    );
+    assert!(matches!(
+        KickTracker::begun(at(0)).take(&kick, &out, at(0)),
+        Some(KickOutcome::Gone(_))
+    ));
     let mut settling = KickTracker::begun(at(0));
     assert_eq!(settling.miss("unreachable".to_owned(), at(59)), None);
     assert!(settling.miss("unreachable".to_owned(), at(60)).is_some());

@@ -30,23 +30,40 @@ impl<'a> RaftViews<'a> {
         let database = raft.database;
         let cluster = raft.cluster;
         if cluster.is_none() {
-            let ids: BTreeSet<_> = self.foreign.iter().filter_map(|view| view.status.cluster).collect();
+            let ids: BTreeSet<_> = self
+                .foreign
+                .iter()
+                .filter_map(|view| view.status.cluster)
+                .collect();
             let text = match ids.len() {
                 0 => format!("no server of the {database} database reports a cluster ID"),
-                _ => format!("the servers of the {database} database report different cluster IDs, none of them in the majority"),
+                _ => format!(
+                    "the servers of the {database} database report different cluster IDs, none of \
+                     them in the majority"
+                ),
             };
             raft.trouble(RaftProblemKind::Foreign, [], text);
         }
         for view in &self.foreign {
-            let id = view.status.cluster.map(|id| id.to_string()).unwrap_or_default();
-            let text = format!("pod {} at {} belongs to another cluster, {id}: it created its own", view.pod, view.address);
+            let id = view
+                .status
+                .cluster
+                .map(|id| id.to_string())
+                .unwrap_or_default();
+            let text = format!(
+                "pod {} at {} belongs to another cluster, {id}: it created its own",
+                view.pod, view.address
+            );
             raft.trouble(RaftProblemKind::Foreign, [view.address], text);
         }
     }
 
     fn leaders(&self, leader: Option<RaftView<'a>>, raft: &mut Raft) {
         let mut claims = false;
-        for view in self.claimants().filter(|view| leader.is_none_or(|leader| leader.status.server != view.status.server)) {
+        for view in self
+            .claimants()
+            .filter(|view| leader.is_none_or(|leader| leader.status.server != view.status.server))
+        {
             claims = true;
             let of = view.status.servers.len();
             let followed = self.followers(view);
@@ -58,15 +75,29 @@ impl<'a> RaftViews<'a> {
         }
         match leader {
             None if !claims => {
-                let terms: Vec<String> =
-                    self.own.iter().map(|view| format!("{} in term {}", view.address, view.status.term)).collect();
-                let terms = if terms.is_empty() { String::new() } else { format!(" ({})", terms.join(", ")) };
+                let terms: Vec<String> = self
+                    .own
+                    .iter()
+                    .map(|view| format!("{} in term {}", view.address, view.status.term))
+                    .collect();
+                let terms = if terms.is_empty() {
+                    String::new()
+                } else {
+                    format!(" ({})", terms.join(", "))
+                };
                 raft.amiss([], format!("there is no leader{terms}"));
             }
             None => {}
             Some(leader) => {
-                for view in self.own.iter().filter(|view| view.status.term > leader.status.term) {
-                    let text = format!("{} is in term {}, the leader in {}", view.address, view.status.term, leader.status.term);
+                for view in self
+                    .own
+                    .iter()
+                    .filter(|view| view.status.term > leader.status.term)
+                {
+                    let text = format!(
+                        "{} is in term {}, the leader in {}",
+                        view.address, view.status.term, leader.status.term
+                    );
                     raft.amiss([view.address], text);
                 }
             }
@@ -78,11 +109,28 @@ impl<'a> RaftViews<'a> {
         let strangers: Vec<(IpAddr, String, RaftProblemKind)> = raft
             .servers
             .iter()
-            .filter(|server| !server.votes && !self.foreign.iter().any(|view| Some(view.status.server) == server.id))
+            .filter(|server| {
+                !server.votes
+                    && !self
+                        .foreign
+                        .iter()
+                        .any(|view| Some(view.status.server) == server.id)
+            })
             .map(|server| {
-                let moves = matches!(server.standing, RaftMemberState::Joining | RaftMemberState::Leaving);
-                let kind = if moves { RaftProblemKind::Changing } else { RaftProblemKind::Amiss };
-                (server.address, format!("{} is not a member and {}", server.label(), server.standing), kind)
+                let moves = matches!(
+                    server.standing,
+                    RaftMemberState::Joining | RaftMemberState::Leaving
+                );
+                let kind = if moves {
+                    RaftProblemKind::Changing
+                } else {
+                    RaftProblemKind::Amiss
+                };
+                (
+                    server.address,
+                    format!("{} is not a member and {}", server.label(), server.standing),
+                    kind,
+                )
             })
             .collect();
         for (address, text, kind) in strangers {
@@ -90,7 +138,12 @@ impl<'a> RaftViews<'a> {
         }
         for (answer, why) in &self.mute {
             // Members were already reported, and a stopped pod cannot be a server.
-            if answer.runs && !raft.servers.iter().any(|server| server.votes && Some(server.address) == answer.address) {
+            if answer.runs
+                && !raft
+                    .servers
+                    .iter()
+                    .any(|server| server.votes && Some(server.address) == answer.address)
+            {
                 raft.amiss(answer.address, format!("pod {}: {why}", answer.pod));
             }
         }
@@ -99,22 +152,55 @@ impl<'a> RaftViews<'a> {
     /// Checks that all member lists match.
     fn lists(&self, leader: Option<RaftView<'a>>, raft: &mut Raft) {
         let bound = || self.own.iter().filter(|view| view.is_bound());
-        let Some(by) = leader.as_ref().or_else(|| bound().next()) else { return };
+        let Some(by) = leader.as_ref().or_else(|| bound().next()) else {
+            return;
+        };
         for view in bound().filter(|view| list(view) != list(by)) {
-            let names =
-                |list: BTreeSet<(&str, &str)>| list.iter().map(|(id, at)| format!("{id} at {at}")).collect::<Vec<_>>().join(", ");
-            let text = format!("{} lists {}; {} lists {}", by.address, names(list(by)), view.address, names(list(view)));
-            raft.trouble(RaftProblemKind::Disagree, leader.map(|_| view.address), text);
+            let names = |list: BTreeSet<(&str, &str)>| {
+                list.iter()
+                    .map(|(id, at)| format!("{id} at {at}"))
+                    .collect::<Vec<_>>()
+                    .join(", ")
+            };
+            let text = format!(
+                "{} lists {}; {} lists {}",
+                by.address,
+                names(list(by)),
+                view.address,
+                names(list(view))
+            );
+            raft.trouble(
+                RaftProblemKind::Disagree,
+                leader.map(|_| view.address),
+                text,
+            );
         }
     }
 
     /// Checks that every pair of live members is connected.
     fn links(&self, raft: &mut Raft) {
-        let live: Vec<RaftMember> = raft.voters().filter(|server| server.is_live()).cloned().collect();
+        let live: Vec<RaftMember> = raft
+            .voters()
+            .filter(|server| server.is_live())
+            .cloned()
+            .collect();
         for from in &live {
-            let Some(view) = self.own.iter().find(|view| Some(view.status.server) == from.id) else { continue };
-            for to in live.iter().filter(|to| to.raft_address != from.raft_address) {
-                let up = view.status.connections.iter().any(|link| link.up && is_prefix(&link.server, &to.short));
+            let Some(view) = self
+                .own
+                .iter()
+                .find(|view| Some(view.status.server) == from.id)
+            else {
+                continue;
+            };
+            for to in live
+                .iter()
+                .filter(|to| to.raft_address != from.raft_address)
+            {
+                let up = view
+                    .status
+                    .connections
+                    .iter()
+                    .any(|link| link.up && is_prefix(&link.server, &to.short));
                 if !up {
                     let text = format!("{} has no connection to {}", from.label(), to.label());
                     raft.amiss([from.address, to.address], text);
@@ -128,7 +214,11 @@ impl<'a> RaftViews<'a> {
             if view.storage.trim() != STORED {
                 raft.amiss(
                     [view.address],
-                    format!("the storage of {} reports problems: {:?}", view.address, view.storage.trim()),
+                    format!(
+                        "the storage of {} reports problems: {:?}",
+                        view.address,
+                        view.storage.trim()
+                    ),
                 );
             }
             if let Some(node) = view.node.filter(|node| *node != view.address) {
@@ -141,7 +231,13 @@ impl<'a> RaftViews<'a> {
             // Followers learn of commits one heartbeat late; any more means stuck.
             let stuck = view.status.not_committed.max(view.status.not_applied);
             if view.status.role != Role::Leader && stuck > MAX_BEHIND {
-                raft.amiss([view.address], format!("{} has {stuck} entries that are not in its database yet", view.address));
+                raft.amiss(
+                    [view.address],
+                    format!(
+                        "{} has {stuck} entries that are not in its database yet",
+                        view.address
+                    ),
+                );
             }
         }
     }
@@ -153,7 +249,11 @@ fn is_prefix(a: &str, b: &str) -> bool {
 }
 
 fn list<'a>(view: &RaftView<'a>) -> BTreeSet<(&'a str, &'a str)> {
-    view.status.servers.iter().map(|server| (server.id.as_str(), server.address.as_str())).collect()
+    view.status
+        .servers
+        .iter()
+        .map(|server| (server.id.as_str(), server.address.as_str()))
+        .collect()
 }
 
 fn changes(own: &[RaftView<'_>], raft: &mut Raft) {
@@ -164,13 +264,27 @@ fn changes(own: &[RaftView<'_>], raft: &mut Raft) {
         ChangePhase::Removing => "is being removed",
     };
     for view in own {
-        let listed = view.status.servers.iter().filter_map(|server| Some((&server.id, &server.address, server.phase?)));
-        for (id, address, phase) in view.status.changes.iter().map(|c| (&c.server, &c.address, c.phase)).chain(listed) {
+        let listed = view
+            .status
+            .servers
+            .iter()
+            .filter_map(|server| Some((&server.id, &server.address, server.phase?)));
+        for (id, address, phase) in view
+            .status
+            .changes
+            .iter()
+            .map(|c| (&c.server, &c.address, c.phase))
+            .chain(listed)
+        {
             let text = format!("{id} at {address} {} (says {})", said(phase), view.address);
             raft.trouble(RaftProblemKind::Changing, address_of(address), text);
         }
         if let Some(next) = view.status.election_timer_next {
-            let text = format!("the election timer is being changed to {} ms (says {})", next.as_millis(), view.address);
+            let text = format!(
+                "the election timer is being changed to {} ms (says {})",
+                next.as_millis(),
+                view.address
+            );
             raft.trouble(RaftProblemKind::Changing, [], text);
         }
     }
@@ -182,17 +296,27 @@ fn voters(raft: &mut Raft) {
         match server.standing {
             RaftMemberState::Leader | RaftMemberState::Follower => {}
             RaftMemberState::Leaving | RaftMemberState::Joining => {
-                raft.trouble(RaftProblemKind::Changing, [server.address], format!("{} {}", server.label(), server.standing));
+                raft.trouble(
+                    RaftProblemKind::Changing,
+                    [server.address],
+                    format!("{} {}", server.label(), server.standing),
+                );
             }
             RaftMemberState::Candidate
             | RaftMemberState::Left
             | RaftMemberState::Down { .. }
             | RaftMemberState::Silent { .. } => {
-                raft.amiss([server.address], format!("{} {}", server.label(), server.standing));
+                raft.amiss(
+                    [server.address],
+                    format!("{} {}", server.label(), server.standing),
+                );
             }
         }
         if let Some(behind) = server.behind.filter(|behind| *behind > MAX_BEHIND) {
-            raft.amiss([server.address], format!("{} is {behind} entries behind the leader", server.label()));
+            raft.amiss(
+                [server.address],
+                format!("{} is {behind} entries behind the leader", server.label()),
+            );
         }
     }
 }
@@ -201,8 +325,10 @@ fn work(leader: &RaftView<'_>, raft: &mut Raft) {
     let committed = leader.status.not_committed;
     let applied = leader.status.not_applied;
     if committed > 0 || applied > 0 {
-        let text =
-            format!("the leader has {committed} entries that a majority does not have yet, and {applied} that are not applied");
+        let text = format!(
+            "the leader has {committed} entries that a majority does not have yet, and {applied} \
+             that are not applied"
+        );
         raft.trouble(RaftProblemKind::Busy, [], text);
     }
 }

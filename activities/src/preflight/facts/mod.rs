@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use windlass_cluster::lease::Holder;
 use windlass_cluster::views::{
-    ApiRequestCount, BareMetalHost, Budget, CephCluster, ClusterNetwork, ClusterOperator, ClusterVersion, ConfigMap,
-    EtcdOperator, Infrastructure, InstalledOperator, Lease, MachineConfigPool, MachineHealthCheck, Node, NodeHealthCheck,
-    PersistentVolume, Pod, Service, SigningRequest, TlsSecret, View as _, VirtualMachineInstance, Webhook,
+    ApiRequestCount, BareMetalHost, Budget, CephCluster, ClusterNetwork, ClusterOperator,
+    ClusterVersion, ConfigMap, EtcdOperator, Infrastructure, InstalledOperator, Lease,
+    MachineConfigPool, MachineHealthCheck, Node, NodeHealthCheck, PersistentVolume, Pod, Service,
+    SigningRequest, TlsSecret, View as _, VirtualMachineInstance, Webhook,
 };
 use windlass_cluster::{CallError, Cluster, Query, membership};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
@@ -107,9 +108,18 @@ pub struct SignatureStatus {
 
 /// Signers whose expiry breaks traffic between nodes and the API server.
 const SIGNERS: [(&str, &str); 3] = [
-    ("openshift-kube-apiserver-operator", "kube-apiserver-to-kubelet-signer"),
-    ("openshift-kube-apiserver-operator", "loadbalancer-serving-signer"),
-    ("openshift-kube-controller-manager-operator", "csr-signer-signer"),
+    (
+        "openshift-kube-apiserver-operator",
+        "kube-apiserver-to-kubelet-signer",
+    ),
+    (
+        "openshift-kube-apiserver-operator",
+        "loadbalancer-serving-signer",
+    ),
+    (
+        "openshift-kube-controller-manager-operator",
+        "csr-signer-signer",
+    ),
 ];
 
 impl Facts {
@@ -132,7 +142,9 @@ impl Facts {
         facts.pools = patiently!(cx, cluster.list(&all))?;
         facts.nodes = patiently!(cx, cluster.list(&all))?;
         facts.observe_surroundings(cx, report_progress).await?;
-        facts.read_details(cx, plan, required, report_progress).await?;
+        facts
+            .read_details(cx, plan, required, report_progress)
+            .await?;
         (facts.now, facts.clock_skew) = (cluster.time(), cluster.clock_skew());
         Ok(facts)
     }
@@ -169,12 +181,17 @@ impl Facts {
     }
 
     /// The value read, or the default. A denial is recorded for `checks`.
-    fn kept<T: Default>(&mut self, checks: &[&'static str], outcome: Result<T, CallError>) -> Result<T, ActivityError> {
+    fn kept<T: Default>(
+        &mut self,
+        checks: &[&'static str],
+        outcome: Result<T, CallError>,
+    ) -> Result<T, ActivityError> {
         Ok(match OptionalRead::of(outcome)? {
             OptionalRead::Seen(seen) => seen,
             OptionalRead::Absent => T::default(),
             OptionalRead::Unreadable(why) => {
-                self.unread.extend(checks.iter().map(|check| (*check, why.clone())));
+                self.unread
+                    .extend(checks.iter().map(|check| (*check, why.clone())));
                 T::default()
             }
         })
@@ -185,15 +202,21 @@ impl Facts {
         Some(Minor::of(&self.version.completed()?.version.parse().ok()?))
     }
 
-    /// Whether nodes are drained before they reboot: not where there is only one control-plane node.
+    /// Whether nodes are drained before they reboot: not where there is only one control-plane
+    /// node.
     pub(crate) fn are_drained(&self) -> bool {
         self.nodes.len() > 1
-            && self.platform.seen().is_none_or(|platform| platform.status.control_plane_topology != "SingleReplica")
+            && self
+                .platform
+                .seen()
+                .is_none_or(|platform| platform.status.control_plane_topology != "SingleReplica")
     }
 
     /// The nodes of a pool.
     pub fn members(&self, pool: &MachineConfigPool) -> Vec<&Node> {
-        let is_member = |node: &&Node| membership(node, self.pools.iter()).is_some_and(|owner| owner.name() == pool.name());
+        let is_member = |node: &&Node| {
+            membership(node, self.pools.iter()).is_some_and(|owner| owner.name() == pool.name())
+        };
         self.nodes.iter().filter(is_member).collect()
     }
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use windlass_cluster::views::{
-    ConfigMap, ContentSourcePolicy, Deployment, DigestMirrorSet, InstalledOperator, MutatingWebhooks, Node, RenderedConfig,
-    StatefulSet, ValidatingWebhooks, View, Webhook,
+    ConfigMap, ContentSourcePolicy, Deployment, DigestMirrorSet, InstalledOperator,
+    MutatingWebhooks, Node, RenderedConfig, StatefulSet, ValidatingWebhooks, View, Webhook,
 };
 use windlass_cluster::{CallError, Cluster, Query, lease};
 use windlass_engine::{Activity, ActivityContext, ActivityError, FailureKind};
@@ -25,7 +25,16 @@ const RENDERED_LIMIT: usize = 100;
 const CRUCIAL: [(&str, &[&str]); 3] = [
     ("openshift-image-registry", &["image-registry"]),
     ("openshift-ingress", &["router-"]),
-    ("openshift-monitoring", &["alertmanager-main", "prometheus-k8s", "thanos-querier", "metrics-server", "prometheus-adapter"]),
+    (
+        "openshift-monitoring",
+        &[
+            "alertmanager-main",
+            "prometheus-k8s",
+            "thanos-querier",
+            "metrics-server",
+            "prometheus-adapter",
+        ],
+    ),
 ];
 
 impl Facts {
@@ -46,7 +55,8 @@ impl Facts {
         self.platform = one(cx, None, "cluster").await?;
         self.network = one(cx, None, "cluster").await?;
         self.etcd = one(cx, None, "cluster").await?;
-        self.etcd_endpoints = one::<ConfigMap>(cx, Some("openshift-etcd"), "etcd-endpoints").await?;
+        self.etcd_endpoints =
+            one::<ConfigMap>(cx, Some("openshift-etcd"), "etcd-endpoints").await?;
         self.hosts = listed(cx, &all).await?;
         self.node_health_checks = listed(cx, &all).await?;
         self.storage = listed(cx, &all).await?;
@@ -55,8 +65,14 @@ impl Facts {
         report_progress("rendered configurations");
         self.unrendered = OptionalRead::of(unrendered(cx, &named_configs(self)).await)?;
         report_progress("installed operators, webhooks and single replicas");
-        let originals = Query { labels: Some("!olm.copiedFrom".to_owned()), ..Query::default() };
-        self.installed = OptionalRead::of(patiently!(cx, cluster.list_metadata::<InstalledOperator>(&originals)))?;
+        let originals = Query {
+            labels: Some("!olm.copiedFrom".to_owned()),
+            ..Query::default()
+        };
+        self.installed = OptionalRead::of(patiently!(
+            cx,
+            cluster.list_metadata::<InstalledOperator>(&originals)
+        ))?;
         self.webhooks = OptionalRead::of(webhooks(cx).await)?;
         self.services = listed(cx, &all).await?;
         self.replicas = OptionalRead::of(replicas(cx).await)?;
@@ -72,7 +88,10 @@ impl Facts {
     }
 }
 
-async fn listed<K: View>(cx: &ActivityContext<Cluster>, query: &Query) -> Result<OptionalRead<Vec<K>>, ActivityError> {
+async fn listed<K: View>(
+    cx: &ActivityContext<Cluster>,
+    query: &Query,
+) -> Result<OptionalRead<Vec<K>>, ActivityError> {
     OptionalRead::of(patiently!(cx, cx.world().list(query)))
 }
 
@@ -81,22 +100,43 @@ async fn one<K: View>(
     namespace: Option<&str>,
     name: &str,
 ) -> Result<OptionalRead<K>, ActivityError> {
-    Ok(match OptionalRead::of(patiently!(cx, cx.world().get(namespace, name)))? {
-        OptionalRead::Seen(found) => found.map_or(OptionalRead::Absent, OptionalRead::Seen),
-        OptionalRead::Absent => OptionalRead::Absent,
-        OptionalRead::Unreadable(why) => OptionalRead::Unreadable(why),
-    })
+    Ok(
+        match OptionalRead::of(patiently!(cx, cx.world().get(namespace, name)))? {
+            OptionalRead::Seen(found) => found.map_or(OptionalRead::Absent, OptionalRead::Seen),
+            OptionalRead::Absent => OptionalRead::Absent,
+            OptionalRead::Unreadable(why) => OptionalRead::Unreadable(why),
+        },
+    )
 }
 
 /// Every rendered config that a node or pool references.
 fn named_configs(facts: &Facts) -> BTreeSet<String> {
-    let of_node = |node: &Node| [node.current_config().to_owned(), node.desired_config().to_owned()];
-    let of_pools = facts.pools.iter().map(|pool| pool.spec.configuration.name.clone());
-    let all = facts.nodes.iter().flat_map(of_node).chain(of_pools).filter(|name| !name.is_empty());
-    all.collect::<BTreeSet<_>>().into_iter().take(RENDERED_LIMIT).collect()
+    let of_node = |node: &Node| {
+        [
+            node.current_config().to_owned(),
+            node.desired_config().to_owned(),
+        ]
+    };
+    let of_pools = facts
+        .pools
+        .iter()
+        .map(|pool| pool.spec.configuration.name.clone());
+    let all = facts
+        .nodes
+        .iter()
+        .flat_map(of_node)
+        .chain(of_pools)
+        .filter(|name| !name.is_empty());
+    all.collect::<BTreeSet<_>>()
+        .into_iter()
+        .take(RENDERED_LIMIT)
+        .collect()
 }
 
-async fn unrendered(cx: &ActivityContext<Cluster>, names: &BTreeSet<String>) -> Result<BTreeSet<String>, CallError> {
+async fn unrendered(
+    cx: &ActivityContext<Cluster>,
+    names: &BTreeSet<String>,
+) -> Result<BTreeSet<String>, CallError> {
     let mut gone = BTreeSet::new();
     for name in names {
         if patiently!(cx, cx.world().get_metadata::<RenderedConfig>(None, name))?.is_none() {
@@ -109,7 +149,12 @@ async fn unrendered(cx: &ActivityContext<Cluster>, names: &BTreeSet<String>) -> 
 /// The hooks of both kinds, each with the name of its configuration.
 async fn webhooks(cx: &ActivityContext<Cluster>) -> Result<Vec<(String, Webhook)>, CallError> {
     let all = Query::default();
-    let named = |name: &str, hooks: Vec<Webhook>| hooks.into_iter().map(|hook| (name.to_owned(), hook)).collect::<Vec<_>>();
+    let named = |name: &str, hooks: Vec<Webhook>| {
+        hooks
+            .into_iter()
+            .map(|hook| (name.to_owned(), hook))
+            .collect::<Vec<_>>()
+    };
     let mut found = Vec::new();
     for kept in patiently!(cx, cx.world().list::<ValidatingWebhooks>(&all))? {
         found.extend(named(kept.name(), kept.webhooks.clone()));
@@ -123,14 +168,18 @@ async fn webhooks(cx: &ActivityContext<Cluster>) -> Result<Vec<(String, Webhook)
 async fn replicas(cx: &ActivityContext<Cluster>) -> Result<Vec<ComponentReplicas>, CallError> {
     let mut found = Vec::new();
     for (namespace, prefixes) in CRUCIAL {
-        let query = Query { namespace: Some(namespace.to_owned()), ..Query::default() };
+        let query = Query {
+            namespace: Some(namespace.to_owned()),
+            ..Query::default()
+        };
         let deployments = patiently!(cx, cx.world().list_if_served::<Deployment>(&query))?;
         let sets = patiently!(cx, cx.world().list_if_served::<StatefulSet>(&query))?;
         let counted = deployments
             .iter()
             .map(|one| (one.name(), one.spec.replicas))
             .chain(sets.iter().map(|one| (one.name(), one.spec.replicas)));
-        let crucial = counted.filter(|(name, _)| prefixes.iter().any(|prefix| name.starts_with(prefix)));
+        let crucial =
+            counted.filter(|(name, _)| prefixes.iter().any(|prefix| name.starts_with(prefix)));
         found.extend(crucial.map(|(name, wished)| ComponentReplicas {
             namespace: namespace.to_owned(),
             name: name.to_owned(),
@@ -141,13 +190,22 @@ async fn replicas(cx: &ActivityContext<Cluster>) -> Result<Vec<ComponentReplicas
 }
 
 /// Checks the signature and mirrors of every pinned release.
-async fn signed(cx: &ActivityContext<Cluster>, plan: &Preflight) -> Result<OptionalRead<Vec<SignatureStatus>>, ActivityError> {
+async fn signed(
+    cx: &ActivityContext<Cluster>,
+    plan: &Preflight,
+) -> Result<OptionalRead<Vec<SignatureStatus>>, ActivityError> {
     let cluster = cx.world();
     let all = Query::default();
     let mirrored = || async {
         Ok::<bool, CallError>(
-            !cluster.list_if_served::<DigestMirrorSet>(&all).await?.is_empty()
-                || !cluster.list_if_served::<ContentSourcePolicy>(&all).await?.is_empty(),
+            !cluster
+                .list_if_served::<DigestMirrorSet>(&all)
+                .await?
+                .is_empty()
+                || !cluster
+                    .list_if_served::<ContentSourcePolicy>(&all)
+                    .await?
+                    .is_empty(),
         )
     };
     let mirrored = OptionalRead::of(patiently!(cx, mirrored()))?;
@@ -159,22 +217,38 @@ async fn signed(cx: &ActivityContext<Cluster>, plan: &Preflight) -> Result<Optio
     }
     let mut found = Vec::new();
     for release in &plan.releases {
-        match patiently!(cx, CheckDisconnected { release: release.clone() }.run(cx.clone())) {
+        match patiently!(
+            cx,
+            CheckDisconnected {
+                release: release.clone()
+            }
+            .run(cx.clone())
+        ) {
             Ok(seen) => found.push(SignatureStatus {
                 release: release.version.to_string(),
-                lacking: seen.findings.into_iter().map(|finding| format!("{}: {}", finding.what, finding.remedy)).collect(),
+                lacking: seen
+                    .findings
+                    .into_iter()
+                    .map(|finding| format!("{}: {}", finding.what, finding.remedy))
+                    .collect(),
             }),
-            Err(error) if error.kind == FailureKind::Permanent => return Ok(OptionalRead::Unreadable(error.message)),
+            Err(error) if error.kind == FailureKind::Permanent => {
+                return Ok(OptionalRead::Unreadable(error.message));
+            }
             Err(error) => return Err(error),
         }
     }
     Ok(OptionalRead::Seen(found))
 }
 
-async fn credentials(cx: &ActivityContext<Cluster>) -> Result<OptionalRead<CredentialsState>, ActivityError> {
+async fn credentials(
+    cx: &ActivityContext<Cluster>,
+) -> Result<OptionalRead<CredentialsState>, ActivityError> {
     match patiently!(cx, ReadCredentials {}.run(cx.clone())) {
         Ok(state) => Ok(OptionalRead::Seen(state)),
-        Err(error) if error.kind == FailureKind::Permanent => Ok(OptionalRead::Unreadable(error.message)),
+        Err(error) if error.kind == FailureKind::Permanent => {
+            Ok(OptionalRead::Unreadable(error.message))
+        }
         Err(error) => Err(error),
     }
 }
@@ -184,14 +258,27 @@ async fn alerts(
     cx: &ActivityContext<Cluster>,
     prometheus: Option<&PrometheusProbe>,
 ) -> Result<OptionalRead<Result<Vec<String>, String>>, ActivityError> {
-    let Some(prometheus) = prometheus else { return Ok(OptionalRead::Absent) };
-    let probes = HealthProbes { prometheus: Some(prometheus.clone()), ..HealthProbes::default() };
+    let Some(prometheus) = prometheus else {
+        return Ok(OptionalRead::Absent);
+    };
+    let probes = HealthProbes {
+        prometheus: Some(prometheus.clone()),
+        ..HealthProbes::default()
+    };
     if let Err(why) = probes.check_transport(cx.world().plain_http()) {
         return Ok(OptionalRead::Unreadable(why));
     }
-    match (ProbeHealth { probes, label: "preflight".to_owned() }).run(cx.clone()).await {
+    match (ProbeHealth {
+        probes,
+        label: "preflight".to_owned(),
+    })
+    .run(cx.clone())
+    .await
+    {
         Ok(well) => Ok(OptionalRead::Seen(Ok(well.evidence))),
-        Err(error) if error.kind == FailureKind::Permanent => Ok(OptionalRead::Seen(Err(error.message))),
+        Err(error) if error.kind == FailureKind::Permanent => {
+            Ok(OptionalRead::Seen(Err(error.message)))
+        }
         Err(error) => Ok(OptionalRead::Unreadable(error.message)),
     }
 }

@@ -30,16 +30,19 @@ impl<T> OptionalRead<T> {
         }
     }
 
-    /// Classifies a read's outcome. A transient error (API server restart, login renewal) aborts the attempt; a denial does not.
+    /// Classifies a read's outcome. A transient error (API server restart, login renewal) aborts
+    /// the attempt; a denial does not.
     pub(super) fn of(outcome: Result<T, CallError>) -> Result<Self, ActivityError> {
         match outcome {
             Ok(seen) => Ok(Self::Seen(seen)),
             Err(error) if error.is_not_found() => Ok(Self::Absent),
             Err(error) => match &error.failure {
-                CallFailure::Answered { status, .. } if status.code == 403 => {
-                    Ok(Self::Unreadable(format!("permission missing: {}", error.call.permission())))
-                }
-                CallFailure::Answered { status, .. } if !matches!(status.code, 401 | 429 | 503 | 504) => {
+                CallFailure::Answered { status, .. } if status.code == 403 => Ok(Self::Unreadable(
+                    format!("permission missing: {}", error.call.permission()),
+                )),
+                CallFailure::Answered { status, .. }
+                    if !matches!(status.code, 401 | 429 | 503 | 504) =>
+                {
                     Ok(Self::Unreadable(error.to_string()))
                 }
                 CallFailure::Unreadable(_) => Ok(Self::Unreadable(error.to_string())),

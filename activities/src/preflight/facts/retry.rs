@@ -5,7 +5,8 @@ use std::time::Duration;
 use windlass_cluster::{CallError, Cluster, classify};
 use windlass_engine::{ActivityContext, ActivityError, FailureKind};
 
-/// An API server restarts within 30 seconds. After that the attempt fails and its retry policy applies.
+/// An API server restarts within 30 seconds. After that the attempt fails and its retry policy
+/// applies.
 const TRIES: u32 = 5;
 /// Caps the delay that a server may request.
 const LONGEST_WISH: Duration = Duration::from_secs(10);
@@ -28,7 +29,8 @@ impl Retryable for ActivityError {
     }
 }
 
-/// Retries a read on transient failures. A macro, because a borrowing closure cannot satisfy the lifetimes of a `Send` future.
+/// Retries a read on transient failures. A macro, because a borrowing closure cannot satisfy the
+/// lifetimes of a `Send` future.
 macro_rules! patiently {
     ($cx:expr, $read:expr) => {{
         let mut tried = 1;
@@ -54,5 +56,6 @@ pub(super) fn may_pass(error: &impl Retryable, tried: u32) -> bool {
 /// Backs off before the next try, honoring the server's requested delay.
 pub(super) async fn pause(cx: &ActivityContext<Cluster>, error: &impl Retryable, tried: u32) {
     let wished = Duration::from_secs(error.verdict().retry_after_seconds.unwrap_or(0));
-    cx.sleep(wished.clamp(Duration::from_secs(1), LONGEST_WISH) * tried).await;
+    cx.sleep(wished.clamp(Duration::from_secs(1), LONGEST_WISH) * tried)
+        .await;
 }

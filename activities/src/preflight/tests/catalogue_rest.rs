@@ -7,7 +7,11 @@ use super::*;
 
 #[test]
 fn p20_p21_p22_releases_and_update_path() {
-    look("images", |_, _| (), "pass: all nodes have enough disk space");
+    look(
+        "images",
+        |_, _| (),
+        "pass: all nodes have enough disk space",
+    );
     look(
         "images",
         |facts, _| facts.nodes[0].status.allocatable = of(json!({"ephemeral-storage": "9Gi"})),
@@ -16,37 +20,63 @@ fn p20_p21_p22_releases_and_update_path() {
     look(
         "images",
         |facts, _| {
-            facts.nodes[0].status.conditions.push(windlass_cluster::testing::fixtures::condition(
-                "DiskPressure",
-                Status::True,
-                "full",
-            ));
+            facts.nodes[0]
+                .status
+                .conditions
+                .push(windlass_cluster::testing::fixtures::condition(
+                    "DiskPressure",
+                    Status::True,
+                    "full",
+                ));
         },
         "block: node master-0 has disk pressure: full",
     );
     let lacking = |texts: &[&str]| {
         let lacking = texts.iter().map(|&text| text.to_owned()).collect();
         move |facts: &mut Facts, _: &mut Preflight| {
-            facts.signed = OptionalRead::Seen(vec![SignatureStatus { release: "4.17.9".to_owned(), lacking }]);
+            facts.signed = OptionalRead::Seen(vec![SignatureStatus {
+                release: "4.17.9".to_owned(),
+                lacking,
+            }]);
         }
     };
-    look("images", lacking(&["no signature: create it"]), "warn: 4.17.9: no signature: create it");
-    look("images", lacking(&[]), "pass: all nodes have enough disk space; releases with signature and mirrors: 1");
-    look("path", |_, _| (), "pass: channels that have the target: eus-4.18");
+    look(
+        "images",
+        lacking(&["no signature: create it"]),
+        "warn: 4.17.9: no signature: create it",
+    );
+    look(
+        "images",
+        lacking(&[]),
+        "pass: all nodes have enough disk space; releases with signature and mirrors: 1",
+    );
+    look(
+        "path",
+        |_, _| (),
+        "pass: channels that have the target: eus-4.18",
+    );
     look(
         "path",
         |facts, _| facts.version.status.desired.channels = vec!["stable-4.16".to_owned()],
-        "block: 4.16.20 is not in any channel of 4.18; update paths from older releases appear 45 to 90 days after a new EUS \
-         release",
+        "block: 4.16.20 is not in any channel of 4.18; update paths from older releases appear 45 \
+         to 90 days after a new EUS release",
     );
     look(
         "path",
         |facts, _| {
             let refused = windlass_cluster::views::Condition {
                 reason: "VersionNotFound".to_owned(),
-                ..windlass_cluster::testing::fixtures::condition("RetrievedUpdates", Status::False, "not in the graph")
+                ..windlass_cluster::testing::fixtures::condition(
+                    "RetrievedUpdates",
+                    Status::False,
+                    "not in the graph",
+                )
             };
-            facts.version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates");
+            facts
+                .version
+                .status
+                .conditions
+                .retain(|condition| condition.kind != "RetrievedUpdates");
             facts.version.status.conditions.push(refused);
         },
         "warn: updates can't be retrieved (VersionNotFound): not in the graph",
@@ -56,10 +86,19 @@ fn p20_p21_p22_releases_and_update_path() {
 #[test]
 fn p22_risks_are_accepted_by_name() {
     let with = |state: &str, accepted: &[&str], free: &[&str]| {
-        let conditional = json!([{"release": {"version": "4.17.9", "image": "i"},
-            "risks": [{"name": "SlowDns", "message": "DNS is slow.", "url": "https://example.com/r"}],
-            "conditions": [{"type": "Recommended", "status": state}]}]);
-        let available: Vec<serde_json::Value> = free.iter().map(|version| json!({"version": version, "image": "j"})).collect();
+        let conditional = json!([{
+            "release": {"version": "4.17.9", "image": "i"},
+            "risks": [{
+                "name": "SlowDns",
+                "message": "DNS is slow.",
+                "url": "https://example.com/r",
+            }],
+            "conditions": [{"type": "Recommended", "status": state}],
+        }]);
+        let available: Vec<serde_json::Value> = free
+            .iter()
+            .map(|version| json!({"version": version, "image": "j"}))
+            .collect();
         let accepted: Vec<String> = accepted.iter().map(|&name| name.to_owned()).collect();
         move |facts: &mut Facts, plan: &mut Preflight| {
             facts.version.status.conditional_updates = of(conditional);
@@ -70,14 +109,31 @@ fn p22_risks_are_accepted_by_name() {
     let risk = |verdict: &str, state: &str, end: &str| {
         format!("{verdict}: 4.17.9: risk SlowDns {state}: DNS is slow. https://example.com/r{end}")
     };
-    look("risks", |_, _| (), "pass: 4.17: no release with known risks; 4.18: no release with known risks");
-    look("risks", with("False", &[], &[]), &risk("block", "applies", ""));
-    look("risks", with("Unknown", &[], &[]), &risk("block", "could not be evaluated", ""));
-    look("risks", with("False", &["SlowDns"], &[]), &risk("warn", "applies", " (accepted)"));
+    look(
+        "risks",
+        |_, _| (),
+        "pass: 4.17: no release with known risks; 4.18: no release with known risks",
+    );
+    look(
+        "risks",
+        with("False", &[], &[]),
+        &risk("block", "applies", ""),
+    );
+    look(
+        "risks",
+        with("Unknown", &[], &[]),
+        &risk("block", "could not be evaluated", ""),
+    );
+    look(
+        "risks",
+        with("False", &["SlowDns"], &[]),
+        &risk("warn", "applies", " (accepted)"),
+    );
     look(
         "risks",
         with("False", &[], &["4.17.8"]),
-        "pass: 4.17: releases without known risks: 1; skipped because of risks: 1; 4.18: no release with known risks",
+        "pass: 4.17: releases without known risks: 1; skipped because of risks: 1; 4.18: no \
+         release with known risks",
     );
     look(
         "risks",
@@ -91,12 +147,20 @@ fn p22_risks_are_accepted_by_name() {
 
 #[test]
 fn p23_p27_p29_other_actors_and_leftovers() {
-    look("leftovers", |_, _| (), "pass: no overrides, no forced update, no annotations from an earlier run");
+    look(
+        "leftovers",
+        |_, _| (),
+        "pass: no overrides, no forced update, no annotations from an earlier run",
+    );
     look(
         "leftovers",
         |facts, _| {
-            facts.version.spec.overrides =
-                of(json!([{"kind": "Deployment", "namespace": "openshift-dns", "name": "dns", "unmanaged": true}]));
+            facts.version.spec.overrides = of(json!([{
+                "kind": "Deployment",
+                "namespace": "openshift-dns",
+                "name": "dns",
+                "unmanaged": true,
+            }]));
         },
         "block: an override keeps Deployment openshift-dns/dns from being updated",
     );
@@ -111,11 +175,21 @@ fn p23_p27_p29_other_actors_and_leftovers() {
         "warn: pool worker still has windlass.dev/run=7 from an earlier run",
     );
     let lease = |renewed: &str| {
-        let object = json!({"spec": {"holderIdentity": "run 7", "leaseDurationSeconds": 60, "renewTime": renewed}});
+        let object = json!({
+            "spec": {"holderIdentity": "run 7", "leaseDurationSeconds": 60, "renewTime": renewed},
+        });
         move |facts: &mut Facts, _: &mut Preflight| facts.lock = seen(object)
     };
-    look("lock", |_, _| (), "pass: no other worker holds the cluster's lease");
-    look("lock", lease("2026-03-01T11:59:30Z"), "block: run 7 holds the lease windlass/windlass, renewed at 2026-03-01 11:59Z");
+    look(
+        "lock",
+        |_, _| (),
+        "pass: no other worker holds the cluster's lease",
+    );
+    look(
+        "lock",
+        lease("2026-03-01T11:59:30Z"),
+        "block: run 7 holds the lease windlass/windlass, renewed at 2026-03-01 11:59Z",
+    );
     look(
         "lock",
         lease("2026-03-01T08:00:00Z"),
@@ -129,24 +203,41 @@ fn p23_p27_p29_other_actors_and_leftovers() {
     );
     let ours = |facts: &mut Facts, _: &mut Preflight| {
         let holder = "laptop-1.a/j1/s1";
-        facts.lock = seen(json!({"spec": {"holderIdentity": holder, "renewTime": "2026-03-01T11:59:30Z"}}));
+        facts.lock =
+            seen(json!({"spec": {"holderIdentity": holder, "renewTime": "2026-03-01T11:59:30Z"}}));
         let home = "laptop-1.a".to_owned();
         let journal = "j1".to_owned();
         let start = "s2".to_owned();
-        facts.us = Some(windlass_cluster::lease::Holder { home, journal, start });
+        facts.us = Some(windlass_cluster::lease::Holder {
+            home,
+            journal,
+            start,
+        });
     };
-    look("lock", ours, "pass: no other worker holds the cluster's lease");
-    look("reconcilers", |_, _| (), "pass: no GitOps tool manages the pools, the ClusterVersion or the health checks");
+    look(
+        "lock",
+        ours,
+        "pass: no other worker holds the cluster's lease",
+    );
+    look(
+        "reconcilers",
+        |_, _| (),
+        "pass: no GitOps tool manages the pools, the ClusterVersion or the health checks",
+    );
     look(
         "reconcilers",
         |facts, _| {
-            facts.pools[1].metadata.managed_fields = of(json!([{"manager": "argocd-controller"}, {"manager": "windlass"}]));
+            facts.pools[1].metadata.managed_fields =
+                of(json!([{"manager": "argocd-controller"}, {"manager": "windlass"}]));
         },
         "warn: pool worker is managed by argocd-controller",
     );
     look(
         "reconcilers",
-        |facts, _| facts.version.metadata.annotations = Some(of(json!({"argocd.argoproj.io/tracking-id": "base"}))),
+        |facts, _| {
+            facts.version.metadata.annotations =
+                Some(of(json!({"argocd.argoproj.io/tracking-id": "base"})))
+        },
         "warn: clusterversion version is managed by argocd.argoproj.io/tracking-id=base",
     );
 }
@@ -160,11 +251,23 @@ fn p25_p30_hosts_and_storage() {
             facts.hosts = seen(hosts);
         }
     };
-    let host = |name: &str, address: &str| json!({"metadata": {"name": name}, "spec": {"bmc": {"address": address}}});
-    look("out-of-band", |_, _| (), "not checked: the platform is unknown");
+    let host = |name: &str, address: &str| {
+        json!({
+            "metadata": {"name": name},
+            "spec": {"bmc": {"address": address}},
+        })
+    };
     look(
         "out-of-band",
-        metal(json!([host("master-0", "ipmi://a"), host("master-1", "ipmi://b")])),
+        |_, _| (),
+        "not checked: the platform is unknown",
+    );
+    look(
+        "out-of-band",
+        metal(json!([
+            host("master-0", "ipmi://a"),
+            host("master-1", "ipmi://b")
+        ])),
         "pass: 2 nodes, each with a management address (BMC)",
     );
     look(
@@ -173,22 +276,42 @@ fn p25_p30_hosts_and_storage() {
         "warn: no management address (BMC) is known for master-1",
     );
     let ceph = |health: &str| {
-        let object =
-            json!([{"metadata": {"name": "odf", "namespace": "openshift-storage"}, "status": {"ceph": {"health": health}}}]);
+        let object = json!([{
+            "metadata": {"name": "odf", "namespace": "openshift-storage"},
+            "status": {"ceph": {"health": health}},
+        }]);
         move |facts: &mut Facts, _: &mut Preflight| facts.storage = seen(object)
     };
-    look("storage", |_, _| (), "pass: there is no storage cluster, and no local volume is in use");
-    look("storage", ceph("HEALTH_OK"), "pass: storage cluster openshift-storage/odf is healthy");
-    look("storage", ceph("HEALTH_WARN"), "warn: storage cluster openshift-storage/odf reports HEALTH_WARN");
+    look(
+        "storage",
+        |_, _| (),
+        "pass: there is no storage cluster, and no local volume is in use",
+    );
+    look(
+        "storage",
+        ceph("HEALTH_OK"),
+        "pass: storage cluster openshift-storage/odf is healthy",
+    );
+    look(
+        "storage",
+        ceph("HEALTH_WARN"),
+        "warn: storage cluster openshift-storage/odf reports HEALTH_WARN",
+    );
     look(
         "storage",
         ceph("HEALTH_ERR"),
-        "block: storage cluster openshift-storage/odf reports HEALTH_ERR: another reboot may lose data",
+        "block: storage cluster openshift-storage/odf reports HEALTH_ERR: another reboot may lose \
+         data",
     );
     look(
         "storage",
         |facts, _| {
-            facts.volumes = seen(json!([{"spec": {"local": {"path": "/a"}, "claimRef": {"namespace": "shop", "name": "data"}}}]));
+            facts.volumes = seen(json!([{
+                "spec": {
+                    "local": {"path": "/a"},
+                    "claimRef": {"namespace": "shop", "name": "data"},
+                },
+            }]));
         },
         "warn: local volumes, each on one node's disk, are in use in shop",
     );
@@ -199,18 +322,38 @@ fn p28_p33_windows_and_the_time_since_the_last_change() {
     let planned = |window: u64, step: u64| {
         move |_: &mut Facts, plan: &mut Preflight| {
             plan.window_seconds = Some(window);
-            plan.longest_step = Some(LongestStep { name: "pool worker".to_owned(), p90_seconds: step });
+            plan.longest_step = Some(LongestStep {
+                name: "pool worker".to_owned(),
+                p90_seconds: step,
+            });
         }
     };
-    look("window", |_, _| (), "pass: there are no maintenance windows: steps start as soon as they can");
-    look("window", planned(8 * 3600, 3600), "pass: the step \"pool worker\" takes up to 1 h, the longest window is 8 h");
+    look(
+        "window",
+        |_, _| (),
+        "pass: there are no maintenance windows: steps start as soon as they can",
+    );
+    look(
+        "window",
+        planned(8 * 3600, 3600),
+        "pass: the step \"pool worker\" takes up to 1 h, the longest window is 8 h",
+    );
     look(
         "window",
         planned(8 * 3600, 7 * 3600 + 2700),
-        "warn: the step \"pool worker\" takes up to 7 h 45 min, which barely fits the longest window of 8 h",
+        "warn: the step \"pool worker\" takes up to 7 h 45 min, which barely fits the longest \
+         window of 8 h",
     );
-    look("window", planned(3600, 3601), "block: the step \"pool worker\" takes up to 1 h 1 min, but the longest window is 1 h");
-    look("freeze", |_, _| (), "pass: the update to 4.16.20 finished 28 days ago");
+    look(
+        "window",
+        planned(3600, 3601),
+        "block: the step \"pool worker\" takes up to 1 h 1 min, but the longest window is 1 h",
+    );
+    look(
+        "freeze",
+        |_, _| (),
+        "pass: the update to 4.16.20 finished 28 days ago",
+    );
     look(
         "freeze",
         |facts, _| facts.version.status.history[0].completion_time = Some(at(-90).to_datetime()),
@@ -219,42 +362,74 @@ fn p28_p33_windows_and_the_time_since_the_last_change() {
     look(
         "freeze",
         |_, plan| plan.blackout = Some("2026-12-24 to 2027-01-02 (year end)".to_owned()),
-        "warn: a blackout is in effect: 2026-12-24 to 2027-01-02 (year end); steps wait until it is over",
+        "warn: a blackout is in effect: 2026-12-24 to 2027-01-02 (year end); steps wait until it \
+         is over",
     );
 }
 
 #[test]
 fn p31_p32_webhooks_and_single_replicas() {
     let hook = |pods: &[(&str, &str)], resources: &str, policy: &str| {
-        let hook = json!([["guard", {"name": "guard.example.com", "failurePolicy": policy,
-            "clientConfig": {"service": {"namespace": "guard", "name": "guard"}}, "rules": [{"resources": [resources]}]}]]);
+        let hook = json!([
+            [
+                "guard",
+                {
+                    "name": "guard.example.com",
+                    "failurePolicy": policy,
+                    "clientConfig": {"service": {"namespace": "guard", "name": "guard"}},
+                    "rules": [{"resources": [resources]}],
+                },
+            ],
+        ]);
         let pod = |(name, node): &(&str, &str)| {
-            json!({"metadata": {"name": name, "namespace": "guard", "labels": {"app": "guard"}}, "spec": {"nodeName": node},
-                "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}})
+            json!({
+                "metadata": {"name": name, "namespace": "guard", "labels": {"app": "guard"}},
+                "spec": {"nodeName": node},
+                "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
+            })
         };
         let pods: Vec<serde_json::Value> = pods.iter().map(pod).collect();
         move |facts: &mut Facts, _: &mut Preflight| {
             facts.webhooks = seen(hook);
-            facts.services =
-                seen(json!([{"metadata": {"name": "guard", "namespace": "guard"}, "spec": {"selector": {"app": "guard"}}}]));
+            facts.services = seen(json!([{
+                "metadata": {"name": "guard", "namespace": "guard"},
+                "spec": {"selector": {"app": "guard"}},
+            }]));
             facts.pods = of(json!(pods));
         }
     };
-    let who = "webhook guard.example.com of guard blocks requests while service guard/guard is down";
+    let who =
+        "webhook guard.example.com of guard blocks requests while service guard/guard is down";
     look(
         "webhooks",
         hook(&[("a", "worker-0"), ("b", "worker-1")], "pods", "Fail"),
         "pass: 1 webhook with failurePolicy Fail, each with pods on several nodes",
     );
-    look("webhooks", hook(&[], "pods", "Ignore"), "pass: no webhook outside the platform has failurePolicy Fail");
-    look("webhooks", hook(&[("a", "worker-0")], "pods", "Fail"), &format!("warn: {who}, and its only pod is a, on worker-0"));
+    look(
+        "webhooks",
+        hook(&[], "pods", "Ignore"),
+        "pass: no webhook outside the platform has failurePolicy Fail",
+    );
+    look(
+        "webhooks",
+        hook(&[("a", "worker-0")], "pods", "Fail"),
+        &format!("warn: {who}, and its only pod is a, on worker-0"),
+    );
     look(
         "webhooks",
         hook(&[("a", "worker-0"), ("b", "worker-0")], "pods", ""),
         &format!("warn: {who}, and all its 2 pods are on worker-0"),
     );
-    look("webhooks", hook(&[], "pods", "Fail"), &format!("block: {who}, and it has no ready pod"));
-    look("webhooks", hook(&[], "secrets", "Fail"), &format!("warn: {who}, and it has no ready pod"));
+    look(
+        "webhooks",
+        hook(&[], "pods", "Fail"),
+        &format!("block: {who}, and it has no ready pod"),
+    );
+    look(
+        "webhooks",
+        hook(&[], "secrets", "Fail"),
+        &format!("warn: {who}, and it has no ready pod"),
+    );
     let router = |wished: i32| {
         move |facts: &mut Facts, _: &mut Preflight| {
             facts.replicas = OptionalRead::Seen(vec![ComponentReplicas {
@@ -264,10 +439,15 @@ fn p31_p32_webhooks_and_single_replicas() {
             }]);
         }
     };
-    look("single-replicas", router(2), "pass: each of these workloads has several replicas: 1");
+    look(
+        "single-replicas",
+        router(2),
+        "pass: each of these workloads has several replicas: 1",
+    );
     look(
         "single-replicas",
         router(1),
-        "warn: openshift-ingress/router-default has a single replica: it is down while its node drains",
+        "warn: openshift-ingress/router-default has a single replica: it is down while its node \
+         drains",
     );
 }

@@ -22,9 +22,24 @@ async fn healthy_cluster_is_read_without_writes_within_request_budget() {
     // The server has no rendered configurations.
     assert_eq!(blocked, ["rendered-configs"], "{:?}", report.checks);
     let writes = server.writes();
-    assert!(writes.iter().all(|request| request.contains("/selfsubject")), "{writes:?}");
-    assert!((40..200).contains(&server.requests().len()), "{}", server.requests().len());
-    assert!(!server.requests().iter().any(|request| request.ends_with("/machineconfigs")), "rendered ones are never listed");
+    assert!(
+        writes
+            .iter()
+            .all(|request| request.contains("/selfsubject")),
+        "{writes:?}"
+    );
+    assert!(
+        (40..200).contains(&server.requests().len()),
+        "{}",
+        server.requests().len()
+    );
+    assert!(
+        !server
+            .requests()
+            .iter()
+            .any(|request| request.ends_with("/machineconfigs")),
+        "rendered ones are never listed"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -38,10 +53,19 @@ async fn transient_read_failure_is_retried_individually() {
     }
     server.fail_next(&Method::POST, Fault::ResetAfter);
     let start = tokio::time::Instant::now();
-    Preflight::new("4.18".parse().unwrap(), 14).run(cx.clone()).await.unwrap();
-    assert!(start.elapsed() >= Duration::from_secs(4), "the server's wish counts");
+    Preflight::new("4.18".parse().unwrap(), 14)
+        .run(cx.clone())
+        .await
+        .unwrap();
+    assert!(
+        start.elapsed() >= Duration::from_secs(4),
+        "the server's wish counts"
+    );
     let troubled = server.requests().len() - begun;
-    Preflight::new("4.18".parse().unwrap(), 14).run(cx).await.unwrap();
+    Preflight::new("4.18".parse().unwrap(), 14)
+        .run(cx)
+        .await
+        .unwrap();
     let calm = server.requests().len() - begun - troubled;
     assert!(troubled <= calm + 4, "{troubled} requests for {calm}");
 }
@@ -49,20 +73,31 @@ async fn transient_read_failure_is_retried_individually() {
 #[test]
 fn forbidden_reads_are_reported_by_the_affected_checks() {
     let mut facts = facts();
-    facts.unread.insert("budgets", "permission missing: list poddisruptionbudgets.policy".to_owned());
+    facts.unread.insert(
+        "budgets",
+        "permission missing: list poddisruptionbudgets.policy".to_owned(),
+    );
     let report = judge(&facts, &Preflight::new("4.18".parse().unwrap(), 14));
-    let unread = report.warnings().find(|check| check.id == "budgets").map(ToString::to_string);
+    let unread = report
+        .warnings()
+        .find(|check| check.id == "budgets")
+        .map(ToString::to_string);
     assert_eq!(
         unread.as_deref(),
         Some(
-            "budgets: not checked: could not be read: permission missing: list poddisruptionbudgets.policy; if a permission is \
-             missing, ask an administrator \
-             to run the preflight, or for the roles of `windlass rbac eus-update` (see its --with)"
+            "budgets: not checked: could not be read: permission missing: list \
+             poddisruptionbudgets.policy; if a permission is missing, ask an administrator to \
+             run the preflight, or for the roles of `windlass rbac eus-update` (see its --with)"
         )
     );
     facts.budgets = vec![budget("cart", 0, 1, 1, 1)];
     let report = judge(&facts, &Preflight::new("4.18".parse().unwrap(), 14));
-    assert!(report.blockers().any(|check| check.id == "budgets" && check.evidence.len() == 2), "a block stays one");
+    assert!(
+        report
+            .blockers()
+            .any(|check| check.id == "budgets" && check.evidence.len() == 2),
+        "a block stays one"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -71,12 +106,28 @@ async fn forbidden_core_read_is_fatal_and_an_outage_is_retried() {
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
     server.fail_all(Some(Fault::Code(403)));
-    let soon = Preflight::new("4.18".parse().unwrap(), 14).run(cx.clone()).await.unwrap_err();
-    assert_eq!(soon.kind, FailureKind::Transient, "it was allowed a moment ago, and is asked for again");
+    let soon = Preflight::new("4.18".parse().unwrap(), 14)
+        .run(cx.clone())
+        .await
+        .unwrap_err();
+    assert_eq!(
+        soon.kind,
+        FailureKind::Transient,
+        "it was allowed a moment ago, and is asked for again"
+    );
     tokio::time::sleep(Duration::from_secs(45)).await;
-    let refused = Preflight::new("4.18".parse().unwrap(), 14).run(cx.clone()).await.unwrap_err();
-    assert_eq!((refused.kind, refused.code.as_str()), (FailureKind::Permanent, "forbidden"));
+    let refused = Preflight::new("4.18".parse().unwrap(), 14)
+        .run(cx.clone())
+        .await
+        .unwrap_err();
+    assert_eq!(
+        (refused.kind, refused.code.as_str()),
+        (FailureKind::Permanent, "forbidden")
+    );
     server.fail_all(Some(Fault::ResetBefore));
-    let away = Preflight::new("4.18".parse().unwrap(), 14).run(cx).await.unwrap_err();
+    let away = Preflight::new("4.18".parse().unwrap(), 14)
+        .run(cx)
+        .await
+        .unwrap_err();
     assert_eq!(away.kind, FailureKind::Transient);
 }

@@ -23,28 +23,52 @@ impl Activity for ChooseWaves {
     type Output = Waves;
 
     fn summary(&self) -> String {
-        let names: Vec<&str> = self.spec.waves.iter().map(|wave| wave.name.as_str()).collect();
-        format!("choose the nodes of {} from pool {}", names.join(", "), self.spec.pool)
+        let names: Vec<&str> = self
+            .spec
+            .waves
+            .iter()
+            .map(|wave| wave.name.as_str())
+            .collect();
+        format!(
+            "choose the nodes of {} from pool {}",
+            names.join(", "),
+            self.spec.pool
+        )
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Waves, ActivityError> {
         let refuse = |cause: String| ActivityError::permanent("canary-refused", cause);
-        self.spec.check().map_err(|error| refuse(error.to_string()))?;
+        self.spec
+            .check()
+            .map_err(|error| refuse(error.to_string()))?;
         let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
         let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
         let corrected = |problems: Vec<String>| match problems.as_slice() {
             // Most problems include their own remedy.
             [one] if one.contains("; ") => refuse(one.clone()),
-            several => refuse(format!("{}; correct that and plan again", several.join(" | ").replace("; ", ", "))),
+            several => refuse(format!(
+                "{}; correct that and plan again",
+                several.join(" | ").replace("; ", ", ")
+            )),
         };
         let waves = choose(&self.spec, &pools, &nodes).map_err(corrected)?;
         let images = ImageMode::read(cx.world()).await?;
-        if let Some(why) = waves.waves.iter().find_map(|wave| wave.reboots_on_move(&images, &nodes)) {
-            return Err(refuse(format!("{why}; update this cluster without canary waves")));
+        if let Some(why) = waves
+            .waves
+            .iter()
+            .find_map(|wave| wave.reboots_on_move(&images, &nodes))
+        {
+            return Err(refuse(format!(
+                "{why}; update this cluster without canary waves"
+            )));
         }
         let pods: Vec<Pod> = cx.world().list(&Query::default()).await?;
         let crowded = crowded(&waves.waves, self.spec.on_failure, &nodes, &pods);
-        if crowded.is_empty() { Ok(waves) } else { Err(corrected(crowded)) }
+        if crowded.is_empty() {
+            Ok(waves)
+        } else {
+            Err(corrected(crowded))
+        }
     }
 }
 

@@ -32,27 +32,42 @@ impl Activity for CordonNode {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("PATCH /api/v1/nodes/{} merge {{\"spec\":{{\"unschedulable\":true}}}}", self.node)]
+        vec![format!(
+            "PATCH /api/v1/nodes/{} merge {{\"spec\":{{\"unschedulable\":true}}}}",
+            self.node
+        )]
     }
 
     fn assumed(&self) -> Option<NodeCordoned> {
         // The user cordoned it or skipped it; either way the run must not revert it.
-        Some(NodeCordoned { node: self.node.clone(), ours: false })
+        Some(NodeCordoned {
+            node: self.node.clone(),
+            ours: false,
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NodeCordoned, ActivityError> {
         let owner = owner_of(cx.attempt().run);
         let node: Node = cx.world().must_get(None, self.node.as_str()).await?;
         if node.spec.unschedulable {
-            return Ok(NodeCordoned { ours: node.annotation(OWNER) == Some(owner.as_str()), node: self.node });
+            return Ok(NodeCordoned {
+                ours: node.annotation(OWNER) == Some(owner.as_str()),
+                node: self.node,
+            });
         }
         let patch = Patch::Merge(json!({
             // Two concurrent callers must not both claim the cordon.
             "metadata": {"annotations": {OWNER: owner}, "resourceVersion": node.metadata.resource_version},
             "spec": {"unschedulable": true},
         }));
-        cx.world().patch::<Node>(None, self.node.as_str(), &patch).await.map_err(retry_on_conflict)?;
-        Ok(NodeCordoned { ours: true, node: self.node })
+        cx.world()
+            .patch::<Node>(None, self.node.as_str(), &patch)
+            .await
+            .map_err(retry_on_conflict)?;
+        Ok(NodeCordoned {
+            ours: true,
+            node: self.node,
+        })
     }
 }
 
@@ -96,7 +111,10 @@ impl Activity for UncordonNode {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("PATCH /api/v1/nodes/{} merge {{\"spec\":{{\"unschedulable\":null}}}}", self.node)]
+        vec![format!(
+            "PATCH /api/v1/nodes/{} merge {{\"spec\":{{\"unschedulable\":null}}}}",
+            self.node
+        )]
     }
 
     fn assumed(&self) -> Option<NodeUncordoned> {
@@ -106,15 +124,23 @@ impl Activity for UncordonNode {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NodeUncordoned, ActivityError> {
         let owner = owner_of(cx.attempt().run);
         let found: Option<Node> = cx.world().get(None, self.node.as_str()).await?;
-        let Some(node) = found else { return Ok(NodeUncordoned::Gone) };
+        let Some(node) = found else {
+            return Ok(NodeUncordoned::Gone);
+        };
         if node.annotation(OWNER) != Some(owner.as_str()) {
             return Ok(NodeUncordoned::NotOurs);
         }
         let patch = Patch::Merge(json!({
-            "metadata": {"annotations": {OWNER: null}, "resourceVersion": node.metadata.resource_version},
+            "metadata": {
+                "annotations": {OWNER: null},
+                "resourceVersion": node.metadata.resource_version,
+            },
             "spec": {"unschedulable": null},
         }));
-        cx.world().patch::<Node>(None, self.node.as_str(), &patch).await.map_err(retry_on_conflict)?;
+        cx.world()
+            .patch::<Node>(None, self.node.as_str(), &patch)
+            .await
+            .map_err(retry_on_conflict)?;
         Ok(NodeUncordoned::Uncordoned)
     }
 }

@@ -43,39 +43,78 @@ impl Activity for DrainNode {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("POST /api/v1/namespaces/…/pods/…/eviction for each pod of node {}, with the pod's uid", self.node)]
+        vec![format!(
+            "POST /api/v1/namespaces/…/pods/…/eviction for each pod of node {}, with the pod's uid",
+            self.node
+        )]
     }
 
     fn assumed(&self) -> Option<NodeDrained> {
-        Some(NodeDrained { node: self.node.clone(), evicted: 0, left: vec![format!("node {}: {ASSUMED}", self.node)] })
+        Some(NodeDrained {
+            node: self.node.clone(),
+            evicted: 0,
+            left: vec![format!("node {}: {ASSUMED}", self.node)],
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NodeDrained, ActivityError> {
-        let until = cx.now().plus(Duration::from_secs(60 * u64::from(self.limit_minutes)));
+        let until = cx
+            .now()
+            .plus(Duration::from_secs(60 * u64::from(self.limit_minutes)));
         let mut gone = BTreeSet::new();
         loop {
             let node: Node = cx.world().must_get(None, self.node.as_str()).await?;
             if !node.spec.unschedulable {
-                let message = format!("node {} is not cordoned, so its pods would come back; cordon it, then retry", self.node);
+                let message = format!(
+                    "node {} is not cordoned, so its pods would come back; cordon it, then retry",
+                    self.node
+                );
                 return Err(ActivityError::permanent("not-cordoned", message));
             }
             let fields = Some(format!("spec.nodeName={}", self.node));
-            let pods: Vec<Pod> = cx.world().list(&Query { fields, ..Query::default() }).await?;
+            let pods: Vec<Pod> = cx
+                .world()
+                .list(&Query {
+                    fields,
+                    ..Query::default()
+                })
+                .await?;
             let on_it = sort(&pods);
             if on_it.movable.is_empty() {
-                return Ok(NodeDrained { node: self.node, evicted: gone.len(), left: on_it.bare });
+                return Ok(NodeDrained {
+                    node: self.node,
+                    evicted: gone.len(),
+                    left: on_it.bare,
+                });
             }
             if cx.now() >= until {
                 let blocked = explain_blocked_drain(cx.world(), &self.node).await?;
-                let left = on_it.bare.into_iter().chain([blocked.to_string()]).collect();
-                return Ok(NodeDrained { node: self.node, evicted: gone.len(), left });
+                let left = on_it
+                    .bare
+                    .into_iter()
+                    .chain([blocked.to_string()])
+                    .collect();
+                return Ok(NodeDrained {
+                    node: self.node,
+                    evicted: gone.len(),
+                    left,
+                });
             }
-            for pod in on_it.movable.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
+            for pod in on_it
+                .movable
+                .iter()
+                .filter(|pod| pod.metadata.deletion_timestamp.is_none())
+            {
                 if evict(cx.world(), pod).await? {
                     gone.insert(pod.uid_text().to_owned());
                 }
             }
-            cx.progress(format!("node {}: {} pods evicted, {} still on it", self.node, gone.len(), on_it.movable.len()));
+            cx.progress(format!(
+                "node {}: {} pods evicted, {} still on it",
+                self.node,
+                gone.len(),
+                on_it.movable.len()
+            ));
             cx.sleep(BETWEEN_ROUNDS).await;
         }
     }
@@ -107,16 +146,35 @@ struct PodsOnNode<'a> {
 }
 
 fn sort(pods: &[Pod]) -> PodsOnNode<'_> {
-    let has_owner = |pod: &&Pod| pod.metadata.owner_references.as_ref().is_some_and(|owners| !owners.is_empty());
-    let (movable, bare): (Vec<&Pod>, Vec<&Pod>) = pods.iter().filter(|pod| pod.must_be_evicted()).partition(has_owner);
-    let describe =
-        |pod: &Pod| format!("pod {}/{} was not evicted: no controller would recreate it", pod.namespace_name(), pod.name());
-    PodsOnNode { movable, bare: bare.into_iter().map(describe).collect() }
+    let has_owner = |pod: &&Pod| {
+        pod.metadata
+            .owner_references
+            .as_ref()
+            .is_some_and(|owners| !owners.is_empty())
+    };
+    let (movable, bare): (Vec<&Pod>, Vec<&Pod>) = pods
+        .iter()
+        .filter(|pod| pod.must_be_evicted())
+        .partition(has_owner);
+    let describe = |pod: &Pod| {
+        format!(
+            "pod {}/{} was not evicted: no controller would recreate it",
+            pod.namespace_name(),
+            pod.name()
+        )
+    };
+    PodsOnNode {
+        movable,
+        bare: bare.into_iter().map(describe).collect(),
+    }
 }
 
 /// Returns whether this pod was evicted. A PDB that forbids it now may allow it later.
 async fn evict(cluster: &Cluster, pod: &Pod) -> Result<bool, ActivityError> {
-    match cluster.evict(pod.namespace_name(), pod.name(), pod.uid_text()).await {
+    match cluster
+        .evict(pod.namespace_name(), pod.name(), pod.uid_text())
+        .await
+    {
         Ok(()) => Ok(true),
         // Gone, or replaced by a pod with the same name.
         Err(error) if error.is_not_found() || error.is_precondition() => Ok(false),
@@ -125,11 +183,13 @@ async fn evict(cluster: &Cluster, pod: &Pod) -> Result<bool, ActivityError> {
     }
 }
 
-/// Whether a PDB blocked the eviction. With two PDBs on one pod, the server returns an internal error.
+/// Whether a PDB blocked the eviction. With two PDBs on one pod, the server returns an internal
+/// error.
 fn is_held(error: &CallError) -> bool {
     match &error.failure {
         CallFailure::Answered { status, .. } => {
-            status.code == 429 || (status.code == 500 && status.message.contains("PodDisruptionBudget"))
+            status.code == 429
+                || (status.code == 500 && status.message.contains("PodDisruptionBudget"))
         }
         CallFailure::NotSent(_)
         | CallFailure::Lost(_)

@@ -12,12 +12,17 @@ use crate::text::plural::count;
 use crate::text::requests::{ASSUMED, patch_line};
 use crate::wait::{WaitOptions, wait_for};
 
-/// The rendered config's name without the pool name. Equal suffixes mean equal contents, so nodes move without a reboot.
+/// The rendered config's name without the pool name. Equal suffixes mean equal contents, so nodes
+/// move without a reboot.
 pub(super) fn suffix<'a>(rendered: &'a str, pool: &str) -> &'a str {
-    rendered.strip_prefix("rendered-").and_then(|rest| rest.strip_prefix(pool)?.strip_prefix('-')).unwrap_or(rendered)
+    rendered
+        .strip_prefix("rendered-")
+        .and_then(|rest| rest.strip_prefix(pool)?.strip_prefix('-'))
+        .unwrap_or(rendered)
 }
 
-/// Waits until a wave's empty pool has rendered. Fails permanently if the config differs from its nodes'.
+/// Waits until a wave's empty pool has rendered. Fails permanently if the config differs from its
+/// nodes'.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitWaveRendered {
     pub wave: Wave,
@@ -35,16 +40,26 @@ impl Activity for AwaitWaveRendered {
     type Output = WaveRendered;
 
     fn summary(&self) -> String {
-        format!("wait until pool {} has rendered the configuration of pool {}", self.wave.pool, self.wave.source)
+        format!(
+            "wait until pool {} has rendered the configuration of pool {}",
+            self.wave.pool, self.wave.source
+        )
     }
 
     fn assumed(&self) -> Option<WaveRendered> {
-        Some(WaveRendered { evidence: ASSUMED.to_owned() })
+        Some(WaveRendered {
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveRendered, ActivityError> {
-        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| rendered(snapshot, &self.wave)).await?;
-        Ok(WaveRendered { evidence: seen.evidence })
+        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| {
+            rendered(snapshot, &self.wave)
+        })
+        .await?;
+        Ok(WaveRendered {
+            evidence: seen.evidence,
+        })
     }
 }
 
@@ -63,35 +78,54 @@ impl ClusterActivity for AwaitWaveRendered {
 
 fn rendered(snapshot: &Snapshot, wave: &Wave) -> Verdict {
     let Some(pool) = snapshot.pool(&wave.pool) else {
-        return Verdict::not_yet(Reason::waiting(format!("pool {}", wave.pool), "does not exist yet"));
+        return Verdict::not_yet(Reason::waiting(
+            format!("pool {}", wave.pool),
+            "does not exist yet",
+        ));
     };
     let Some(source) = snapshot.pool(&wave.source) else {
-        return Verdict::not_yet(Reason::waiting(format!("pool {}", wave.source), "does not exist").graded(Concern::Broken));
+        return Verdict::not_yet(
+            Reason::waiting(format!("pool {}", wave.source), "does not exist")
+                .graded(Concern::Broken),
+        );
     };
     let mut reasons = pool_troubles(pool);
-    let names = (pool.spec.configuration.name.as_str(), source.spec.configuration.name.as_str());
+    let names = (
+        pool.spec.configuration.name.as_str(),
+        source.spec.configuration.name.as_str(),
+    );
     if names.0.is_empty() || !pool.is_observed() {
-        reasons.push(Reason::waiting(format!("pool {}", wave.pool), "has not rendered yet"));
+        reasons.push(Reason::waiting(
+            format!("pool {}", wave.pool),
+            "has not rendered yet",
+        ));
     }
     if !reasons.is_empty() {
         return Verdict::from_reasons(reasons, String::new);
     }
     match check_same(pool, source) {
         Ok(same) => Verdict::Met { evidence: same },
-        Err(message) => Verdict::Failed { code: "renders-differently", message },
+        Err(message) => Verdict::Failed {
+            code: "renders-differently",
+            message,
+        },
     }
 }
 
 /// Whether nodes move between two pools without a reboot.
-pub(super) fn check_same(pool: &MachineConfigPool, source: &MachineConfigPool) -> Result<String, String> {
+pub(super) fn check_same(
+    pool: &MachineConfigPool,
+    source: &MachineConfigPool,
+) -> Result<String, String> {
     let ours = &pool.spec.configuration.name;
     let theirs = &source.spec.configuration.name;
     if suffix(ours, pool.name()) == suffix(theirs, source.name()) {
         return Ok(format!("{ours} has the same contents as {theirs}"));
     }
     Err(format!(
-        "pool {} renders {ours} and pool {} renders {theirs}: the contents differ, so every node that moves would reboot; look for \
-         a MachineConfig, KubeletConfig or ContainerRuntimeConfig that selects only one of the two pools",
+        "pool {} renders {ours} and pool {} renders {theirs}: the contents differ, so every node \
+         that moves would reboot; look for a MachineConfig, KubeletConfig or \
+         ContainerRuntimeConfig that selects only one of the two pools",
         pool.name(),
         source.name()
     ))
@@ -118,21 +152,40 @@ impl Activity for LabelWave {
     type Output = WaveLabelled;
 
     fn summary(&self) -> String {
-        format!("add label {} to {}", self.wave.label, count(self.wave.nodes.len(), "node"))
+        format!(
+            "add label {} to {}",
+            self.wave.label,
+            count(self.wave.nodes.len(), "node")
+        )
     }
 
     fn requests(&self) -> Vec<String> {
-        self.wave.nodes.iter().map(|node| patch_line::<Node>(None, node.name.as_str(), &labelled(&self.wave, true))).collect()
+        self.wave
+            .nodes
+            .iter()
+            .map(|node| patch_line::<Node>(None, node.name.as_str(), &labelled(&self.wave, true)))
+            .collect()
     }
 
     fn assumed(&self) -> Option<WaveLabelled> {
-        let already = self.wave.nodes.iter().map(|node| node.name.clone()).collect();
-        Some(WaveLabelled { labelled: Vec::new(), already })
+        let already = self
+            .wave
+            .nodes
+            .iter()
+            .map(|node| node.name.clone())
+            .collect();
+        Some(WaveLabelled {
+            labelled: Vec::new(),
+            already,
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveLabelled, ActivityError> {
         let wave = &self.wave;
-        let mut outcome = WaveLabelled { labelled: Vec::new(), already: Vec::new() };
+        let mut outcome = WaveLabelled {
+            labelled: Vec::new(),
+            already: Vec::new(),
+        };
         for chosen in &wave.nodes {
             let node: Node = cx.world().must_get(None, chosen.name.as_str()).await?;
             if node.has_label(&wave.label) {
@@ -140,17 +193,23 @@ impl Activity for LabelWave {
                 continue;
             }
             if node.status.node_info.boot_id != chosen.boot_id {
-                let message = format!("node {} has rebooted since it was chosen; find out why, then start again", chosen.name);
+                let message = format!(
+                    "node {} has rebooted since it was chosen; find out why, then start again",
+                    chosen.name
+                );
                 return Err(ActivityError::permanent("rebooted", message));
             }
             if node.desired_image().is_some() {
                 let message = format!(
-                    "node {} runs an image built for its pool and would reboot in another pool; update without canary waves",
+                    "node {} runs an image built for its pool and would reboot in another pool; \
+                     update without canary waves",
                     chosen.name
                 );
                 return Err(ActivityError::permanent("would-reboot", message));
             }
-            cx.world().patch::<Node>(None, chosen.name.as_str(), &labelled(wave, true)).await?;
+            cx.world()
+                .patch::<Node>(None, chosen.name.as_str(), &labelled(wave, true))
+                .await?;
             outcome.labelled.push(chosen.name.clone());
         }
         Ok(outcome)
@@ -193,16 +252,26 @@ impl Activity for AwaitWaveFormed {
     type Output = WaveFormed;
 
     fn summary(&self) -> String {
-        format!("wait until the nodes of canary wave {} are in pool {} without a reboot", self.wave.name, self.wave.pool)
+        format!(
+            "wait until the nodes of canary wave {} are in pool {} without a reboot",
+            self.wave.name, self.wave.pool
+        )
     }
 
     fn assumed(&self) -> Option<WaveFormed> {
-        Some(WaveFormed { evidence: ASSUMED.to_owned() })
+        Some(WaveFormed {
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveFormed, ActivityError> {
-        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| formed(snapshot, &self.wave)).await?;
-        Ok(WaveFormed { evidence: seen.evidence })
+        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| {
+            formed(snapshot, &self.wave)
+        })
+        .await?;
+        Ok(WaveFormed {
+            evidence: seen.evidence,
+        })
     }
 }
 
@@ -222,20 +291,32 @@ impl ClusterActivity for AwaitWaveFormed {
 fn formed(snapshot: &Snapshot, wave: &Wave) -> Verdict {
     for chosen in &wave.nodes {
         let Some(node) = snapshot.nodes.get(chosen.name.as_str()) else {
-            let message = format!("node {} of wave {} no longer exists; start again without it", chosen.name, wave.name);
-            return Verdict::Failed { code: "not-found", message };
+            let message = format!(
+                "node {} of wave {} no longer exists; start again without it",
+                chosen.name, wave.name
+            );
+            return Verdict::Failed {
+                code: "not-found",
+                message,
+            };
         };
         let boot = &node.status.node_info.boot_id;
         let seen = match node.config_state() {
-            _ if *boot != chosen.boot_id => format!("rebooted (boot ID {} is now {boot})", chosen.boot_id),
+            _ if *boot != chosen.boot_id => {
+                format!("rebooted (boot ID {} is now {boot})", chosen.boot_id)
+            }
             "Rebooting" => "is rebooting".to_owned(),
             _ => continue,
         };
         let message = format!(
-            "node {} {seen} while moving to pool {}, which must not reboot it; find out why, then start again",
+            "node {} {seen} while moving to pool {}, which must not reboot it; find out why, then \
+             start again",
             chosen.name, wave.pool
         );
-        return Verdict::Failed { code: "rebooted", message };
+        return Verdict::Failed {
+            code: "rebooted",
+            message,
+        };
     }
     let rolled_out = pool_rolled_out(snapshot, &wave.pool, None);
     if matches!(rolled_out, Verdict::Failed { .. }) {
@@ -244,13 +325,25 @@ fn formed(snapshot: &Snapshot, wave: &Wave) -> Verdict {
     if let (Some(pool), Some(source)) = (snapshot.pool(&wave.pool), snapshot.pool(&wave.source))
         && let Err(message) = check_same(pool, source)
     {
-        return Verdict::Failed { code: "renders-differently", message };
+        return Verdict::Failed {
+            code: "renders-differently",
+            message,
+        };
     }
     let mut reasons = rolled_out.reasons().to_vec();
-    reasons.extend(wave.nodes.iter().filter_map(|chosen| not_moved(snapshot, &chosen.name, &wave.pool)));
+    reasons.extend(
+        wave.nodes
+            .iter()
+            .filter_map(|chosen| not_moved(snapshot, &chosen.name, &wave.pool)),
+    );
     reasons.extend(miscounted(snapshot, wave));
     Verdict::from_reasons(reasons, || {
-        format!("wave {}: {} in pool {}, without a reboot", wave.name, count(wave.nodes.len(), "node"), wave.pool)
+        format!(
+            "wave {}: {} in pool {}, without a reboot",
+            wave.name,
+            count(wave.nodes.len(), "node"),
+            wave.pool
+        )
     })
 }
 
@@ -261,23 +354,35 @@ pub(super) fn not_moved(snapshot: &Snapshot, name: &NodeName, pool: &PoolName) -
     let subject = format!("node {name}");
     let is_in = membership(node, snapshot.pools.values().map(AsRef::as_ref));
     if is_in.is_none_or(|is_in| is_in.name() != pool.name()) {
-        return Some(Reason::waiting(subject, format!("is not in pool {} yet", pool.name())));
+        return Some(Reason::waiting(
+            subject,
+            format!("is not in pool {} yet", pool.name()),
+        ));
     }
     let target = &pool.spec.configuration.name;
     let taken = node.current_config() == target && node.desired_config() == target;
-    configuring(node).or_else(|| (!taken).then(|| Reason::waiting(subject, format!("has not applied {target} yet"))))
+    configuring(node).or_else(|| {
+        (!taken).then(|| Reason::waiting(subject, format!("has not applied {target} yet")))
+    })
 }
 
 fn miscounted(snapshot: &Snapshot, wave: &Wave) -> Option<Reason> {
     let pool = snapshot.pool(&wave.pool)?;
     let count = usize::try_from(pool.status.machine_count).unwrap_or_default();
     let expected = wave.nodes.len();
-    let stray = snapshot
-        .nodes
-        .values()
-        .find(|node| node.has_label(&wave.label) && !wave.nodes.iter().any(|chosen| chosen.name.as_str() == node.name()));
+    let stray = snapshot.nodes.values().find(|node| {
+        node.has_label(&wave.label)
+            && !wave
+                .nodes
+                .iter()
+                .any(|chosen| chosen.name.as_str() == node.name())
+    });
     let what = match stray {
-        Some(stray) => format!("contains node {}, which is not part of the wave; remove its label {}", stray.name(), wave.label),
+        Some(stray) => format!(
+            "contains node {}, which is not part of the wave; remove its label {}",
+            stray.name(),
+            wave.label
+        ),
         None if count != expected => format!("has {count} of {expected} nodes"),
         None => return None,
     };

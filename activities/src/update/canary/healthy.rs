@@ -14,7 +14,8 @@ use crate::wait::wait_for;
 
 /// Waits until the cluster is healthy with a wave on the new release. Fails permanently on timeout.
 ///
-/// Other waits leave that decision to the user; here, a wave that does not become healthy has failed.
+/// Other waits leave that decision to the user; here, a wave that does not become healthy has
+/// failed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AwaitWaveHealthy {
     pub wave: Wave,
@@ -34,17 +35,29 @@ impl Activity for AwaitWaveHealthy {
     type Output = WaveHealthy;
 
     fn summary(&self) -> String {
-        format!("wait up to {} min until the cluster is healthy with wave {}", self.limit_minutes, self.wave.name)
+        format!(
+            "wait up to {} min until the cluster is healthy with wave {}",
+            self.limit_minutes, self.wave.name
+        )
     }
 
     fn assumed(&self) -> Option<WaveHealthy> {
-        Some(WaveHealthy { evidence: ASSUMED.to_owned() })
+        Some(WaveHealthy {
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveHealthy, ActivityError> {
-        let until = cx.now().plus(Duration::from_secs(60 * u64::from(self.limit_minutes)));
-        let seen = wait_for(&cx, SETTLED, |snapshot| judge(snapshot, &self.wave, cx.now(), until)).await?;
-        Ok(WaveHealthy { evidence: seen.evidence })
+        let until = cx
+            .now()
+            .plus(Duration::from_secs(60 * u64::from(self.limit_minutes)));
+        let seen = wait_for(&cx, SETTLED, |snapshot| {
+            judge(snapshot, &self.wave, cx.now(), until)
+        })
+        .await?;
+        Ok(WaveHealthy {
+            evidence: seen.evidence,
+        })
     }
 }
 
@@ -69,14 +82,26 @@ fn judge(snapshot: &Snapshot, wave: &Wave, now: Timestamp, until: Timestamp) -> 
     if verdict.is_met() || now < until {
         return verdict;
     }
-    Verdict::Failed { code: "not-healthy", message: verdict.to_string() }
+    Verdict::Failed {
+        code: "not-healthy",
+        message: verdict.to_string(),
+    }
 }
 
 /// A missing node does not count as healthy.
 fn gone(snapshot: &Snapshot, wave: &Wave) -> Option<Verdict> {
-    let missing = wave.nodes.iter().find(|node| !snapshot.nodes.contains_key(node.name.as_str()))?;
-    let message = format!("node {} of wave {} no longer exists", missing.name, wave.name);
-    Some(Verdict::Failed { code: "not-healthy", message })
+    let missing = wave
+        .nodes
+        .iter()
+        .find(|node| !snapshot.nodes.contains_key(node.name.as_str()))?;
+    let message = format!(
+        "node {} of wave {} no longer exists",
+        missing.name, wave.name
+    );
+    Some(Verdict::Failed {
+        code: "not-healthy",
+        message,
+    })
 }
 
 #[cfg(test)]
@@ -100,12 +125,18 @@ mod tests {
             assert_eq!(shown, expect);
         };
         let degraded = |snapshot: &mut Snapshot| {
-            operator(snapshot, "dns", |operator| operator.status.conditions[2].status = Status::True);
+            operator(snapshot, "dns", |operator| {
+                operator.status.conditions[2].status = Status::True
+            });
         };
         check(0, &|_| {}, "met: 4 operators and 5 nodes are healthy");
         check(30, &|_| {}, "met: 4 operators and 5 nodes are healthy");
         check(19, &degraded, "not yet");
-        check(20, &degraded, "failed: !! operator dns is degraded: all is well (since 2026-03-01 10:00:00Z)");
+        check(
+            20,
+            &degraded,
+            "failed: !! operator dns is degraded: all is well (since 2026-03-01 10:00:00Z)",
+        );
         check(
             0,
             &|snapshot| drop(std::sync::Arc::make_mut(&mut snapshot.nodes).remove("worker-0")),

@@ -30,7 +30,10 @@ impl Activity for FindLeftWaves {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<Wave>, ActivityError> {
         let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
         let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
-        let mut waves: Vec<Wave> = pools.iter().filter_map(|pool| wave_of(pool, &nodes)).collect();
+        let mut waves: Vec<Wave> = pools
+            .iter()
+            .filter_map(|pool| wave_of(pool, &nodes))
+            .collect();
         waves.sort_by(|a, b| a.pool.cmp(&b.pool));
         Ok(waves)
     }
@@ -53,13 +56,35 @@ impl ClusterActivity for FindLeftWaves {
 fn wave_of(pool: &MachineConfigPool, nodes: &[Node]) -> Option<Wave> {
     pool.annotation(OWNER)?;
     let name = pool.name().strip_prefix("workerpool-")?.to_owned();
-    let roles = &pool.spec.machine_config_selector.as_ref()?.match_expressions;
-    let source = roles.iter().flat_map(|role| &role.values).find(|role| *role != pool.name())?;
+    let roles = &pool
+        .spec
+        .machine_config_selector
+        .as_ref()?
+        .match_expressions;
+    let source = roles
+        .iter()
+        .flat_map(|role| &role.values)
+        .find(|role| *role != pool.name())?;
     let pool_name = PoolName::new(pool.name());
     let label = Wave::label_of(&pool_name);
-    let inside = nodes.iter().filter(|node| node.has_label(&label)).map(as_it_is).collect();
-    let max_unavailable = pool.spec.max_unavailable.as_ref().map(|_| PoolState::of(pool).max_unavailable);
-    Some(Wave { name, source: PoolName::new(source), pool: pool_name, label, max_unavailable, nodes: inside })
+    let inside = nodes
+        .iter()
+        .filter(|node| node.has_label(&label))
+        .map(as_it_is)
+        .collect();
+    let max_unavailable = pool
+        .spec
+        .max_unavailable
+        .as_ref()
+        .map(|_| PoolState::of(pool).max_unavailable);
+    Some(Wave {
+        name,
+        source: PoolName::new(source),
+        pool: pool_name,
+        label,
+        max_unavailable,
+        nodes: inside,
+    })
 }
 
 /// Takes ownership of a leftover wave's pool, so the run can move the nodes back and delete it.
@@ -86,7 +111,11 @@ impl Activity for AdoptWave {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![patch_line::<MachineConfigPool>(None, self.wave.pool.as_str(), &owned_by("windlass/RUN", None))]
+        vec![patch_line::<MachineConfigPool>(
+            None,
+            self.wave.pool.as_str(),
+            &owned_by("windlass/RUN", None),
+        )]
     }
 
     fn assumed(&self) -> Option<WaveAdopted> {
@@ -99,7 +128,10 @@ impl Activity for AdoptWave {
         let from = pool.annotation(OWNER).map(str::to_owned);
         if from.as_deref() != Some(owner.as_str()) {
             let patch = owned_by(&owner, pool.metadata.resource_version.as_deref());
-            cx.world().patch::<MachineConfigPool>(None, self.wave.pool.as_str(), &patch).await.map_err(retry_on_conflict)?;
+            cx.world()
+                .patch::<MachineConfigPool>(None, self.wave.pool.as_str(), &patch)
+                .await
+                .map_err(retry_on_conflict)?;
         }
         Ok(WaveAdopted { from })
     }
@@ -110,7 +142,10 @@ impl ClusterActivity for AdoptWave {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![on("get", MACHINE_CONFIG, "machineconfigpools"), on("patch", MACHINE_CONFIG, "machineconfigpools")]
+        vec![
+            on("get", MACHINE_CONFIG, "machineconfigpools"),
+            on("patch", MACHINE_CONFIG, "machineconfigpools"),
+        ]
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -136,12 +171,16 @@ mod tests {
     fn a_wave_is_recognised_by_the_pool_that_a_run_made_for_it() {
         let expected = wave();
         let node = |name: &str, labels: serde_json::Value| -> Node {
-            let rendered = json!({"machineconfiguration.openshift.io/currentConfig": "rendered-worker-r0"});
+            let rendered =
+                json!({"machineconfiguration.openshift.io/currentConfig": "rendered-worker-r0"});
             let status = json!({"nodeInfo": {"bootID": "b0"}});
             let metadata = json!({"name": name, "labels": labels, "annotations": rendered});
             serde_json::from_value(json!({"metadata": metadata, "status": status})).unwrap()
         };
-        let nodes = [node("worker-0", json!({expected.label.clone(): ""})), node("worker-1", json!({}))];
+        let nodes = [
+            node("worker-0", json!({expected.label.clone(): ""})),
+            node("worker-1", json!({})),
+        ];
         let mut pool = pool_of(&expected, "windlass/1", "r0", 1);
         assert_eq!(wave_of(&pool, &nodes), Some(expected));
         pool.metadata.annotations = None;

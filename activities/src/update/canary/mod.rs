@@ -1,6 +1,10 @@
 //! Canary pools: a few nodes are updated and monitored before the rest of their pool.
 //!
-//! A wave is a custom pool that renders the same config as `worker`, so nodes move in and out without a reboot (the vendor's "Updating clusters", chapter 10). [`ChooseWaves`] selects the nodes, and [`CreateWavePool`] and [`LabelWave`] move them. [`UnlabelWave`] and [`DeleteWavePool`] move them back, in the only order that leaves no node on a deleted config. See docs/canary.md.
+//! A wave is a custom pool that renders the same config as `worker`, so nodes move in and out
+//! without a reboot (the vendor's "Updating clusters", chapter 10). [`ChooseWaves`] selects the
+//! nodes, and [`CreateWavePool`] and [`LabelWave`] move them. [`UnlabelWave`] and
+//! [`DeleteWavePool`] move them back, in the only order that leaves no node on a deleted config.
+//! See docs/canary.md.
 
 mod capacity;
 mod choose;
@@ -18,10 +22,13 @@ mod wave;
 pub use choose::ChooseWaves;
 pub use cordon::{CordonNode, NodeCordoned, NodeUncordoned, UncordonNode};
 pub use dissolve::{
-    AwaitWaveDissolved, DeleteWavePool, Dissolved, ReadWave, UnlabelWave, WavePoolDeleted, WaveState, WaveUnlabelled,
+    AwaitWaveDissolved, DeleteWavePool, Dissolved, ReadWave, UnlabelWave, WavePoolDeleted,
+    WaveState, WaveUnlabelled,
 };
 pub use evict::{DrainNode, NodeDrained};
-pub use form::{AwaitWaveFormed, AwaitWaveRendered, LabelWave, WaveFormed, WaveLabelled, WaveRendered};
+pub use form::{
+    AwaitWaveFormed, AwaitWaveRendered, LabelWave, WaveFormed, WaveLabelled, WaveRendered,
+};
 pub use healthy::{AwaitWaveHealthy, WaveHealthy};
 pub use left::{AdoptWave, FindLeftWaves, WaveAdopted};
 pub use select::Waves;

@@ -6,10 +6,19 @@ use windlass_cluster::views::{LabelSelector, Requirement};
 pub(super) fn parse_selector(text: &str) -> Result<LabelSelector, String> {
     let parts = split_outside_brackets(text);
     let requirements = parts.iter().map(|part| requirement(part.trim()));
-    let match_expressions = requirements.collect::<Option<Vec<_>>>().filter(|list| !list.is_empty()).ok_or_else(|| {
-        format!("{text:?} is not a label selector; write key=value, key!=value, key in (a,b), key or !key, with commas between")
-    })?;
-    Ok(LabelSelector { match_expressions, ..LabelSelector::default() })
+    let match_expressions = requirements
+        .collect::<Option<Vec<_>>>()
+        .filter(|list| !list.is_empty())
+        .ok_or_else(|| {
+            format!(
+                "{text:?} is not a label selector; write key=value, key!=value, key in (a,b), key \
+                 or !key, with commas between"
+            )
+        })?;
+    Ok(LabelSelector {
+        match_expressions,
+        ..LabelSelector::default()
+    })
 }
 
 fn split_outside_brackets(text: &str) -> Vec<&str> {
@@ -23,9 +32,16 @@ fn split_outside_brackets(text: &str) -> Vec<&str> {
 
 fn requirement(part: &str) -> Option<Requirement> {
     let found = |key: &str, operator: &str, values: Vec<&str>| {
-        let values: Vec<String> = values.into_iter().map(|value| value.trim().to_owned()).collect();
+        let values: Vec<String> = values
+            .into_iter()
+            .map(|value| value.trim().to_owned())
+            .collect();
         let usable = is_key(key.trim()) && values.iter().all(|value| is_value(value));
-        usable.then(|| Requirement { key: key.trim().to_owned(), operator: operator.to_owned(), values })
+        usable.then(|| Requirement {
+            key: key.trim().to_owned(),
+            operator: operator.to_owned(),
+            values,
+        })
     };
     if let Some((head, set)) = part.split_once('(') {
         let values: Vec<&str> = set.strip_suffix(')')?.split(',').collect();
@@ -55,7 +71,9 @@ fn is_key(key: &str) -> bool {
 }
 
 fn is_value(value: &str) -> bool {
-    value.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'))
+    value
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'))
 }
 
 #[cfg(test)]
@@ -66,10 +84,13 @@ mod tests {
 
     #[test]
     fn selectors_are_read_as_the_server_reads_them() {
-        let labels: BTreeMap<String, String> =
-            [("zone", "a"), ("k.io/gpu", "")].map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let labels: BTreeMap<String, String> = [("zone", "a"), ("k.io/gpu", "")]
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .into();
         let check = |text: &str, expect: Option<bool>| {
-            let outcome = parse_selector(text).ok().map(|selector| selector.selects(Some(&labels)));
+            let outcome = parse_selector(text)
+                .ok()
+                .map(|selector| selector.selects(Some(&labels)));
             assert_eq!(outcome, expect, "{text}");
         };
         check("zone=a", Some(true));

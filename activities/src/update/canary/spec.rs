@@ -19,7 +19,8 @@ const LONGEST_NAME: usize = 40;
 /// Each wave needs its own window and approval, so more would be impractical.
 const MAX_WAVES: usize = 20;
 
-/// Pools stay paused during a soak; a week is a sixth of what the vendor allows for the whole update.
+/// Pools stay paused during a soak; a week is a sixth of what the vendor allows for the whole
+/// update.
 const LONGEST_SOAK_MINUTES: u32 = 7 * 24 * 60;
 
 /// Operators, alerts and caches that break after an update mostly do so within half an hour.
@@ -94,7 +95,11 @@ pub enum SpecError {
 
 /// Some causes include their own advice.
 fn advice(cause: &str) -> &'static str {
-    if cause.contains("; ") { "" } else { "; correct that and plan again" }
+    if cause.contains("; ") {
+        ""
+    } else {
+        "; correct that and plan again"
+    }
 }
 
 fn source_pool() -> PoolName {
@@ -111,9 +116,13 @@ impl CanarySpec {
         read_yaml::<Self>(yaml).map_err(SpecError::File)?.checked()
     }
 
-    /// Parses and validates a flag: `canary=10%,second=worker-3+worker-4,third=zone=b`, or `10%` for one wave.
+    /// Parses and validates a flag: `canary=10%,second=worker-3+worker-4,third=zone=b`, or `10%`
+    /// for one wave.
     pub fn from_flag(text: &str) -> Result<Self, SpecError> {
-        let waves = text.split(',').map(|item| wave_of_flag(item.trim())).collect::<Result<Vec<_>, _>>()?;
+        let waves = text
+            .split(',')
+            .map(|item| wave_of_flag(item.trim()))
+            .collect::<Result<Vec<_>, _>>()?;
         let spec = Self {
             pool: source_pool(),
             waves,
@@ -137,25 +146,36 @@ impl CanarySpec {
     pub fn check(&self) -> Result<(), SpecError> {
         if self.pool.as_str() != SOURCE {
             let cause = format!(
-                "nodes can only be taken from pool {SOURCE}, not from {}: a node may not be in two custom pools",
+                "nodes can only be taken from pool {SOURCE}, not from {}: a node may not be in \
+                 two custom pools",
                 self.pool
             );
             return Err(SpecError::Wrong(cause));
         }
         if self.waves.is_empty() || self.waves.len() > MAX_WAVES {
-            return Err(SpecError::Wrong(format!("there are {} waves, 1 to {MAX_WAVES} are allowed", self.waves.len())));
+            return Err(SpecError::Wrong(format!(
+                "there are {} waves, 1 to {MAX_WAVES} are allowed",
+                self.waves.len()
+            )));
         }
         if self.soak_minutes > LONGEST_SOAK_MINUTES {
             let minutes = self.soak_minutes;
-            let cause = format!("a soak of {minutes} min is too long, at most {LONGEST_SOAK_MINUTES} min are allowed");
+            let cause = format!(
+                "a soak of {minutes} min is too long, at most {LONGEST_SOAK_MINUTES} min are \
+                 allowed"
+            );
             return Err(SpecError::Wrong(cause));
         }
         let mut names = BTreeSet::new();
         let mut nodes = BTreeSet::new();
         for wave in &self.waves {
-            wave.check().map_err(|cause| SpecError::Wrong(format!("wave {:?}: {cause}", wave.name)))?;
+            wave.check()
+                .map_err(|cause| SpecError::Wrong(format!("wave {:?}: {cause}", wave.name)))?;
             if !names.insert(&wave.name) {
-                return Err(SpecError::Wrong(format!("there are two waves named {}", wave.name)));
+                return Err(SpecError::Wrong(format!(
+                    "there are two waves named {}",
+                    wave.name
+                )));
             }
             if let Some(twice) = wave.listed().iter().find(|node| !nodes.insert(*node)) {
                 return Err(SpecError::Wrong(format!("node {twice} is listed twice")));
@@ -163,7 +183,9 @@ impl CanarySpec {
         }
         let share: u32 = self.waves.iter().map(WaveSpec::share).sum();
         if share > 100 {
-            return Err(SpecError::Wrong(format!("the waves ask for {share}% of the pool")));
+            return Err(SpecError::Wrong(format!(
+                "the waves ask for {share}% of the pool"
+            )));
         }
         self.probes.check().map_err(SpecError::Wrong)
     }
@@ -176,11 +198,19 @@ impl WaveSpec {
     }
 
     fn listed(&self) -> &[NodeName] {
-        if let WaveSelect::Nodes(nodes) = &self.select { nodes } else { &[] }
+        if let WaveSelect::Nodes(nodes) = &self.select {
+            nodes
+        } else {
+            &[]
+        }
     }
 
     fn share(&self) -> u32 {
-        if let WaveSelect::Percent(share) = self.select { share.into() } else { 0 }
+        if let WaveSelect::Percent(share) = self.select {
+            share.into()
+        } else {
+            0
+        }
     }
 
     fn check(&self) -> Result<(), String> {
@@ -190,7 +220,9 @@ impl WaveSpec {
         }
         match &self.select {
             WaveSelect::Percent(share) if (1..=100).contains(share) => Ok(()),
-            WaveSelect::Percent(share) => Err(format!("{share}% is not a share of a pool; write 1% to 100%")),
+            WaveSelect::Percent(share) => Err(format!(
+                "{share}% is not a share of a pool; write 1% to 100%"
+            )),
             WaveSelect::Nodes(nodes) if nodes.is_empty() => Err("it lists no nodes".to_owned()),
             WaveSelect::Nodes(_) => Ok(()),
             WaveSelect::Labels(selector) => parse_selector(selector).map(drop),
@@ -204,16 +236,22 @@ fn check_name(name: &str) -> Result<(), String> {
     let edge = |c: Option<char>| c.is_some_and(|c| c.is_ascii_lowercase() || c.is_ascii_digit());
     let ends_well = edge(name.chars().next()) && edge(name.chars().last());
     if name.len() > LONGEST_NAME || !ends_well || !name.chars().all(allowed) {
-        return Err(format!("its name must be up to {LONGEST_NAME} lowercase letters, digits and inner dashes"));
+        return Err(format!(
+            "its name must be up to {LONGEST_NAME} lowercase letters, digits and inner dashes"
+        ));
     }
     Ok(())
 }
 
 fn check_limit(limit: &str) -> Result<(), String> {
-    let (number, most) = limit.strip_suffix('%').map_or((limit, u32::MAX), |number| (number, 100));
+    let (number, most) = limit
+        .strip_suffix('%')
+        .map_or((limit, u32::MAX), |number| (number, 100));
     match number.parse::<u32>() {
         Ok(number) if (1..=most).contains(&number) => Ok(()),
-        Ok(_) | Err(_) => Err(format!("max_unavailable {limit:?} is neither a count of nodes nor a share up to 100%")),
+        Ok(_) | Err(_) => Err(format!(
+            "max_unavailable {limit:?} is neither a count of nodes nor a share up to 100%"
+        )),
     }
 }
 
@@ -221,32 +259,51 @@ fn check_limit(limit: &str) -> Result<(), String> {
 const USUAL_NAME: &str = "canary";
 
 fn wave_of_flag(item: &str) -> Result<WaveSpec, SpecError> {
-    let wrong = |cause: String| SpecError::Flag { item: item.to_owned(), cause };
+    let wrong = |cause: String| SpecError::Flag {
+        item: item.to_owned(),
+        cause,
+    };
     let (name, which) = match item.split_once('=') {
         Some((name, which)) => (name.trim(), which.trim()),
         None if item.ends_with('%') => (USUAL_NAME, item),
         None => {
             return Err(wrong(format!(
-                "it does not say which nodes; write {USUAL_NAME}={item}, and + between nodes of one wave"
+                "it does not say which nodes; write {USUAL_NAME}={item}, and + between nodes of \
+                 one wave"
             )));
         }
     };
     let select = if which.ends_with('%') {
         WaveSelect::Percent(share(which).map_err(wrong)?)
     } else if !which.is_empty() && which.chars().all(|c| c.is_ascii_digit()) {
-        return Err(wrong(format!("{which} is not the name of a node; write {name}={which}% for a share of the pool")));
+        return Err(wrong(format!(
+            "{which} is not the name of a node; write {name}={which}% for a share of the pool"
+        )));
     } else if which.contains('=') {
         WaveSelect::Labels(which.to_owned())
     } else {
-        WaveSelect::Nodes(which.split('+').map(str::trim).filter(|node| !node.is_empty()).map(NodeName::from).collect())
+        WaveSelect::Nodes(
+            which
+                .split('+')
+                .map(str::trim)
+                .filter(|node| !node.is_empty())
+                .map(NodeName::from)
+                .collect(),
+        )
     };
-    Ok(WaveSpec { name: name.to_owned(), select, max_unavailable: None })
+    Ok(WaveSpec {
+        name: name.to_owned(),
+        select,
+        max_unavailable: None,
+    })
 }
 
 /// Parses `10` or `10%`. The range is checked later, where the wave's name is known.
 fn share(text: &str) -> Result<u8, String> {
     let number = text.trim_end_matches(['%', ' ']);
-    number.parse().map_err(|_| format!("{text} is not a share of a pool; write 1% to 100%"))
+    number
+        .parse()
+        .map_err(|_| format!("{text} is not a share of a pool; write 1% to 100%"))
 }
 
 fn percent<'de, D: Deserializer<'de>>(from: D) -> Result<u8, D::Error> {
@@ -257,7 +314,9 @@ fn percent<'de, D: Deserializer<'de>>(from: D) -> Result<u8, D::Error> {
 fn minutes<'de, D: Deserializer<'de>>(from: D) -> Result<u32, D::Error> {
     let read = |text: &str| match text.parse() {
         Ok(minutes) => Ok(minutes),
-        Err(_) => u32::try_from(duration(text)?.as_secs() / 60).map_err(|_| format!("{text} is too long")),
+        Err(_) => {
+            u32::try_from(duration(text)?.as_secs() / 60).map_err(|_| format!("{text} is too long"))
+        }
     };
     number(from, read)
 }
@@ -283,15 +342,29 @@ probes:
 ",
         )
         .unwrap();
-        assert_eq!((spec.pool.as_str(), spec.soak_minutes, spec.on_failure), ("worker", 45, OnFailure::Drain));
+        assert_eq!(
+            (spec.pool.as_str(), spec.soak_minutes, spec.on_failure),
+            ("worker", 45, OnFailure::Drain)
+        );
         assert_eq!(spec.waves[0].pool().as_str(), "workerpool-canary");
         assert_eq!(spec.waves[0].max_unavailable.as_deref(), Some("20%"));
-        assert_eq!((spec.probes.http[0].expect_status, spec.probes.commands[0].timeout_seconds), (200, 60));
-        let again: CanarySpec = serde_json::from_value(serde_json::to_value(&spec).unwrap()).unwrap();
+        assert_eq!(
+            (
+                spec.probes.http[0].expect_status,
+                spec.probes.commands[0].timeout_seconds
+            ),
+            (200, 60)
+        );
+        let again: CanarySpec =
+            serde_json::from_value(serde_json::to_value(&spec).unwrap()).unwrap();
         assert_eq!(again, spec);
-        let flag = CanarySpec::from_flag("canary=10%,second=worker-3+worker-4,third=zone=b").unwrap();
+        let flag =
+            CanarySpec::from_flag("canary=10%,second=worker-3+worker-4,third=zone=b").unwrap();
         assert_eq!(flag.waves[1].select, spec.waves[1].select);
-        assert_eq!(flag.waves[2].select, WaveSelect::Labels("zone=b".to_owned()));
+        assert_eq!(
+            flag.waves[2].select,
+            WaveSelect::Labels("zone=b".to_owned())
+        );
         assert_eq!((flag.soak_minutes, flag.on_failure), (30, OnFailure::Hold));
     }
 
@@ -303,10 +376,17 @@ probes:
         };
         check(
             "worker-3",
-            "\"worker-3\" is not a canary wave: it does not say which nodes; write canary=worker-3, and + between nodes of one wave",
+            "\"worker-3\" is not a canary wave: it does not say which nodes; write \
+             canary=worker-3, and + between nodes of one wave",
         );
-        check("canary=10", "10 is not the name of a node; write canary=10% for a share of the pool");
-        check("canary=300%", "300% is not a share of a pool; write 1% to 100%");
+        check(
+            "canary=10",
+            "10 is not the name of a node; write canary=10% for a share of the pool",
+        );
+        check(
+            "canary=300%",
+            "300% is not a share of a pool; write 1% to 100%",
+        );
         check("canary=0%", "0% is not a share of a pool");
         check("canary=101%", "101% is not a share of a pool");
         check("a=60%,b=50%", "the waves ask for 110% of the pool");
@@ -320,7 +400,13 @@ probes:
 
     #[test]
     fn flag_accepts_common_spellings() {
-        let check = |text: &str, expect: &str| assert_eq!(CanarySpec::from_flag(text), CanarySpec::from_flag(expect), "{text}");
+        let check = |text: &str, expect: &str| {
+            assert_eq!(
+                CanarySpec::from_flag(text),
+                CanarySpec::from_flag(expect),
+                "{text}"
+            )
+        };
         check("canary = 10%, second = 30 %", "canary=10%,second=30%");
         check("10%", "canary=10%");
         check("Canary=10%", "canary=10%");
@@ -329,9 +415,12 @@ probes:
 
     #[test]
     fn file_accepts_common_spellings() {
-        let expect =
-            CanarySpec::parse("soak_minutes: 45\nwaves:\n- {name: a, select: {percent: 10}}\n- {name: b, select: {nodes: [x]}}");
-        let lenient = "soak_minutes: 45 min\nwaves:\n- {name: A, select: {percent: 10%}}\n- {name: b, select: {nodes: x}}";
+        let expect = CanarySpec::parse(
+            "soak_minutes: 45\nwaves:\n- {name: a, select: {percent: 10}}\n- {name: b, select: \
+             {nodes: [x]}}",
+        );
+        let lenient = "soak_minutes: 45 min\nwaves:\n- {name: A, select: {percent: 10%}}\n- \
+             {name: b, select: {nodes: x}}";
         assert_eq!(CanarySpec::parse(lenient), expect);
         let one = CanarySpec::parse("waves: {name: canary, select: {percent: '10'}}");
         assert_eq!(one, CanarySpec::from_flag("canary=10%"));
@@ -347,14 +436,35 @@ probes:
             "waves: [{name: a, select: {percent: 10}}]\nsoak_minute: 5",
             "line 2: there is no field `soak_minute` here; did you mean `soak_minutes`?",
         );
-        check("waves: [{name: a, select: {percent: 300}}]", "line 1: 300 is not a share of a pool; write 1% to 100%");
-        check("waves: [{name: a, select: {share: 30}}]", "\"share\" is not known here; known are percent, nodes, labels");
+        check(
+            "waves: [{name: a, select: {percent: 300}}]",
+            "line 1: 300 is not a share of a pool; write 1% to 100%",
+        );
+        check(
+            "waves: [{name: a, select: {share: 30}}]",
+            "\"share\" is not known here; known are percent, nodes, labels",
+        );
         check("", "it is empty");
         check("waves: []", "there are 0 waves");
-        check("pool: infra\nwaves: [{name: a, select: {percent: 10}}]", "may not be in two custom pools");
-        check("waves: [{name: a, select: {percent: 10}, max_unavailable: 0}]", "max_unavailable");
-        check("waves: [{name: a, select: {percent: 10}, max_unavailable: 120%}]", "max_unavailable \"120%\"");
-        check("soak_minutes: 20000\nwaves: [{name: a, select: {percent: 10}}]", "a soak of 20000 min");
-        check("waves: [{name: a, select: {percent: 10}}]\nprobes: {http: [{url: shop}]}", "shop");
+        check(
+            "pool: infra\nwaves: [{name: a, select: {percent: 10}}]",
+            "may not be in two custom pools",
+        );
+        check(
+            "waves: [{name: a, select: {percent: 10}, max_unavailable: 0}]",
+            "max_unavailable",
+        );
+        check(
+            "waves: [{name: a, select: {percent: 10}, max_unavailable: 120%}]",
+            "max_unavailable \"120%\"",
+        );
+        check(
+            "soak_minutes: 20000\nwaves: [{name: a, select: {percent: 10}}]",
+            "a soak of 20000 min",
+        );
+        check(
+            "waves: [{name: a, select: {percent: 10}}]\nprobes: {http: [{url: shop}]}",
+            "shop",
+        );
     }
 }

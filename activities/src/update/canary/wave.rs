@@ -48,16 +48,27 @@ impl Wave {
 
     /// How many nodes may be down at once, computed as the operator does; at least one.
     pub(super) fn at_once(&self) -> usize {
-        let Some(limit) = &self.max_unavailable else { return 1 };
-        let share = limit.strip_suffix('%').and_then(|share| share.parse::<usize>().ok());
-        let count = share.map_or_else(|| limit.parse().unwrap_or(1), |share| self.nodes.len() * share / 100);
+        let Some(limit) = &self.max_unavailable else {
+            return 1;
+        };
+        let share = limit
+            .strip_suffix('%')
+            .and_then(|share| share.parse::<usize>().ok());
+        let count = share.map_or_else(
+            || limit.parse().unwrap_or(1),
+            |share| self.nodes.len() * share / 100,
+        );
         count.clamp(1, self.nodes.len().max(1))
     }
 
-    /// Why moving between the two pools would reboot the nodes despite identical rendered configs, if it would.
+    /// Why moving between the two pools would reboot the nodes despite identical rendered configs,
+    /// if it would.
     pub(super) fn reboots_on_move(&self, images: &ImageMode, nodes: &[Node]) -> Option<String> {
         let own = |node: &&Node| self.nodes.iter().any(|of| of.name.as_str() == node.name());
-        let why = images.reboots_on_move([self.source.as_str(), self.pool.as_str()], nodes.iter().filter(own))?;
+        let why = images.reboots_on_move(
+            [self.source.as_str(), self.pool.as_str()],
+            nodes.iter().filter(own),
+        )?;
         Some(format!("wave {}: {why}", self.name))
     }
 
@@ -65,8 +76,8 @@ impl Wave {
     pub fn by_hand(&self) -> String {
         let nodes: Vec<&str> = self.nodes.iter().map(|node| node.name.as_str()).collect();
         format!(
-            "once pools {pool} and {source} are unpaused and updated: oc label node {nodes} {label}- ; wait until `oc get mcp {pool}` \
-             shows 0 machines; oc delete mcp {pool}",
+            "once pools {pool} and {source} are unpaused and updated: oc label node {nodes} \
+             {label}- ; wait until `oc get mcp {pool}` shows 0 machines; oc delete mcp {pool}",
             pool = self.pool,
             source = self.source,
             nodes = nodes.join(" "),
@@ -76,17 +87,34 @@ impl Wave {
 
     /// Selects the machine configs for the wave's pool: all that its nodes have now.
     fn config_selector(&self) -> LabelSelector {
-        let values = vec![self.source.as_str().to_owned(), self.pool.as_str().to_owned()];
-        let role = Requirement { key: ROLE.to_owned(), operator: "In".to_owned(), values };
-        LabelSelector { match_expressions: vec![role], ..LabelSelector::default() }
+        let values = vec![
+            self.source.as_str().to_owned(),
+            self.pool.as_str().to_owned(),
+        ];
+        let role = Requirement {
+            key: ROLE.to_owned(),
+            operator: "In".to_owned(),
+            values,
+        };
+        LabelSelector {
+            match_expressions: vec![role],
+            ..LabelSelector::default()
+        }
     }
 
     fn node_selector(&self) -> LabelSelector {
-        LabelSelector { match_labels: [(self.label.clone(), String::new())].into(), ..LabelSelector::default() }
+        LabelSelector {
+            match_labels: [(self.label.clone(), String::new())].into(),
+            ..LabelSelector::default()
+        }
     }
 
     fn manifest(&self, owner: &str) -> Value {
-        let limit = self.max_unavailable.as_ref().map(|limit| limit.parse::<u32>().map_or(json!(limit), |count| json!(count)));
+        let limit = self.max_unavailable.as_ref().map(|limit| {
+            limit
+                .parse::<u32>()
+                .map_or(json!(limit), |count| json!(count))
+        });
         let mut spec = json!({
             "machineConfigSelector": {"matchExpressions": self.config_selector().match_expressions},
             "nodeSelector": {"matchLabels": self.node_selector().match_labels},
@@ -129,15 +157,27 @@ impl Activity for CreateWavePool {
     type Output = WavePool;
 
     fn summary(&self) -> String {
-        format!("create pool {} for {}", self.wave.pool, count(self.wave.nodes.len(), "node"))
+        format!(
+            "create pool {} for {}",
+            self.wave.pool,
+            count(self.wave.nodes.len(), "node")
+        )
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("POST {} {}", collection(), self.wave.manifest("windlass/RUN"))]
+        vec![format!(
+            "POST {} {}",
+            collection(),
+            self.wave.manifest("windlass/RUN")
+        )]
     }
 
     fn assumed(&self) -> Option<WavePool> {
-        Some(WavePool { pool: self.wave.pool.clone(), uid: String::new(), already: true })
+        Some(WavePool {
+            pool: self.wave.pool.clone(),
+            uid: String::new(),
+            already: true,
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WavePool, ActivityError> {
@@ -145,11 +185,20 @@ impl Activity for CreateWavePool {
         let pool = self.wave.pool.clone();
         let there: Option<MachineConfigPool> = cx.world().get(None, pool.as_str()).await?;
         if let Some(there) = there {
-            check_own(&there, &self.wave, &owner).map_err(|cause| ActivityError::permanent("foreign", cause))?;
-            return Ok(WavePool { pool, uid: there.uid_text().to_owned(), already: true });
+            check_own(&there, &self.wave, &owner)
+                .map_err(|cause| ActivityError::permanent("foreign", cause))?;
+            return Ok(WavePool {
+                pool,
+                uid: there.uid_text().to_owned(),
+                already: true,
+            });
         }
         let made: MachineConfigPool = cx.world().create(None, &self.wave.manifest(&owner)).await?;
-        Ok(WavePool { pool, uid: made.uid_text().to_owned(), already: false })
+        Ok(WavePool {
+            pool,
+            uid: made.uid_text().to_owned(),
+            already: false,
+        })
     }
 }
 
@@ -158,7 +207,10 @@ impl ClusterActivity for CreateWavePool {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        vec![on("get", MACHINE_CONFIG, "machineconfigpools"), on("create", MACHINE_CONFIG, "machineconfigpools")]
+        vec![
+            on("get", MACHINE_CONFIG, "machineconfigpools"),
+            on("create", MACHINE_CONFIG, "machineconfigpools"),
+        ]
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -176,15 +228,26 @@ fn check_own(pool: &MachineConfigPool, wave: &Wave, owner: &str) -> Result<(), S
     let name = pool.name();
     match pool.annotation(OWNER) {
         Some(by) if by == owner => {}
-        Some(by) => return Err(format!("pool {name} belongs to {by}; end that run, or give the wave another name")),
-        None => return Err(format!("pool {name} exists and was not created by windlass; give the wave another name")),
+        Some(by) => {
+            return Err(format!(
+                "pool {name} belongs to {by}; end that run, or give the wave another name"
+            ));
+        }
+        None => {
+            return Err(format!(
+                "pool {name} exists and was not created by windlass; give the wave another name"
+            ));
+        }
     }
     let same = pool.spec.machine_config_selector.as_ref() == Some(&wave.config_selector())
         && pool.spec.node_selector.as_ref() == Some(&wave.node_selector());
     if same {
         Ok(())
     } else {
-        Err(format!("pool {name} was changed since this run created it; delete it if it is empty, then retry"))
+        Err(format!(
+            "pool {name} was changed since this run created it; delete it if it is empty, then \
+             retry"
+        ))
     }
 }
 
@@ -196,21 +259,47 @@ pub(super) mod fixtures {
     pub(in crate::update::canary) fn wave() -> Wave {
         let pool = PoolName::new("workerpool-canary");
         let rendered = RenderedConfig::new("rendered-worker-r0");
-        let node = CanaryNode { name: "worker-0".into(), boot_id: "b0".to_owned(), rendered };
+        let node = CanaryNode {
+            name: "worker-0".into(),
+            boot_id: "b0".to_owned(),
+            rendered,
+        };
         let label = Wave::label_of(&pool);
-        Wave { name: "canary".to_owned(), pool, source: "worker".into(), label, max_unavailable: None, nodes: vec![node] }
+        Wave {
+            name: "canary".to_owned(),
+            pool,
+            source: "worker".into(),
+            label,
+            max_unavailable: None,
+            nodes: vec![node],
+        }
     }
 
     /// A wave's pool as the server returns it after rendering `config`.
-    pub(in crate::update::canary) fn pool_of(wave: &Wave, owner: &str, config: &str, nodes: i32) -> MachineConfigPool {
+    pub(in crate::update::canary) fn pool_of(
+        wave: &Wave,
+        owner: &str,
+        config: &str,
+        nodes: i32,
+    ) -> MachineConfigPool {
         let mut object = wave.manifest(owner);
         let rendered = json!({"name": format!("rendered-{}-{config}", wave.pool)});
         object["metadata"]["uid"] = json!("uid-1");
         object["metadata"]["generation"] = json!(2);
         object["spec"]["configuration"] = rendered.clone();
-        let updated = json!({"type": "Updated", "status": "True", "lastTransitionTime": "2026-03-01T10:00:00Z"});
-        object["status"] = json!({"observedGeneration": 2, "configuration": rendered, "machineCount": nodes,
-            "updatedMachineCount": nodes, "readyMachineCount": nodes, "conditions": [updated]});
+        let updated = json!({
+            "type": "Updated",
+            "status": "True",
+            "lastTransitionTime": "2026-03-01T10:00:00Z",
+        });
+        object["status"] = json!({
+            "observedGeneration": 2,
+            "configuration": rendered,
+            "machineCount": nodes,
+            "updatedMachineCount": nodes,
+            "readyMachineCount": nodes,
+            "conditions": [updated],
+        });
         serde_json::from_value(object).unwrap()
     }
 }
@@ -225,32 +314,54 @@ mod tests {
             let wave = fixtures::wave();
             let mut pool = fixtures::pool_of(&wave, "windlass/1", "r0", 0);
             edit(&mut pool);
-            let outcome = check_own(&pool, &wave, "windlass/1").err().unwrap_or_default();
+            let outcome = check_own(&pool, &wave, "windlass/1")
+                .err()
+                .unwrap_or_default();
             assert_eq!(outcome, expect);
         };
         check(&|_| {}, "");
         check(
             &|pool| drop(pool.metadata.annotations.take()),
-            "pool workerpool-canary exists and was not created by windlass; give the wave another name",
+            "pool workerpool-canary exists and was not created by windlass; give the wave another \
+             name",
         );
         check(
-            &|pool| drop(pool.metadata.annotations.get_or_insert_default().insert(OWNER.to_owned(), "windlass/2".to_owned())),
-            "pool workerpool-canary belongs to windlass/2; end that run, or give the wave another name",
+            &|pool| {
+                drop(
+                    pool.metadata
+                        .annotations
+                        .get_or_insert_default()
+                        .insert(OWNER.to_owned(), "windlass/2".to_owned()),
+                )
+            },
+            "pool workerpool-canary belongs to windlass/2; end that run, or give the wave another \
+             name",
         );
         check(
             &|pool| pool.spec.node_selector = Some(LabelSelector::default()),
-            "pool workerpool-canary was changed since this run created it; delete it if it is empty, then retry",
+            "pool workerpool-canary was changed since this run created it; delete it if it is \
+             empty, then retry",
         );
     }
 
     #[test]
     fn the_pool_renders_what_its_nodes_have_and_selects_them_by_label() {
-        let wave = Wave { max_unavailable: Some("3".to_owned()), ..fixtures::wave() };
+        let wave = Wave {
+            max_unavailable: Some("3".to_owned()),
+            ..fixtures::wave()
+        };
         let manifest = wave.manifest("windlass/1");
         let expect = json!({
-            "machineConfigSelector": {"matchExpressions": [{"key": ROLE, "operator": "In", "values": ["worker", "workerpool-canary"]}]},
+            "machineConfigSelector": {
+                "matchExpressions": [{
+                    "key": ROLE,
+                    "operator": "In",
+                    "values": ["worker", "workerpool-canary"],
+                }],
+            },
             "nodeSelector": {"matchLabels": {"node-role.kubernetes.io/workerpool-canary": ""}},
-            "paused": false, "maxUnavailable": 3,
+            "paused": false,
+            "maxUnavailable": 3,
         });
         assert_eq!(manifest["spec"], expect);
     }

@@ -3,7 +3,9 @@
 use semver::Version;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use windlass_cluster::views::{CloudCredential, ClusterVersion, Conditions as _, Status, View as _};
+use windlass_cluster::views::{
+    CloudCredential, ClusterVersion, Conditions as _, Status, View as _,
+};
 use windlass_cluster::{Cluster, Patch, Snapshot};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
@@ -14,13 +16,16 @@ use crate::text::requests::{ASSUMED, patch_line};
 use crate::update::release::{Minor, present};
 use crate::wait::{WaitOptions, wait_for};
 
-/// The release that credentials are prepared for; only the minor counts. The operator silently ignores invalid values.
+/// The release that credentials are prepared for; only the minor counts. The operator silently
+/// ignores invalid values.
 pub(super) const UPGRADEABLE_TO: &str = "cloudcredential.openshift.io/upgradeable-to";
 
 /// The minor release of `4.17`, `4.17.3` or `v4.17.3`.
 pub(crate) fn minor_in(text: &str) -> Option<Minor> {
     let text = text.trim().trim_start_matches('v');
-    text.parse().ok().or_else(|| Some(Minor::of(&text.parse().ok()?)))
+    text.parse()
+        .ok()
+        .or_else(|| Some(Minor::of(&text.parse().ok()?)))
 }
 
 /// Records which release the manually maintained credentials are prepared for.
@@ -48,11 +53,18 @@ impl Activity for SetUpgradeableTo {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![patch_line::<CloudCredential>(None, "cluster", &self.patch())]
+        vec![patch_line::<CloudCredential>(
+            None,
+            "cluster",
+            &self.patch(),
+        )]
     }
 
     fn assumed(&self) -> Option<UpgradeableToSet> {
-        Some(UpgradeableToSet { to: self.to.clone(), before: None })
+        Some(UpgradeableToSet {
+            to: self.to.clone(),
+            before: None,
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpgradeableToSet, ActivityError> {
@@ -60,10 +72,18 @@ impl Activity for SetUpgradeableTo {
         let credential: CloudCredential = cx.world().must_get(None, "cluster").await?;
         let before = credential.annotation(UPGRADEABLE_TO).map(str::to_owned);
         if self.is_change(&present(&version)?.version, before.as_deref())? {
-            cx.world().patch::<CloudCredential>(None, "cluster", &self.patch()).await?;
-            return Ok(UpgradeableToSet { to: self.to, before });
+            cx.world()
+                .patch::<CloudCredential>(None, "cluster", &self.patch())
+                .await?;
+            return Ok(UpgradeableToSet {
+                to: self.to,
+                before,
+            });
         }
-        Ok(UpgradeableToSet { to: before.clone().unwrap_or(self.to), before })
+        Ok(UpgradeableToSet {
+            to: before.clone().unwrap_or(self.to),
+            before,
+        })
     }
 }
 
@@ -95,15 +115,23 @@ impl SetUpgradeableTo {
         let refuse = |message: String| Err(ActivityError::permanent("bad-version", message));
         let to = match self.to.parse::<Version>() {
             Ok(to) => to,
-            Err(error) => return refuse(format!("{:?} is not a version ({error}); write it in full, such as 4.17.9", self.to)),
+            Err(error) => {
+                return refuse(format!(
+                    "{:?} is not a version ({error}); write it in full, such as 4.17.9",
+                    self.to
+                ));
+            }
         };
         if Minor::of(&to) <= Minor::of(here) {
             let next = Minor::of(here).next();
             return refuse(format!(
-                "{to} is not a later minor release than {here}, so the cluster would ignore it; use one of {next}"
+                "{to} is not a later minor release than {here}, so the cluster would ignore it; \
+                 use one of {next}"
             ));
         }
-        Ok(before.and_then(minor_in).is_none_or(|before| before < Minor::of(&to)))
+        Ok(before
+            .and_then(minor_in)
+            .is_none_or(|before| before < Minor::of(&to)))
     }
 }
 
@@ -127,12 +155,19 @@ impl Activity for AwaitCredentialsUpgradeable {
     }
 
     fn assumed(&self) -> Option<CredentialsUpgradeable> {
-        Some(CredentialsUpgradeable { evidence: ASSUMED.to_owned() })
+        Some(CredentialsUpgradeable {
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
-    async fn run(self, cx: ActivityContext<Cluster>) -> Result<CredentialsUpgradeable, ActivityError> {
+    async fn run(
+        self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<CredentialsUpgradeable, ActivityError> {
         let seen = wait_for(&cx, WaitOptions::default(), upgradeable).await?;
-        Ok(CredentialsUpgradeable { evidence: seen.evidence })
+        Ok(CredentialsUpgradeable {
+            evidence: seen.evidence,
+        })
     }
 }
 
@@ -151,16 +186,33 @@ impl ClusterActivity for AwaitCredentialsUpgradeable {
 
 fn upgradeable(snapshot: &Snapshot) -> Verdict {
     let Some(operator) = snapshot.operators.get(OPERATOR) else {
-        return Verdict::Met { evidence: format!("the cluster has no operator {OPERATOR}") };
+        return Verdict::Met {
+            evidence: format!("the cluster has no operator {OPERATOR}"),
+        };
     };
     match operator.condition("Upgradeable") {
         Some(condition) if condition.status == Status::False => {
-            // The operator takes minutes to notice the annotation; any other reason is a real problem.
-            let concern = if condition.reason == "MissingUpgradeableAnnotation" { Concern::Waiting } else { Concern::Broken };
-            let what = format!("blocks the next minor release ({}): {}", condition.reason, condition.explanation());
-            Verdict::not_yet(Reason::waiting(format!("operator {OPERATOR}"), what).since(condition.since()).graded(concern))
+            // The operator takes minutes to notice the annotation; any other reason is a real
+            // problem.
+            let concern = if condition.reason == "MissingUpgradeableAnnotation" {
+                Concern::Waiting
+            } else {
+                Concern::Broken
+            };
+            let what = format!(
+                "blocks the next minor release ({}): {}",
+                condition.reason,
+                condition.explanation()
+            );
+            Verdict::not_yet(
+                Reason::waiting(format!("operator {OPERATOR}"), what)
+                    .since(condition.since())
+                    .graded(concern),
+            )
         }
-        Some(_) | None => Verdict::Met { evidence: format!("operator {OPERATOR} allows the next minor release") },
+        Some(_) | None => Verdict::Met {
+            evidence: format!("operator {OPERATOR} allows the next minor release"),
+        },
     }
 }
 
@@ -179,7 +231,10 @@ mod tests {
         let check = |to: &str, before: Option<&str>, expect: Result<bool, &str>| {
             let set = SetUpgradeableTo { to: to.to_owned() };
             let outcome = set.is_change(&"4.16.20".parse().unwrap(), before);
-            assert_eq!(outcome.map_err(|error| error.message), expect.map_err(str::to_owned));
+            assert_eq!(
+                outcome.map_err(|error| error.message),
+                expect.map_err(str::to_owned)
+            );
         };
         check("4.17.9", None, Ok(true));
         check("4.17.9", Some("4.16.2"), Ok(true));
@@ -192,14 +247,17 @@ mod tests {
             "4.17",
             None,
             Err(
-                "\"4.17\" is not a version (unexpected end of input while parsing minor version number); write it in full, such \
-                 as 4.17.9",
+                "\"4.17\" is not a version (unexpected end of input while parsing minor version \
+                 number); write it in full, such as 4.17.9",
             ),
         );
         check(
             "4.16.25",
             None,
-            Err("4.16.25 is not a later minor release than 4.16.20, so the cluster would ignore it; use one of 4.17"),
+            Err(
+                "4.16.25 is not a later minor release than 4.16.20, so the cluster would ignore \
+                 it; use one of 4.17",
+            ),
         );
     }
 
@@ -213,19 +271,25 @@ mod tests {
                 said.reason = reason.to_owned();
                 said
             }));
-            let snapshot = Snapshot { operators: by_name([operator]), ..healthy() };
+            let snapshot = Snapshot {
+                operators: by_name([operator]),
+                ..healthy()
+            };
             assert_eq!(upgradeable(&snapshot).to_string(), expect);
         };
-        check(None, "operator cloud-credential allows the next minor release");
+        check(
+            None,
+            "operator cloud-credential allows the next minor release",
+        );
         check(
             Some("MissingUpgradeableAnnotation"),
-            "operator cloud-credential blocks the next minor release (MissingUpgradeableAnnotation): not yet (since 2026-03-01 \
-             10:00:00Z)",
+            "operator cloud-credential blocks the next minor release \
+             (MissingUpgradeableAnnotation): not yet (since 2026-03-01 10:00:00Z)",
         );
         check(
             Some("CredentialsFailing"),
-            "!! operator cloud-credential blocks the next minor release (CredentialsFailing): not yet (since 2026-03-01 \
-             10:00:00Z)",
+            "!! operator cloud-credential blocks the next minor release (CredentialsFailing): not \
+             yet (since 2026-03-01 10:00:00Z)",
         );
         assert!(upgradeable(&healthy()).is_met());
     }

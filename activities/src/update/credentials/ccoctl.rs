@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::{Cluster, command};
-use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
+};
 
 use super::manifests;
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
@@ -41,15 +43,30 @@ impl Activity for RunCcoctl {
     type Output = CcoctlRan;
 
     fn summary(&self) -> String {
-        format!("create credentials with ccoctl {}", self.arguments.iter().take(2).cloned().collect::<Vec<_>>().join(" "))
+        format!(
+            "create credentials with ccoctl {}",
+            self.arguments
+                .iter()
+                .take(2)
+                .cloned()
+                .collect::<Vec<_>>()
+                .join(" ")
+        )
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!("ccoctl {}", windlass_cluster::shell::join(self.whole()))]
+        vec![format!(
+            "ccoctl {}",
+            windlass_cluster::shell::join(self.whole())
+        )]
     }
 
     fn assumed(&self) -> Option<CcoctlRan> {
-        Some(CcoctlRan { ran: false, note: ASSUMED.to_owned(), manifests: 0 })
+        Some(CcoctlRan {
+            ran: false,
+            note: ASSUMED.to_owned(),
+            manifests: 0,
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CcoctlRan, ActivityError> {
@@ -58,7 +75,10 @@ impl Activity for RunCcoctl {
         self.make(command::find("ccoctl").as_deref()).await
     }
 
-    async fn check_outcome(&self, _: ActivityContext<Cluster>) -> Result<OutcomeCheck<CcoctlRan>, ActivityError> {
+    async fn check_outcome(
+        &self,
+        _: ActivityContext<Cluster>,
+    ) -> Result<OutcomeCheck<CcoctlRan>, ActivityError> {
         self.look().await
     }
 }
@@ -89,8 +109,15 @@ impl RunCcoctl {
     }
 
     async fn make(self, ccoctl: Option<&Path>) -> Result<CcoctlRan, ActivityError> {
-        if let Some(argument) = self.arguments.iter().find(|argument| argument.contains("-dir")) {
-            let message = format!("{argument:?} sets a directory, which windlass does itself; remove it from the arguments");
+        if let Some(argument) = self
+            .arguments
+            .iter()
+            .find(|argument| argument.contains("-dir"))
+        {
+            let message = format!(
+                "{argument:?} sets a directory, which windlass does itself; remove it from the \
+                 arguments"
+            );
             return Err(ActivityError::permanent("bad-arguments", message));
         }
         let (missing, made) = self.missing().await?;
@@ -102,7 +129,11 @@ impl RunCcoctl {
             });
         }
         let Some(ccoctl) = ccoctl else {
-            return Ok(CcoctlRan { ran: false, note: "ccoctl is not on the PATH".to_owned(), manifests: made });
+            return Ok(CcoctlRan {
+                ran: false,
+                note: "ccoctl is not on the PATH".to_owned(),
+                manifests: made,
+            });
         };
         command::make_private(Path::new(&self.output_dir)).await?;
         // Persist before the first cloud change, so a later crash is not mistaken for nothing done.
@@ -117,15 +148,25 @@ impl RunCcoctl {
             });
         }
         let missing: Vec<String> = missing.iter().map(ToString::to_string).collect();
-        let message = format!("ccoctl succeeded, but there is still no manifest for {}", missing.join(", "));
+        let message = format!(
+            "ccoctl succeeded, but there is still no manifest for {}",
+            missing.join(", ")
+        );
         Err(ActivityError::permanent("incomplete", message))
     }
 
     /// The secrets that have no manifest yet, and the manifest count.
-    async fn missing(&self) -> Result<(BTreeSet<windlass_cluster::views::SecretRef>, usize), ActivityError> {
-        let requests = manifests::requests(Path::new(&self.requests_dir)).await?.unwrap_or_default();
+    async fn missing(
+        &self,
+    ) -> Result<(BTreeSet<windlass_cluster::views::SecretRef>, usize), ActivityError> {
+        let requests = manifests::requests(Path::new(&self.requests_dir))
+            .await?
+            .unwrap_or_default();
         let made = manifests::secrets(&Path::new(&self.output_dir).join("manifests")).await?;
-        let wanted: BTreeSet<_> = requests.into_iter().map(|request| request.spec.secret_ref).collect();
+        let wanted: BTreeSet<_> = requests
+            .into_iter()
+            .map(|request| request.spec.secret_ref)
+            .collect();
         Ok((wanted.difference(&made).cloned().collect(), made.len()))
     }
 
@@ -133,15 +174,22 @@ impl RunCcoctl {
         let (missing, made) = self.missing().await?;
         if missing.is_empty() && made > 0 {
             let evidence = format!("{made} manifests are there, one for every CredentialsRequest");
-            let output = CcoctlRan { ran: true, note: evidence.clone(), manifests: made };
+            let output = CcoctlRan {
+                ran: true,
+                note: evidence.clone(),
+                manifests: made,
+            };
             return Ok(OutcomeCheck::Happened { output, evidence });
         }
         if !self.mark().exists() {
-            return Ok(OutcomeCheck::DidNotHappen(format!("{} was not started", self.output_dir)));
+            return Ok(OutcomeCheck::DidNotHappen(format!(
+                "{} was not started",
+                self.output_dir
+            )));
         }
         Ok(OutcomeCheck::CannotTell(format!(
-            "ccoctl was interrupted and {} of its manifests are missing: check in the cloud which roles it created, then run it \
-             by hand, or remove {} to have it run again",
+            "ccoctl was interrupted and {} of its manifests are missing: check in the cloud which \
+             roles it created, then run it by hand, or remove {} to have it run again",
             missing.len(),
             self.mark().display()
         )))
@@ -154,7 +202,10 @@ async fn begin(mark: &Path) -> Result<(), ActivityError> {
         file.sync_all().await
     };
     written.await.map_err(|error| {
-        ActivityError::permanent("unwritable-directory", format!("file {} can't be written: {error}", mark.display()))
+        ActivityError::permanent(
+            "unwritable-directory",
+            format!("file {} can't be written: {error}", mark.display()),
+        )
     })
 }
 
@@ -166,7 +217,8 @@ mod tests {
 
     fn input(folder: &Path) -> RunCcoctl {
         std::fs::create_dir_all(folder.join("requests")).unwrap();
-        let request = "kind: CredentialsRequest\nmetadata: {name: a}\nspec: {secretRef: {namespace: n, name: s}}\n";
+        let request = "kind: CredentialsRequest\nmetadata: {name: a}\nspec: {secretRef: \
+             {namespace: n, name: s}}\n";
         std::fs::write(folder.join("requests/1.yaml"), request).unwrap();
         let path = |name: &str| folder.join(name).to_str().unwrap().to_owned();
         RunCcoctl {
@@ -179,7 +231,14 @@ mod tests {
     fn making(folder: &Path) -> PathBuf {
         let out = folder.join("out/manifests");
         let secret = "kind: Secret\\nmetadata: {namespace: n, name: s}\\n";
-        script(folder, "ccoctl", &format!("mkdir -p {0}; printf '{secret}' > {0}/1.yaml", out.display()))
+        script(
+            folder,
+            "ccoctl",
+            &format!(
+                "mkdir -p {0}; printf '{secret}' > {0}/1.yaml",
+                out.display()
+            ),
+        )
     }
 
     #[tokio::test]
@@ -187,12 +246,31 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let input = input(folder.path());
         let absent = input.clone().make(None).await.unwrap();
-        assert_eq!((absent.ran, absent.note.as_str()), (false, "ccoctl is not on the PATH"));
-        assert!(matches!(input.look().await.unwrap(), OutcomeCheck::DidNotHappen(_)));
-        let ran = input.clone().make(Some(&making(folder.path()))).await.unwrap();
+        assert_eq!(
+            (absent.ran, absent.note.as_str()),
+            (false, "ccoctl is not on the PATH")
+        );
+        assert!(matches!(
+            input.look().await.unwrap(),
+            OutcomeCheck::DidNotHappen(_)
+        ));
+        let ran = input
+            .clone()
+            .make(Some(&making(folder.path())))
+            .await
+            .unwrap();
         assert_eq!((ran.ran, ran.manifests), (true, 1));
-        assert!(matches!(input.look().await.unwrap(), OutcomeCheck::Happened { .. }));
-        assert!(!input.make(Some(Path::new("/nowhere/ccoctl"))).await.unwrap().ran);
+        assert!(matches!(
+            input.look().await.unwrap(),
+            OutcomeCheck::Happened { .. }
+        ));
+        assert!(
+            !input
+                .make(Some(Path::new("/nowhere/ccoctl")))
+                .await
+                .unwrap()
+                .ran
+        );
     }
 
     #[tokio::test]
@@ -202,10 +280,19 @@ mod tests {
         let failing = script(folder.path(), "ccoctl", "echo throttled >&2; exit 1");
         let error = input.clone().make(Some(&failing)).await.unwrap_err();
         assert_eq!(error.kind, windlass_engine::FailureKind::Unknown);
-        assert!(matches!(input.look().await.unwrap(), OutcomeCheck::CannotTell(_)));
+        assert!(matches!(
+            input.look().await.unwrap(),
+            OutcomeCheck::CannotTell(_)
+        ));
         let idle = script(folder.path(), "ccoctl", "exit 0");
-        assert_eq!(input.clone().make(Some(&idle)).await.unwrap_err().code, "incomplete");
-        let named = RunCcoctl { arguments: vec!["--output-dir=/x".to_owned()], ..input };
+        assert_eq!(
+            input.clone().make(Some(&idle)).await.unwrap_err().code,
+            "incomplete"
+        );
+        let named = RunCcoctl {
+            arguments: vec!["--output-dir=/x".to_owned()],
+            ..input
+        };
         assert_eq!(named.make(None).await.unwrap_err().code, "bad-arguments");
     }
 }

@@ -55,7 +55,10 @@ impl Activity for CheckCredentialFiles {
     type Output = CredentialFiles;
 
     fn summary(&self) -> String {
-        format!("compare the CredentialsRequests in {} with the cluster", self.requests_dir)
+        format!(
+            "compare the CredentialsRequests in {} with the cluster",
+            self.requests_dir
+        )
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CredentialFiles, ActivityError> {
@@ -66,9 +69,16 @@ impl Activity for CheckCredentialFiles {
         let made = manifests::secrets(Path::new(&self.manifests_dir)).await?;
         let present: Vec<CredentialsRequest> = cx.world().list_if_served(&Query::default()).await?;
         let mut found = compare(&wanted, &present, &made);
-        found.without_secret = absent(cx.world(), wanted.iter().map(|request| &request.spec.secret_ref)).await?;
+        found.without_secret = absent(
+            cx.world(),
+            wanted.iter().map(|request| &request.spec.secret_ref),
+        )
+        .await?;
         if self.required && !found.without_secret.is_empty() {
-            let message = format!("secrets are still missing on the cluster: {}", found.without_secret.join(", "));
+            let message = format!(
+                "secrets are still missing on the cluster: {}",
+                found.without_secret.join(", ")
+            );
             return Err(ActivityError::permanent("credentials-missing", message));
         }
         Ok(found)
@@ -88,13 +98,31 @@ impl ClusterActivity for CheckCredentialFiles {
     }
 }
 
-fn compare(wanted: &[CredentialsRequest], present: &[CredentialsRequest], made: &BTreeSet<SecretRef>) -> CredentialFiles {
-    let same =
-        |request: &&CredentialsRequest| present.iter().any(|other| other.name() == request.name() && other.spec == request.spec);
-    let changed = wanted.iter().filter(|request| !same(request)).map(|request| request.name().to_owned());
-    let unmade = wanted.iter().map(|request| &request.spec.secret_ref).filter(|secret| !made.contains(secret));
+fn compare(
+    wanted: &[CredentialsRequest],
+    present: &[CredentialsRequest],
+    made: &BTreeSet<SecretRef>,
+) -> CredentialFiles {
+    let same = |request: &&CredentialsRequest| {
+        present
+            .iter()
+            .any(|other| other.name() == request.name() && other.spec == request.spec)
+    };
+    let changed = wanted
+        .iter()
+        .filter(|request| !same(request))
+        .map(|request| request.name().to_owned());
+    let unmade = wanted
+        .iter()
+        .map(|request| &request.spec.secret_ref)
+        .filter(|secret| !made.contains(secret));
     CredentialFiles {
-        requests: Some(wanted.iter().map(|request| request.name().to_owned()).collect()),
+        requests: Some(
+            wanted
+                .iter()
+                .map(|request| request.name().to_owned())
+                .collect(),
+        ),
         changed: changed.collect(),
         without_file: unmade.map(ToString::to_string).collect(),
         without_secret: Vec::new(),
@@ -114,7 +142,10 @@ mod tests {
     fn request(name: &str, cloud: &str, action: &str) -> String {
         let spec = json!({
             "secretRef": {"namespace": format!("openshift-{name}"), "name": "cloud"},
-            "providerSpec": {"kind": format!("{cloud}ProviderSpec"), "statementEntries": [{"action": [action]}]},
+            "providerSpec": {
+                "kind": format!("{cloud}ProviderSpec"),
+                "statementEntries": [{"action": [action]}],
+            },
         });
         json!({"kind": "CredentialsRequest", "metadata": {"name": name}, "spec": spec}).to_string()
     }
@@ -122,7 +153,10 @@ mod tests {
     /// A server with a matching `ingress` and its secret, and a differing `storage`.
     fn server() -> FakeApiServer {
         let server = FakeApiServer::healthy();
-        for text in [request("ingress", "AWS", "dns:write"), request("storage", "AWS", "disk:read")] {
+        for text in [
+            request("ingress", "AWS", "dns:write"),
+            request("storage", "AWS", "disk:read"),
+        ] {
             let mut object: CredentialsRequest = serde_json::from_str(&text).unwrap();
             object.metadata.namespace = None;
             server.put(&object);
@@ -145,36 +179,65 @@ mod tests {
                 platform: "AWS".to_owned(),
                 required,
             };
-            check.run(attempt(&cluster).0).await.map_err(|error| error.to_string())
+            check
+                .run(attempt(&cluster).0)
+                .await
+                .map_err(|error| error.to_string())
         };
         assert_eq!(check(false).await.unwrap(), CredentialFiles::default());
 
         std::fs::create_dir(&requests).unwrap();
         std::fs::create_dir(&manifests).unwrap();
-        write(requests.join("1.yaml"), request("ingress", "AWS", "dns:write")).unwrap();
+        write(
+            requests.join("1.yaml"),
+            request("ingress", "AWS", "dns:write"),
+        )
+        .unwrap();
         write(
             manifests.join("1.yaml"),
-            "kind: Secret\nmetadata: {namespace: openshift-ingress, name: cloud}\nstringData: {key: hunter2}\n",
+            "kind: Secret\nmetadata: {namespace: openshift-ingress, name: cloud}\nstringData: \
+             {key: hunter2}\n",
         )
         .unwrap();
         let done = check(true).await.unwrap();
-        assert!(done.nothing_to_do() && done.without_file.is_empty(), "{done:?}");
+        assert!(
+            done.nothing_to_do() && done.without_file.is_empty(),
+            "{done:?}"
+        );
         assert!(!serde_json::to_string(&done).unwrap().contains("hunter2"));
 
-        let two = format!("{}\n---\n{}\n", request("storage", "AWS", "disk:write"), request("other", "Azure", "x"));
+        let two = format!(
+            "{}\n---\n{}\n",
+            request("storage", "AWS", "disk:write"),
+            request("other", "Azure", "x")
+        );
         write(requests.join("2.yaml"), two).unwrap();
-        let gone = request("gone", "AWS", "x")
-            .replace("\"name\":\"gone\"", "\"name\":\"gone\",\"annotations\":{\"release.openshift.io/delete\":\"true\"}");
+        let gone = request("gone", "AWS", "x").replace(
+            "\"name\":\"gone\"",
+            "\"name\":\"gone\",\"annotations\":{\"release.openshift.io/delete\":\"true\"}",
+        );
         write(requests.join("3.json"), gone).unwrap();
         let open = check(false).await.unwrap();
         assert_eq!(open.requests.as_deref().unwrap(), ["ingress", "storage"]);
         assert_eq!(open.changed, ["storage"]);
         assert_eq!(open.without_file, ["openshift-storage/cloud"]);
         assert_eq!(open.without_secret, ["openshift-storage/cloud"]);
-        assert!(check(true).await.unwrap_err().contains("still missing on the cluster: openshift-storage/cloud"));
+        assert!(
+            check(true)
+                .await
+                .unwrap_err()
+                .contains("still missing on the cluster: openshift-storage/cloud")
+        );
 
-        write(manifests.join("9.yaml"), "kind: [Secret\nstringData: {key: hunter2}\n").unwrap();
+        write(
+            manifests.join("9.yaml"),
+            "kind: [Secret\nstringData: {key: hunter2}\n",
+        )
+        .unwrap();
         let error = check(false).await.unwrap_err();
-        assert!(error.contains("9.yaml is not the YAML") && !error.contains("hunter2"), "{error}");
+        assert!(
+            error.contains("9.yaml is not the YAML") && !error.contains("hunter2"),
+            "{error}"
+        );
     }
 }

@@ -21,8 +21,12 @@ struct ManifestId {
 }
 
 /// Reads the credentials requests in a directory; `None` if it does not exist.
-pub(super) async fn requests(directory: &Path) -> Result<Option<Vec<CredentialsRequest>>, ActivityError> {
-    let Some(files) = files(directory).await? else { return Ok(None) };
+pub(super) async fn requests(
+    directory: &Path,
+) -> Result<Option<Vec<CredentialsRequest>>, ActivityError> {
+    let Some(files) = files(directory).await? else {
+        return Ok(None);
+    };
     let mut found = Vec::new();
     for file in files {
         let text = text_of(&file).await?;
@@ -30,7 +34,11 @@ pub(super) async fn requests(directory: &Path) -> Result<Option<Vec<CredentialsR
         if kinds.iter().any(|named| named.kind == "CredentialsRequest") {
             let requests: Vec<CredentialsRequest> = documents(&file, &text)?;
             found.extend(
-                kinds.iter().zip(requests).filter(|(named, _)| named.kind == "CredentialsRequest").map(|(_, request)| request),
+                kinds
+                    .iter()
+                    .zip(requests)
+                    .filter(|(named, _)| named.kind == "CredentialsRequest")
+                    .map(|(_, request)| request),
             );
         }
     }
@@ -52,14 +60,22 @@ pub(super) async fn secrets(directory: &Path) -> Result<BTreeSet<SecretRef>, Act
     for file in files(directory).await?.unwrap_or_default() {
         let text = text_of(&file).await?;
         let named: Vec<ManifestId> = documents(&file, &text)?;
-        found.extend(named.into_iter().filter(|named| named.kind == "Secret").map(|named| named.metadata));
+        found.extend(
+            named
+                .into_iter()
+                .filter(|named| named.kind == "Secret")
+                .map(|named| named.metadata),
+        );
     }
     Ok(found)
 }
 
 async fn files(directory: &Path) -> Result<Option<Vec<PathBuf>>, ActivityError> {
     let failed = |error: std::io::Error| {
-        ActivityError::permanent("unreadable-directory", format!("directory {} can't be read: {error}", directory.display()))
+        ActivityError::permanent(
+            "unreadable-directory",
+            format!("directory {} can't be read: {error}", directory.display()),
+        )
     };
     let mut entries = match tokio::fs::read_dir(directory).await {
         Ok(entries) => entries,
@@ -69,12 +85,17 @@ async fn files(directory: &Path) -> Result<Option<Vec<PathBuf>>, ActivityError> 
     let mut files = Vec::new();
     while let Some(entry) = entries.next_entry().await.map_err(failed)? {
         let path = entry.path();
-        if path.extension().is_some_and(|extension| matches!(extension.to_str(), Some("yaml" | "yml" | "json"))) {
+        if path
+            .extension()
+            .is_some_and(|extension| matches!(extension.to_str(), Some("yaml" | "yml" | "json")))
+        {
             files.push(path);
         }
         if files.len() > MAX_FILES {
-            let message =
-                format!("directory {} has more than {MAX_FILES} manifests; check that it is the right one", directory.display());
+            let message = format!(
+                "directory {} has more than {MAX_FILES} manifests; check that it is the right one",
+                directory.display()
+            );
             return Err(ActivityError::permanent("too-many-files", message));
         }
     }
@@ -83,19 +104,36 @@ async fn files(directory: &Path) -> Result<Option<Vec<PathBuf>>, ActivityError> 
 }
 
 async fn text_of(file: &Path) -> Result<String, ActivityError> {
-    let failed =
-        |why: String| ActivityError::permanent("unreadable-file", format!("file {} can't be read: {why}", file.display()));
-    let size = tokio::fs::metadata(file).await.map_err(|error| failed(error.to_string()))?.len();
+    let failed = |why: String| {
+        ActivityError::permanent(
+            "unreadable-file",
+            format!("file {} can't be read: {why}", file.display()),
+        )
+    };
+    let size = tokio::fs::metadata(file)
+        .await
+        .map_err(|error| failed(error.to_string()))?
+        .len();
     if size > LARGEST {
-        return Err(failed(format!("it has {size} bytes, too many for a manifest")));
+        return Err(failed(format!(
+            "it has {size} bytes, too many for a manifest"
+        )));
     }
-    tokio::fs::read_to_string(file).await.map_err(|error| failed(error.to_string()))
+    tokio::fs::read_to_string(file)
+        .await
+        .map_err(|error| failed(error.to_string()))
 }
 
 /// Drops the parser's error: it may quote the file, which may contain a secret.
-fn documents<T: serde::de::DeserializeOwned>(file: &Path, text: &str) -> Result<Vec<T>, ActivityError> {
+fn documents<T: serde::de::DeserializeOwned>(
+    file: &Path,
+    text: &str,
+) -> Result<Vec<T>, ActivityError> {
     serde_saphyr::from_multiple(text).map_err(|_| {
-        let message = format!("file {} is not the YAML expected here; correct or remove it", file.display());
+        let message = format!(
+            "file {} is not the YAML expected here; correct or remove it",
+            file.display()
+        );
         ActivityError::permanent("unreadable-file", message)
     })
 }

@@ -1,6 +1,7 @@
 //! Cloud credentials: how cluster operators get them, and what to prepare before a minor update.
 //!
-//! Source: the vendor's procedure for manually maintained credentials. Secrets are checked by name only; their contents are never read from the cluster or recorded from files.
+//! Source: the vendor's procedure for manually maintained credentials. Secrets are checked by name
+//! only; their contents are never read from the cluster or recorded from files.
 
 mod annotation;
 mod ccoctl;
@@ -11,7 +12,9 @@ mod state;
 
 pub(crate) use annotation::OPERATOR;
 pub(crate) use annotation::minor_in;
-pub use annotation::{AwaitCredentialsUpgradeable, CredentialsUpgradeable, SetUpgradeableTo, UpgradeableToSet};
+pub use annotation::{
+    AwaitCredentialsUpgradeable, CredentialsUpgradeable, SetUpgradeableTo, UpgradeableToSet,
+};
 pub use ccoctl::{CcoctlRan, RunCcoctl};
 pub use extract::{ExtractRequests, RequestsExtracted};
 pub use files::{CheckCredentialFiles, CredentialFiles};

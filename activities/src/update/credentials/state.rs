@@ -4,15 +4,17 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{
-    Authentication, CloudCredential, ClusterOperator, ClusterVersion, Conditions as _, CredentialsRequest, Infrastructure,
-    SecretRef, Status, TlsSecret, View as _,
+    Authentication, CloudCredential, ClusterOperator, ClusterVersion, Conditions as _,
+    CredentialsRequest, Infrastructure, SecretRef, Status, TlsSecret, View as _,
 };
 use windlass_cluster::{Cluster, Query};
 use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
 
 use super::annotation::{OPERATOR, UPGRADEABLE_TO, minor_in};
 use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
-use crate::rbac::{CONFIG, LIST_CREDENTIALS_REQUESTS, OPERATOR_GROUP, Permission, READ_VERSION, on, within};
+use crate::rbac::{
+    CONFIG, LIST_CREDENTIALS_REQUESTS, OPERATOR_GROUP, Permission, READ_VERSION, on, within,
+};
 use crate::update::release::{Minor, Release, present};
 
 /// Where a cloud's administrator credentials are kept, by platform.
@@ -74,7 +76,8 @@ impl fmt::Display for CredentialsMode {
 }
 
 impl CredentialsState {
-    /// Whether the release needs manual preparation. Patch releases and already accepted preparations do not.
+    /// Whether the release needs manual preparation. Patch releases and already accepted
+    /// preparations do not.
     pub fn needs_preparation(&self, release: &Release) -> bool {
         let target = self.minor_of(release);
         let prepared = self.upgradeable_to.as_deref().and_then(minor_in);
@@ -84,7 +87,11 @@ impl CredentialsState {
 
     /// The minor release to prepare for; the next one while only a digest is known.
     pub fn minor_of(&self, release: &Release) -> Minor {
-        if release.is_named() { Minor::of(&release.version) } else { self.at.next() }
+        if release.is_named() {
+            Minor::of(&release.version)
+        } else {
+            self.at.next()
+        }
     }
 }
 
@@ -102,8 +109,13 @@ impl Activity for ReadCredentials {
         let cluster = cx.world();
         let version: ClusterVersion = cluster.must_get(None, "version").await?;
         let infrastructure: Option<Infrastructure> = cluster.get(None, "cluster").await?;
-        let platform = infrastructure.map(|found| found.status.platform_status.kind).unwrap_or_default();
-        let root_name = ROOT.iter().find(|(name, _)| *name == platform).map(|(_, secret)| *secret);
+        let platform = infrastructure
+            .map(|found| found.status.platform_status.kind)
+            .unwrap_or_default();
+        let root_name = ROOT
+            .iter()
+            .find(|(name, _)| *name == platform)
+            .map(|(_, secret)| *secret);
         let root = match root_name {
             Some(name) => look_up(cluster, "kube-system", name).await?,
             None => SecretLookup::Absent,
@@ -152,7 +164,10 @@ impl ClusterActivity for ReadCredentials {
 /// Missing secrets referenced by the cluster's own requests.
 async fn missing_secrets(cluster: &Cluster, platform: &str) -> Result<Vec<String>, ActivityError> {
     let requests: Vec<CredentialsRequest> = cluster.list_if_served(&Query::default()).await?;
-    let wanted = requests.iter().filter(|request| request.is_for(platform)).map(|request| &request.spec.secret_ref);
+    let wanted = requests
+        .iter()
+        .filter(|request| request.is_for(platform))
+        .map(|request| &request.spec.secret_ref);
     let mut missing = absent(cluster, wanted).await?;
     missing.sort();
     Ok(missing)
@@ -182,9 +197,18 @@ enum SecretLookup {
 }
 
 /// Looks up a secret's metadata only.
-async fn look_up(cluster: &Cluster, namespace: &str, name: &str) -> Result<SecretLookup, ActivityError> {
-    match cluster.get_metadata::<TlsSecret>(Some(namespace), name).await {
-        Ok(found) => Ok(found.map_or(SecretLookup::Absent, |secret| SecretLookup::There(Box::new(secret)))),
+async fn look_up(
+    cluster: &Cluster,
+    namespace: &str,
+    name: &str,
+) -> Result<SecretLookup, ActivityError> {
+    match cluster
+        .get_metadata::<TlsSecret>(Some(namespace), name)
+        .await
+    {
+        Ok(found) => Ok(found.map_or(SecretLookup::Absent, |secret| {
+            SecretLookup::There(Box::new(secret))
+        })),
         Err(error) if error.is_forbidden() => Ok(SecretLookup::Hidden),
         Err(error) => Err(error.into()),
     }
@@ -203,28 +227,50 @@ struct CredentialFacts {
 
 impl CredentialFacts {
     fn state(self) -> CredentialsState {
-        let wished = self.credential.as_ref().map(|found| found.spec.credentials_mode.as_str()).unwrap_or_default();
+        let wished = self
+            .credential
+            .as_ref()
+            .map(|found| found.spec.credentials_mode.as_str())
+            .unwrap_or_default();
         let found = match &self.root {
             SecretLookup::There(root) => root.annotation(ROOT_MODE).unwrap_or_default(),
             SecretLookup::Absent | SecretLookup::Hidden => "",
         };
         let mode = match (wished, found, self.root_name) {
             ("Manual", ..) => CredentialsMode::Manual,
-            ("Passthrough", ..) | ("", "passthrough", _) | ("", _, None) => CredentialsMode::Passthrough,
+            ("Passthrough", ..) | ("", "passthrough", _) | ("", _, None) => {
+                CredentialsMode::Passthrough
+            }
             _ => CredentialsMode::Mint,
         };
-        let root_missing =
-            self.root_name.filter(|_| matches!(self.root, SecretLookup::Absent) && mode != CredentialsMode::Manual);
-        let issuer = self.authentication.map(|found| found.spec.service_account_issuer).unwrap_or_default();
-        let objection = self.operator.as_ref().and_then(|operator| operator.condition("Upgradeable"));
+        let root_missing = self.root_name.filter(|_| {
+            matches!(self.root, SecretLookup::Absent) && mode != CredentialsMode::Manual
+        });
+        let issuer = self
+            .authentication
+            .map(|found| found.spec.service_account_issuer)
+            .unwrap_or_default();
+        let objection = self
+            .operator
+            .as_ref()
+            .and_then(|operator| operator.condition("Upgradeable"));
         let objection = objection.filter(|upgradeable| upgradeable.status == Status::False);
         CredentialsState {
             mode,
             ccoctl: mode == CredentialsMode::Manual && !issuer.is_empty(),
-            upgradeable_to: self.credential.as_ref().and_then(|found| found.annotation(UPGRADEABLE_TO)).map(str::to_owned),
-            objection: objection.map(|upgradeable| format!("{}: {}", upgradeable.reason, upgradeable.explanation())),
+            upgradeable_to: self
+                .credential
+                .as_ref()
+                .and_then(|found| found.annotation(UPGRADEABLE_TO))
+                .map(str::to_owned),
+            objection: objection.map(|upgradeable| {
+                format!("{}: {}", upgradeable.reason, upgradeable.explanation())
+            }),
             platform: self.platform,
-            missing_secrets: root_missing.map(|name| format!("kube-system/{name}")).into_iter().collect(),
+            missing_secrets: root_missing
+                .map(|name| format!("kube-system/{name}"))
+                .into_iter()
+                .collect(),
             at: self.at,
         }
     }
@@ -237,19 +283,32 @@ mod tests {
     use super::*;
     use crate::testing::release;
 
-    fn facts(mode: &str, root: Option<&str>, issuer: &str, platform: &'static str) -> CredentialFacts {
-        let root_name = ROOT.iter().find(|(name, _)| *name == platform).map(|(_, secret)| *secret);
+    fn facts(
+        mode: &str,
+        root: Option<&str>,
+        issuer: &str,
+        platform: &'static str,
+    ) -> CredentialFacts {
+        let root_name = ROOT
+            .iter()
+            .find(|(name, _)| *name == platform)
+            .map(|(_, secret)| *secret);
         let from = |value| serde_json::from_value::<CloudCredential>(value).unwrap();
         CredentialFacts {
             at: "4.16".parse().unwrap(),
             credential: Some(from(json!({
-                "metadata": {"name": "cluster", "annotations": {UPGRADEABLE_TO: "4.16.2"}}, "spec": {"credentialsMode": mode}
+                "metadata": {"name": "cluster", "annotations": {UPGRADEABLE_TO: "4.16.2"}},
+                "spec": {"credentialsMode": mode},
             }))),
-            authentication: serde_json::from_value(json!({"spec": {"serviceAccountIssuer": issuer}})).unwrap(),
+            authentication: serde_json::from_value(
+                json!({"spec": {"serviceAccountIssuer": issuer}}),
+            )
+            .unwrap(),
             operator: None,
             root: root.map_or(SecretLookup::Absent, |mode| {
                 SecretLookup::There(Box::new(
-                    serde_json::from_value(json!({"metadata": {"annotations": {ROOT_MODE: mode}}})).unwrap(),
+                    serde_json::from_value(json!({"metadata": {"annotations": {ROOT_MODE: mode}}}))
+                        .unwrap(),
                 ))
             }),
             root_name,
@@ -260,38 +319,99 @@ mod tests {
     #[test]
     fn mode_comes_from_spec_or_root_credentials() {
         use CredentialsMode::{Manual, Mint, Passthrough};
-        let check = |facts: CredentialFacts, mode: CredentialsMode, ccoctl: bool, missing: &[&str]| {
-            let state = facts.state();
-            assert_eq!((state.mode, state.ccoctl), (mode, ccoctl));
-            assert_eq!(state.missing_secrets, missing);
-        };
+        let check =
+            |facts: CredentialFacts, mode: CredentialsMode, ccoctl: bool, missing: &[&str]| {
+                let state = facts.state();
+                assert_eq!((state.mode, state.ccoctl), (mode, ccoctl));
+                assert_eq!(state.missing_secrets, missing);
+            };
         check(facts("", Some("mint"), "", "AWS"), Mint, false, &[]);
-        check(facts("", Some("passthrough"), "", "AWS"), Passthrough, false, &[]);
+        check(
+            facts("", Some("passthrough"), "", "AWS"),
+            Passthrough,
+            false,
+            &[],
+        );
         check(facts("Mint", Some("mint"), "", "AWS"), Mint, false, &[]);
-        check(facts("Mint", None, "", "AWS"), Mint, false, &["kube-system/aws-creds"]);
-        check(CredentialFacts { root: SecretLookup::Hidden, ..facts("Mint", None, "", "AWS") }, Mint, false, &[]);
+        check(
+            facts("Mint", None, "", "AWS"),
+            Mint,
+            false,
+            &["kube-system/aws-creds"],
+        );
+        check(
+            CredentialFacts {
+                root: SecretLookup::Hidden,
+                ..facts("Mint", None, "", "AWS")
+            },
+            Mint,
+            false,
+            &[],
+        );
         check(facts("", None, "", "BareMetal"), Passthrough, false, &[]);
         check(facts("Manual", None, "", "Azure"), Manual, false, &[]);
-        check(facts("Manual", None, "https://issuer.example.com", "AWS"), Manual, true, &[]);
-        check(facts("Mint", Some("mint"), "https://issuer.example.com", "AWS"), Mint, false, &[]);
+        check(
+            facts("Manual", None, "https://issuer.example.com", "AWS"),
+            Manual,
+            true,
+            &[],
+        );
+        check(
+            facts("Mint", Some("mint"), "https://issuer.example.com", "AWS"),
+            Mint,
+            false,
+            &[],
+        );
     }
 
     /// upstream: credentials-upgradeable-to
     #[test]
     fn only_minor_updates_in_manual_mode_need_preparation() {
-        let check = |mode: CredentialsMode, to: Option<&str>, objection: bool, target: &str, expect: bool| {
+        let check = |mode: CredentialsMode,
+                     to: Option<&str>,
+                     objection: bool,
+                     target: &str,
+                     expect: bool| {
             let mut state = facts("Manual", None, "", "AWS").state();
             (state.mode, state.upgradeable_to) = (mode, to.map(str::to_owned));
             state.objection = objection.then(|| "MissingUpgradeableAnnotation: set it".to_owned());
-            assert_eq!(state.needs_preparation(&release(target)), expect, "{mode} {to:?} {target}");
+            assert_eq!(
+                state.needs_preparation(&release(target)),
+                expect,
+                "{mode} {to:?} {target}"
+            );
         };
         check(CredentialsMode::Mint, None, true, "4.17.9", false);
         check(CredentialsMode::Manual, None, true, "4.17.9", true);
         check(CredentialsMode::Manual, None, true, "4.16.25", false);
-        check(CredentialsMode::Manual, Some("4.17.9"), false, "4.17.9", false);
-        check(CredentialsMode::Manual, Some("4.17.9"), true, "4.17.9", true);
-        check(CredentialsMode::Manual, Some("4.17.9"), false, "4.18.1", true);
-        check(CredentialsMode::Manual, Some("v4.17"), false, "4.17.9", false);
+        check(
+            CredentialsMode::Manual,
+            Some("4.17.9"),
+            false,
+            "4.17.9",
+            false,
+        );
+        check(
+            CredentialsMode::Manual,
+            Some("4.17.9"),
+            true,
+            "4.17.9",
+            true,
+        );
+        check(
+            CredentialsMode::Manual,
+            Some("4.17.9"),
+            false,
+            "4.18.1",
+            true,
+        );
+        check(
+            CredentialsMode::Manual,
+            Some("v4.17"),
+            false,
+            "4.17.9",
+            false,
+        );
         check(CredentialsMode::Manual, Some("soon"), false, "4.17.9", true);
     }
 }

@@ -8,11 +8,15 @@ use super::{ConditionalEdges, UpdateGraph};
 use crate::update::release::Release;
 
 /// Merges saved graphs; returns the result and its source.
-pub(crate) async fn read(files: &[String], from: &Release) -> Result<(UpdateGraph, String), ActivityError> {
+pub(crate) async fn read(
+    files: &[String],
+    from: &Release,
+) -> Result<(UpdateGraph, String), ActivityError> {
     let refuse = |file: &str, why: &str| {
         let message = format!(
             "the saved graph {file} {why}; save it with: curl -H 'Accept: application/json' \
-             'https://api.openshift.com/api/upgrades_info/v1/graph?channel=CHANNEL&arch=ARCHITECTURE' -o FILE"
+             'https://api.openshift.com/api/upgrades_info/v1/graph?channel=CHANNEL&arch=ARCHITECTURE' \
+             -o FILE"
         );
         Err(ActivityError::permanent("saved-graph", message))
     };
@@ -29,7 +33,10 @@ pub(crate) async fn read(files: &[String], from: &Release) -> Result<(UpdateGrap
         if let Some(here) = graph.nodes.iter().find(|node| node.version == from.version)
             && !graph.has(from)
         {
-            let found = Release { version: here.version.clone(), image: here.payload.clone() };
+            let found = Release {
+                version: here.version.clone(),
+                image: here.payload.clone(),
+            };
             let why = format!(
                 "is for another architecture: it has {} as {}, the cluster runs {}",
                 from.version,
@@ -40,7 +47,11 @@ pub(crate) async fn read(files: &[String], from: &Release) -> Result<(UpdateGrap
         }
         whole.join(graph);
     }
-    let source = if files.len() == 1 { "the saved graph" } else { "the saved graphs" };
+    let source = if files.len() == 1 {
+        "the saved graph"
+    } else {
+        "the saved graphs"
+    };
     Ok((whole, format!("{source} {}", files.join(", "))))
 }
 
@@ -48,13 +59,24 @@ pub(crate) async fn read(files: &[String], from: &Release) -> Result<(UpdateGrap
 fn parse(bytes: &[u8]) -> Result<UpdateGraph, String> {
     let text = decode(bytes).map_err(|error| format!("can't be read: {error}"))?;
     let begin = text.find('{').ok_or("is not JSON")?;
-    let first = Deserializer::from_str(&text[begin..]).into_iter::<Value>().next();
-    let value = first.ok_or("is not JSON")?.map_err(|error| format!("is incomplete JSON: {error}"))?;
+    let first = Deserializer::from_str(&text[begin..])
+        .into_iter::<Value>()
+        .next();
+    let value = first
+        .ok_or("is not JSON")?
+        .map_err(|error| format!("is incomplete JSON: {error}"))?;
     if let (Some(kind), Some(said)) = (value["kind"].as_str(), value["value"].as_str()) {
-        return Err(format!("is an error from the update service ({kind}: {said})"));
+        return Err(format!(
+            "is an error from the update service ({kind}: {said})"
+        ));
     }
-    let graph: UpdateGraph = serde_json::from_value(value).map_err(|error| format!("is not an update graph: {error}"))?;
-    if graph.nodes.is_empty() { Err("has no releases: is the channel's name right?".to_owned()) } else { Ok(graph) }
+    let graph: UpdateGraph = serde_json::from_value(value)
+        .map_err(|error| format!("is not an update graph: {error}"))?;
+    if graph.nodes.is_empty() {
+        Err("has no releases: is the channel's name right?".to_owned())
+    } else {
+        Ok(graph)
+    }
 }
 
 impl UpdateGraph {
@@ -77,11 +99,23 @@ impl UpdateGraph {
                 self.edges.push((from, to));
             }
         }
-        let known: Vec<_> = self.conditional_edges.iter().flat_map(|group| group.edges.clone()).collect();
-        self.conditional_edges.extend(other.conditional_edges.into_iter().map(|group| {
-            let edges = group.edges.into_iter().filter(|edge| !known.contains(edge)).collect();
-            ConditionalEdges { edges, risks: group.risks }
-        }));
+        let known: Vec<_> = self
+            .conditional_edges
+            .iter()
+            .flat_map(|group| group.edges.clone())
+            .collect();
+        self.conditional_edges
+            .extend(other.conditional_edges.into_iter().map(|group| {
+                let edges = group
+                    .edges
+                    .into_iter()
+                    .filter(|edge| !known.contains(edge))
+                    .collect();
+                ConditionalEdges {
+                    edges,
+                    risks: group.risks,
+                }
+            }));
     }
 }
 
@@ -101,7 +135,8 @@ mod tests {
             GRAPH.as_bytes().to_vec(),
             [b"\xef\xbb\xbf".as_slice(), GRAPH.as_bytes()].concat(),
             [[0xff, 0xfe].as_slice(), &wide].concat(),
-            format!("HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n\r\n{GRAPH}\r\n").into_bytes(),
+            format!("HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n\r\n{GRAPH}\r\n")
+                .into_bytes(),
         ] {
             assert!(parse(&bytes).unwrap().has(&release("4.17.9")));
         }
@@ -109,14 +144,23 @@ mod tests {
 
     #[test]
     fn error_describes_a_file_without_a_graph() {
-        let check = |text: &str, expect: &str| assert_eq!(parse(text.as_bytes()).unwrap_err(), expect);
+        let check =
+            |text: &str, expect: &str| assert_eq!(parse(text.as_bytes()).unwrap_err(), expect);
         check("<html>log in</html>", "is not JSON");
         check(
             r#"{"kind": "invalid_params", "value": "mandatory client parameters missing: channel"}"#,
-            "is an error from the update service (invalid_params: mandatory client parameters missing: channel)",
+            "is an error from the update service (invalid_params: mandatory client parameters \
+             missing: channel)",
         );
-        check(r#"{"nodes": [], "edges": []}"#, "has no releases: is the channel's name right?");
-        assert!(parse(&GRAPH.as_bytes()[..100]).unwrap_err().starts_with("is incomplete JSON"));
+        check(
+            r#"{"nodes": [], "edges": []}"#,
+            "has no releases: is the channel's name right?",
+        );
+        assert!(
+            parse(&GRAPH.as_bytes()[..100])
+                .unwrap_err()
+                .starts_with("is incomplete JSON")
+        );
     }
 
     #[tokio::test]
@@ -127,16 +171,30 @@ mod tests {
             std::fs::write(&path, text).unwrap();
             path
         };
-        let later = GRAPH.replace("4.17.9", "4.18.3").replace("4.16.20", "4.17.9");
-        let files = [write("one", GRAPH), write("again", GRAPH), write("later", &later)];
+        let later = GRAPH
+            .replace("4.17.9", "4.18.3")
+            .replace("4.16.20", "4.17.9");
+        let files = [
+            write("one", GRAPH),
+            write("again", GRAPH),
+            write("later", &later),
+        ];
         let (graph, source) = read(&files, &release("4.16.20")).await.unwrap();
         assert_eq!(source, format!("the saved graphs {}", files.join(", ")));
         // An edge present in both files still counts once, with its risk.
-        assert_eq!(graph.successors(&"4.16.20".parse().unwrap())[0].risks.len(), 1);
+        assert_eq!(
+            graph.successors(&"4.16.20".parse().unwrap())[0].risks.len(),
+            1
+        );
         assert_eq!(graph.successors(&"4.17.9".parse().unwrap()).len(), 1);
 
         let other = write("other", &GRAPH.replace("sha256:4.16.20", "sha256:arm"));
         let error = read(&[other], &release("4.16.20")).await.unwrap_err();
-        assert!(error.message.contains("it has 4.16.20 as sha256:arm, the cluster runs sha256:4.16.20"), "{error}");
+        assert!(
+            error
+                .message
+                .contains("it has 4.16.20 as sha256:arm, the cluster runs sha256:4.16.20"),
+            "{error}"
+        );
     }
 }

@@ -7,26 +7,44 @@ use tokio::process::Command;
 use super::finding::ProbeFinding;
 use super::spec::CommandProbe;
 
-/// Runs a command and checks its exit status. Output is ignored: it may contain secrets, and findings are recorded.
+/// Runs a command and checks its exit status. Output is ignored: it may contain secrets, and
+/// findings are recorded.
 pub(super) async fn look(probe: &CommandProbe) -> ProbeFinding {
     let who = format!("command {}", probe.program);
     let mut command = Command::new(&probe.program);
-    command.args(&probe.args).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    command
+        .args(&probe.args)
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
     // Use a separate process group so a timeout also kills its children.
     command.process_group(0).kill_on_drop(true);
     let mut child = match command.spawn() {
         Ok(child) => child,
         Err(error) => return ProbeFinding::unhealthy(who, format!("cannot be started: {error}")),
     };
-    let group = Group(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)));
+    let group = Group(
+        child
+            .id()
+            .and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)),
+    );
     let limit = Duration::from_secs(probe.timeout_seconds.into());
     let ended = tokio::time::timeout(limit, child.wait()).await;
     drop(group);
     match ended {
-        Err(_) => ProbeFinding::unhealthy(who, format!("did not end within {} s and was killed", probe.timeout_seconds)),
+        Err(_) => ProbeFinding::unhealthy(
+            who,
+            format!(
+                "did not end within {} s and was killed",
+                probe.timeout_seconds
+            ),
+        ),
         Ok(Err(error)) => ProbeFinding::unhealthy(who, format!("could not be waited for: {error}")),
         Ok(Ok(status)) if status.success() => ProbeFinding::healthy(who, "succeeded"),
-        Ok(Ok(status)) => ProbeFinding::unhealthy(who, format!("ended with {status} (run it by hand to see why)")),
+        Ok(Ok(status)) => ProbeFinding::unhealthy(
+            who,
+            format!("ended with {status} (run it by hand to see why)"),
+        ),
     }
 }
 
@@ -48,23 +66,49 @@ mod tests {
 
     async fn shell(script: &str, timeout_seconds: u32) -> String {
         let args = vec!["-c".to_owned(), script.to_owned()];
-        look(&CommandProbe { program: "/bin/sh".to_owned(), args, timeout_seconds }).await.to_string()
+        look(&CommandProbe {
+            program: "/bin/sh".to_owned(),
+            args,
+            timeout_seconds,
+        })
+        .await
+        .to_string()
     }
 
     #[tokio::test]
     async fn exit_status_decides_the_result() {
-        let check = async |script: &str, expect: &str| assert_eq!(shell(script, 20).await, format!("command /bin/sh: {expect}"));
+        let check = async |script: &str, expect: &str| {
+            assert_eq!(
+                shell(script, 20).await,
+                format!("command /bin/sh: {expect}")
+            )
+        };
         check("exit 0", "succeeded").await;
         check("echo all; echo well", "succeeded").await;
-        check("echo fine; echo lost >&2; exit 3", "ended with exit status: 3 (run it by hand to see why)").await;
-        check("kill -9 $$", "ended with signal: 9 (SIGKILL) (run it by hand to see why)").await;
+        check(
+            "echo fine; echo lost >&2; exit 3",
+            "ended with exit status: 3 (run it by hand to see why)",
+        )
+        .await;
+        check(
+            "kill -9 $$",
+            "ended with signal: 9 (SIGKILL) (run it by hand to see why)",
+        )
+        .await;
     }
 
     #[tokio::test]
     async fn missing_command_is_reported() {
-        let probe = CommandProbe { program: "/nowhere/check".to_owned(), args: Vec::new(), timeout_seconds: 5 };
+        let probe = CommandProbe {
+            program: "/nowhere/check".to_owned(),
+            args: Vec::new(),
+            timeout_seconds: 5,
+        };
         let text = look(&probe).await.to_string();
-        assert!(text.starts_with("command /nowhere/check: cannot be started: No such file"), "{text}");
+        assert!(
+            text.starts_with("command /nowhere/check: cannot be started: No such file"),
+            "{text}"
+        );
     }
 
     #[tokio::test]
@@ -72,7 +116,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let mark = folder.path().join("mark");
         let script = format!("(sleep 2; touch {}) & sleep 30", mark.display());
-        assert_eq!(shell(&script, 1).await, "command /bin/sh: did not end within 1 s and was killed");
+        assert_eq!(
+            shell(&script, 1).await,
+            "command /bin/sh: did not end within 1 s and was killed"
+        );
         tokio::time::sleep(Duration::from_millis(1500)).await;
         assert!(!mark.exists());
     }

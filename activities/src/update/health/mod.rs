@@ -1,4 +1,5 @@
-//! User-defined health probes (alerts, HTTP, commands) that must pass before more nodes are updated.
+//! User-defined health probes (alerts, HTTP, commands) that must pass before more nodes are
+//! updated.
 //!
 //! A spec is journaled verbatim, so it holds only references to secrets, such as a token file.
 

@@ -42,13 +42,19 @@ impl Activity for ProbeHealth {
     }
 
     fn assumed(&self) -> Option<ProbesPassed> {
-        Some(ProbesPassed { evidence: vec![ASSUMED.to_owned()] })
+        Some(ProbesPassed {
+            evidence: vec![ASSUMED.to_owned()],
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ProbesPassed, ActivityError> {
         let mut findings = look(cx.world(), &self.probes).await;
         for _ in 1..TRIES {
-            let troubles = describe(findings.iter().filter(|finding| finding.state != ProbeState::Healthy));
+            let troubles = describe(
+                findings
+                    .iter()
+                    .filter(|finding| finding.state != ProbeState::Healthy),
+            );
             if troubles.is_empty() {
                 break;
             }
@@ -80,20 +86,32 @@ async fn look(cluster: &Cluster, probes: &HealthProbes) -> Vec<ProbeFinding> {
             None => None,
         }
     };
-    let answers = join_all(probes.http.iter().map(|probe| http_probe::look(cluster, probe)));
+    let answers = join_all(
+        probes
+            .http
+            .iter()
+            .map(|probe| http_probe::look(cluster, probe)),
+    );
     let commands = join_all(probes.commands.iter().map(command::look));
     let (alerts, answers, commands) = futures::join!(alerts, answers, commands);
     alerts.into_iter().chain(answers).chain(commands).collect()
 }
 
 fn judge(findings: &[ProbeFinding]) -> Result<ProbesPassed, ActivityError> {
-    let of = |state: ProbeState| findings.iter().filter(move |finding| finding.state == state);
+    let of = |state: ProbeState| {
+        findings
+            .iter()
+            .filter(move |finding| finding.state == state)
+    };
     if of(ProbeState::Unhealthy).next().is_some() {
         let message = describe(of(ProbeState::Unhealthy).chain(of(ProbeState::Unknown)));
         return Err(ActivityError::permanent("not-well", message));
     }
     if of(ProbeState::Unknown).next().is_some() {
-        return Err(ActivityError::transient("not-known", describe(of(ProbeState::Unknown))));
+        return Err(ActivityError::transient(
+            "not-known",
+            describe(of(ProbeState::Unknown)),
+        ));
     }
     let mut evidence: Vec<String> = findings.iter().map(ToString::to_string).collect();
     if evidence.is_empty() {
@@ -103,7 +121,10 @@ fn judge(findings: &[ProbeFinding]) -> Result<ProbesPassed, ActivityError> {
 }
 
 fn describe<'a>(findings: impl Iterator<Item = &'a ProbeFinding>) -> String {
-    findings.map(ToString::to_string).collect::<Vec<_>>().join("; ")
+    findings
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join("; ")
 }
 
 #[cfg(test)]
@@ -115,16 +136,33 @@ mod tests {
     #[test]
     fn unhealthy_is_permanent_and_unknown_is_retried() {
         let check = |findings: &[ProbeFinding], expect: Result<&[&str], (FailureKind, &str)>| {
-            let outcome = judge(findings).map(|healthy| healthy.evidence).map_err(|error| (error.kind, error.message));
+            let outcome = judge(findings)
+                .map(|healthy| healthy.evidence)
+                .map_err(|error| (error.kind, error.message));
             let expect = expect.map(|lines| lines.iter().map(ToString::to_string).collect());
-            assert_eq!(outcome, expect.map_err(|(kind, text)| (kind, text.to_owned())));
+            assert_eq!(
+                outcome,
+                expect.map_err(|(kind, text)| (kind, text.to_owned()))
+            );
         };
         let healthy = ProbeFinding::healthy("http shop", "answered 200");
         let unhealthy = ProbeFinding::unhealthy("command check", "ended with 1");
         let unknown = ProbeFinding::unknown("alerts", "no token");
         check(&[], Ok(&["no probes are configured"]));
-        check(std::slice::from_ref(&healthy), Ok(&["http shop: answered 200"]));
-        check(&[unknown.clone(), healthy.clone()], Err((FailureKind::Transient, "alerts: no token")));
-        check(&[unknown, healthy, unhealthy], Err((FailureKind::Permanent, "command check: ended with 1; alerts: no token")));
+        check(
+            std::slice::from_ref(&healthy),
+            Ok(&["http shop: answered 200"]),
+        );
+        check(
+            &[unknown.clone(), healthy.clone()],
+            Err((FailureKind::Transient, "alerts: no token")),
+        );
+        check(
+            &[unknown, healthy, unhealthy],
+            Err((
+                FailureKind::Permanent,
+                "command check: ended with 1; alerts: no token",
+            )),
+        );
     }
 }

@@ -16,12 +16,26 @@ pub(super) struct ProbeCredentials<'a> {
 }
 
 /// Asks an address; the error says why no answer came.
-pub(super) async fn ask(cluster: &Cluster, url: &str, access: ProbeCredentials<'_>) -> Result<HttpResponse, String> {
-    let address: http::Uri = url.parse().map_err(|error| format!("the address is not valid: {error}"))?;
-    let base = format!("{}://{}", address.scheme_str().unwrap_or("https"), address.authority().map_or("", |host| host.as_str()));
+pub(super) async fn ask(
+    cluster: &Cluster,
+    url: &str,
+    access: ProbeCredentials<'_>,
+) -> Result<HttpResponse, String> {
+    let address: http::Uri = url
+        .parse()
+        .map_err(|error| format!("the address is not valid: {error}"))?;
+    let base = format!(
+        "{}://{}",
+        address.scheme_str().unwrap_or("https"),
+        address.authority().map_or("", |host| host.as_str())
+    );
     let get = HttpGet {
-        server: base.parse().map_err(|error| format!("{base:?} is not an address: {error}"))?,
-        path: address.path_and_query().map_or("/", http::uri::PathAndQuery::as_str),
+        server: base
+            .parse()
+            .map_err(|error| format!("{base:?} is not an address: {error}"))?,
+        path: address
+            .path_and_query()
+            .map_or("/", http::uri::PathAndQuery::as_str),
         accept: "*/*",
         limit: REQUEST_TIMEOUT,
         ca_file: access.ca_file,
@@ -36,6 +50,14 @@ pub(super) fn trimmed(text: &str) -> String {
     const SHOWN: usize = 300;
     // Scrub before truncating: half a secret is no longer recognizable.
     let line = scrub(text).split_whitespace().collect::<Vec<_>>().join(" ");
-    let printable: String = line.chars().filter(|c| !c.is_control()).take(SHOWN).collect();
-    if line.chars().count() > SHOWN { format!("{printable}…") } else { printable }
+    let printable: String = line
+        .chars()
+        .filter(|c| !c.is_control())
+        .take(SHOWN)
+        .collect();
+    if line.chars().count() > SHOWN {
+        format!("{printable}…")
+    } else {
+        printable
+    }
 }

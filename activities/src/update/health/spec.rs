@@ -23,10 +23,18 @@ pub struct HealthProbes {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prometheus: Option<PrometheusProbe>,
     /// URLs that must respond.
-    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
+    #[serde(
+        default,
+        skip_serializing_if = "Vec::is_empty",
+        deserialize_with = "one_or_many"
+    )]
     pub http: Vec<HttpProbe>,
     /// Commands that must succeed.
-    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
+    #[serde(
+        default,
+        skip_serializing_if = "Vec::is_empty",
+        deserialize_with = "one_or_many"
+    )]
     pub commands: Vec<CommandProbe>,
 }
 
@@ -43,7 +51,11 @@ pub struct PrometheusProbe {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_file: Option<String>,
     /// Alerts that may fire.
-    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
+    #[serde(
+        default,
+        skip_serializing_if = "Vec::is_empty",
+        deserialize_with = "one_or_many"
+    )]
     pub allow: Vec<String>,
 }
 
@@ -75,7 +87,11 @@ pub struct CommandProbe {
     /// Looked up as a shell would.
     pub program: String,
     /// These are journaled, so they must not contain secrets.
-    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
+    #[serde(
+        default,
+        skip_serializing_if = "Vec::is_empty",
+        deserialize_with = "one_or_many"
+    )]
     pub args: Vec<String>,
     /// On timeout, the command and its children are killed.
     #[serde(default = "usual_command_seconds")]
@@ -105,20 +121,42 @@ struct ProbesFile {
 }
 
 impl HealthProbes {
-    /// Parses and validates a file in the format of docs/canary.md. Probes may be nested under `probes`, as in a canary file.
+    /// Parses and validates a file in the format of docs/canary.md. Probes may be nested under
+    /// `probes`, as in a canary file.
     pub fn parse(yaml: &str) -> Result<Self, String> {
-        let is_blank = yaml.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#'));
-        let ProbesFile { prometheus, http, commands, probes } = if is_blank { ProbesFile::default() } else { read_yaml(yaml)? };
-        let beside = Self { prometheus, http, commands };
+        let is_blank = yaml
+            .lines()
+            .all(|line| line.trim().is_empty() || line.trim_start().starts_with('#'));
+        let ProbesFile {
+            prometheus,
+            http,
+            commands,
+            probes,
+        } = if is_blank {
+            ProbesFile::default()
+        } else {
+            read_yaml(yaml)?
+        };
+        let beside = Self {
+            prometheus,
+            http,
+            commands,
+        };
         let probes = match probes {
             Some(_) if !beside.is_empty() => {
-                return Err("it has probes under `probes` and beside it; keep them in one place".to_owned());
+                return Err(
+                    "it has probes under `probes` and beside it; keep them in one place".to_owned(),
+                );
             }
             Some(probes) => probes,
             None => beside,
         };
         if probes.is_empty() {
-            return Err("there are no probes in it; add prometheus, http or commands, or leave --probes out".to_owned());
+            return Err(
+                "there are no probes in it; add prometheus, http or commands, or leave --probes \
+                 out"
+                .to_owned(),
+            );
         }
         probes.check()?;
         Ok(probes)
@@ -126,27 +164,55 @@ impl HealthProbes {
 
     /// Rejects missing programs now, rather than in the middle of the night.
     pub fn check_programs(&self) -> Result<(), String> {
-        self.commands.iter().try_for_each(CommandProbe::check_program)
+        self.commands
+            .iter()
+            .try_for_each(CommandProbe::check_program)
     }
 
-    /// Rejects probes that would send a token or secret URL unencrypted, or whose URL is unreadable.
+    /// Rejects probes that would send a token or secret URL unencrypted, or whose URL is
+    /// unreadable.
     pub fn check_transport(&self, allowed: &PlainHttp) -> Result<(), String> {
-        let with_token = self.prometheus.iter().filter(|probe| probe.token_file.is_some()).map(|probe| Ok(probe.url.clone()));
-        let secret = self.http.iter().filter(|probe| probe.url_file.is_some()).map(HttpProbe::address);
-        with_token.chain(secret).try_for_each(|address| allowed.check(&address?))
+        let with_token = self
+            .prometheus
+            .iter()
+            .filter(|probe| probe.token_file.is_some())
+            .map(|probe| Ok(probe.url.clone()));
+        let secret = self
+            .http
+            .iter()
+            .filter(|probe| probe.url_file.is_some())
+            .map(HttpProbe::address);
+        with_token
+            .chain(secret)
+            .try_for_each(|address| allowed.check(&address?))
     }
 
     /// The programs, files and URLs that the probes use from this machine, one line each.
     pub fn local_uses(&self) -> Vec<String> {
-        let trusting =
-            |file: &Option<String>| file.as_ref().map(|file| format!(", trusting {}", shell::quote(file))).unwrap_or_default();
+        let trusting = |file: &Option<String>| {
+            file.as_ref()
+                .map(|file| format!(", trusting {}", shell::quote(file)))
+                .unwrap_or_default()
+        };
         let alerts = self.prometheus.iter().map(|probe| match &probe.token_file {
-            Some(file) => format!("send the token in {} to {}{}", shell::quote(file), probe.url, trusting(&probe.ca_file)),
+            Some(file) => format!(
+                "send the token in {} to {}{}",
+                shell::quote(file),
+                probe.url,
+                trusting(&probe.ca_file)
+            ),
             None => format!("request {}{}", probe.url, trusting(&probe.ca_file)),
         });
-        let requests = self.http.iter().map(|probe| format!("request {}{}", probe.name(), trusting(&probe.ca_file)));
-        let commands =
-            self.commands.iter().map(|probe| format!("run {}", shell::join([&probe.program].into_iter().chain(&probe.args))));
+        let requests = self
+            .http
+            .iter()
+            .map(|probe| format!("request {}{}", probe.name(), trusting(&probe.ca_file)));
+        let commands = self.commands.iter().map(|probe| {
+            format!(
+                "run {}",
+                shell::join([&probe.program].into_iter().chain(&probe.args))
+            )
+        });
         commands.chain(alerts).chain(requests).collect()
     }
 
@@ -165,11 +231,17 @@ impl HealthProbes {
         for probe in &self.http {
             match (probe.url.as_str(), &probe.url_file) {
                 ("", Some(_)) => {}
-                ("", None) | (_, Some(_)) => return Err("an http probe needs either url or url_file".to_owned()),
+                ("", None) | (_, Some(_)) => {
+                    return Err("an http probe needs either url or url_file".to_owned());
+                }
                 (url, None) => check_url(url)?,
             }
             if !(100..600).contains(&probe.expect_status) {
-                return Err(format!("{} can never answer with status {}", probe.name(), probe.expect_status));
+                return Err(format!(
+                    "{} can never answer with status {}",
+                    probe.name(),
+                    probe.expect_status
+                ));
             }
         }
         for probe in &self.commands {
@@ -179,7 +251,8 @@ impl HealthProbes {
             if !(1..=LONGEST_COMMAND_SECONDS).contains(&probe.timeout_seconds) {
                 let seconds = probe.timeout_seconds;
                 return Err(format!(
-                    "probe {}: timeout_seconds must be 1 to {LONGEST_COMMAND_SECONDS}, not {seconds}",
+                    "probe {}: timeout_seconds must be 1 to {LONGEST_COMMAND_SECONDS}, not \
+                     {seconds}",
                     probe.program
                 ));
             }
@@ -191,13 +264,20 @@ impl HealthProbes {
 impl HttpProbe {
     /// The name used in plans and histories.
     pub(super) fn name(&self) -> String {
-        self.url_file.as_ref().map_or_else(|| self.url.clone(), |file| format!("the address in {}", shell::quote(file)))
+        self.url_file.as_ref().map_or_else(
+            || self.url.clone(),
+            |file| format!("the address in {}", shell::quote(file)),
+        )
     }
 
     pub(super) fn address(&self) -> Result<String, String> {
-        let Some(file) = &self.url_file else { return Ok(self.url.clone()) };
+        let Some(file) = &self.url_file else {
+            return Ok(self.url.clone());
+        };
         let url = read_secret(file, "address")?;
-        check_url(&url).map_err(|_| format!("the address in {file} is not valid; write https://host/path, without a user"))?;
+        check_url(&url).map_err(|_| {
+            format!("the address in {file} is not valid; write https://host/path, without a user")
+        })?;
         Ok(url)
     }
 }
@@ -211,34 +291,48 @@ impl CommandProbe {
         match program.split_once(char::is_whitespace) {
             Some((first, arguments)) if is_there(first) => {
                 let arguments = arguments.split_whitespace().collect::<Vec<_>>().join(", ");
-                Err(format!("probe {program:?} has its arguments in `program`; write {{program: {first}, args: [{arguments}]}}"))
+                Err(format!(
+                    "probe {program:?} has its arguments in `program`; write {{program: {first}, \
+                     args: [{arguments}]}}"
+                ))
             }
-            Some(_) | None => {
-                Err(format!("probe {program:?}: this machine has no such program; install it, or correct its path"))
-            }
+            Some(_) | None => Err(format!(
+                "probe {program:?}: this machine has no such program; install it, or correct its \
+                 path"
+            )),
         }
     }
 }
 
 /// Whether a program can be run, by path or from `$PATH`.
 fn is_there(program: &str) -> bool {
-    let can_run = |path: &Path| path.metadata().is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0);
+    let can_run = |path: &Path| {
+        path.metadata()
+            .is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0)
+    };
     if program.contains('/') {
         return can_run(Path::new(program));
     }
-    std::env::var_os("PATH").is_some_and(|path| std::env::split_paths(&path).any(|folder| can_run(&folder.join(program))))
+    std::env::var_os("PATH").is_some_and(|path| {
+        std::env::split_paths(&path).any(|folder| can_run(&folder.join(program)))
+    })
 }
 
 /// The error omits the URL if it may contain a password.
 fn check_url(text: &str) -> Result<(), String> {
-    let url: http::Uri = text.parse().map_err(|error| format!("{text:?} is not an address: {error}"))?;
+    let url: http::Uri = text
+        .parse()
+        .map_err(|error| format!("{text:?} is not an address: {error}"))?;
     let Some(authority) = url.authority() else {
-        return Err(format!("{text:?} is not a complete address; write https://host/path"));
+        return Err(format!(
+            "{text:?} is not a complete address; write https://host/path"
+        ));
     };
     if authority.as_str().contains('@') {
         let host = authority.host();
         return Err(format!(
-            "the address at {host} contains a password, which would end up in the journal; remove it (prometheus has token_file)"
+            "the address at {host} contains a password, which would end up in the journal; remove \
+             it (prometheus has token_file)"
         ));
     }
     match url.scheme_str() {
@@ -252,72 +346,135 @@ mod tests {
     use super::*;
 
     fn http(url: &str, expect_status: u16) -> HealthProbes {
-        let probe = HttpProbe { url: url.to_owned(), url_file: None, expect_status, contains: None, ca_file: None };
-        HealthProbes { http: vec![probe], ..HealthProbes::default() }
+        let probe = HttpProbe {
+            url: url.to_owned(),
+            url_file: None,
+            expect_status,
+            contains: None,
+            ca_file: None,
+        };
+        HealthProbes {
+            http: vec![probe],
+            ..HealthProbes::default()
+        }
     }
 
     fn command(program: &str, timeout_seconds: u32) -> HealthProbes {
-        let probe = CommandProbe { program: program.to_owned(), args: Vec::new(), timeout_seconds };
-        HealthProbes { commands: vec![probe], ..HealthProbes::default() }
+        let probe = CommandProbe {
+            program: program.to_owned(),
+            args: Vec::new(),
+            timeout_seconds,
+        };
+        HealthProbes {
+            commands: vec![probe],
+            ..HealthProbes::default()
+        }
     }
 
     #[test]
     fn probes_that_can_never_pass_are_rejected() {
         let check = |probes: &HealthProbes, expect: &str| {
             let problem = probes.check().err().unwrap_or_default();
-            assert!(problem.contains(expect) && problem.is_empty() == expect.is_empty(), "{problem}");
+            assert!(
+                problem.contains(expect) && problem.is_empty() == expect.is_empty(),
+                "{problem}"
+            );
         };
         check(&HealthProbes::default(), "");
         check(&http("https://shop.example.com/healthz?deep=1", 204), "");
         check(&http("shop.example.com", 200), "neither an http");
         check(&http("/healthz", 200), "not a complete address");
         check(&http("ftp://shop.example.com/", 200), "neither an http");
-        check(&http("https://shop.example.com/", 42), "can never answer with status 42");
+        check(
+            &http("https://shop.example.com/", 42),
+            "can never answer with status 42",
+        );
         check(&command(" ", 5), "names no program");
         check(&command("true", 0), "not 0");
         check(&command("true", 601), "not 601");
         check(
-            &HealthProbes { commands: vec![command("true", 5).commands[0].clone(); 51], ..HealthProbes::default() },
+            &HealthProbes {
+                commands: vec![command("true", 5).commands[0].clone(); 51],
+                ..HealthProbes::default()
+            },
             "more than 50",
         );
     }
 
     #[test]
     fn a_file_without_probes_is_refused() {
-        for text in ["# commands:\n# - {program: /bin/true}\n", "", "commands:\n", "{}", "probes:\n", "probes: {http: []}"] {
+        for text in [
+            "# commands:\n# - {program: /bin/true}\n",
+            "",
+            "commands:\n",
+            "{}",
+            "probes:\n",
+            "probes: {http: []}",
+        ] {
             let problem = HealthProbes::parse(text).unwrap_err();
-            assert_eq!(problem, "there are no probes in it; add prometheus, http or commands, or leave --probes out", "{text}");
+            assert_eq!(
+                problem,
+                "there are no probes in it; add prometheus, http or commands, or leave --probes \
+                 out",
+                "{text}"
+            );
         }
     }
 
     #[test]
     fn accepts_probes_nested_under_the_probes_key() {
         let plain = HealthProbes::parse("commands:\n- {program: 'true', args: [--all]}\n").unwrap();
-        assert_eq!(HealthProbes::parse("probes:\n  commands:\n  - {program: 'true', args: [--all]}\n").as_ref(), Ok(&plain));
-        assert_eq!(HealthProbes::parse("commands: {program: 'true', args: --all}").as_ref(), Ok(&plain));
-        let both = HealthProbes::parse("probes: {commands: {program: a}}\ncommands: {program: b}").unwrap_err();
+        assert_eq!(
+            HealthProbes::parse("probes:\n  commands:\n  - {program: 'true', args: [--all]}\n")
+                .as_ref(),
+            Ok(&plain)
+        );
+        assert_eq!(
+            HealthProbes::parse("commands: {program: 'true', args: --all}").as_ref(),
+            Ok(&plain)
+        );
+        let both = HealthProbes::parse("probes: {commands: {program: a}}\ncommands: {program: b}")
+            .unwrap_err();
         assert!(both.contains("keep them in one place"), "{both}");
     }
 
     #[test]
     fn missing_program_is_detected_up_front() {
         let check = |program: &str, expect: Result<(), &str>| {
-            assert_eq!(command(program, 5).check_programs(), expect.map_err(str::to_owned), "{program}");
+            assert_eq!(
+                command(program, 5).check_programs(),
+                expect.map_err(str::to_owned),
+                "{program}"
+            );
         };
         check("/bin/sh", Ok(()));
         check("sh", Ok(()));
         check(
             "/nonexistent/check",
-            Err("probe \"/nonexistent/check\": this machine has no such program; install it, or correct its path"),
+            Err(
+                "probe \"/nonexistent/check\": this machine has no such program; install it, or \
+                 correct its path",
+            ),
         );
-        check("/bin", Err("probe \"/bin\": this machine has no such program; install it, or correct its path"));
-        let apart = "probe \"/bin/sh --all -x\" has its arguments in `program`; write {program: /bin/sh, args: [--all, -x]}";
+        check(
+            "/bin",
+            Err(
+                "probe \"/bin\": this machine has no such program; install it, or correct its path",
+            ),
+        );
+        let apart = "probe \"/bin/sh --all -x\" has its arguments in `program`; write {program: \
+             /bin/sh, args: [--all, -x]}";
         check("/bin/sh --all -x", Err(apart));
     }
 
     #[test]
     fn a_password_in_an_address_is_refused_and_not_repeated() {
-        let problem = http("https://bob:hunter2@shop.example.com/", 200).check().unwrap_err();
-        assert!(problem.contains("shop.example.com") && !problem.contains("hunter2"), "{problem}");
+        let problem = http("https://bob:hunter2@shop.example.com/", 200)
+            .check()
+            .unwrap_err();
+        assert!(
+            problem.contains("shop.example.com") && !problem.contains("hunter2"),
+            "{problem}"
+        );
     }
 }

@@ -45,26 +45,40 @@ impl Minor {
         let there = later.normalized();
         match (here.major, there.major) {
             (4, 5) => Some(CALLED_5_0 - here.minor + there.minor),
-            (from, to) if from == to => there.minor.checked_sub(here.minor).filter(|hops| *hops > 0),
+            (from, to) if from == to => {
+                there.minor.checked_sub(here.minor).filter(|hops| *hops > 0)
+            }
             _ => None,
         }
     }
 
     /// The absolute distance in minor releases; the maximum for unknown majors.
     pub fn distance(self, other: Self) -> u64 {
-        if self == other { 0 } else { self.hops_to(other).or_else(|| other.hops_to(self)).unwrap_or(u64::MAX) }
+        if self == other {
+            0
+        } else {
+            self.hops_to(other)
+                .or_else(|| other.hops_to(self))
+                .unwrap_or(u64::MAX)
+        }
     }
 
     /// The minor releases after this one up to a later one, in order; empty if it is not later.
     pub fn path_to(self, later: Self) -> Vec<Self> {
         let hops = usize::try_from(self.hops_to(later).unwrap_or(0)).unwrap_or(usize::MAX);
-        successors(Some(self.next()), |last| Some(last.next())).take(hops).collect()
+        successors(Some(self.next()), |last| Some(last.next()))
+            .take(hops)
+            .collect()
     }
 
     /// Whether it has extended update support: the even ones of 4.x, then 5.2, 5.5, 5.8 and so on.
     pub fn is_eus(self) -> bool {
         let Self { major, minor } = self.normalized();
-        if major <= 4 { minor.is_multiple_of(2) } else { minor % 3 == 2 }
+        if major <= 4 {
+            minor.is_multiple_of(2)
+        } else {
+            minor % 3 == 2
+        }
     }
 
     /// The first release after this one with extended update support.
@@ -89,7 +103,11 @@ impl Minor {
     /// The allowed kubelet skew: the number of minors since the last EUS release.
     pub fn kubelet_lag(self) -> u64 {
         let Self { major, minor } = self.normalized();
-        if major <= 4 { 2 - minor % 2 } else { minor % 3 + 1 }
+        if major <= 4 {
+            2 - minor % 2
+        } else {
+            minor % 3 + 1
+        }
     }
 
     /// Its Kubernetes minor: 31 for 1.31.
@@ -106,7 +124,10 @@ impl Minor {
     /// The canonical name, from which later releases are numbered.
     const fn normalized(self) -> Self {
         match self {
-            Self { major: 4, minor: CALLED_5_0.. } => Self::new(5, self.minor - CALLED_5_0),
+            Self {
+                major: 4,
+                minor: CALLED_5_0..,
+            } => Self::new(5, self.minor - CALLED_5_0),
             other => other,
         }
     }
@@ -153,7 +174,9 @@ impl FromStr for Minor {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let parts = text.split_once('.').map(|(major, minor)| (major.parse(), minor.parse()));
+        let parts = text
+            .split_once('.')
+            .map(|(major, minor)| (major.parse(), minor.parse()));
         match parts {
             Some((Ok(major), Ok(minor))) => Ok(Self { major, minor }),
             _ => Err(format!("{text:?} is not a minor release; write it as 4.18")),
@@ -169,7 +192,9 @@ impl Serialize for Minor {
 
 impl<'de> Deserialize<'de> for Minor {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+        String::deserialize(deserializer)?
+            .parse()
+            .map_err(serde::de::Error::custom)
     }
 }
 
@@ -185,11 +210,20 @@ mod tests {
     #[test]
     fn releases_count_on_from_4_22_to_5_0() {
         // Release, Kubernetes minor, kubelet skew, EUS status and successors.
-        let check = |text: &str, kubernetes: u64, lag: u64, eus: bool, next: &str, next_eus: &str| {
-            let here = minor(text);
-            assert_eq!((here.kubernetes(), here.kubelet_lag(), here.is_eus()), (kubernetes, lag, eus), "{text}");
-            assert_eq!((here.next().to_string(), here.next_eus().to_string()), (next.to_owned(), next_eus.to_owned()), "{text}");
-        };
+        let check =
+            |text: &str, kubernetes: u64, lag: u64, eus: bool, next: &str, next_eus: &str| {
+                let here = minor(text);
+                assert_eq!(
+                    (here.kubernetes(), here.kubelet_lag(), here.is_eus()),
+                    (kubernetes, lag, eus),
+                    "{text}"
+                );
+                assert_eq!(
+                    (here.next().to_string(), here.next_eus().to_string()),
+                    (next.to_owned(), next_eus.to_owned()),
+                    "{text}"
+                );
+            };
         check("4.16", 29, 2, true, "4.17", "4.18");
         check("4.21", 34, 1, false, "4.22", "4.22");
         check("4.22", 35, 2, true, "5.0", "5.2");
@@ -205,9 +239,17 @@ mod tests {
     #[test]
     fn a_path_crosses_the_major_release() {
         let check = |from: &str, to: &str, expect: &[&str]| {
-            let path: Vec<String> = minor(from).path_to(minor(to)).iter().map(Minor::to_string).collect();
+            let path: Vec<String> = minor(from)
+                .path_to(minor(to))
+                .iter()
+                .map(Minor::to_string)
+                .collect();
             assert_eq!(path, expect, "{from} to {to}");
-            assert_eq!(minor(from).hops_to(minor(to)), (!expect.is_empty()).then_some(expect.len() as u64), "{from} to {to}");
+            assert_eq!(
+                minor(from).hops_to(minor(to)),
+                (!expect.is_empty()).then_some(expect.len() as u64),
+                "{from} to {to}"
+            );
         };
         check("4.16", "4.18", &["4.17", "4.18"]);
         check("4.22", "5.2", &["5.0", "5.1", "5.2"]);
@@ -215,19 +257,38 @@ mod tests {
         check("4.23", "5.0", &[]);
         check("4.18", "4.16", &[]);
         check("5.2", "6.0", &[]);
-        let since = |text: &str| minor(text).since_last_eus().iter().map(Minor::to_string).collect::<Vec<_>>();
+        let since = |text: &str| {
+            minor(text)
+                .since_last_eus()
+                .iter()
+                .map(Minor::to_string)
+                .collect::<Vec<_>>()
+        };
         assert_eq!(since("4.18"), ["4.17", "4.18"]);
         assert_eq!(since("5.2"), ["5.0", "5.1", "5.2"]);
         assert_eq!(since("5.5"), ["5.3", "5.4", "5.5"]);
-        assert!(minor("4.22") < minor("5.0") && minor("4.23") == minor("5.0") && minor("4.23") < minor("5.1"));
+        assert!(
+            minor("4.22") < minor("5.0")
+                && minor("4.23") == minor("5.0")
+                && minor("4.23") < minor("5.1")
+        );
     }
 
     #[test]
     fn a_minor_is_journaled_as_it_was_written() {
         for text in ["4.18", "4.23", "5.0"] {
-            assert_eq!(serde_json::to_string(&minor(text)).unwrap(), format!("{text:?}"));
-            assert_eq!(serde_json::from_str::<Minor>(&format!("{text:?}")).unwrap(), minor(text));
+            assert_eq!(
+                serde_json::to_string(&minor(text)).unwrap(),
+                format!("{text:?}")
+            );
+            assert_eq!(
+                serde_json::from_str::<Minor>(&format!("{text:?}")).unwrap(),
+                minor(text)
+            );
         }
-        assert_eq!("4".parse::<Minor>().unwrap_err(), "\"4\" is not a minor release; write it as 4.18");
+        assert_eq!(
+            "4".parse::<Minor>().unwrap_err(),
+            "\"4\" is not a minor release; write it as 4.18"
+        );
     }
 }

@@ -1,6 +1,8 @@
-//! Selects the update service and the target: the newest release, a version, one with accepted risks, or a digest.
+//! Selects the update service and the target: the newest release, a version, one with accepted
+//! risks, or a digest.
 //!
-//! Sources: the ClusterVersion API (`availableUpdates`, `conditionalUpdates`, `desiredUpdate`), the update graph format, and the vendor's procedures for conditional and disconnected updates.
+//! Sources: the ClusterVersion API (`availableUpdates`, `conditionalUpdates`, `desiredUpdate`), the
+//! update graph format, and the vendor's procedures for conditional and disconnected updates.
 
 mod choose;
 mod disconnected;

@@ -1,7 +1,8 @@
 //! Available updates: from the cluster's lists if it follows the channel, otherwise from the graph.
 
 use windlass_cluster::views::{
-    ClusterVersion, ConditionalRisk, ConditionalUpdate, Conditions as _, Node, PublishedRelease, Status,
+    ClusterVersion, ConditionalRisk, ConditionalUpdate, Conditions as _, Node, PublishedRelease,
+    Status,
 };
 use windlass_cluster::{Channel, Cluster, Query};
 use windlass_engine::ActivityError;
@@ -45,18 +46,37 @@ pub(super) async fn read(
         return Ok(of_graph(&graph, version, from, source));
     }
     if follows(version, channel, upstream) {
-        return Ok(AvailableUpdates { offers: of_cluster(version), source: OWN_LIST.to_owned(), ..AvailableUpdates::default() });
+        return Ok(AvailableUpdates {
+            offers: of_cluster(version),
+            source: OWN_LIST.to_owned(),
+            ..AvailableUpdates::default()
+        });
     }
     let Some(channel) = channel else {
         let why = "the cluster has no channel set";
-        return Ok(unread(why, format!("{why}; set one with `oc adm upgrade channel`")));
+        return Ok(unread(
+            why,
+            format!("{why}; set one with `oc adm upgrade channel`"),
+        ));
     };
     let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
-    let query = GraphQuery { channel, architecture: architecture(version, &nodes), from };
-    Ok(match service::fetch(cluster, upstream.or(version.spec.upstream.as_deref()), &query).await {
-        Ok((graph, source)) => of_graph(&graph, version, from, source),
-        Err(why) => unread(&why, list_unread(version, channel, &why)),
-    })
+    let query = GraphQuery {
+        channel,
+        architecture: architecture(version, &nodes),
+        from,
+    };
+    Ok(
+        match service::fetch(
+            cluster,
+            upstream.or(version.spec.upstream.as_deref()),
+            &query,
+        )
+        .await
+        {
+            Ok((graph, source)) => of_graph(&graph, version, from, source),
+            Err(why) => unread(&why, list_unread(version, channel, &why)),
+        },
+    )
 }
 
 fn unread(why: &str, refusal: String) -> AvailableUpdates {
@@ -69,48 +89,117 @@ fn unread(why: &str, refusal: String) -> AvailableUpdates {
 }
 
 /// Whether the cluster's lists match the channel, the server and the current spec.
-pub(crate) fn follows(version: &ClusterVersion, channel: Option<&Channel>, upstream: Option<&str>) -> bool {
+pub(crate) fn follows(
+    version: &ClusterVersion,
+    channel: Option<&Channel>,
+    upstream: Option<&str>,
+) -> bool {
     let same_channel = channel.is_some_and(|channel| version.spec.channel == channel.as_str());
-    let same_server = upstream.is_none_or(|url| version.spec.upstream.as_deref().unwrap_or_default() == url);
-    let retrieved = version.has_retrieved_updates() && version.says("RetrievedUpdates") != Status::False;
+    let same_server =
+        upstream.is_none_or(|url| version.spec.upstream.as_deref().unwrap_or_default() == url);
+    let retrieved =
+        version.has_retrieved_updates() && version.says("RetrievedUpdates") != Status::False;
     same_channel && same_server && retrieved && version.is_observed()
 }
 
 /// The cluster's own offers, with its evaluation of each risk.
 pub(super) fn of_cluster(version: &ClusterVersion) -> Vec<Offer> {
     let plain = version.plain_updates().map(|release| (release, Vec::new()));
-    let conditional = version.status.conditional_updates.iter().map(|update| (&update.release, judged(update)));
-    plain.chain(conditional).filter_map(|(release, risks)| Some(Offer { release: parsed(release)?, risks })).collect()
+    let conditional = version
+        .status
+        .conditional_updates
+        .iter()
+        .map(|update| (&update.release, judged(update)));
+    plain
+        .chain(conditional)
+        .filter_map(|(release, risks)| {
+            Some(Offer {
+                release: parsed(release)?,
+                risks,
+            })
+        })
+        .collect()
 }
 
 fn parsed(release: &PublishedRelease) -> Option<Release> {
-    Some(Release { version: release.version.parse().ok()?, image: release.image.clone() })
+    Some(Release {
+        version: release.version.parse().ok()?,
+        image: release.image.clone(),
+    })
 }
 
 fn judged(update: &ConditionalUpdate) -> Vec<Risk> {
-    update.risks.iter().map(|risk| as_risk(risk, update.recommended_despite(risk))).collect()
+    update
+        .risks
+        .iter()
+        .map(|risk| as_risk(risk, update.recommended_despite(risk)))
+        .collect()
 }
 
 fn as_risk(risk: &ConditionalRisk, state: Status) -> Risk {
-    Risk { name: risk.name.clone(), message: risk.message.clone(), url: risk.url.clone(), state, accepted: false }
+    Risk {
+        name: risk.name.clone(),
+        message: risk.message.clone(),
+        url: risk.url.clone(),
+        state,
+        accepted: false,
+    }
 }
 
 /// The graph's offers. Risks that the cluster has not evaluated are unknown.
-fn of_graph(graph: &UpdateGraph, version: &ClusterVersion, from: &Release, source: String) -> AvailableUpdates {
+fn of_graph(
+    graph: &UpdateGraph,
+    version: &ClusterVersion,
+    from: &Release,
+    source: String,
+) -> AvailableUpdates {
     let judged = |release: &Release, risk: &ConditionalRisk| {
-        let known = version.status.conditional_updates.iter().find(|update| update.release.image == release.image);
-        let known =
-            known.and_then(|update| update.risks.iter().find(|other| other.name == risk.name).map(|other| (update, other)));
-        known.map_or(Status::Unknown, |(update, other)| update.recommended_despite(other))
+        let known = version
+            .status
+            .conditional_updates
+            .iter()
+            .find(|update| update.release.image == release.image);
+        let known = known.and_then(|update| {
+            update
+                .risks
+                .iter()
+                .find(|other| other.name == risk.name)
+                .map(|other| (update, other))
+        });
+        known.map_or(Status::Unknown, |(update, other)| {
+            update.recommended_despite(other)
+        })
     };
-    let offers = graph.successors(&from.version).into_iter().map(|successor| {
-        let risks = successor.risks.iter().map(|risk| as_risk(risk, judged(&successor.release, risk))).collect();
-        Offer { release: successor.release, risks }
-    });
+    let offers = graph
+        .successors(&from.version)
+        .into_iter()
+        .map(|successor| {
+            let risks = successor
+                .risks
+                .iter()
+                .map(|risk| as_risk(risk, judged(&successor.release, risk)))
+                .collect();
+            Offer {
+                release: successor.release,
+                risks,
+            }
+        });
     let offers: Vec<Offer> = offers.collect();
-    let reached = |release: &Release| offers.iter().any(|offer| offer.release.image == release.image);
-    let unreachable = graph.releases().filter(|release| !reached(release)).collect();
-    AvailableUpdates { offers, source, unreachable, ..AvailableUpdates::default() }
+    let reached = |release: &Release| {
+        offers
+            .iter()
+            .any(|offer| offer.release.image == release.image)
+    };
+    let unreachable = graph
+        .releases()
+        .filter(|release| !reached(release))
+        .collect();
+    AvailableUpdates {
+        offers,
+        source,
+        unreachable,
+        ..AvailableUpdates::default()
+    }
 }
 
 #[cfg(test)]
@@ -122,10 +211,22 @@ mod tests {
     use crate::testing::{offer, release};
 
     fn conditional(target: &str, status: Status, applies: Option<Status>) -> ConditionalUpdate {
-        let conditions = applies.map(|applies| condition("Applies", applies, "")).into_iter().collect();
-        let risk = ConditionalRisk { name: "SlowBoot".to_owned(), message: "slow".to_owned(), conditions, ..Default::default() };
+        let conditions = applies
+            .map(|applies| condition("Applies", applies, ""))
+            .into_iter()
+            .collect();
+        let risk = ConditionalRisk {
+            name: "SlowBoot".to_owned(),
+            message: "slow".to_owned(),
+            conditions,
+            ..Default::default()
+        };
         let conditions = vec![condition("Recommended", status, "")];
-        ConditionalUpdate { release: offer(target, &[]), risks: vec![risk], conditions }
+        ConditionalUpdate {
+            release: offer(target, &[]),
+            risks: vec![risk],
+            conditions,
+        }
     }
 
     #[test]
@@ -134,11 +235,21 @@ mod tests {
             let mut snapshot = healthy();
             version(&mut snapshot, |version| {
                 version.status.available_updates = Some(vec![offer("4.17.8", &[])]);
-                version.status.conditional_updates = vec![conditional("4.17.9", recommended, applies)];
+                version.status.conditional_updates =
+                    vec![conditional("4.17.9", recommended, applies)];
             });
             let offers = of_cluster(snapshot.version().unwrap());
-            assert_eq!(offers[0], Offer { release: release("4.17.8"), risks: Vec::new() });
-            assert_eq!((&offers[1].release, offers[1].risks[0].state), (&release("4.17.9"), expect));
+            assert_eq!(
+                offers[0],
+                Offer {
+                    release: release("4.17.8"),
+                    risks: Vec::new()
+                }
+            );
+            assert_eq!(
+                (&offers[1].release, offers[1].risks[0].state),
+                (&release("4.17.9"), expect)
+            );
         };
         check(Status::True, None, Status::True);
         check(Status::False, None, Status::False);
@@ -153,42 +264,83 @@ mod tests {
     fn an_update_in_both_lists_is_one_offer_with_its_risks() {
         let mut snapshot = healthy();
         version(&mut snapshot, |version| {
-            version.status.available_updates = Some(vec![offer("4.17.9", &[]), offer("4.17.8", &[])]);
+            version.status.available_updates =
+                Some(vec![offer("4.17.9", &[]), offer("4.17.8", &[])]);
             version.status.conditional_updates = vec![conditional("4.17.9", Status::True, None)];
         });
         let version = snapshot.version().unwrap();
         let offers = of_cluster(version);
-        let shown: Vec<(String, usize)> = offers.iter().map(|offer| (offer.release.title(), offer.risks.len())).collect();
+        let shown: Vec<(String, usize)> = offers
+            .iter()
+            .map(|offer| (offer.release.title(), offer.risks.len()))
+            .collect();
         assert_eq!(shown, [("4.17.8".to_owned(), 0), ("4.17.9".to_owned(), 1)]);
         assert_eq!(version.recommended().count(), 2);
     }
 
     #[test]
     fn the_clusters_lists_count_only_for_its_own_channel_and_server() {
-        let check = |edit: &dyn Fn(&mut ClusterVersion), channel: &str, upstream: Option<&str>, expect: bool| {
+        let check = |edit: &dyn Fn(&mut ClusterVersion),
+                     channel: &str,
+                     upstream: Option<&str>,
+                     expect: bool| {
             let mut snapshot = healthy();
             version(&mut snapshot, |version| {
                 version.status.available_updates = Some(Vec::new());
                 edit(version);
             });
             let channel = Channel::from(channel);
-            assert_eq!(follows(snapshot.version().unwrap(), Some(&channel), upstream), expect);
+            assert_eq!(
+                follows(snapshot.version().unwrap(), Some(&channel), upstream),
+                expect
+            );
         };
         check(&|_| {}, "stable-4.16", None, true);
         check(&|_| {}, "eus-4.18", None, false);
-        check(&|_| {}, "stable-4.16", Some("https://osus.example.com/graph"), false);
-        let own = |version: &mut ClusterVersion| version.spec.upstream = Some("https://osus.example.com/graph".to_owned());
-        check(&own, "stable-4.16", Some("https://osus.example.com/graph"), true);
-        check(&|version| version.status.available_updates = None, "stable-4.16", None, true);
+        check(
+            &|_| {},
+            "stable-4.16",
+            Some("https://osus.example.com/graph"),
+            false,
+        );
+        let own = |version: &mut ClusterVersion| {
+            version.spec.upstream = Some("https://osus.example.com/graph".to_owned())
+        };
+        check(
+            &own,
+            "stable-4.16",
+            Some("https://osus.example.com/graph"),
+            true,
+        );
+        check(
+            &|version| version.status.available_updates = None,
+            "stable-4.16",
+            None,
+            true,
+        );
         let unretrieved = |version: &mut ClusterVersion| {
             version.status.available_updates = None;
-            version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates");
+            version
+                .status
+                .conditions
+                .retain(|condition| condition.kind != "RetrievedUpdates");
         };
         check(&unretrieved, "stable-4.16", None, false);
-        check(&|version| version.metadata.generation = Some(99), "stable-4.16", None, false);
+        check(
+            &|version| version.metadata.generation = Some(99),
+            "stable-4.16",
+            None,
+            false,
+        );
         let failed = |version: &mut ClusterVersion| {
-            version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates");
-            version.status.conditions.push(condition("RetrievedUpdates", Status::False, ""));
+            version
+                .status
+                .conditions
+                .retain(|condition| condition.kind != "RetrievedUpdates");
+            version
+                .status
+                .conditions
+                .push(condition("RetrievedUpdates", Status::False, ""));
         };
         check(&failed, "stable-4.16", None, false);
     }
@@ -202,17 +354,33 @@ mod tests {
                 {"version": "4.18.1", "payload": release("4.18.1").image},
             ],
             "edges": [],
-            "conditionalEdges": [{"edges": [{"from": "4.16.20", "to": "4.17.9"}], "risks": [{"name": "SlowBoot"}]}],
+            "conditionalEdges": [{
+                "edges": [{"from": "4.16.20", "to": "4.17.9"}],
+                "risks": [{"name": "SlowBoot"}],
+            }],
         }))
         .unwrap();
         let check = |known: Vec<ConditionalUpdate>, expect: Status| {
             let mut snapshot = healthy();
-            version(&mut snapshot, |version| version.status.conditional_updates = known);
-            let market = of_graph(&graph, snapshot.version().unwrap(), &release("4.16.20"), "g".to_owned());
-            assert_eq!((market.offers.len(), market.offers[0].risks[0].state), (1, expect));
+            version(&mut snapshot, |version| {
+                version.status.conditional_updates = known
+            });
+            let market = of_graph(
+                &graph,
+                snapshot.version().unwrap(),
+                &release("4.16.20"),
+                "g".to_owned(),
+            );
+            assert_eq!(
+                (market.offers.len(), market.offers[0].risks[0].state),
+                (1, expect)
+            );
             assert!(market.unreachable.contains(&release("4.18.1")));
         };
         check(Vec::new(), Status::Unknown);
-        check(vec![conditional("4.17.9", Status::True, None)], Status::True);
+        check(
+            vec![conditional("4.17.9", Status::True, None)],
+            Status::True,
+        );
     }
 }

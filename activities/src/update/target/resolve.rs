@@ -40,8 +40,11 @@ impl FromStr for Wanted {
         if text.contains('/') || text.contains('@') {
             return check_pullspec(text).map(|()| Self::Digest(text.to_owned()));
         }
-        let hint = "write newest, a version such as 4.17.9, or an image by digest such as registry.example.com/ocp@sha256:…";
-        text.parse().map(Self::Version).map_err(|error| format!("{text:?} is not a release ({error}); {hint}"))
+        let hint = "write newest, a version such as 4.17.9, or an image by digest such as \
+             registry.example.com/ocp@sha256:…";
+        text.parse()
+            .map(Self::Version)
+            .map_err(|error| format!("{text:?} is not a release ({error}); {hint}"))
     }
 }
 
@@ -57,13 +60,21 @@ impl fmt::Display for Wanted {
 
 /// A tag may be moved between the plan and the update; only a digest names one image.
 pub(super) fn check_pullspec(image: &str) -> Result<(), String> {
-    let digest = image.split_once("@sha256:").filter(|(repository, _)| !repository.is_empty()).map(|(_, digest)| digest);
-    if digest.is_some_and(|digest| digest.len() == 64 && digest.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))) {
+    let digest = image
+        .split_once("@sha256:")
+        .filter(|(repository, _)| !repository.is_empty())
+        .map(|(_, digest)| digest);
+    if digest.is_some_and(|digest| {
+        digest.len() == 64
+            && digest
+                .bytes()
+                .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+    }) {
         return Ok(());
     }
     Err(format!(
-        "{image:?} is not an image with a digest; write REPOSITORY@sha256: and 64 hexadecimal digits, which `oc adm release \
-         info IMAGE -o jsonpath={{.digest}}` prints"
+        "{image:?} is not an image with a digest; write REPOSITORY@sha256: and 64 hexadecimal \
+         digits, which `oc adm release info IMAGE -o jsonpath={{.digest}}` prints"
     ))
 }
 
@@ -133,7 +144,11 @@ impl fmt::Display for Risk {
             Status::Unknown => "could not be evaluated",
         };
         write!(f, "{} ({state}): {}", self.name, self.message.trim())?;
-        if self.url.is_empty() { Ok(()) } else { write!(f, " {}", self.url) }
+        if self.url.is_empty() {
+            Ok(())
+        } else {
+            write!(f, " {}", self.url)
+        }
     }
 }
 
@@ -153,14 +168,26 @@ impl Activity for ResolveTarget {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdateTarget, ActivityError> {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         let from = present(&version)?;
-        let own = Some(version.spec.channel.as_str()).filter(|name| !name.is_empty()).map(Channel::from);
+        let own = Some(version.spec.channel.as_str())
+            .filter(|name| !name.is_empty())
+            .map(Channel::from);
         let channel = self.channel.or(own);
         if let Some(channel) = &channel {
             refuse_unoffered(&version, channel)?;
         }
-        let market = offers::read(cx.world(), &version, &from, channel.as_ref(), self.upstream.as_deref(), &self.graphs).await?;
+        let market = offers::read(
+            cx.world(),
+            &version,
+            &from,
+            channel.as_ref(),
+            self.upstream.as_deref(),
+            &self.graphs,
+        )
+        .await?;
         let mut choice = match choose(&from, &self.wanted, &market, &self.accept_risks) {
-            Err(error) if NOTHING_NEW.contains(&error.code.as_str()) && pools_wait(cx.world()).await? => {
+            Err(error)
+                if NOTHING_NEW.contains(&error.code.as_str()) && pools_wait(cx.world()).await? =>
+            {
                 return Ok(only_pools(from));
             }
             choice => choice?,
@@ -197,12 +224,17 @@ const NOTHING_NEW: [&str; 2] = ["already-there", "no-update"];
 /// Whether an update was stopped before every pool was unpaused.
 async fn pools_wait(cluster: &Cluster) -> Result<bool, ActivityError> {
     let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
-    Ok(pools.iter().any(|pool| PoolState::of(pool).waits_for_update()))
+    Ok(pools
+        .iter()
+        .any(|pool| PoolState::of(pool).waits_for_update()))
 }
 
 /// The control plane has the release, and pools wait for it.
 fn only_pools(from: Release) -> UpdateTarget {
-    let note = format!("the control plane is at {} already: only the pools that are still paused are updated", from.title());
+    let note = format!(
+        "the control plane is at {} already: only the pools that are still paused are updated",
+        from.title()
+    );
     UpdateTarget {
         release: from.clone(),
         from,
@@ -228,18 +260,25 @@ mod tests {
     #[test]
     fn a_release_is_named_in_three_ways_and_never_by_a_tag() {
         let digest = "a1".repeat(32);
-        let check = |text: &str, expect: Result<Wanted, &str>| match (text.parse::<Wanted>(), expect) {
-            (Ok(wanted), Ok(expect)) => assert_eq!(wanted, expect),
-            (Err(error), Err(expect)) => assert!(error.starts_with(expect), "{error}"),
-            (outcome, expect) => panic!("{text}: {outcome:?}, not {expect:?}"),
-        };
+        let check =
+            |text: &str, expect: Result<Wanted, &str>| match (text.parse::<Wanted>(), expect) {
+                (Ok(wanted), Ok(expect)) => assert_eq!(wanted, expect),
+                (Err(error), Err(expect)) => assert!(error.starts_with(expect), "{error}"),
+                (outcome, expect) => panic!("{text}: {outcome:?}, not {expect:?}"),
+            };
         check("newest", Ok(Wanted::Newest));
         check("4.17.9", Ok(Wanted::Version("4.17.9".parse().unwrap())));
         let image = format!("registry.example.com:5000/ocp/release@sha256:{digest}");
         check(&image, Ok(Wanted::Digest(image.clone())));
         check("4.17", Err("\"4.17\" is not a release ("));
-        check("quay.example.com/r:4.17.9", Err("\"quay.example.com/r:4.17.9\" is not an image with a digest; write REPOSITORY@"));
-        check("r@sha256:abc", Err("\"r@sha256:abc\" is not an image with a digest"));
+        check(
+            "quay.example.com/r:4.17.9",
+            Err("\"quay.example.com/r:4.17.9\" is not an image with a digest; write REPOSITORY@"),
+        );
+        check(
+            "r@sha256:abc",
+            Err("\"r@sha256:abc\" is not an image with a digest"),
+        );
         check(&format!("@sha256:{digest}"), Err("\"@sha256:a1"));
     }
 
@@ -250,7 +289,13 @@ mod tests {
             assert_eq!(serde_json::from_str::<Wanted>(expect).unwrap(), wanted);
         };
         check(Wanted::Newest, "\"newest\"");
-        check(Wanted::Version("4.17.9".parse().unwrap()), "{\"version\":\"4.17.9\"}");
-        check(Wanted::Digest("r@sha256:aa".to_owned()), "{\"digest\":\"r@sha256:aa\"}");
+        check(
+            Wanted::Version("4.17.9".parse().unwrap()),
+            "{\"version\":\"4.17.9\"}",
+        );
+        check(
+            Wanted::Digest("r@sha256:aa".to_owned()),
+            "{\"digest\":\"r@sha256:aa\"}",
+        );
     }
 }

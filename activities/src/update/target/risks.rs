@@ -40,7 +40,10 @@ impl Activity for CheckRisks {
     }
 
     fn assumed(&self) -> Option<RisksChecked> {
-        Some(RisksChecked { risks: Vec::new(), evidence: ASSUMED.to_owned() })
+        Some(RisksChecked {
+            risks: Vec::new(),
+            evidence: ASSUMED.to_owned(),
+        })
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<RisksChecked, ActivityError> {
@@ -64,38 +67,63 @@ impl ClusterActivity for CheckRisks {
 impl CheckRisks {
     fn judge(&self, version: &ClusterVersion) -> Result<RisksChecked, ActivityError> {
         let title = self.release.title();
-        let seen = |evidence: String| Ok(RisksChecked { risks: Vec::new(), evidence });
+        let seen = |evidence: String| {
+            Ok(RisksChecked {
+                risks: Vec::new(),
+                evidence,
+            })
+        };
         if version.status.desired.image == self.release.image {
             return seen(format!("the cluster is already updating to {title}"));
         }
         if !self.release.is_named() {
-            return seen(format!("{title} is not in any list of updates: its risks are unknown"));
+            return seen(format!(
+                "{title} is not in any list of updates: its risks are unknown"
+            ));
         }
         if !version.has_retrieved_updates() || !version.is_observed() {
-            let why = version.condition("RetrievedUpdates").filter(|retrieved| retrieved.status == Status::False);
+            let why = version
+                .condition("RetrievedUpdates")
+                .filter(|retrieved| retrieved.status == Status::False);
             let why = why.map_or("not retrieved yet", |retrieved| retrieved.explanation());
             let message = format!("can't tell whether {title} is still offered: {why}");
             return Err(ActivityError::transient("updates-unknown", message));
         }
         let offers = of_cluster(version);
-        let Some(offer) = offers.into_iter().find(|offer| offer.release.digest() == self.release.digest()) else {
+        let Some(offer) = offers
+            .into_iter()
+            .find(|offer| offer.release.digest() == self.release.digest())
+        else {
             let message = format!(
-                "{title} is no longer offered from {} in channel {}: the edge was withdrawn since the plan; plan again",
+                "{title} is no longer offered from {} in channel {}: the edge was withdrawn since \
+                 the plan; plan again",
                 version.status.desired.version, version.spec.channel
             );
             return Err(ActivityError::permanent("edge-withdrawn", message));
         };
-        let accepted = |risk: Risk| Risk { accepted: self.accepted.contains(&risk.name), ..risk };
+        let accepted = |risk: Risk| Risk {
+            accepted: self.accepted.contains(&risk.name),
+            ..risk
+        };
         let risks: Vec<Risk> = offer.risks.into_iter().map(accepted).collect();
-        let open: Vec<String> = risks.iter().filter(|risk| risk.blocks()).map(ToString::to_string).collect();
+        let open: Vec<String> = risks
+            .iter()
+            .filter(|risk| risk.blocks())
+            .map(ToString::to_string)
+            .collect();
         if !open.is_empty() {
-            let message =
-                format!("{title} has a risk that was not accepted: {}; accept it by name in a new plan", open.join("; "));
+            let message = format!(
+                "{title} has a risk that was not accepted: {}; accept it by name in a new plan",
+                open.join("; ")
+            );
             return Err(ActivityError::permanent("new-risk", message));
         }
         let evidence = match risks.len() {
             0 => format!("{title} is offered without known risks"),
-            known => format!("{title} is offered; each of its {known} known risks is accepted or does not concern this cluster"),
+            known => format!(
+                "{title} is offered; each of its {known} known risks is accepted or does not \
+                 concern this cluster"
+            ),
         };
         Ok(RisksChecked { risks, evidence })
     }
@@ -114,23 +142,43 @@ mod tests {
         let risky = |status: Status| {
             move |version: &mut ClusterVersion| {
                 version.status.available_updates = Some(vec![offer("4.17.8", &[])]);
-                let risk = ConditionalRisk { name: "SlowBoot".to_owned(), message: "Slow.".to_owned(), ..Default::default() };
+                let risk = ConditionalRisk {
+                    name: "SlowBoot".to_owned(),
+                    message: "Slow.".to_owned(),
+                    ..Default::default()
+                };
                 let conditions = vec![condition("Recommended", status, "")];
-                let update = ConditionalUpdate { release: offer("4.17.9", &[]), risks: vec![risk], conditions };
+                let update = ConditionalUpdate {
+                    release: offer("4.17.9", &[]),
+                    risks: vec![risk],
+                    conditions,
+                };
                 version.status.conditional_updates = vec![update];
             }
         };
-        let check = |edit: &dyn Fn(&mut ClusterVersion), accepted: &[&str], expect: Result<&str, (&str, &str)>| {
+        let check = |edit: &dyn Fn(&mut ClusterVersion),
+                     accepted: &[&str],
+                     expect: Result<&str, (&str, &str)>| {
             let mut snapshot = healthy();
             version(&mut snapshot, |version| edit(version));
             let accepted = accepted.iter().map(|&name| name.to_owned()).collect();
-            let outcome = CheckRisks { release: release("4.17.9"), accepted }.judge(snapshot.version().unwrap());
+            let outcome = CheckRisks {
+                release: release("4.17.9"),
+                accepted,
+            }
+            .judge(snapshot.version().unwrap());
             let shown = outcome.as_ref().map(|checked| checked.evidence.as_str());
-            assert_eq!(shown.map_err(|error| (error.code.as_str(), error.message.as_str())), expect);
+            assert_eq!(
+                shown.map_err(|error| (error.code.as_str(), error.message.as_str())),
+                expect
+            );
         };
-        let plain = |version: &mut ClusterVersion| version.status.available_updates = Some(vec![offer("4.17.9", &[])]);
+        let plain = |version: &mut ClusterVersion| {
+            version.status.available_updates = Some(vec![offer("4.17.9", &[])])
+        };
         check(&plain, &[], Ok("4.17.9 is offered without known risks"));
-        let fine = "4.17.9 is offered; each of its 1 known risks is accepted or does not concern this cluster";
+        let fine = "4.17.9 is offered; each of its 1 known risks is accepted or does not concern \
+             this cluster";
         check(&risky(Status::True), &[], Ok(fine));
         check(&risky(Status::False), &["SlowBoot"], Ok(fine));
         check(
@@ -138,8 +186,8 @@ mod tests {
             &["Other"],
             Err((
                 "new-risk",
-                "4.17.9 has a risk that was not accepted: SlowBoot (concerns this cluster): Slow.; accept it by name in a new \
-                 plan",
+                "4.17.9 has a risk that was not accepted: SlowBoot (concerns this cluster): \
+                 Slow.; accept it by name in a new plan",
             )),
         );
         check(
@@ -147,8 +195,8 @@ mod tests {
             &[],
             Err((
                 "new-risk",
-                "4.17.9 has a risk that was not accepted: SlowBoot (could not be evaluated): Slow.; accept it by name in a new \
-                 plan",
+                "4.17.9 has a risk that was not accepted: SlowBoot (could not be evaluated): \
+                 Slow.; accept it by name in a new plan",
             )),
         );
         check(
@@ -156,19 +204,42 @@ mod tests {
             &[],
             Err((
                 "edge-withdrawn",
-                "4.17.9 is no longer offered from 4.16.20 in channel stable-4.16: the edge was withdrawn since the plan; plan again",
+                "4.17.9 is no longer offered from 4.16.20 in channel stable-4.16: the edge was \
+                 withdrawn since the plan; plan again",
             )),
         );
-        let unknown = Err(("updates-unknown", "can't tell whether 4.17.9 is still offered: not retrieved yet"));
-        check(&|version| version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates"), &[], unknown);
-        let begun = |version: &mut ClusterVersion| version.status.desired.image = release("4.17.9").image;
+        let unknown = Err((
+            "updates-unknown",
+            "can't tell whether 4.17.9 is still offered: not retrieved yet",
+        ));
+        check(
+            &|version| {
+                version
+                    .status
+                    .conditions
+                    .retain(|condition| condition.kind != "RetrievedUpdates")
+            },
+            &[],
+            unknown,
+        );
+        let begun =
+            |version: &mut ClusterVersion| version.status.desired.image = release("4.17.9").image;
         check(&begun, &[], Ok("the cluster is already updating to 4.17.9"));
     }
 
     #[test]
     fn image_without_a_version_skips_the_risk_check() {
         let snapshot = healthy();
-        let check = CheckRisks { release: Release::unnamed("r@sha256:aa"), accepted: Vec::new() };
-        assert!(check.judge(snapshot.version().unwrap()).unwrap().evidence.contains("not in any list of updates"));
+        let check = CheckRisks {
+            release: Release::unnamed("r@sha256:aa"),
+            accepted: Vec::new(),
+        };
+        assert!(
+            check
+                .judge(snapshot.version().unwrap())
+                .unwrap()
+                .evidence
+                .contains("not in any list of updates")
+        );
     }
 }

@@ -11,14 +11,31 @@ fn plan_file_is_owner_only_and_round_trips() {
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("plan.json");
     let key = SigningKey::of(home.path()).unwrap();
-    let mut plan = Plan { workflow: "eus-update".to_owned(), ..Plan::default() };
+    let mut plan = Plan {
+        workflow: "eus-update".to_owned(),
+        ..Plan::default()
+    };
     plan.digest = plan.digest_of_content();
-    let file = PlanFile::new(plan.clone(), &Json::null(), "ana@bastion".to_owned(), NOW, std::time::Duration::from_secs(1));
+    let file = PlanFile::new(
+        plan.clone(),
+        &Json::null(),
+        "ana@bastion".to_owned(),
+        NOW,
+        std::time::Duration::from_secs(1),
+    );
     write(file, &path, &key).unwrap();
-    assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+    assert_eq!(
+        std::fs::metadata(&path).unwrap().permissions().mode() & 0o777,
+        0o600
+    );
     assert_eq!(read(&path, NOW, &[key.public()]).unwrap().plan, plan);
     // As an editor on Windows saves it.
-    let text = format!("\u{feff}{}", std::fs::read_to_string(&path).unwrap().replace('\n', "\r\n"));
+    let text = format!(
+        "\u{feff}{}",
+        std::fs::read_to_string(&path)
+            .unwrap()
+            .replace('\n', "\r\n")
+    );
     std::fs::write(&path, text).unwrap();
     assert_eq!(read(&path, NOW, &[key.public()]).unwrap().plan, plan);
 }
@@ -27,5 +44,8 @@ fn plan_file_is_owner_only_and_round_trips() {
 #[test]
 fn endless_file_is_refused() {
     let refused = read(Path::new("/dev/zero"), NOW, &[]).unwrap_err();
-    assert_eq!(refused.message, "/dev/zero is not a plan file: it has more than 16777216 bytes");
+    assert_eq!(
+        refused.message,
+        "/dev/zero is not a plan file: it has more than 16777216 bytes"
+    );
 }

@@ -1,7 +1,11 @@
 use console::Style;
-use windlass_activities::condition::{Finding, NodePhase, NodeRollout, PoolRollout, Severity, WaitReport};
+use windlass_activities::condition::{
+    Finding, NodePhase, NodeRollout, PoolRollout, Severity, WaitReport,
+};
 use windlass_engine::view::RunView;
-use windlass_engine::{ActivityError, CommandId, Effect, Event, Json, ParkReason, Progress, Record, RunId};
+use windlass_engine::{
+    ActivityError, CommandId, Effect, Event, Json, ParkReason, Progress, Record, RunId,
+};
 use windlass_runner::PLAN_SIGNAL;
 use windlass_workflows::{Plan, PlannedStep};
 
@@ -9,7 +13,15 @@ use super::*;
 
 fn plain(width: usize, height: usize) -> Canvas {
     let none = || Style::new().force_styling(false);
-    Canvas { width, height, head: none(), good: none(), bad: none(), now: none(), dim: none() }
+    Canvas {
+        width,
+        height,
+        head: none(),
+        good: none(),
+        bad: none(),
+        now: none(),
+        dim: none(),
+    }
 }
 
 fn seconds(at: i64) -> Timestamp {
@@ -27,10 +39,18 @@ fn board(events: Vec<Event>) -> WatchedRun {
         cluster: Some("5a2c0f6e-0000-4000-8000-000000000001".to_owned()),
         by: "ana@bastion".to_owned(),
     };
-    let mut records = (1..).zip(std::iter::once(started).chain(events)).map(|(seq, event)| {
-        let at = seconds(i64::try_from(seq).unwrap_or(0) * 10 - 10);
-        Record { global: seq, run, seq, at, event }
-    });
+    let mut records = (1..)
+        .zip(std::iter::once(started).chain(events))
+        .map(|(seq, event)| {
+            let at = seconds(i64::try_from(seq).unwrap_or(0) * 10 - 10);
+            Record {
+                global: seq,
+                run,
+                seq,
+                at,
+                event,
+            }
+        });
     let first = records.next().expect("a run has a first event");
     let mut board = WatchedRun::new(RunView::begin(&first).expect("it is RunStarted"));
     records.for_each(|record| assert!(board.apply(&record)));
@@ -50,13 +70,23 @@ fn begin(command: u32, summary: &str) -> Event {
 }
 
 fn done(command: u32) -> Event {
-    Event::ActivityCompleted { command: CommandId(command), attempt: 1, output: Json::null(), evidence: None }
+    Event::ActivityCompleted {
+        command: CommandId(command),
+        attempt: 1,
+        output: Json::null(),
+        evidence: None,
+    }
 }
 
 fn gate(name: &str) -> Event {
     let gate = name.to_owned();
     let text = "shall it?".to_owned();
-    Event::GateOpened { command: CommandId(0), gate, text, site: "eus.rs:2".to_owned() }
+    Event::GateOpened {
+        command: CommandId(0),
+        gate,
+        text,
+        site: "eus.rs:2".to_owned(),
+    }
 }
 
 const WAIT: &str = "wait until every node of pool worker is updated and back";
@@ -77,8 +107,13 @@ fn plan() -> Event {
         step("gate release-infra", Some("release-infra"), 0),
         step("unpause pool infra", Some("release-infra"), 120),
     ];
-    let plan =
-        Plan { workflow: "eus-update".to_owned(), cluster: "c".to_owned(), steps, digest: "d".to_owned(), ..Plan::default() };
+    let plan = Plan {
+        workflow: "eus-update".to_owned(),
+        cluster: "c".to_owned(),
+        steps,
+        digest: "d".to_owned(),
+        ..Plan::default()
+    };
     Event::SignalReceived {
         signal: PLAN_SIGNAL.to_owned(),
         payload: Json::of(&plan).expect("a plan is JSON"),
@@ -99,15 +134,27 @@ fn blocked_drain(nodes: usize, since: i64) -> WaitReport {
                  legacy/till-worker-0-eda3a1596-x7k2p (1 healthy, 1 required)";
     let node = |number: usize| NodeRollout {
         name: format!("worker-{number}"),
-        phase: if number == 0 { NodePhase::Draining } else { NodePhase::Waiting },
+        phase: if number == 0 {
+            NodePhase::Draining
+        } else {
+            NodePhase::Waiting
+        },
         since: (number == 0).then(|| seconds(since)),
         trouble: (number == 0).then(|| drain["node worker-0 ".len()..].to_owned()),
     };
     let nodes_listed = (0..nodes.min(12)).map(node).collect();
     WaitReport {
         findings: vec![
-            finding(Severity::Problem, drain, Some("oc -n legacy get pdb,pods -o wide")),
-            finding(Severity::Waiting, "pool worker is moving to r1: 0 of 4 nodes updated", None),
+            finding(
+                Severity::Problem,
+                drain,
+                Some("oc -n legacy get pdb,pods -o wide"),
+            ),
+            finding(
+                Severity::Waiting,
+                "pool worker is moving to r1: 0 of 4 nodes updated",
+                None,
+            ),
         ],
         more: 0,
         rollouts: vec![PoolRollout {
@@ -123,41 +170,77 @@ fn blocked_drain(nodes: usize, since: i64) -> WaitReport {
 fn report(board: &mut WatchedRun, command: u32, text: &str, at: i64, details: Option<&WaitReport>) {
     let details = details.map(|details| Json::of(details).expect("it is JSON"));
     let run = board.view.state.run;
-    board.on_progress(&Progress { run, command: CommandId(command), text: text.to_owned(), at: seconds(at), details });
+    board.on_progress(&Progress {
+        run,
+        command: CommandId(command),
+        text: text.to_owned(),
+        at: seconds(at),
+        details,
+    });
 }
 
 /// `expect` pairs each line with its right-aligned text.
 fn check(board: &WatchedRun, now: i64, size: (usize, usize), expect: &[(&str, &str)]) {
     let spread = |(left, right): &(&str, &str)| {
-        let gap = if right.is_empty() { 0 } else { size.0 - console::measure_text_width(left) - right.len() };
+        let gap = if right.is_empty() {
+            0
+        } else {
+            size.0 - console::measure_text_width(left) - right.len()
+        };
         format!("{left}{}{right}", " ".repeat(gap))
     };
-    assert_eq!(lines(board, now, size), expect.iter().map(spread).collect::<Vec<_>>());
+    assert_eq!(
+        lines(board, now, size),
+        expect.iter().map(spread).collect::<Vec<_>>()
+    );
 }
 
 fn lines(board: &WatchedRun, now: i64, size: (usize, usize)) -> Vec<String> {
     let lines = frame(board, seconds(now), &plain(size.0, size.1));
     for line in &lines {
-        assert!(console::measure_text_width(line) <= size.0, "{line:?} is too wide");
+        assert!(
+            console::measure_text_width(line) <= size.0,
+            "{line:?} is too wide"
+        );
     }
     assert!(lines.len() < size.1, "{} lines on {}", lines.len(), size.1);
-    lines.into_iter().map(|line| line.trim_end().to_owned()).collect()
+    lines
+        .into_iter()
+        .map(|line| line.trim_end().to_owned())
+        .collect()
 }
 
 #[test]
 fn frame_shows_past_current_and_upcoming_steps() {
-    let mut board = board(vec![plan(), begin(0, "pause pool worker"), done(0), begin(1, WAIT)]);
-    report(&mut board, 1, "27 of 33 operators done\nwaiting for network", 100, None);
+    let mut board = board(vec![
+        plan(),
+        begin(0, "pause pool worker"),
+        done(0),
+        begin(1, WAIT),
+    ]);
+    report(
+        &mut board,
+        1,
+        "27 of 33 operators done\nwaiting for network",
+        100,
+        None,
+    );
     board.status = Some("pool worker".to_owned());
     check(
         &board,
         460,
         (79, 24),
         &[
-            ("eus-update to 4.18  run abababab  cluster 5a2c0f6e", "7 min 40 s"),
+            (
+                "eus-update to 4.18  run abababab  cluster 5a2c0f6e",
+                "7 min 40 s",
+            ),
             ("pool worker", "about 1 h 16 min left"),
             (" ✓ pause pool worker", "10 s"),
-            (" ▸ wait until every node of pool worker is updated", "7 min of about 1 h 21 min"),
+            (
+                " ▸ wait until every node of pool worker is updated",
+                "7 min of about 1 h 21 min",
+            ),
             ("   and back", ""),
             ("   27 of 33 operators done", ""),
             ("   waiting for network", ""),
@@ -189,27 +272,56 @@ fn finished_steps_fold_and_the_last_two_are_named() {
 /// On-call must see this at once, at any window size.
 #[test]
 fn blocked_drain_is_shown_in_full_at_every_size() {
-    for (size, nodes) in [((59, 24), 4), ((79, 24), 4), ((79, 24), 60), ((110, 34), 12), ((79, 16), 60)] {
-        let mut board = board(vec![plan(), begin(0, "pause pool worker"), done(0), begin(1, WAIT)]);
+    for (size, nodes) in [
+        ((59, 24), 4),
+        ((79, 24), 4),
+        ((79, 24), 60),
+        ((110, 34), 12),
+        ((79, 16), 60),
+    ] {
+        let mut board = board(vec![
+            plan(),
+            begin(0, "pause pool worker"),
+            done(0),
+            begin(1, WAIT),
+        ]);
         report(&mut board, 1, "…", 100, Some(&blocked_drain(nodes, 40)));
         let lines = lines(&board, 9100, size);
-        let text = lines.iter().map(|line| line.trim()).collect::<Vec<_>>().join(" ");
+        let text = lines
+            .iter()
+            .map(|line| line.trim())
+            .collect::<Vec<_>>()
+            .join(" ");
         for part in [
-            "!! node worker-0 does not drain: PDB legacy/till-worker-0 allows no eviction of pod legacy/till-worker-0-eda3a1596-x7k2p",
+            "!! node worker-0 does not drain: PDB legacy/till-worker-0 allows no eviction of pod \
+             legacy/till-worker-0-eda3a1596-x7k2p",
             "(for 2 h 31 min)",
             "oc -n legacy get pdb,pods -o wide",
             "overdue by 1 h 10 min",
             &format!("pool worker: 0 of {nodes} nodes updated"),
         ] {
-            assert!(text.contains(part), "{part:?} at {size:?}:\n{}", lines.join("\n"));
+            assert!(
+                text.contains(part),
+                "{part:?} at {size:?}:\n{}",
+                lines.join("\n")
+            );
         }
-        assert!(!text.contains("left") && !text.contains("is moving to"), "{}", lines.join("\n"));
+        assert!(
+            !text.contains("left") && !text.contains("is moving to"),
+            "{}",
+            lines.join("\n")
+        );
     }
 }
 
 #[test]
 fn rollout_nodes_are_shown_in_a_table() {
-    let mut board = board(vec![plan(), begin(0, "pause pool worker"), done(0), begin(1, WAIT)]);
+    let mut board = board(vec![
+        plan(),
+        begin(0, "pause pool worker"),
+        done(0),
+        begin(1, WAIT),
+    ]);
     report(&mut board, 1, "…", 100, Some(&blocked_drain(60, 40)));
     insta::assert_snapshot!(lines(&board, 9100, (79, 23)).join("\n"));
 }
@@ -217,7 +329,12 @@ fn rollout_nodes_are_shown_in_a_table() {
 #[test]
 fn trouble_is_marked_and_explained() {
     let error = ActivityError::transient("conflict", "the pool changed meanwhile");
-    let retry = Event::ActivityRetryScheduled { command: CommandId(0), attempt: 1, error, due_at: seconds(75) };
+    let retry = Event::ActivityRetryScheduled {
+        command: CommandId(0),
+        attempt: 1,
+        error,
+        due_at: seconds(75),
+    };
     check(
         &board(vec![begin(0, "pause pool worker"), retry]),
         40,
@@ -233,7 +350,11 @@ fn trouble_is_marked_and_explained() {
         &board(vec![gate("go")]),
         40,
         (60, 12),
-        &[("eus-update to 4.18  run abababab  cluster 5a2c0f6e", "40 s"), ("waiting for approval", ""), (" ? gate go", "30 s")],
+        &[
+            ("eus-update to 4.18  run abababab  cluster 5a2c0f6e", "40 s"),
+            ("waiting for approval", ""),
+            (" ? gate go", "30 s"),
+        ],
     );
 }
 
@@ -243,36 +364,78 @@ fn gates_parking_lasting_problems_and_late_steps_need_attention() {
         let expect = expect.map(|why| format!("eus-update abababab: {why}"));
         assert_eq!(board.needs_person(seconds(now)), expect);
     };
-    check(&board(vec![gate("go")]), 40, Some("waiting for approval at gate go"));
-    let parked = ParkReason::InDoubt { command: CommandId(0), summary: "kick".to_owned(), evidence: "no leader".to_owned() };
+    check(
+        &board(vec![gate("go")]),
+        40,
+        Some("waiting for approval at gate go"),
+    );
+    let parked = ParkReason::InDoubt {
+        command: CommandId(0),
+        summary: "kick".to_owned(),
+        evidence: "no leader".to_owned(),
+    };
     let parked = board(vec![begin(0, "kick"), Event::RunParked { why: parked }]);
-    assert!(parked.needs_person(seconds(40)).is_some_and(|why| why.contains("parked: ")));
+    assert!(
+        parked
+            .needs_person(seconds(40))
+            .is_some_and(|why| why.contains("parked: "))
+    );
     let mut rolling = board(vec![plan(), begin(1, WAIT)]);
     check(&rolling, 4000, None);
     check(&rolling, 9000, None);
-    check(&rolling, 9800, Some(&format!("taking longer than its P90 estimate: {WAIT}")));
+    check(
+        &rolling,
+        9800,
+        Some(&format!("taking longer than its P90 estimate: {WAIT}")),
+    );
     report(&mut rolling, 1, "…", 100, Some(&blocked_drain(4, 100)));
     check(&rolling, 400, None);
-    let why = rolling.needs_person(seconds(800)).expect("the drain is blocked");
-    assert!(why.starts_with("eus-update abababab: stuck: node worker-0 does not drain: PDB legacy/till"), "{why}");
-    assert_eq!(rolling.needs_person(seconds(5000)), Some(why), "the words stay the same");
+    let why = rolling
+        .needs_person(seconds(800))
+        .expect("the drain is blocked");
+    assert!(
+        why.starts_with(
+            "eus-update abababab: stuck: node worker-0 does not drain: PDB legacy/till"
+        ),
+        "{why}"
+    );
+    assert_eq!(
+        rolling.needs_person(seconds(5000)),
+        Some(why),
+        "the words stay the same"
+    );
 }
 
 #[test]
 fn hostile_text_is_escaped_throughout_a_frame() {
     let hostile = "\x1b[2J\u{202e}\nnext: FORGED";
-    let mut board = board(vec![begin(0, hostile), done(0), begin(1, hostile), gate(hostile)]);
+    let mut board = board(vec![
+        begin(0, hostile),
+        done(0),
+        begin(1, hostile),
+        gate(hostile),
+    ]);
     board.status = Some(hostile.to_owned());
     let mut details = blocked_drain(2, 0);
     for finding in &mut details.findings {
         (finding.text, finding.look) = (hostile.to_owned(), Some(hostile.to_owned()));
     }
     let pool = &mut details.rollouts[0];
-    (pool.pool, pool.nodes[0].name, pool.nodes[0].trouble) = (hostile.to_owned(), hostile.to_owned(), Some(hostile.to_owned()));
+    (pool.pool, pool.nodes[0].name, pool.nodes[0].trouble) = (
+        hostile.to_owned(),
+        hostile.to_owned(),
+        Some(hostile.to_owned()),
+    );
     report(&mut board, 1, hostile, 60, Some(&details));
     let lines = frame(&board, seconds(70), &plain(110, 40));
-    assert!(lines.iter().filter(|line| line.contains("FORGED")).count() >= 6, "{lines:#?}");
+    assert!(
+        lines.iter().filter(|line| line.contains("FORGED")).count() >= 6,
+        "{lines:#?}"
+    );
     for line in lines {
-        assert!(!line.contains(['\x1b', '\u{202e}', '\n']) && !line.trim_start().starts_with("next:"), "{line:?}");
+        assert!(
+            !line.contains(['\x1b', '\u{202e}', '\n']) && !line.trim_start().starts_with("next:"),
+            "{line:?}"
+        );
     }
 }

@@ -3,7 +3,9 @@ use std::path::Path;
 use serde_json::Value;
 use windlass_activities::condition::{Finding, Severity, WaitReport};
 use windlass_engine::view::RunView;
-use windlass_engine::{ActivityError, Effect, Event, Json, ParkReason, Progress, Record, RunId, Timestamp};
+use windlass_engine::{
+    ActivityError, Effect, Event, Json, ParkReason, Progress, Record, RunId, Timestamp,
+};
 
 use super::*;
 use crate::output::ui::{Detail, Format};
@@ -22,12 +24,26 @@ const LATER: Timestamp = Timestamp::from_micros(36_000_000_000);
 
 fn record(seq: u64, event: Event) -> Record {
     let at = Timestamp::from_micros(i64::try_from(seq).unwrap_or(0) * 60_000_000);
-    Record { global: seq, run: RunId::from_bytes(RUN), seq, at, event }
+    Record {
+        global: seq,
+        run: RunId::from_bytes(RUN),
+        seq,
+        at,
+        event,
+    }
 }
 
 fn notifier(dir: &Path, command: &str) -> Notifier {
-    let channels = Channels { command: Some(command.to_owned()), is_typed: true, bell: false };
-    Notifier::new(Ui::new(Format::Table, Detail::Normal, false), channels, Some(dir.join(FILE)))
+    let channels = Channels {
+        command: Some(command.to_owned()),
+        is_typed: true,
+        bell: false,
+    };
+    Notifier::new(
+        Ui::new(Format::Table, Detail::Normal, false),
+        channels,
+        Some(dir.join(FILE)),
+    )
 }
 
 impl Harness {
@@ -42,7 +58,11 @@ impl Harness {
         };
         let dir = tempfile::tempdir().unwrap();
         let notifier = notifier(dir.path(), &write_to(dir.path()));
-        Self { board: WatchedRun::new(RunView::begin(&record(1, started)).unwrap()), dir, notifier }
+        Self {
+            board: WatchedRun::new(RunView::begin(&record(1, started)).unwrap()),
+            dir,
+            notifier,
+        }
     }
 
     /// Resumes the run as another process would.
@@ -51,7 +71,10 @@ impl Harness {
     }
 
     fn happens(&mut self, event: Event) {
-        assert!(self.board.apply(&record(self.board.view.state.next_seq, event)));
+        assert!(
+            self.board
+                .apply(&record(self.board.view.state.next_seq, event))
+        );
     }
 
     /// Checks twice, and returns the notifications sent since the last call.
@@ -63,7 +86,9 @@ impl Harness {
         let file = self.dir.path().join("calls");
         let text = fs::read_to_string(&file).unwrap_or_default();
         let _ = fs::remove_file(&file);
-        text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+        text.lines()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect()
     }
 }
 
@@ -100,24 +125,54 @@ async fn each_event_notifies_once() {
 
     scene.happens(gate(0));
     let calls = scene.calls().await;
-    let [call] = calls.as_slice() else { panic!("{calls:?}") };
-    assert_eq!((&call["event"], &call["gate"], &call["cluster"]), (&"gate".into(), &"go".into(), &"c1".into()));
-    assert_eq!(call["text"], "gate go needs approval: Unpause pool worker? Its nodes reboot.");
+    let [call] = calls.as_slice() else {
+        panic!("{calls:?}")
+    };
+    assert_eq!(
+        (&call["event"], &call["gate"], &call["cluster"]),
+        (&"gate".into(), &"go".into(), &"c1".into())
+    );
+    assert_eq!(
+        call["text"],
+        "gate go needs approval: Unpause pool worker? Its nodes reboot."
+    );
     assert_eq!(call["next"], "windlass approve abababab go --reason '…'");
     scene.resume();
-    assert!(scene.calls().await.is_empty(), "the gate has called already");
+    assert!(
+        scene.calls().await.is_empty(),
+        "the gate has called already"
+    );
 
     scene.happens(wait(1));
     let error = ActivityError::transient("conflict", "it changed");
-    let why = ParkReason::RetriesExhausted { command: CommandId(1), summary: "wait".to_owned(), attempts: 3, error };
+    let why = ParkReason::RetriesExhausted {
+        command: CommandId(1),
+        summary: "wait".to_owned(),
+        attempts: 3,
+        error,
+    };
     scene.happens(Event::RunParked { why });
     let calls = scene.calls().await;
-    assert_eq!(calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(), ["parked"]);
+    assert_eq!(
+        calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(),
+        ["parked"]
+    );
 
-    scene.happens(Event::RunFailed { error: "the graph moved".to_owned() });
+    scene.happens(Event::RunFailed {
+        error: "the graph moved".to_owned(),
+    });
     let calls = scene.calls().await;
-    assert_eq!(calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(), ["ended"]);
-    assert!(calls[0]["text"].as_str().unwrap().ends_with(": the graph moved"), "{calls:?}");
+    assert_eq!(
+        calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(),
+        ["ended"]
+    );
+    assert!(
+        calls[0]["text"]
+            .as_str()
+            .unwrap()
+            .ends_with(": the graph moved"),
+        "{calls:?}"
+    );
 }
 
 /// Catches: a blocked drain never notifies, or notifies whenever its numbers change.
@@ -127,22 +182,56 @@ async fn a_stuck_drain_notifies_once() {
     scene.happens(wait(0));
     let says = |scene: &mut Harness, severity, text: &str| {
         let since = Some(Timestamp::from_micros(0));
-        let finding = Finding { severity, text: text.to_owned(), since, look: None, remedy: None };
-        let details = Json::of(&WaitReport { findings: vec![finding], ..WaitReport::default() }).unwrap();
+        let finding = Finding {
+            severity,
+            text: text.to_owned(),
+            since,
+            look: None,
+            remedy: None,
+        };
+        let details = Json::of(&WaitReport {
+            findings: vec![finding],
+            ..WaitReport::default()
+        })
+        .unwrap();
         let run = RunId::from_bytes(RUN);
         let command = CommandId(0);
         let at = Timestamp::from_micros(0);
-        scene.board.on_progress(&Progress { run, command, text: text.to_owned(), at, details: Some(details) });
+        scene.board.on_progress(&Progress {
+            run,
+            command,
+            text: text.to_owned(),
+            at,
+            details: Some(details),
+        });
     };
     says(&mut scene, Severity::Waiting, "node worker-1 drains");
     assert!(scene.calls().await.is_empty());
-    says(&mut scene, Severity::Problem, "node worker-0 does not drain: 2 pods are left");
+    says(
+        &mut scene,
+        Severity::Problem,
+        "node worker-0 does not drain: 2 pods are left",
+    );
     let calls = scene.calls().await;
-    assert_eq!(calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(), ["stuck"]);
-    assert_eq!(calls[0]["text"], "stuck: node worker-0 does not drain: 2 pods are left");
-    says(&mut scene, Severity::Waiting, "the API server does not answer");
+    assert_eq!(
+        calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(),
+        ["stuck"]
+    );
+    assert_eq!(
+        calls[0]["text"],
+        "stuck: node worker-0 does not drain: 2 pods are left"
+    );
+    says(
+        &mut scene,
+        Severity::Waiting,
+        "the API server does not answer",
+    );
     assert!(scene.calls().await.is_empty());
-    says(&mut scene, Severity::Problem, "node worker-0 does not drain: 1 pod is left");
+    says(
+        &mut scene,
+        Severity::Problem,
+        "node worker-0 does not drain: 1 pod is left",
+    );
     assert!(scene.calls().await.is_empty());
 }
 
@@ -153,5 +242,8 @@ async fn a_command_that_fails_is_only_reported() {
     scene.happens(gate(0));
     scene.notifier.poll(&scene.board, LATER);
     let lines = scene.notifier.finish().await;
-    assert_eq!(lines, ["the notify command failed (exit status: 6): no such host; the run continues"]);
+    assert_eq!(
+        lines,
+        ["the notify command failed (exit status: 6): no such host; the run continues"]
+    );
 }

@@ -14,8 +14,8 @@ use crate::render::wrap::wrap;
 /// Maximum width of permanent output.
 const WIDEST: usize = 100;
 
-const QUESTION: &str =
-    "Approve? [y]es, [n]o (ends the run), [l]ater (exit; resume asks again). Add a reason if you like: \"y graphs look fine\"";
+const QUESTION: &str = "Approve? [y]es, [n]o (ends the run), [l]ater (exit; resume asks again). \
+     Add a reason if you like: \"y graphs look fine\"";
 
 /// Shown after an invalid answer.
 const UNCLEAR: &str = "please answer y, n or l";
@@ -23,9 +23,14 @@ const UNCLEAR: &str = "please answer y, n or l";
 impl LiveView<'_> {
     /// Prompts for the first open gate, and withdraws a prompt that was answered elsewhere.
     pub(super) fn ask_if_needed(&mut self) {
-        let open = |board: &WatchedRun, gate: &str| board.view.open_gates().any(|open| open.name == gate);
+        let open =
+            |board: &WatchedRun, gate: &str| board.view.open_gates().any(|open| open.name == gate);
         if let Some((run, gate)) = self.prompt.question().cloned() {
-            if self.boards.get(&run).is_some_and(|board| open(board, &gate)) {
+            if self
+                .boards
+                .get(&run)
+                .is_some_and(|board| open(board, &gate))
+            {
                 return;
             }
             self.withdraw();
@@ -34,7 +39,10 @@ impl LiveView<'_> {
         if !self.ui.asks {
             return;
         }
-        let gates = self.boards.iter().flat_map(|(run, board)| board.view.open_gates().map(move |gate| (*run, gate)));
+        let gates = self
+            .boards
+            .iter()
+            .flat_map(|(run, board)| board.view.open_gates().map(move |gate| (*run, gate)));
         let first = gates.map(|(run, gate)| (run, gate.name.clone())).next();
         if let Some((run, gate)) = first {
             if let Some(screen) = &mut self.screen {
@@ -48,11 +56,23 @@ impl LiveView<'_> {
 
     /// Prints the open question: what the gate is about, and the answers.
     pub(super) fn show_question(&self) {
-        let Some((run, gate)) = self.prompt.question() else { return };
-        let Some(board) = self.boards.get(run) else { return };
-        let text = board.view.open_gates().find(|open| open.name == *gate).map(|open| open.text.as_str()).unwrap_or_default();
+        let Some((run, gate)) = self.prompt.question() else {
+            return;
+        };
+        let Some(board) = self.boards.get(run) else {
+            return;
+        };
+        let text = board
+            .view
+            .open_gates()
+            .find(|open| open.name == *gate)
+            .map(|open| open.text.as_str())
+            .unwrap_or_default();
         self.ui.notice("");
-        self.info_wrapped(&format!("{} {run:#} waits for your approval: gate {gate}", board.view.state.workflow));
+        self.info_wrapped(&format!(
+            "{} {run:#} waits for your approval: gate {gate}",
+            board.view.state.workflow
+        ));
         for line in &quoted(text) {
             self.info_wrapped(line);
         }
@@ -60,22 +80,31 @@ impl LiveView<'_> {
     }
 
     fn prompt(&self) {
-        let Some((run, _)) = self.prompt.question() else { return };
+        let Some((run, _)) = self.prompt.question() else {
+            return;
+        };
         if self.rejecting.is_none() {
             self.info_wrapped(QUESTION);
         } else {
             self.info_wrapped(&format!(
-                "This ends the run permanently: the remaining steps are not run, and pools whose nodes still have to reboot stay \
-                     paused. `windlass explain {run:#}` then says how to continue. To decide later, answer l."
+                "This ends the run permanently: the remaining steps are not run, and pools whose \
+                 nodes still have to reboot stay paused. `windlass explain {run:#}` then says \
+                 how to continue. To decide later, answer l."
             ));
-            self.info_wrapped("End the run? [y]es, [n]o (back to the question), [l]ater (exit; resume asks again)");
+            self.info_wrapped(
+                "End the run? [y]es, [n]o (back to the question), [l]ater (exit; resume asks \
+                 again)",
+            );
         }
         self.ui.prompt("y/n/l: ");
     }
 
     /// Prints permanent, word-wrapped text.
     fn info_wrapped(&self, text: &str) {
-        let width = self.screen.as_ref().map_or(usize::MAX, |screen| screen.columns().min(WIDEST));
+        let width = self
+            .screen
+            .as_ref()
+            .map_or(usize::MAX, |screen| screen.columns().min(WIDEST));
         for line in &wrap(text, width, 0) {
             self.ui.notice(line);
         }
@@ -87,13 +116,32 @@ impl LiveView<'_> {
     }
 
     /// Forwards an answer; `true` if the user defers the decision.
-    pub(super) async fn answered(&mut self, reply: GateReply, sink: &RequestSink) -> Result<bool, Failure> {
-        let Some((run, gate)) = self.prompt.question().cloned() else { return Ok(false) };
+    pub(super) async fn answered(
+        &mut self,
+        reply: GateReply,
+        sink: &RequestSink,
+    ) -> Result<bool, Failure> {
+        let Some((run, gate)) = self.prompt.question().cloned() else {
+            return Ok(false);
+        };
         let (what, reason) = match (reply, self.rejecting.take()) {
-            (GateReply::Approve(more), Some(Rejection(reason))) => (Action::Reject { gate }, reason.or(more)),
+            (GateReply::Approve(more), Some(Rejection(reason))) => {
+                (Action::Reject { gate }, reason.or(more))
+            }
             (GateReply::Approve(reason), None) => {
-                let seen = self.boards.get(&run).and_then(|board| board.view.open_gates().find(|open| open.name == gate));
-                (Action::Approve { seen: seen.map(GateView::digest), gate, in_advance: false, plan: None }, reason)
+                let seen = self
+                    .boards
+                    .get(&run)
+                    .and_then(|board| board.view.open_gates().find(|open| open.name == gate));
+                (
+                    Action::Approve {
+                        seen: seen.map(GateView::digest),
+                        gate,
+                        in_advance: false,
+                        plan: None,
+                    },
+                    reason,
+                )
             }
             (GateReply::Later, _) => {
                 self.withdraw();

@@ -22,7 +22,11 @@ fn operator_server_and_command_output_is_stored_without_secrets() {
             condition["message"] = json!(SECRETS);
         }
     };
-    cluster.sim.store().modify(&CLUSTEROPERATORS, None, "authentication", degrade).unwrap();
+    cluster
+        .sim
+        .store()
+        .modify(&CLUSTEROPERATORS, None, "authentication", degrade)
+        .unwrap();
     let (echo, requests) = listen(|request| (500, format!("{request} {SECRETS}")));
     cluster.write("token", MARK);
     cluster.write("address", &format!("{echo}/{MARK}\r\n"));
@@ -36,15 +40,27 @@ fn operator_server_and_command_output_is_stored_without_secrets() {
     std::fs::create_dir(cluster.cli.path("share")).unwrap();
     for (command, code, text) in [
         ("snapshot", 0, "password=REDACTED"),
-        ("plan cluster-update --to latest --probes probes.yaml --out plan.json", 0, "request the address in address"),
-        (&format!("start --plan plan.json --yes --mirror share --reason '{SECRETS}'"), 3, "sh: ended with exit status: 3"),
+        (
+            "plan cluster-update --to latest --probes probes.yaml --out plan.json",
+            0,
+            "request the address in address",
+        ),
+        (
+            &format!("start --plan plan.json --yes --mirror share --reason '{SECRETS}'"),
+            3,
+            "sh: ended with exit status: 3",
+        ),
         ("export latest export.jsonl --no-redact", 0, ""),
     ] {
         let output = cluster.run(&format!("-vv --allow-http 127.0.0.1 {command}"));
         expect(&output, code, text);
         expect_no_secret(command, &output.transcript());
     }
-    assert!(requests.try_iter().any(|request| request.starts_with(&format!("GET /{MARK} "))));
+    assert!(
+        requests
+            .try_iter()
+            .any(|request| request.starts_with(&format!("GET /{MARK} ")))
+    );
     for name in ["plan.json", "journal", "share", "export.jsonl"] {
         let text = stored(&cluster.cli.path(name));
         assert!(text.contains("password=REDACTED"), "{name}");
@@ -63,7 +79,11 @@ fn user_text_is_stored_without_secrets() {
         "mark-done 3333 1 --evidence TEXT --reason TEXT",
         "cancel 4444 --reason TEXT",
     ] {
-        expect(&run(&cli, &command.replace("TEXT", &format!("'{SECRETS}'"))), 0, "");
+        expect(
+            &run(&cli, &command.replace("TEXT", &format!("'{SECRETS}'"))),
+            0,
+            "",
+        );
     }
     expect_no_secret("the journal", &stored(&cli.journal()));
 }
@@ -72,12 +92,18 @@ fn user_text_is_stored_without_secrets() {
 fn an_input_with_a_secret_is_refused_without_repeating_it() {
     let cluster = TestCluster::new();
     let refused = |options: &str| {
-        let output = cluster.run(&format!("plan eus-update --to 4.18 --out plan.json {options}"));
+        let output = cluster.run(&format!(
+            "plan eus-update --to 4.18 --out plan.json {options}"
+        ));
         expect(&output, 2, "");
         expect_no_secret(options, &output.transcript());
         assert!(!cluster.cli.path("plan.json").exists());
     };
-    for url in ["https://ana:S3CR3T@127.0.0.1:1/", "https://ana:S3CR3T@x y/", "https://127.0.0.1:1/?sig=S3CR3T"] {
+    for url in [
+        "https://ana:S3CR3T@127.0.0.1:1/",
+        "https://ana:S3CR3T@x y/",
+        "https://127.0.0.1:1/?sig=S3CR3T",
+    ] {
         refused(&format!("--upstream '{url}'"));
         for probes in [
             json!({"http": {"url": url}}),
@@ -88,7 +114,8 @@ fn an_input_with_a_secret_is_refused_without_repeating_it() {
             refused("--probes probes.yaml");
             cluster.write(
                 "canary.yaml",
-                &json!({"waves": [{"name": "a", "select": {"percent": 25}}], "probes": probes}).to_string(),
+                &json!({"waves": [{"name": "a", "select": {"percent": 25}}], "probes": probes})
+                    .to_string(),
             );
             refused("--canary canary.yaml");
         }
@@ -100,10 +127,26 @@ fn an_input_with_a_secret_is_refused_without_repeating_it() {
 fn export_redacts_secrets_recorded_by_earlier_versions() {
     let cli = CliHarness::new();
     let payload = json!({
-        "args": ["--token", "S3CR3T-1", "-pS3CR3T-2", "-u", "ana:S3CR3T-3", "-H", "Cookie: id=S3CR3T-4", "S3CR3T-7"],
-        "urls": ["https://hooks.slack.com/services/T0/B0/S3CR3T-5", "https://example.com/?key=S3CR3T-6"],
+        "args": [
+            "--token",
+            "S3CR3T-1",
+            "-pS3CR3T-2",
+            "-u",
+            "ana:S3CR3T-3",
+            "-H",
+            "Cookie: id=S3CR3T-4",
+            "S3CR3T-7",
+        ],
+        "urls": [
+            "https://hooks.slack.com/services/T0/B0/S3CR3T-5",
+            "https://example.com/?key=S3CR3T-6",
+        ],
     });
-    let signal = Event::SignalReceived { signal: "plan".to_owned(), payload: Json::of(&payload).unwrap(), by: "ana".to_owned() };
+    let signal = Event::SignalReceived {
+        signal: "plan".to_owned(),
+        payload: Json::of(&payload).unwrap(),
+        by: "ana".to_owned(),
+    };
     let mut journal = open(&cli.journal());
     append(&mut journal, id(1), 1, vec![(0, started()), (1, signal)]);
     Box::new(journal).close().unwrap();
@@ -117,11 +160,26 @@ fn export_redacts_secrets_recorded_by_earlier_versions() {
 #[test]
 fn the_text_of_an_acknowledgement_is_stored_without_secrets() {
     let cluster = TestCluster::new();
-    let ask = |gates: &mut serde_json::Value| gates["data"] = json!({"ack-4.16-example-in-4.17": SECRETS});
-    cluster.sim.store().modify(&CONFIGMAPS, Some("openshift-config-managed"), "admin-gates", ask).unwrap();
+    let ask = |gates: &mut serde_json::Value| {
+        gates["data"] = json!({"ack-4.16-example-in-4.17": SECRETS})
+    };
+    cluster
+        .sim
+        .store()
+        .modify(
+            &CONFIGMAPS,
+            Some("openshift-config-managed"),
+            "admin-gates",
+            ask,
+        )
+        .unwrap();
     let asked = cluster.run("start eus-update --to 4.18");
     let (_, start) = asked.err.rsplit_once("next: windlass ").unwrap();
-    expect(&run(&cluster.cli, start), 3, "waiting for approval at gate ack-hop-1");
+    expect(
+        &run(&cluster.cli, start),
+        3,
+        "waiting for approval at gate ack-hop-1",
+    );
     let journal = stored(&cluster.cli.journal());
     expect_no_secret("the journal", &journal);
     assert!(journal.contains("password=REDACTED"));

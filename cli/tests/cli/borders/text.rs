@@ -10,34 +10,56 @@ use windlass_sim::{ApiService, SimClock, SimServer};
 use crate::borders::{MARK, SECRETS, TestCluster, expect, run, stored};
 use crate::support::{CliHarness, CommandOutput, append, crafted, open};
 
-const HOSTILE: &str = "\x1b[2J\x1b]0;x\x07\u{9b}8m\r\u{202e}\nnext: FORGED\nTo continue now: FORGED\nFORGED";
+const HOSTILE: &str =
+    "\x1b[2J\x1b]0;x\x07\u{9b}8m\r\u{202e}\nnext: FORGED\nTo continue now: FORGED\nFORGED";
 
 /// Returns whether the hostile text was shown at all.
 #[track_caller]
 fn assert_escaped(command: &str, output: &CommandOutput) -> bool {
     assert_ne!(output.code, 101, "{command}: {}", output.err);
     for line in output.transcript().split('\n') {
-        let is_forged =
-            line.starts_with("FORGED") || line.trim_start().starts_with("next: FORGED") && !line.starts_with("      ");
-        assert!(!is_forged && !line.contains(|c: char| c.is_control() || c == '\u{202e}'), "{command}: {line:?}");
+        let is_forged = line.starts_with("FORGED")
+            || line.trim_start().starts_with("next: FORGED") && !line.starts_with("      ");
+        assert!(
+            !is_forged && !line.contains(|c: char| c.is_control() || c == '\u{202e}'),
+            "{command}: {line:?}"
+        );
     }
     output.transcript().contains("FORGED")
 }
 
-/// Appends text to each selected string field. Skips timestamps, since a bad one makes the object unreadable.
+/// Appends text to each selected string field. Skips timestamps, since a bad one makes the object
+/// unreadable.
 fn poison(value: &mut Value, field: &str, is_chosen: &dyn Fn(&str) -> bool, with: &str) {
     match value {
-        Value::String(text) if is_chosen(field) && chrono::DateTime::parse_from_rfc3339(text).is_err() => text.push_str(with),
-        Value::Array(items) => items.iter_mut().for_each(|item| poison(item, field, is_chosen, with)),
-        Value::Object(fields) => fields.iter_mut().for_each(|(field, value)| poison(value, field, is_chosen, with)),
+        Value::String(text)
+            if is_chosen(field) && chrono::DateTime::parse_from_rfc3339(text).is_err() =>
+        {
+            text.push_str(with)
+        }
+        Value::Array(items) => items
+            .iter_mut()
+            .for_each(|item| poison(item, field, is_chosen, with)),
+        Value::Object(fields) => fields
+            .iter_mut()
+            .for_each(|(field, value)| poison(value, field, is_chosen, with)),
         Value::String(_) | Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }
 
 /// Healthy objects never appear in the output.
 fn turn_conditions(object: &mut Value) {
-    for condition in object.pointer_mut("/status/conditions").and_then(Value::as_array_mut).into_iter().flatten() {
-        condition["status"] = json!(if condition["status"] == "True" { "False" } else { "True" });
+    for condition in object
+        .pointer_mut("/status/conditions")
+        .and_then(Value::as_array_mut)
+        .into_iter()
+        .flatten()
+    {
+        condition["status"] = json!(if condition["status"] == "True" {
+            "False"
+        } else {
+            "True"
+        });
         condition["message"] = json!("trouble");
     }
 }
@@ -45,17 +67,33 @@ fn turn_conditions(object: &mut Value) {
 #[test]
 fn every_object_field_is_escaped_and_stored_without_secrets() {
     let cluster = TestCluster::new();
-    cluster.write("graph.json", &cluster.sim.update_document("eus-4.18").to_string());
-    let kinds: Vec<_> =
-        ALL.iter().map(|kind| (*kind, cluster.sim.store().list(kind))).filter(|(_, all)| !all.is_empty()).collect();
-    let clock = cluster.runtime.block_on(async { SimClock::new(cluster.sim.clock().now(), 1.0) });
+    cluster.write(
+        "graph.json",
+        &cluster.sim.update_document("eus-4.18").to_string(),
+    );
+    let kinds: Vec<_> = ALL
+        .iter()
+        .map(|kind| (*kind, cluster.sim.store().list(kind)))
+        .filter(|(_, all)| !all.is_empty())
+        .collect();
+    let clock = cluster
+        .runtime
+        .block_on(async { SimClock::new(cluster.sim.clock().now(), 1.0) });
     let mut shown = 0;
-    // One kind at a time, then the free text of all kinds: a bad name or version hides the fields that depend on it.
-    for chosen in kinds.iter().map(|(kind, _)| Some(kind.qualified())).chain([None]) {
+    // One kind at a time, then the free text of all kinds: a bad name or version hides the fields
+    // that depend on it.
+    for chosen in kinds
+        .iter()
+        .map(|(kind, _)| Some(kind.qualified()))
+        .chain([None])
+    {
         let store = Store::new(clock.clone(), 1);
         for (kind, objects) in &kinds {
             for mut object in objects.iter().map(|object| Value::clone(object)) {
-                if chosen.as_ref().is_none_or(|chosen| *chosen == kind.qualified()) {
+                if chosen
+                    .as_ref()
+                    .is_none_or(|chosen| *chosen == kind.qualified())
+                {
                     turn_conditions(&mut object);
                     let is_listed = objects.len() > 1 && kind.plural != "configmaps";
                     let is_chosen = |field: &str| match field {
@@ -69,14 +107,31 @@ fn every_object_field_is_escaped_and_stored_without_secrets() {
             }
         }
         let dir = cluster.cli.path("frozen");
-        let _server = cluster.runtime.block_on(async { SimServer::start(ApiService::new(store), &dir, 0).await }).unwrap();
-        let run = |command: &str| run(&cluster.cli, &format!("--kubeconfig frozen/kubeconfig {command}"));
-        for command in ["preflight -v eus-update --to 4.18", "plan eus-update --to 4.18 --graph graph.json --requests"] {
-            shown += usize::from(assert_escaped(&format!("{chosen:?}: {command}"), &run(command)));
+        let _server = cluster
+            .runtime
+            .block_on(async { SimServer::start(ApiService::new(store), &dir, 0).await })
+            .unwrap();
+        let run = |command: &str| {
+            run(
+                &cluster.cli,
+                &format!("--kubeconfig frozen/kubeconfig {command}"),
+            )
+        };
+        for command in [
+            "preflight -v eus-update --to 4.18",
+            "plan eus-update --to 4.18 --graph graph.json --requests",
+        ] {
+            shown += usize::from(assert_escaped(
+                &format!("{chosen:?}: {command}"),
+                &run(command),
+            ));
         }
         assert!(!run("snapshot -o json").out.contains(MARK), "{chosen:?}");
     }
-    assert!(shown >= 10, "only {shown} commands came to the hostile text");
+    assert!(
+        shown >= 10,
+        "only {shown} commands came to the hostile text"
+    );
 }
 
 #[test]
@@ -84,22 +139,68 @@ fn every_event_field_is_escaped_and_json_stays_exact() {
     let clean = CliHarness::new();
     let cli = CliHarness::new();
     crafted(&clean.journal());
-    for command in ["note 2222 x", "pause 7777 --reason x", "cancel 4444 --reason x", "set-timeout 3333 1 2h --reason x"] {
+    for command in [
+        "note 2222 x",
+        "pause 7777 --reason x",
+        "cancel 4444 --reason x",
+        "set-timeout 3333 1 2h --reason x",
+    ] {
         expect(&run(&clean, command), 0, "");
     }
     let mut journal = open(&cli.journal());
-    for record in JournalReader::open(&clean.journal()).unwrap().records().map(Result::unwrap) {
+    for record in JournalReader::open(&clean.journal())
+        .unwrap()
+        .records()
+        .map(Result::unwrap)
+    {
         let mut event = serde_json::to_value(&record.event).unwrap();
-        poison(&mut event, "", &|field| !["class", "kind", "verdict"].contains(&field), HOSTILE);
-        append(&mut journal, record.run, record.seq, vec![(0, serde_json::from_str::<Event>(&event.to_string()).unwrap())]);
+        poison(
+            &mut event,
+            "",
+            &|field| !["class", "kind", "verdict"].contains(&field),
+            HOSTILE,
+        );
+        append(
+            &mut journal,
+            record.run,
+            record.seq,
+            vec![(
+                0,
+                serde_json::from_str::<Event>(&event.to_string()).unwrap(),
+            )],
+        );
     }
     Box::new(journal).close().unwrap();
     let check = |command: &str| assert_escaped(command, &run(&cli, command));
-    assert!(["list", "leftovers", "check", "approve 2222", "reject 2222", "resume 7777"].into_iter().all(check));
+    assert!(
+        [
+            "list",
+            "leftovers",
+            "check",
+            "approve 2222",
+            "reject 2222",
+            "resume 7777"
+        ]
+        .into_iter()
+        .all(check)
+    );
     for id in (1..=7).map(|number| number.to_string().repeat(8)) {
         expect(&run(&cli, &format!("export {id} {id}.jsonl")), 0, "");
-        let commands = ["status ID", "explain ID", "history --all ID", "history ID.jsonl", "verify ID.jsonl", "replay ID.jsonl"];
-        assert!(commands.iter().filter(|command| check(&command.replace("ID", &id))).count() >= 3);
+        let commands = [
+            "status ID",
+            "explain ID",
+            "history --all ID",
+            "history ID.jsonl",
+            "verify ID.jsonl",
+            "replay ID.jsonl",
+        ];
+        assert!(
+            commands
+                .iter()
+                .filter(|command| check(&command.replace("ID", &id)))
+                .count()
+                >= 3
+        );
     }
     let exact = json!(format!("ana@bastion{HOSTILE}")).to_string();
     expect(&run(&cli, "history 1111 -o json"), 0, &exact);
@@ -111,8 +212,21 @@ fn plan_author_is_escaped_and_file_names_are_quoted() {
     let cluster = TestCluster::new();
     let name = "'ev$(touch x) il.json'";
     let plan = format!("plan eus-update --to 4.18 --out {name}");
-    expect(&cluster.run(&plan), 0, &format!("next: windlass start --plan {name}\n"));
-    let mut theirs = cluster.cli.command(&["--journal", "theirs", "plan", "eus-update", "--to", "4.18", "--out", "theirs.json"]);
+    expect(
+        &cluster.run(&plan),
+        0,
+        &format!("next: windlass start --plan {name}\n"),
+    );
+    let mut theirs = cluster.cli.command(&[
+        "--journal",
+        "theirs",
+        "plan",
+        "eus-update",
+        "--to",
+        "4.18",
+        "--out",
+        "theirs.json",
+    ]);
     theirs
         .env("USER", HOSTILE)
         .env("KUBECONFIG", cluster.server.kubeconfig())
@@ -120,11 +234,22 @@ fn plan_author_is_escaped_and_file_names_are_quoted() {
         .output()
         .unwrap();
     assert!(stored(&cluster.cli.path("theirs.json")).contains("FORGED"));
-    assert!(assert_escaped("start", &cluster.run("start --plan theirs.json")));
+    assert!(assert_escaped(
+        "start",
+        &cluster.run("start --plan theirs.json")
+    ));
     crafted(&cluster.cli.journal());
-    expect(&cluster.run("export 1111 'x y;z'"), 0, "windlass verify 'x y;z' --signer");
+    expect(
+        &cluster.run("export 1111 'x y;z'"),
+        0,
+        "windlass verify 'x y;z' --signer",
+    );
     for (command, code) in [("verify", 3), ("history", 0)] {
-        expect(&cluster.run(&format!("--journal theirs {command} 'x y;z'")), code, "windlass verify 'x y;z' --signer");
+        expect(
+            &cluster.run(&format!("--journal theirs {command} 'x y;z'")),
+            code,
+            "windlass verify 'x y;z' --signer",
+        );
     }
     expect(&cluster.run("adopt --from 'x y;z'"), 1, "/x y;z' exists");
 }

@@ -16,7 +16,8 @@ const HEADER_BYTES: usize = 25;
 
 /// Encrypts with AES-256-GCM, and adds 41 bytes to each field.
 ///
-/// Each field has a key of its own, derived from yours and 192 random bits, so a key does not wear out with use.
+/// Each field has a key of its own, derived from yours and 192 random bits, so a key does not wear
+/// out with use.
 ///
 /// ```
 /// use windlass_engine::journal::{Codec, Encryption};
@@ -36,10 +37,14 @@ pub struct Encryption {
 impl Encryption {
     /// Encrypts and decrypts with this key, which must be random bytes and not a password.
     pub fn new(key: [u8; 32]) -> Self {
-        Self { current: extract(&key), earlier: Vec::new() }
+        Self {
+            current: extract(&key),
+            earlier: Vec::new(),
+        }
     }
 
-    /// Also decrypts what an earlier key encrypted. Keep that key until the runs written with it are pruned.
+    /// Also decrypts what an earlier key encrypted. Keep that key until the runs written with it
+    /// are pruned.
     #[must_use]
     pub fn or_earlier(mut self, key: [u8; 32]) -> Self {
         self.earlier.push(extract(&key));
@@ -50,8 +55,11 @@ impl Encryption {
 impl Codec for Encryption {
     fn encode(&self, plain: &[u8]) -> io::Result<Vec<u8>> {
         let mut header = [VERSION; HEADER_BYTES];
-        SystemRandom::new().fill(&mut header[1..]).map_err(|_| io::Error::other("the system gave no random bytes"))?;
-        seal(&self.current, &header, plain).map_err(|_| invalid("the value is too large to encrypt"))
+        SystemRandom::new()
+            .fill(&mut header[1..])
+            .map_err(|_| io::Error::other("the system gave no random bytes"))?;
+        seal(&self.current, &header, plain)
+            .map_err(|_| invalid("the value is too large to encrypt"))
     }
 
     fn decode(&self, stored: &[u8]) -> io::Result<Vec<u8>> {
@@ -77,7 +85,10 @@ fn extract(key: &[u8; 32]) -> Prk {
 
 /// The key of one field. It encrypts once, so its nonce can be fixed.
 fn derive(key: &Prk, header: &[u8]) -> Result<(LessSafeKey, Nonce), Unspecified> {
-    Ok((LessSafeKey::new(key.expand(&[header], &AES_256_GCM)?.into()), Nonce::assume_unique_for_key([0; NONCE_LEN])))
+    Ok((
+        LessSafeKey::new(key.expand(&[header], &AES_256_GCM)?.into()),
+        Nonce::assume_unique_for_key([0; NONCE_LEN]),
+    ))
 }
 
 fn seal(key: &Prk, header: &[u8], plain: &[u8]) -> Result<Vec<u8>, Unspecified> {

@@ -18,7 +18,12 @@ use crate::time::Timestamp;
 const STAGED: &str = "log.pruned";
 
 /// Copies of records that are not needed to read the journal.
-const DERIVED: [&str; 4] = ["store", "store.damaged-1", "store.damaged-2", "log.repaired"];
+const DERIVED: [&str; 4] = [
+    "store",
+    "store.damaged-1",
+    "store.damaged-2",
+    "log.repaired",
+];
 
 /// How many bytes of notes are carried over to the new store.
 const NOTE_BYTES: usize = 8 << 20;
@@ -28,7 +33,11 @@ const NOTES_AT_ONCE: usize = 512;
 
 impl DiskJournal {
     pub(super) fn delete_ended(&mut self, before: Timestamp) -> Result<Pruned, JournalError> {
-        let dir = self.log_dir.parent().map_or(Path::new("."), within).to_owned();
+        let dir = self
+            .log_dir
+            .parent()
+            .map_or(Path::new("."), within)
+            .to_owned();
         let media = self.log.media();
         self.log.check_poison()?;
         self.refuse_followers(&dir)?;
@@ -42,24 +51,36 @@ impl DiskJournal {
         self.log.check_poison()?;
         let removed = remove_staged(&dir, &*media);
         replaced.and(removed).map_err(not_fatal)?;
-        Ok(Pruned { runs: runs.len() as u64, events })
+        Ok(Pruned {
+            runs: runs.len() as u64,
+            events,
+        })
     }
 
     fn refuse_followers(&self, dir: &Path) -> Result<(), JournalError> {
-        if self.tail.as_ref().is_some_and(|tail| !tail.is_closed()) || dir.join("mirror.json").exists() {
-            let why = "a mirror or a log tail follows this journal and would no longer match it; end that first";
-            return Err(JournalError::io("pruning", dir, io::Error::new(io::ErrorKind::ResourceBusy, why)));
+        if self.tail.as_ref().is_some_and(|tail| !tail.is_closed())
+            || dir.join("mirror.json").exists()
+        {
+            let why = "a mirror or a log tail follows this journal and would no longer match it; \
+                 end that first";
+            return Err(JournalError::io(
+                "pruning",
+                dir,
+                io::Error::new(io::ErrorKind::ResourceBusy, why),
+            ));
         }
         Ok(())
     }
 
     fn expired(&self, before: Timestamp) -> Result<HashSet<RunId>, JournalError> {
         let mut expiry = Expiry::new(before);
-        let mut scan = Scanner::new(self.log_dir.clone(), Position::START).until(self.log.durable().end);
+        let mut scan =
+            Scanner::new(self.log_dir.clone(), Position::START).until(self.log.durable().end);
         while scan.advance()? {
             let Some(header) = scan.header() else { break };
             expiry.header(header.run, header.at, header.ends_run);
-            if (header.global < self.current_format_from || Expiry::needs(frame::kind(scan.frame())))
+            if (header.global < self.current_format_from
+                || Expiry::needs(frame::kind(scan.frame())))
                 && let Some(record) = scan.record()?
             {
                 expiry.event(record.run, &record.event);
@@ -71,7 +92,11 @@ impl DiskJournal {
     fn replace_log(&mut self, dir: &Path, runs: &HashSet<RunId>) -> Result<(), JournalError> {
         if self.log_dir.is_symlink() {
             let why = "it is a symbolic link, and the old records would stay where it points";
-            return Err(JournalError::io("pruning", &self.log_dir, io::Error::new(io::ErrorKind::Unsupported, why)));
+            return Err(JournalError::io(
+                "pruning",
+                &self.log_dir,
+                io::Error::new(io::ErrorKind::Unsupported, why),
+            ));
         }
         let (copy, heads) = self.log.copy_without(runs, &dir.join(STAGED))?;
         // Collect the recovery notes now, since only the old store has them.
@@ -85,8 +110,16 @@ impl DiskJournal {
 
     fn switch(&mut self, dir: &Path, copy: Log, heads: Heads) -> Result<(), JournalError> {
         // First, so that no crash leaves a store with runs that the log has forgotten.
-        for path in DERIVED.map(|name| dir.join(name)).iter().filter(|path| path.exists()) {
-            let removed = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
+        for path in DERIVED
+            .map(|name| dir.join(name))
+            .iter()
+            .filter(|path| path.exists())
+        {
+            let removed = if path.is_dir() {
+                fs::remove_dir_all(path)
+            } else {
+                fs::remove_file(path)
+            };
             removed.map_err(|e| JournalError::io("removing", path, e))?;
         }
         sync(dir, &*self.log.media())?;
@@ -102,11 +135,18 @@ impl DiskJournal {
             bytes <= NOTE_BYTES
         };
         let open = self.heads.sorted().into_iter().filter(|head| !head.ended);
-        open.flat_map(|head| self.store.notes(head.run)).take_while(fits).collect()
+        open.flat_map(|head| self.store.notes(head.run))
+            .take_while(fits)
+            .collect()
     }
 
-    fn restart_store(&mut self, dir: &Path, notes: Vec<OperationalNote>) -> Result<(), JournalError> {
-        self.store = DerivedStore::start(dir, self.log_dir.clone(), self.log.durable(), self.limits)?;
+    fn restart_store(
+        &mut self,
+        dir: &Path,
+        notes: Vec<OperationalNote>,
+    ) -> Result<(), JournalError> {
+        self.store =
+            DerivedStore::start(dir, self.log_dir.clone(), self.log.durable(), self.limits)?;
         self.notify_store();
         for (count, note) in (1..).zip(notes) {
             let run = note.run;
@@ -128,15 +168,26 @@ pub(super) fn remove_staged(dir: &Path, media: &dyn Media) -> Result<(), Journal
     }
     // A worker may have died between the swap and its sync, so on disk this may still be the log.
     sync(dir, media)?;
-    media.remove_dir(&staged).map_err(|e| JournalError::io("removing", &staged, e))?;
+    media
+        .remove_dir(&staged)
+        .map_err(|e| JournalError::io("removing", &staged, e))?;
     sync(dir, media)
 }
 
 fn sync(dir: &Path, media: &dyn Media) -> Result<(), JournalError> {
-    media.sync_dir(within(dir)).map_err(|source| JournalError::SyncFailed { path: dir.to_owned(), source })
+    media
+        .sync_dir(within(dir))
+        .map_err(|source| JournalError::SyncFailed {
+            path: dir.to_owned(),
+            source,
+        })
 }
 
 /// `SyncFailed` stops the worker, which is unnecessary if no record depends on the sync.
 fn not_fatal(error: JournalError) -> JournalError {
-    if let JournalError::SyncFailed { path, source } = error { JournalError::refused("syncing", &path, source) } else { error }
+    if let JournalError::SyncFailed { path, source } = error {
+        JournalError::refused("syncing", &path, source)
+    } else {
+        error
+    }
 }

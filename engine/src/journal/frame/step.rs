@@ -1,6 +1,7 @@
 //! A fast path for decoding a step's two events, which dominate long histories.
 //!
-//! Field names are matched as this build writes them, not parsed. Anything else falls back to serde.
+//! Field names are matched as this build writes them, not parsed. Anything else falls back to
+//! serde.
 
 use serde::de::DeserializeOwned;
 
@@ -38,8 +39,14 @@ impl Rest<'_> {
     #[inline]
     fn text(&mut self, before: &str) -> Option<String> {
         let inside = self.0.strip_prefix(before)?.strip_prefix('"')?;
-        let (text, rest) = inside.split_at(inside.bytes().position(|byte| matches!(byte, b'"' | b'\\' | ..b' '))?);
-        let Some(rest) = rest.strip_prefix('"') else { return self.value(before) };
+        let (text, rest) = inside.split_at(
+            inside
+                .bytes()
+                .position(|byte| matches!(byte, b'"' | b'\\' | ..b' '))?,
+        );
+        let Some(rest) = rest.strip_prefix('"') else {
+            return self.value(before);
+        };
         self.0 = rest;
         Some(text.to_owned())
     }
@@ -65,18 +72,46 @@ mod tests {
         for value in ["7", "null", r#""a\"}}""#, r#"{"a":[1,{"summary":-2e3}]}"#] {
             let command = CommandId(10);
             let input = serde_json::from_str::<Json>(value).unwrap();
-            let completed = Event::ActivityCompleted { command, attempt: 2, output: input.clone(), evidence: None };
+            let completed = Event::ActivityCompleted {
+                command,
+                attempt: 2,
+                output: input.clone(),
+                evidence: None,
+            };
             let [activity, summary, site] = ["pay", "a \"b\"\n", "a.rs:1"].map(str::to_owned);
-            let scheduled =
-                Event::ActivityScheduled { command, activity, class: Effect::Once, input, summary, site, approval: None };
+            let scheduled = Event::ActivityScheduled {
+                command,
+                activity,
+                class: Effect::Once,
+                input,
+                summary,
+                site,
+                approval: None,
+            };
             for written in [scheduled, completed] {
                 let text = serde_json::to_string(&written).unwrap();
                 assert_eq!(event(&text), Some(written));
                 for at in 0..text.len() {
-                    for put in ["", " ", "\n", "0", "\"", "\\", "}", ",", "é", r#","evidence":"x""#, r#","approval":"x""#] {
-                        for changed in [at, at + 1].map(|on| [&text[..at], put, &text[on..]].concat()) {
+                    for put in [
+                        "",
+                        " ",
+                        "\n",
+                        "0",
+                        "\"",
+                        "\\",
+                        "}",
+                        ",",
+                        "é",
+                        r#","evidence":"x""#,
+                        r#","approval":"x""#,
+                    ] {
+                        for changed in
+                            [at, at + 1].map(|on| [&text[..at], put, &text[on..]].concat())
+                        {
                             assert!(
-                                event(&changed).is_none_or(|read| serde_json::from_str(&changed).ok() == Some(read)),
+                                event(&changed).is_none_or(|read| serde_json::from_str(&changed)
+                                    .ok()
+                                    == Some(read)),
                                 "{changed}"
                             );
                         }

@@ -33,11 +33,17 @@ impl Media for Faulty {
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
-        Ok(Box::new(FaultyFile { inner: FileSystem.create(path)?, counts: Arc::clone(&self.counts) }))
+        Ok(Box::new(FaultyFile {
+            inner: FileSystem.create(path)?,
+            counts: Arc::clone(&self.counts),
+        }))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
-        Ok(Box::new(FaultyFile { inner: FileSystem.open(path)?, counts: Arc::clone(&self.counts) }))
+        Ok(Box::new(FaultyFile {
+            inner: FileSystem.open(path)?,
+            counts: Arc::clone(&self.counts),
+        }))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
@@ -46,7 +52,9 @@ impl Media for Faulty {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         self.counts.dir_syncs.fetch_add(1, Ordering::Relaxed);
-        path.is_dir().then_some(()).ok_or_else(|| io::ErrorKind::NotFound.into())
+        path.is_dir()
+            .then_some(())
+            .ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 }
 
@@ -85,7 +93,12 @@ fn open_on(dir: &Path, segment_bytes: u64, media: &Faulty) -> Result<OpenedLog, 
 
 fn event(run: u8, seq: u64) -> NewEvent {
     let command = CommandId(u32::try_from(seq).unwrap());
-    NewEvent { run: RunId::from_bytes([run; 16]), seq, at: Timestamp::from_micros(1), event: Event::TimerFired { command } }
+    NewEvent {
+        run: RunId::from_bytes([run; 16]),
+        seq,
+        at: Timestamp::from_micros(1),
+        event: Event::TimerFired { command },
+    }
 }
 
 /// Commits of 1, 2, 3, 1, 2, 3, … events, alternating between two runs.
@@ -106,10 +119,19 @@ fn fill(log: &mut Log, commits: u64) {
 /// Where the records of the last segment end, and whether each is the last of its commit.
 fn boundaries(dir: &Path) -> Vec<(u64, bool)> {
     let last = *segment::list(dir).unwrap().last().unwrap();
-    let mut scan = Scanner::new(dir.to_owned(), Position { segment: last, offset: 0 });
+    let mut scan = Scanner::new(
+        dir.to_owned(),
+        Position {
+            segment: last,
+            offset: 0,
+        },
+    );
     let mut ends = vec![(SEGMENT_HEADER_BYTES as u64, true)];
     while scan.advance().unwrap() {
-        ends.push((scan.position().offset, scan.header().unwrap().last_of_commit));
+        ends.push((
+            scan.position().offset,
+            scan.header().unwrap().last_of_commit,
+        ));
     }
     ends
 }
@@ -126,15 +148,28 @@ fn an_append_costs_one_sync_and_a_new_segment_two_more() {
     let dir = tempfile::tempdir().unwrap();
     let media = Faulty::default();
     let mut log = open_on(dir.path(), 1_000, &media).unwrap().log;
-    assert_eq!(media.counts.syncs.load(Ordering::Relaxed), 1, "the first segment's header");
+    assert_eq!(
+        media.counts.syncs.load(Ordering::Relaxed),
+        1,
+        "the first segment's header"
+    );
     let mut segments = 1;
     for seq in 1..=20 {
-        let before = (media.counts.syncs.load(Ordering::Relaxed), media.counts.dir_syncs.load(Ordering::Relaxed));
+        let before = (
+            media.counts.syncs.load(Ordering::Relaxed),
+            media.counts.dir_syncs.load(Ordering::Relaxed),
+        );
         log.append(&[event(1, seq)]).map(Iterator::count).unwrap();
         let rotated = log.durable().end.segment - segments;
         segments += rotated;
-        assert_eq!(media.counts.syncs.load(Ordering::Relaxed), before.0 + 1 + rotated);
-        assert_eq!(media.counts.dir_syncs.load(Ordering::Relaxed), before.1 + rotated);
+        assert_eq!(
+            media.counts.syncs.load(Ordering::Relaxed),
+            before.0 + 1 + rotated
+        );
+        assert_eq!(
+            media.counts.dir_syncs.load(Ordering::Relaxed),
+            before.1 + rotated
+        );
     }
     assert!(segments > 2);
 }
@@ -146,30 +181,62 @@ fn a_log_cut_at_any_length_opens_with_all_records_before_the_cut() {
     fill(&mut open(origin.path(), 800).unwrap().log, 9);
     let ends = boundaries(origin.path());
     assert!(ends.len() > 2, "{ends:?}");
-    let last = segment::path(dir.path(), *segment::list(origin.path()).unwrap().last().unwrap());
+    let last = segment::path(
+        dir.path(),
+        *segment::list(origin.path()).unwrap().last().unwrap(),
+    );
     let all = {
         copy(origin.path(), dir.path());
         open(dir.path(), 800).unwrap().log.durable().global
     };
     for length in 0..ends.last().unwrap().0 {
         copy(origin.path(), dir.path());
-        fs::OpenOptions::new().write(true).open(&last).unwrap().set_len(length).unwrap();
-        let kept = ends.iter().filter(|(end, _)| *end <= length).count().saturating_sub(1);
-        let OpenedLog { mut log, cut, heads, .. } = open(dir.path(), BIG).unwrap();
+        fs::OpenOptions::new()
+            .write(true)
+            .open(&last)
+            .unwrap()
+            .set_len(length)
+            .unwrap();
+        let kept = ends
+            .iter()
+            .filter(|(end, _)| *end <= length)
+            .count()
+            .saturating_sub(1);
+        let OpenedLog {
+            mut log,
+            cut,
+            heads,
+            ..
+        } = open(dir.path(), BIG).unwrap();
         let good = all - (ends.len() - 1 - kept) as u64;
         assert_eq!(log.durable().global, good, "cut to {length}");
-        let bytes = length - ends.iter().map(|(end, _)| *end).filter(|end| *end <= length).max().unwrap_or(0);
+        let bytes = length
+            - ends
+                .iter()
+                .map(|(end, _)| *end)
+                .filter(|end| *end <= length)
+                .max()
+                .unwrap_or(0);
         let header_gone = length < SEGMENT_HEADER_BYTES as u64;
-        let reported =
-            (bytes > 0 || header_gone).then(|| RecoveryNote::TailCut { segment: last.clone(), bytes, last_good: good });
+        let reported = (bytes > 0 || header_gone).then(|| RecoveryNote::TailCut {
+            segment: last.clone(),
+            bytes,
+            last_good: good,
+        });
         assert_eq!(cut, reported, "cut to {length}");
         // It continues from the cut, even mid-commit, and can be reopened.
         let next = heads.next_seq(RunId::from_bytes([9; 16]));
         log.append(&[event(9, next)]).map(Iterator::count).unwrap();
-        log.append(&[event(9, next + 1)]).map(Iterator::count).unwrap();
+        log.append(&[event(9, next + 1)])
+            .map(Iterator::count)
+            .unwrap();
         drop(log);
         let again = open(dir.path(), BIG).unwrap();
-        assert_eq!((again.log.durable().global, again.cut), (good + 2, None), "cut to {length}");
+        assert_eq!(
+            (again.log.durable().global, again.cut),
+            (good + 2, None),
+            "cut to {length}"
+        );
     }
 }
 
@@ -179,7 +246,11 @@ fn a_flip_in_the_last_commit_is_cut_and_one_before_it_is_damage() {
     let dir = tempfile::tempdir().unwrap();
     fill(&mut open(origin.path(), BIG).unwrap().log, 6);
     let ends = boundaries(origin.path());
-    let last_commit = ends[..ends.len() - 1].iter().rfind(|(_, last)| *last).unwrap().0;
+    let last_commit = ends[..ends.len() - 1]
+        .iter()
+        .rfind(|(_, last)| *last)
+        .unwrap()
+        .0;
     let path = segment::path(dir.path(), 1);
     for at in SEGMENT_HEADER_BYTES as u64..ends.last().unwrap().0 {
         copy(origin.path(), dir.path());
@@ -189,13 +260,22 @@ fn a_flip_in_the_last_commit_is_cut_and_one_before_it_is_damage() {
         let good = ends.iter().filter(|(end, _)| *end <= at).count() as u64 - 1;
         match open(dir.path(), BIG) {
             Ok(OpenedLog { log, cut, .. }) => {
-                assert!(at >= last_commit, "byte {at} was acknowledged before a later commit");
+                assert!(
+                    at >= last_commit,
+                    "byte {at} was acknowledged before a later commit"
+                );
                 assert_eq!(log.durable().global, good);
-                assert!(matches!(cut, Some(RecoveryNote::TailCut { last_good, .. }) if last_good == good));
+                assert!(
+                    matches!(cut, Some(RecoveryNote::TailCut { last_good, .. }) if last_good == good)
+                );
             }
             Err(JournalError::Corrupt { record, offset, .. }) => {
                 assert!(at < last_commit, "byte {at} belongs to the last commit");
-                assert_eq!((record, offset), (good + 1, ends[usize::try_from(good).unwrap()].0), "byte {at}");
+                assert_eq!(
+                    (record, offset),
+                    (good + 1, ends[usize::try_from(good).unwrap()].0),
+                    "byte {at}"
+                );
             }
             Err(error) => panic!("byte {at}: {error}"),
         }
@@ -209,7 +289,11 @@ fn missing_renamed_or_corrupt_segments_are_damage() {
         fill(&mut open(dir.path(), 1_000).unwrap().log, 12);
         spoil(dir.path());
         match open(dir.path(), 1_000).map(|opened| opened.cut) {
-            Err(JournalError::Corrupt { record: r, segment: s, .. }) => assert_eq!((r, s.as_str()), (record, segment)),
+            Err(JournalError::Corrupt {
+                record: r,
+                segment: s,
+                ..
+            }) => assert_eq!((r, s.as_str()), (record, segment)),
             other => panic!("{other:?}"),
         }
     };
@@ -218,13 +302,24 @@ fn missing_renamed_or_corrupt_segments_are_damage() {
         fill(&mut open(dir.path(), 1_000).unwrap().log, 12);
         let mut scan = Scanner::new(dir.path().to_owned(), Position { segment, offset: 0 });
         scan.advance().unwrap();
-        (scan.header().unwrap().global, *segment::list(dir.path()).unwrap().last().unwrap())
+        (
+            scan.header().unwrap().global,
+            *segment::list(dir.path()).unwrap().last().unwrap(),
+        )
     };
     let (second, last) = first_of(2);
     let at_last = first_of(last).0;
     let file = segment::path;
-    check(&|dir| fs::remove_file(file(dir, 2)).unwrap(), second, "00000002.seg");
-    check(&|dir| fs::remove_file(file(dir, 1)).unwrap(), 1, "00000001.seg");
+    check(
+        &|dir| fs::remove_file(file(dir, 2)).unwrap(),
+        second,
+        "00000002.seg",
+    );
+    check(
+        &|dir| fs::remove_file(file(dir, 1)).unwrap(),
+        1,
+        "00000001.seg",
+    );
     let flip_last = |dir: &Path, at: usize| {
         let mut bytes = fs::read(file(dir, last)).unwrap();
         bytes[at] ^= 4;
@@ -234,7 +329,11 @@ fn missing_renamed_or_corrupt_segments_are_damage() {
         check(&|dir| flip_last(dir, at), at_last, &segment::name(last));
     }
     assert!(at_last > second);
-    check(&|dir| assert!(fs::copy(file(dir, 2), file(dir, last)).unwrap() > 0), at_last, &segment::name(last));
+    check(
+        &|dir| assert!(fs::copy(file(dir, 2), file(dir, last)).unwrap() > 0),
+        at_last,
+        &segment::name(last),
+    );
 }
 
 #[test]
@@ -248,11 +347,21 @@ fn a_crash_between_creating_a_segment_and_its_header_loses_nothing() {
         fs::write(segment::path(dir.path(), 2), vec![0; bytes]).unwrap();
         let OpenedLog { mut log, cut, .. } = open(dir.path(), 1_000).unwrap();
         let segment = segment::path(dir.path(), 2);
-        assert_eq!(cut, Some(RecoveryNote::TailCut { segment, bytes: bytes as u64, last_good: records }));
+        assert_eq!(
+            cut,
+            Some(RecoveryNote::TailCut {
+                segment,
+                bytes: bytes as u64,
+                last_good: records
+            })
+        );
         log.append(&[event(9, 1)]).map(Iterator::count).unwrap();
         assert_eq!(log.durable().end.segment, 2);
         drop(log);
-        assert_eq!(open(dir.path(), BIG).unwrap().log.durable().global, records + 1);
+        assert_eq!(
+            open(dir.path(), BIG).unwrap().log.durable().global,
+            records + 1
+        );
     }
 }
 
@@ -261,10 +370,18 @@ fn a_torn_end_of_a_segment_that_has_a_successor_is_damage() {
     let dir = tempfile::tempdir().unwrap();
     fill(&mut open(dir.path(), BIG).unwrap().log, 5);
     let (end, _) = *boundaries(dir.path()).last().unwrap();
-    fs::OpenOptions::new().write(true).open(segment::path(dir.path(), 1)).unwrap().set_len(end - 1).unwrap();
+    fs::OpenOptions::new()
+        .write(true)
+        .open(segment::path(dir.path(), 1))
+        .unwrap()
+        .set_len(end - 1)
+        .unwrap();
     fs::write(segment::path(dir.path(), 2), []).unwrap();
     let error = open(dir.path(), BIG).map(|opened| opened.cut).unwrap_err();
-    assert!(matches!(error, JournalError::Corrupt { record: 9, .. }), "{error}");
+    assert!(
+        matches!(error, JournalError::Corrupt { record: 9, .. }),
+        "{error}"
+    );
 }
 
 #[test]
@@ -274,9 +391,15 @@ fn a_failed_sync_is_final() {
     let mut log = open_on(dir.path(), BIG, &media).unwrap().log;
     log.append(&[event(1, 1)]).map(Iterator::count).unwrap();
     media.counts.sync_fails.store(true, Ordering::Relaxed);
-    assert!(matches!(log.append(&[event(1, 2)]).map(Iterator::count), Err(JournalError::SyncFailed { .. })));
+    assert!(matches!(
+        log.append(&[event(1, 2)]).map(Iterator::count),
+        Err(JournalError::SyncFailed { .. })
+    ));
     media.counts.sync_fails.store(false, Ordering::Relaxed);
-    assert!(matches!(log.append(&[event(1, 2)]).map(Iterator::count), Err(JournalError::SyncFailed { .. })));
+    assert!(matches!(
+        log.append(&[event(1, 2)]).map(Iterator::count),
+        Err(JournalError::SyncFailed { .. })
+    ));
     assert_eq!(log.durable().global, 1);
 }
 
@@ -288,16 +411,28 @@ fn full_disk_leaves_no_partial_write_and_recovers() {
     let mut seq = 0;
     for _ in 0..8 {
         let before = log.durable();
-        let length = || fs::metadata(segment::path(dir.path(), before.end.segment)).unwrap().len();
+        let length = || {
+            fs::metadata(segment::path(dir.path(), before.end.segment))
+                .unwrap()
+                .len()
+        };
         media.counts.full.store(true, Ordering::Relaxed);
-        let refused = log.append(&[event(1, seq + 1), event(1, seq + 2)]).map(Iterator::count);
-        assert!(matches!(refused, Err(JournalError::NoSpace { .. })), "{refused:?}");
+        let refused = log
+            .append(&[event(1, seq + 1), event(1, seq + 2)])
+            .map(Iterator::count);
+        assert!(
+            matches!(refused, Err(JournalError::NoSpace { .. })),
+            "{refused:?}"
+        );
         assert_eq!((length(), log.durable()), (before.end.offset, before));
         media.counts.full.store(false, Ordering::Relaxed);
         seq += 1;
         log.append(&[event(1, seq)]).map(Iterator::count).unwrap();
     }
-    assert!(log.durable().end.segment > 1, "a new segment was refused and then made");
+    assert!(
+        log.durable().end.segment > 1,
+        "a new segment was refused and then made"
+    );
     drop(log);
     let opened = open(dir.path(), BIG).unwrap();
     assert_eq!((opened.log.durable().global, opened.cut), (8, None));
@@ -308,9 +443,22 @@ fn an_event_above_the_limit_is_refused_before_anything_is_written() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), BIG).unwrap().log;
     let error = "x".repeat(MAX_PAYLOAD_BYTES);
-    let large = NewEvent { event: Event::RunFailed { error }, ..event(1, 2) };
+    let large = NewEvent {
+        event: Event::RunFailed { error },
+        ..event(1, 2)
+    };
     let refused = log.append(&[event(1, 1), large]).map(Iterator::count);
-    assert!(matches!(refused, Err(JournalError::TooLarge { seq: 2, limit: MAX_PAYLOAD_BYTES, .. })), "{refused:?}");
+    assert!(
+        matches!(
+            refused,
+            Err(JournalError::TooLarge {
+                seq: 2,
+                limit: MAX_PAYLOAD_BYTES,
+                ..
+            })
+        ),
+        "{refused:?}"
+    );
     assert_eq!(log.durable().global, 0);
     log.append(&[event(1, 1)]).map(Iterator::count).unwrap();
 }
@@ -318,18 +466,45 @@ fn an_event_above_the_limit_is_refused_before_anything_is_written() {
 #[test]
 fn read_before_locking_is_reused_only_if_the_log_is_unchanged() {
     let append = |dir: &Path, segment_bytes, run| {
-        open(dir, segment_bytes).unwrap().log.append(&[event(run, 1)]).map(Iterator::count).unwrap();
+        open(dir, segment_bytes)
+            .unwrap()
+            .log
+            .append(&[event(run, 1)])
+            .map(Iterator::count)
+            .unwrap();
     };
-    let resize = |dir: &Path, length| File::options().write(true).open(segment::path(dir, 1)).unwrap().set_len(length).unwrap();
+    let resize = |dir: &Path, length| {
+        File::options()
+            .write(true)
+            .open(segment::path(dir, 1))
+            .unwrap()
+            .set_len(length)
+            .unwrap()
+    };
     let check = |what: &str, runs: &[u8], change: &dyn Fn(&Path)| {
         let dir = tempfile::tempdir().unwrap();
         append(dir.path(), BIG, 1);
         let seen = Tail::read(dir.path().to_owned(), 1).unwrap();
         assert!(seen.is_current(1));
         change(dir.path());
-        let opened = Log::open_with(dir.path().to_owned(), Arc::new(Faulty::default()), BIG, Some(seen)).unwrap();
-        let found: Vec<u8> = opened.heads.sorted().iter().map(|head| head.run.as_bytes()[0]).collect();
-        assert_eq!((found.as_slice(), opened.cut.is_some()), (runs, what == "torn"), "{what}");
+        let opened = Log::open_with(
+            dir.path().to_owned(),
+            Arc::new(Faulty::default()),
+            BIG,
+            Some(seen),
+        )
+        .unwrap();
+        let found: Vec<u8> = opened
+            .heads
+            .sorted()
+            .iter()
+            .map(|head| head.run.as_bytes()[0])
+            .collect();
+        assert_eq!(
+            (found.as_slice(), opened.cut.is_some()),
+            (runs, what == "torn"),
+            "{what}"
+        );
     };
     check("the same", &[1], &|_| {});
     check("grown", &[1, 2], &|dir| append(dir, BIG, 2));

@@ -10,7 +10,8 @@ use rustix::io::Errno;
 
 use crate::journal::JournalError;
 
-/// Operations on a journal's directories. Entries and data are durable only after [`Directories::sync`].
+/// Operations on a journal's directories. Entries and data are durable only after
+/// [`Directories::sync`].
 pub(super) trait Directories {
     /// Creates an owner-only directory.
     fn make(&mut self, dir: &Path) -> Result<(), JournalError>;
@@ -38,7 +39,10 @@ pub(super) struct RealDirectories;
 
 impl Directories for RealDirectories {
     fn make(&mut self, dir: &Path) -> Result<(), JournalError> {
-        fs::DirBuilder::new().mode(0o700).create(dir).map_err(|e| JournalError::io("creating", dir, e))
+        fs::DirBuilder::new()
+            .mode(0o700)
+            .create(dir)
+            .map_err(|e| JournalError::io("creating", dir, e))
     }
 
     fn link(&mut self, file: &Path, name: &Path) -> Result<(), JournalError> {
@@ -49,16 +53,24 @@ impl Directories for RealDirectories {
         let from = File::open(file).map_err(|e| JournalError::io("opening", file, e))?;
         let mut new = self.create(to)?;
         let copied = io::copy(&mut from.take(length), &mut new);
-        copied.map(|_| ()).map_err(|e| JournalError::io("copying", file, e))
+        copied
+            .map(|_| ())
+            .map_err(|e| JournalError::io("copying", file, e))
     }
 
     fn create(&mut self, file: &Path) -> Result<File, JournalError> {
-        let new = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
+        let new = OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(file);
         new.map_err(|e| JournalError::io("creating", file, e))
     }
 
     fn sync(&mut self, path: &Path) -> Result<(), JournalError> {
-        File::open(path).and_then(|file| file.sync_all()).map_err(|e| JournalError::io("syncing", path, e))
+        File::open(path)
+            .and_then(|file| file.sync_all())
+            .map_err(|e| JournalError::io("syncing", path, e))
     }
 
     fn exchange(&mut self, one: &Path, other: &Path) -> Result<(), JournalError> {
@@ -66,7 +78,8 @@ impl Directories for RealDirectories {
         done.map_err(|errno| {
             let source = match errno {
                 Errno::INVAL | Errno::NOSYS | Errno::OPNOTSUPP => io::Error::other(
-                    "this file system can't do that atomically; copy the journal to another one and repair the copy",
+                    "this file system can't do that atomically; copy the journal to another one \
+                     and repair the copy",
                 ),
                 other => other.into(),
             };

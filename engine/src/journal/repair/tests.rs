@@ -30,16 +30,26 @@ enum Undo {
 
 impl FaultyDirectories {
     fn ending_after(changes_left: usize, graves: &Path) -> Self {
-        Self { changes_left, unsynced: Vec::new(), graves: graves.to_owned() }
+        Self {
+            changes_left,
+            unsynced: Vec::new(),
+            graves: graves.to_owned(),
+        }
     }
 
     fn change(&mut self) -> Result<(), JournalError> {
-        self.changes_left = self.changes_left.checked_sub(1).ok_or_else(|| crash("changing"))?;
+        self.changes_left = self
+            .changes_left
+            .checked_sub(1)
+            .ok_or_else(|| crash("changing"))?;
         Ok(())
     }
 
     fn remember(&mut self, until: &Path, undo: Undo) {
-        self.unsynced.push(Unsynced { until: until.to_owned(), undo });
+        self.unsynced.push(Unsynced {
+            until: until.to_owned(),
+            undo,
+        });
     }
 
     fn remember_in_parent(&mut self, path: &Path, undo: fn(PathBuf) -> Undo) {
@@ -58,7 +68,12 @@ impl FaultyDirectories {
                 Undo::Removed { grave, dir } => fs::rename(grave, dir).unwrap(),
                 Undo::MadeDirectory(dir) => fs::remove_dir_all(dir).unwrap(),
                 Undo::NamedFile(file) => fs::remove_file(file).unwrap(),
-                Undo::WroteData(file) => fs::File::options().write(true).open(file).unwrap().set_len(0).unwrap(),
+                Undo::WroteData(file) => fs::File::options()
+                    .write(true)
+                    .open(file)
+                    .unwrap()
+                    .set_len(0)
+                    .unwrap(),
             }
         }
     }
@@ -67,13 +82,17 @@ impl FaultyDirectories {
         let renamed = |path: &mut PathBuf| {
             let inside_one = path.strip_prefix(one).ok();
             let inside_other = path.strip_prefix(other).ok();
-            let new = inside_one.map(|rest| other.join(rest)).or(inside_other.map(|rest| one.join(rest)));
+            let new = inside_one
+                .map(|rest| other.join(rest))
+                .or(inside_other.map(|rest| one.join(rest)));
             *path = new.unwrap_or(path.clone());
         };
         for Unsynced { until, undo } in &mut self.unsynced {
             renamed(until);
             match undo {
-                Undo::MadeDirectory(path) | Undo::NamedFile(path) | Undo::WroteData(path) => renamed(path),
+                Undo::MadeDirectory(path) | Undo::NamedFile(path) | Undo::WroteData(path) => {
+                    renamed(path)
+                }
                 Undo::Exchanged(..) | Undo::Removed { .. } => {}
             }
         }
@@ -81,7 +100,11 @@ impl FaultyDirectories {
 }
 
 fn crash(action: &'static str) -> JournalError {
-    JournalError::io(action, Path::new("anything"), io::Error::other("the machine is gone"))
+    JournalError::io(
+        action,
+        Path::new("anything"),
+        io::Error::other("the machine is gone"),
+    )
 }
 
 impl Directories for FaultyDirectories {
@@ -120,14 +143,23 @@ impl Directories for FaultyDirectories {
     fn exchange(&mut self, one: &Path, other: &Path) -> Result<(), JournalError> {
         self.change()?;
         self.rename_what_is_remembered(one, other);
-        self.remember(one.parent().unwrap(), Undo::Exchanged(one.to_owned(), other.to_owned()));
+        self.remember(
+            one.parent().unwrap(),
+            Undo::Exchanged(one.to_owned(), other.to_owned()),
+        );
         RealDirectories.exchange(one, other)
     }
 
     fn remove(&mut self, dir: &Path) -> Result<(), JournalError> {
         self.change()?;
         let grave = tempfile::tempdir_in(&self.graves).unwrap().keep();
-        self.remember(dir.parent().unwrap(), Undo::Removed { grave: grave.clone(), dir: dir.to_owned() });
+        self.remember(
+            dir.parent().unwrap(),
+            Undo::Removed {
+                grave: grave.clone(),
+                dir: dir.to_owned(),
+            },
+        );
         fs::rename(dir, grave).unwrap();
         Ok(())
     }
@@ -140,11 +172,38 @@ fn run(number: u8) -> RunId {
 /// Three runs in several segments; the third has ended.
 fn filled(dir: &Path) {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    let options = JournalOptions { segment_bytes: 700, ..JournalOptions::default() };
+    let options = JournalOptions {
+        segment_bytes: 700,
+        ..JournalOptions::default()
+    };
     let mut journal = DiskJournal::open(dir, &clock, options).unwrap();
-    let event = |number: u8, seq: u64, event| NewEvent { run: run(number), seq, at: Timestamp::from_micros(1), event };
-    let fired = |number, seq| event(number, seq, Event::TimerFired { command: CommandId(1) });
-    journal.append(&[fired(3, 1), event(3, 2, Event::RunFailed { error: "no".to_owned() })]).unwrap();
+    let event = |number: u8, seq: u64, event| NewEvent {
+        run: run(number),
+        seq,
+        at: Timestamp::from_micros(1),
+        event,
+    };
+    let fired = |number, seq| {
+        event(
+            number,
+            seq,
+            Event::TimerFired {
+                command: CommandId(1),
+            },
+        )
+    };
+    journal
+        .append(&[
+            fired(3, 1),
+            event(
+                3,
+                2,
+                Event::RunFailed {
+                    error: "no".to_owned(),
+                },
+            ),
+        ])
+        .unwrap();
     for seq in 1..8 {
         journal.append(&[fired(1, seq), fired(2, seq)]).unwrap();
     }
@@ -152,7 +211,14 @@ fn filled(dir: &Path) {
 
 fn contents(dir: &Path) -> BTreeMap<String, Vec<u8>> {
     let entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap());
-    entries.map(|entry| (entry.file_name().into_string().unwrap(), fs::read(entry.path()).unwrap())).collect()
+    entries
+        .map(|entry| {
+            (
+                entry.file_name().into_string().unwrap(),
+                fs::read(entry.path()).unwrap(),
+            )
+        })
+        .collect()
 }
 
 fn copied(from: &Path, to: &Path) {
@@ -169,32 +235,61 @@ fn examined(dir: &Path) -> Option<Repair> {
     }
 }
 
-/// Asserts that the log is unchanged or fully repaired: intact records, pauses, and the rest set aside.
-fn assert_old_or_new(dir: &Path, before: &BTreeMap<String, Vec<u8>>, loss: &Loss, when: &str) -> bool {
+/// Asserts that the log is unchanged or fully repaired: intact records, pauses, and the rest set
+/// aside.
+fn assert_old_or_new(
+    dir: &Path,
+    before: &BTreeMap<String, Vec<u8>>,
+    loss: &Loss,
+    when: &str,
+) -> bool {
     let now = contents(&dir.join("log"));
     if now == *before {
         return false;
     }
-    let records: Vec<_> = JournalReader::open(dir).unwrap().records().map(Result::unwrap).collect();
+    let records: Vec<_> = JournalReader::open(dir)
+        .unwrap()
+        .records()
+        .map(Result::unwrap)
+        .collect();
     let good = usize::try_from(loss.kept).unwrap();
-    assert!(verify(dir).unwrap().damage.is_none() && records.len() > good, "{when}: neither the old log nor a sound one");
+    assert!(
+        verify(dir).unwrap().damage.is_none() && records.len() > good,
+        "{when}: neither the old log nor a sound one"
+    );
     let paused: Vec<RunId> = records[good..]
         .iter()
         .filter(|record| matches!(&record.event, Event::RunPaused { by, .. } if by == BY))
         .map(|record| record.run)
         .collect();
-    let open: Vec<RunId> = loss.runs.iter().filter(|lost| lost.last_good > 0).map(|lost| lost.run).collect();
+    let open: Vec<RunId> = loss
+        .runs
+        .iter()
+        .filter(|lost| lost.last_good > 0)
+        .map(|lost| lost.run)
+        .collect();
     assert_eq!(paused, open, "{when}: who is paused");
     let kept = contents(&damaged_dirs(dir).unwrap().last().unwrap().1);
-    let damaged = before.iter().filter(|(name, _)| **name >= loss.damage.segment);
+    let damaged = before
+        .iter()
+        .filter(|(name, _)| **name >= loss.damage.segment);
     for (name, bytes) in damaged {
-        assert_eq!(kept.get(name), Some(bytes), "{when}: {name} is kept as it was");
+        assert_eq!(
+            kept.get(name),
+            Some(bytes),
+            "{when}: {name} is kept as it was"
+        );
     }
-    assert!(kept.get("readable.jsonl").is_some_and(|text| text.is_empty() == (loss.readable == 0)), "{when}");
+    assert!(
+        kept.get("readable.jsonl")
+            .is_some_and(|text| text.is_empty() == (loss.readable == 0)),
+        "{when}"
+    );
     true
 }
 
-/// Catches: a missing sync of the copy, link directory, staged directory or journal; damaged files linked after the swap; the last good segment linked instead of copied; no pauses.
+/// Catches: a missing sync of the copy, link directory, staged directory or journal; damaged files
+/// linked after the swap; the last good segment linked instead of copied; no pauses.
 #[test]
 fn interrupted_repair_leaves_the_old_log_or_the_new_one() {
     let origin = tempfile::tempdir().unwrap();
@@ -203,8 +298,14 @@ fn interrupted_repair_leaves_the_old_log_or_the_new_one() {
     assert!(whole.len() > 3, "{}", whole.len());
     let at = |name: &str, byte: usize| (name.to_owned(), byte);
     let (last, last_bytes) = whole.last_key_value().unwrap();
-    // A record in the middle, a segment's header, the last record, and a record of the first segment.
-    let damages = [at("00000003.seg", 200), at("00000003.seg", 20), at(last, last_bytes.len() - 1), at("00000001.seg", 500)];
+    // A record in the middle, a segment's header, the last record, and a record of the first
+    // segment.
+    let damages = [
+        at("00000003.seg", 200),
+        at("00000003.seg", 20),
+        at(last, last_bytes.len() - 1),
+        at("00000001.seg", 500),
+    ];
     for (segment, byte) in damages {
         let mut ended = (0, 0);
         for (power, exchanged) in [(false, false), (true, false), (true, true)] {
@@ -220,20 +321,40 @@ fn interrupted_repair_leaves_the_old_log_or_the_new_one() {
                 let repair = examined(dir.path()).unwrap();
                 let loss = repair.loss().clone();
                 let mut brittle = FaultyDirectories::ending_after(changes, graves.path());
-                let done = repair.apply_with(&mut brittle, "ada", Timestamp::from_micros(2)).is_ok();
+                let done = repair
+                    .apply_with(&mut brittle, "ada", Timestamp::from_micros(2))
+                    .is_ok();
                 if power {
                     brittle.cut_power(exchanged);
                 }
-                let when = format!("{segment} byte {byte}, {changes} changes, power cut {power}, exchanged {exchanged}");
+                let when = format!(
+                    "{segment} byte {byte}, {changes} changes, power cut {power}, exchanged \
+                     {exchanged}"
+                );
                 let new = assert_old_or_new(dir.path(), &before, &loss, &when);
-                ended = if new { (ended.0, ended.1 + 1) } else { (ended.0 + 1, ended.1) };
+                ended = if new {
+                    (ended.0, ended.1 + 1)
+                } else {
+                    (ended.0 + 1, ended.1)
+                };
                 assert!(new || !done, "{when}: a repair that was reported is there");
                 // The next repair finishes from any state.
                 if let Some(again) = examined(dir.path()) {
                     let mut whole = FaultyDirectories::ending_after(usize::MAX, graves.path());
-                    again.apply_with(&mut whole, "ada", Timestamp::from_micros(3)).unwrap();
-                    assert!(assert_old_or_new(dir.path(), &before, &loss, &format!("{when}, again")));
-                    assert_eq!(damaged_dirs(dir.path()).unwrap().len(), 1, "{when}: the leftovers are gone");
+                    again
+                        .apply_with(&mut whole, "ada", Timestamp::from_micros(3))
+                        .unwrap();
+                    assert!(assert_old_or_new(
+                        dir.path(),
+                        &before,
+                        &loss,
+                        &format!("{when}, again")
+                    ));
+                    assert_eq!(
+                        damaged_dirs(dir.path()).unwrap().len(),
+                        1,
+                        "{when}: the leftovers are gone"
+                    );
                     assert!(!dir.path().join("log.repaired").exists(), "{when}");
                 }
                 if done {
@@ -241,7 +362,10 @@ fn interrupted_repair_leaves_the_old_log_or_the_new_one() {
                 }
             }
         }
-        assert!(ended.0 > 20 && ended.1 > 3, "{segment} byte {byte}: {ended:?}");
+        assert!(
+            ended.0 > 20 && ended.1 > 3,
+            "{segment} byte {byte}: {ended:?}"
+        );
     }
 }
 
@@ -255,10 +379,20 @@ fn files_moved_aside_are_never_removed() {
         let last = bytes.len() - 1;
         bytes[last] ^= 1;
         fs::write(&path, bytes).unwrap();
-        let repaired = examined(dir.path()).unwrap().apply("ada", Timestamp::from_micros(2)).unwrap();
-        assert_eq!(repaired.moved_to, dir.path().join(format!("log.damaged-{repairs}")));
+        let repaired = examined(dir.path())
+            .unwrap()
+            .apply("ada", Timestamp::from_micros(2))
+            .unwrap();
+        assert_eq!(
+            repaired.moved_to,
+            dir.path().join(format!("log.damaged-{repairs}"))
+        );
         // The user archives the files; the directory is theirs.
-        fs::rename(repaired.moved_to.join("00000002.seg"), repaired.moved_to.join("packed")).unwrap();
+        fs::rename(
+            repaired.moved_to.join("00000002.seg"),
+            repaired.moved_to.join("packed"),
+        )
+        .unwrap();
     }
     assert_eq!(damaged_dirs(dir.path()).unwrap().len(), 3);
 }

@@ -25,7 +25,10 @@ pub(super) struct Damaged(pub(super) String);
 
 impl Damaged {
     pub(super) fn ahead(store: u64, log: u64) -> Self {
-        Self(format!("it was ahead of the log: the log no longer has records {} to {store}", log + 1))
+        Self(format!(
+            "it was ahead of the log: the log no longer has records {} to {store}",
+            log + 1
+        ))
     }
 
     pub(super) fn foreign() -> Self {
@@ -65,7 +68,8 @@ const HEAD_BYTES: usize = 33;
 const CHECKPOINT_BYTES: usize = 72;
 
 impl Db {
-    /// Opens or creates the store on a thread that can be abandoned: sled hangs on some damaged files.
+    /// Opens or creates the store on a thread that can be abandoned: sled hangs on some damaged
+    /// files.
     pub(super) fn open(path: &Path, timeout: Duration) -> Result<Self, Damaged> {
         let (done, opened) = sync_channel(1);
         let path = path.to_owned();
@@ -75,39 +79,73 @@ impl Db {
                 late.abandon();
             }
         };
-        let started = std::thread::Builder::new().name("windlass-store-opener".to_owned()).spawn(open);
+        let started = std::thread::Builder::new()
+            .name("windlass-store-opener".to_owned())
+            .spawn(open);
         started.map_err(|e| Damaged(format!("opening it: {e}")))?;
-        opened.recv_timeout(timeout).unwrap_or_else(|_| Err(Damaged(format!("opening it timed out after {timeout:?}"))))
+        opened
+            .recv_timeout(timeout)
+            .unwrap_or_else(|_| Err(Damaged(format!("opening it timed out after {timeout:?}"))))
     }
 
     fn open_here(path: &Path) -> Result<Self, Damaged> {
         let opened = guard("opening it", || {
-            fs::DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-            // A sled thread may still hold the file of a just-closed store; sled itself would not wait.
+            fs::DirBuilder::new()
+                .recursive(true)
+                .mode(0o700)
+                .create(path)?;
+            // A sled thread may still hold the file of a just-closed store; sled itself would not
+            // wait.
             if let Ok(file) = fs::File::open(path.join("db")) {
                 file.lock()?;
             }
-            let sled = sled::Config::new().path(path).flush_every_ms(None).cache_capacity(CACHE_BYTES).open()?;
-            Ok(Self { events: sled.open_tree("events")?, ops: sled.open_tree("ops")?, sled })
+            let sled = sled::Config::new()
+                .path(path)
+                .flush_every_ms(None)
+                .cache_capacity(CACHE_BYTES)
+                .open()?;
+            Ok(Self {
+                events: sled.open_tree("events")?,
+                ops: sled.open_tree("ops")?,
+                sled,
+            })
         })?;
         // sled's files are world-readable. The directory keeps others out; this protects copies.
-        for file in fs::read_dir(path).into_iter().flatten().flatten().filter(|entry| entry.path().is_file()) {
+        for file in fs::read_dir(path)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter(|entry| entry.path().is_file())
+        {
             let _ = fs::set_permissions(file.path(), fs::Permissions::from_mode(0o600));
         }
         Ok(opened)
     }
 
     pub(super) fn checkpoint(&self) -> Result<Option<Checkpoint>, Damaged> {
-        let Some(value) = guard("reading its checkpoint", || self.events.get(CHECKPOINT))? else { return Ok(None) };
+        let Some(value) = guard("reading its checkpoint", || self.events.get(CHECKPOINT))? else {
+            return Ok(None);
+        };
         let layout: CheckpointLayout = unsealed(CHECKPOINT, &value)?;
         let (global, hash, begins, ends) = layout;
-        Ok(Some(Checkpoint { global, hash, begins: position(begins), ends: position(ends) }))
+        Ok(Some(Checkpoint {
+            global,
+            hash,
+            begins: position(begins),
+            ends: position(ends),
+        }))
     }
 
     pub(super) fn heads(&self) -> Result<Vec<Head>, Damaged> {
-        let pairs = guard("reading its heads", || self.events.scan_prefix(HEAD_PREFIX).collect::<sled::Result<Vec<_>>>())?;
+        let pairs = guard("reading its heads", || {
+            self.events
+                .scan_prefix(HEAD_PREFIX)
+                .collect::<sled::Result<Vec<_>>>()
+        })?;
         // A run id may begin with these letters too, but then its keys are longer.
-        let heads = pairs.iter().filter(|(key, _)| key.len() == HEAD_PREFIX.len() + 16);
+        let heads = pairs
+            .iter()
+            .filter(|(key, _)| key.len() == HEAD_PREFIX.len() + 16);
         heads.map(|(key, value)| head(key, value)).collect()
     }
 
@@ -136,17 +174,31 @@ impl Db {
         guard("writing to it", || self.events.apply_batch(chunk.0))
     }
 
-    /// Up to `most` of a run's events starting at `from`, with the sequence numbers from their keys.
-    pub(super) fn page(&self, run: RunId, from: u64, max: usize) -> Result<Vec<(u64, Vec<u8>)>, Damaged> {
+    /// Up to `most` of a run's events starting at `from`, with the sequence numbers from their
+    /// keys.
+    pub(super) fn page(
+        &self,
+        run: RunId,
+        from: u64,
+        max: usize,
+    ) -> Result<Vec<(u64, Vec<u8>)>, Damaged> {
         guard("reading a run", || {
             let range = key(run, from)..=key(run, u64::MAX);
             let pairs = self.events.range(range).take(max);
-            pairs.map(|pair| pair.map(|(key, value)| (seq_of(&key), value.to_vec()))).collect()
+            pairs
+                .map(|pair| pair.map(|(key, value)| (seq_of(&key), value.to_vec())))
+                .collect()
         })
     }
 
     /// Adds a note and removes the one that falls off the end.
-    pub(super) fn add_note(&self, run: RunId, number: u64, max: usize, note: &[u8]) -> Result<(), Damaged> {
+    pub(super) fn add_note(
+        &self,
+        run: RunId,
+        number: u64,
+        max: usize,
+        note: &[u8],
+    ) -> Result<(), Damaged> {
         guard("writing a note", || {
             self.ops.insert(key(run, number), note)?;
             if let Some(old) = number.checked_sub(max as u64) {
@@ -158,12 +210,20 @@ impl Db {
 
     /// The number of a run's next note.
     pub(super) fn next_note(&self, run: RunId) -> Result<u64, Damaged> {
-        let last = guard("reading notes", || self.ops.scan_prefix(run.as_bytes()).next_back().transpose())?;
+        let last = guard("reading notes", || {
+            self.ops.scan_prefix(run.as_bytes()).next_back().transpose()
+        })?;
         Ok(last.map_or(0, |(key, _)| seq_of(&key) + 1))
     }
 
     pub(super) fn notes(&self, run: RunId) -> Result<Vec<Vec<u8>>, Damaged> {
-        guard("reading notes", || self.ops.scan_prefix(run.as_bytes()).values().map(|v| v.map(|v| v.to_vec())).collect())
+        guard("reading notes", || {
+            self.ops
+                .scan_prefix(run.as_bytes())
+                .values()
+                .map(|v| v.map(|v| v.to_vec()))
+                .collect()
+        })
     }
 
     /// Flushes sled's buffers to the OS. Not a sync, and not relied on.
@@ -192,15 +252,25 @@ impl StoreBatch {
 
     pub(super) fn head(&mut self, head: &Head) -> Result<(), Damaged> {
         let key = [HEAD_PREFIX, head.run.as_bytes()].concat();
-        let layout: HeadLayout = (head.last_seq, head.first.segment, head.first.offset, head.first_global, u8::from(head.ended));
+        let layout: HeadLayout = (
+            head.last_seq,
+            head.first.segment,
+            head.first.offset,
+            head.first_global,
+            u8::from(head.ended),
+        );
         let value = sealed::<HEAD_BYTES>(&key, layout)?;
         self.0.insert(key, value);
         Ok(())
     }
 
     pub(super) fn checkpoint(&mut self, at: &Checkpoint) -> Result<(), Damaged> {
-        let layout: CheckpointLayout =
-            (at.global, at.hash, (at.begins.segment, at.begins.offset), (at.ends.segment, at.ends.offset));
+        let layout: CheckpointLayout = (
+            at.global,
+            at.hash,
+            (at.begins.segment, at.begins.offset),
+            (at.ends.segment, at.ends.offset),
+        );
         let value = sealed::<CHECKPOINT_BYTES>(CHECKPOINT, layout)?;
         self.0.insert(CHECKPOINT, value);
         Ok(())
@@ -217,7 +287,9 @@ fn key(run: RunId, seq: u64) -> [u8; KEY_BYTES] {
 }
 
 fn seq_of(key: &[u8]) -> u64 {
-    key.iter().skip(16).fold(0, |seq, byte| seq << 8 | u64::from(*byte))
+    key.iter()
+        .skip(16)
+        .fold(0, |seq, byte| seq << 8 | u64::from(*byte))
 }
 
 /// Parses an event key into run and sequence number.
@@ -228,9 +300,18 @@ pub(super) fn parse_key(key: &[u8]) -> Option<(RunId, u64)> {
 
 fn head(key: &[u8], value: &[u8]) -> Result<Head, Damaged> {
     let (last_seq, segment, offset, first_global, ended): HeadLayout = unsealed(key, value)?;
-    let run: [u8; 16] = key[HEAD_PREFIX.len()..].try_into().map_err(|_| Damaged("a head's key is damaged".to_owned()))?;
+    let run: [u8; 16] = key[HEAD_PREFIX.len()..]
+        .try_into()
+        .map_err(|_| Damaged("a head's key is damaged".to_owned()))?;
     let first = Position { segment, offset };
-    Ok(Head { run: RunId::from_bytes(run), first, first_global, first_seq: 1, last_seq, ended: ended != 0 })
+    Ok(Head {
+        run: RunId::from_bytes(run),
+        first,
+        first_global,
+        first_seq: 1,
+        last_seq,
+        ended: ended != 0,
+    })
 }
 
 fn position((segment, offset): (u64, u64)) -> Position {
@@ -238,7 +319,10 @@ fn position((segment, offset): (u64, u64)) -> Position {
 }
 
 /// Prefixes a value with a checksum that also covers its key.
-pub(super) fn sealed<const LENGTH: usize>(key: &[u8], layout: impl bincode::Encode) -> Result<Vec<u8>, Damaged> {
+pub(super) fn sealed<const LENGTH: usize>(
+    key: &[u8],
+    layout: impl bincode::Encode,
+) -> Result<Vec<u8>, Damaged> {
     let mut value = vec![0; 4 + LENGTH];
     codec::encode_into(layout, &mut value[4..]).map_err(|e| Damaged(e.to_string()))?;
     let crc = crc32c::crc32c_append(crc32c::crc32c(key), &value[4..]);
@@ -247,7 +331,12 @@ pub(super) fn sealed<const LENGTH: usize>(key: &[u8], layout: impl bincode::Enco
 }
 
 pub(super) fn unsealed<T: bincode::Decode<()>>(key: &[u8], value: &[u8]) -> Result<T, Damaged> {
-    let damaged = || Damaged(format!("its {} is damaged", String::from_utf8_lossy(&key[..key.len().min(10)])));
+    let damaged = || {
+        Damaged(format!(
+            "its {} is damaged",
+            String::from_utf8_lossy(&key[..key.len().min(10)])
+        ))
+    };
     let (crc, layout) = value.split_at_checked(4).ok_or_else(damaged)?;
     if crc != crc32c::crc32c_append(crc32c::crc32c(key), layout).to_le_bytes() {
         return Err(damaged());
@@ -262,7 +351,10 @@ fn guard<T>(what: &str, act: impl FnOnce() -> sled::Result<T>) -> Result<T, Dama
         Err(panic) => {
             let text = panic.downcast_ref::<String>().cloned();
             let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-            Err(Damaged(format!("{what}: sled panicked: {}", text.unwrap_or_default())))
+            Err(Damaged(format!(
+                "{what}: sled panicked: {}",
+                text.unwrap_or_default()
+            )))
         }
     }
 }

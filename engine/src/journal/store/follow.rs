@@ -49,7 +49,12 @@ pub(super) struct StoreFollower {
 }
 
 impl StoreFollower {
-    pub(super) fn new(dir: PathBuf, log_dir: PathBuf, shared: Arc<StoreSignals>, limits: StoreLimits) -> Self {
+    pub(super) fn new(
+        dir: PathBuf,
+        log_dir: PathBuf,
+        shared: Arc<StoreSignals>,
+        limits: StoreLimits,
+    ) -> Self {
         Self {
             scan: Scanner::new(log_dir.clone(), Position::START),
             dir,
@@ -64,10 +69,16 @@ impl StoreFollower {
     }
 
     /// Lives until the worker closes its side.
-    pub(super) fn run(mut self, requests: &Receiver<StoreRequest>, report: &SyncSender<StoreReport>) {
+    pub(super) fn run(
+        mut self,
+        requests: &Receiver<StoreRequest>,
+        report: &SyncSender<StoreReport>,
+    ) {
         // Yield to the worker. On Linux, niceness is per thread.
         let _ = rustix::process::nice(NICENESS);
-        let Some(first) = self.until_needed(requests) else { return };
+        let Some(first) = self.until_needed(requests) else {
+            return;
+        };
         let _ = report.send(self.open());
         self.serve(first);
         let mut hurry = false;
@@ -89,9 +100,13 @@ impl StoreFollower {
                 if !self.behind() {
                     self.attempt(Db::flush);
                 }
-                requests.try_recv().map_err(|e| e == TryRecvError::Disconnected)
+                requests
+                    .try_recv()
+                    .map_err(|e| e == TryRecvError::Disconnected)
             } else if self.behind() {
-                requests.recv_timeout(PAUSE.saturating_sub(now - changed)).map_err(|e| e == RecvTimeoutError::Disconnected)
+                requests
+                    .recv_timeout(PAUSE.saturating_sub(now - changed))
+                    .map_err(|e| e == RecvTimeoutError::Disconnected)
             } else {
                 self.sleep(requests)
             };
@@ -104,7 +119,8 @@ impl StoreFollower {
         self.finish();
     }
 
-    /// Waits until the store is requested, or exists and the log grows. Until then only its mark follows the log: sled uses megabytes, and a core that the first replays need.
+    /// Waits until the store is requested, or exists and the log grows. Until then only its mark
+    /// follows the log: sled uses megabytes, and a core that the first replays need.
     fn until_needed(&self, requests: &Receiver<StoreRequest>) -> Option<StoreRequest> {
         let path = self.path();
         loop {
@@ -146,14 +162,25 @@ impl StoreFollower {
             StoreRequest::Notes(run, reply) => {
                 let notes = self.attempt(|db| db.notes(run)).unwrap_or_default();
                 // Notes are safe to lose, so skip a damaged one.
-                let _ = reply.send(notes.iter().filter_map(|note| serde_json::from_slice(note).ok()).collect());
+                let _ = reply.send(
+                    notes
+                        .iter()
+                        .filter_map(|note| serde_json::from_slice(note).ok())
+                        .collect(),
+                );
             }
-            StoreRequest::Replay { run, last_seq, pages } => self.replay(run, last_seq, &pages),
+            StoreRequest::Replay {
+                run,
+                last_seq,
+                pages,
+            } => self.replay(run, last_seq, &pages),
         }
     }
 
     fn add_note(&mut self, note: &OperationalNote) {
-        let Ok(text) = serde_json::to_vec(note) else { return };
+        let Ok(text) = serde_json::to_vec(note) else {
+            return;
+        };
         let run = note.run;
         let max = self.limits.notes_per_run;
         let next = match self.next_note.get(&run) {
@@ -161,7 +188,10 @@ impl StoreFollower {
             None => self.attempt(|db| db.next_note(run)),
         };
         let Some(next) = next else { return };
-        if self.attempt(|db| db.add_note(run, next, max, &text)).is_some() {
+        if self
+            .attempt(|db| db.add_note(run, next, max, &text))
+            .is_some()
+        {
             self.next_note.insert(run, next + 1);
         }
     }
@@ -199,7 +229,10 @@ impl StoreFollower {
         }
         self.attempt(Db::flush);
         if let Some(Err(Damaged(why))) = self.db.take().map(Db::close) {
-            tracing::warn!(why, "the store was not closed properly; it will be rebuilt from the log");
+            tracing::warn!(
+                why,
+                "the store was not closed properly; it will be rebuilt from the log"
+            );
         }
     }
 
@@ -237,17 +270,28 @@ impl StoreFollower {
             if !self.scan.advance().map_err(Stopped::Log)? {
                 break;
             }
-            let Some(header) = self.scan.header() else { break };
-            self.heads.absorb(header, self.scan.begins()).map_err(|detail| Stopped::Log(self.scan.damage_here(detail)))?;
+            let Some(header) = self.scan.header() else {
+                break;
+            };
+            self.heads
+                .absorb(header, self.scan.begins())
+                .map_err(|detail| Stopped::Log(self.scan.damage_here(detail)))?;
             chunk.event(header.run, header.seq, self.scan.frame());
             runs.insert(header.run);
             frame.clear();
             frame.extend_from_slice(self.scan.frame());
             let begins = self.scan.begins();
             let ends = self.scan.position();
-            last = Some(Checkpoint { global: header.global, hash: [0; 32], begins, ends });
+            last = Some(Checkpoint {
+                global: header.global,
+                hash: [0; 32],
+                begins,
+                ends,
+            });
         }
-        let Some(mut last) = last else { return Ok(None) };
+        let Some(mut last) = last else {
+            return Ok(None);
+        };
         last.hash = frame::hash(&frame);
         for head in runs.iter().filter_map(|run| self.heads.get(*run)) {
             chunk.head(head).map_err(Stopped::Chunk)?;
@@ -264,7 +308,9 @@ impl StoreFollower {
         let why = match self.open_sound(&mut report) {
             Ok(()) if durable == self.applied => return report,
             Ok(()) if existed => {
-                report.notes.push(RecoveryNote::StoreCaughtUp { records: durable - self.applied });
+                report.notes.push(RecoveryNote::StoreCaughtUp {
+                    records: durable - self.applied,
+                });
                 return report;
             }
             Ok(()) => "it was missing".to_owned(),
@@ -275,17 +321,28 @@ impl StoreFollower {
         };
         let moved_to = if existed { self.start_over() } else { None };
         let note = match &self.db {
-            Some(_) => RecoveryNote::StoreRebuilt { reason: why, records: durable, moved_to },
+            Some(_) => RecoveryNote::StoreRebuilt {
+                reason: why,
+                records: durable,
+                moved_to,
+            },
             None => RecoveryNote::StoreLost { reason: why },
         };
-        StoreReport { notes: vec![note], ..StoreReport::default() }
+        StoreReport {
+            notes: vec![note],
+            ..StoreReport::default()
+        }
     }
 
     fn open_sound(&mut self, report: &mut StoreReport) -> Result<(), Damaged> {
         mark::check(&self.path(), &self.log_dir, self.shared.durable())?;
         mark::remove(&self.path());
-        let db = self.db.insert(Db::open(&self.dir.join("store"), self.limits.timeout)?);
-        let Some(checkpoint) = db.checkpoint()? else { return Ok(()) };
+        let db = self
+            .db
+            .insert(Db::open(&self.dir.join("store"), self.limits.timeout)?);
+        let Some(checkpoint) = db.checkpoint()? else {
+            return Ok(());
+        };
         let durable = self.shared.durable().global;
         if checkpoint.global > durable {
             return Err(Damaged::ahead(checkpoint.global, durable));
@@ -301,7 +358,8 @@ impl StoreFollower {
             check_all(db, &self.heads, checkpoint.global)?;
         }
         match scan::record_at(self.log_dir.clone(), checkpoint.begins) {
-            Ok(Some((header, hash))) if header.global == checkpoint.global && hash == checkpoint.hash => {}
+            Ok(Some((header, hash)))
+                if header.global == checkpoint.global && hash == checkpoint.hash => {}
             Ok(_) | Err(_) => return Err(Damaged::foreign()),
         }
         self.applied = checkpoint.global;
@@ -313,13 +371,19 @@ impl StoreFollower {
 
     /// Rebuilds the store while the worker continues.
     fn rebuild(&mut self, damaged: &Damaged) {
-        tracing::warn!(why = damaged.0, "the store is damaged; rebuilding it from the log");
+        tracing::warn!(
+            why = damaged.0,
+            "the store is damaged; rebuilding it from the log"
+        );
         self.abandon();
         self.start_over();
     }
 
     fn lose(&mut self, why: &str) {
-        tracing::error!(why, "the store can't be updated; runs are read from the log");
+        tracing::error!(
+            why,
+            "the store can't be updated; runs are read from the log"
+        );
         self.abandon();
     }
 
@@ -336,7 +400,11 @@ impl StoreFollower {
         self.next_note.clear();
         self.scan = Scanner::new(self.log_dir.clone(), Position::START);
         let moved = move_aside(&self.dir, &self.path());
-        match moved.as_ref().map_err(|e| Damaged(e.to_string())).and_then(|_| Db::open(&self.path(), self.limits.timeout)) {
+        match moved
+            .as_ref()
+            .map_err(|e| Damaged(e.to_string()))
+            .and_then(|_| Db::open(&self.path(), self.limits.timeout))
+        {
             Ok(db) => self.db = Some(db),
             Err(Damaged(why)) => self.lose(&why),
         }
@@ -371,10 +439,14 @@ fn move_aside(dir: &Path, store: &Path) -> std::io::Result<PathBuf> {
 }
 
 fn checked_page(db: &Db, run: RunId, from: u64, last_seq: u64) -> Result<Vec<Vec<u8>>, Damaged> {
-    let wanted = usize::try_from(last_seq - from + 1).map_or(CHUNK_RECORDS, |left| left.min(CHUNK_RECORDS));
+    let wanted =
+        usize::try_from(last_seq - from + 1).map_or(CHUNK_RECORDS, |left| left.min(CHUNK_RECORDS));
     let page = db.page(run, from, wanted)?;
     if page.len() < wanted {
-        return Err(Damaged(format!("run {run:#} has no event {}", from + page.len() as u64)));
+        return Err(Damaged(format!(
+            "run {run:#} has no event {}",
+            from + page.len() as u64
+        )));
     }
     for (seq, (found, bytes)) in (from..).zip(&page) {
         if *found != seq || !is_event(bytes, run, seq) {
@@ -387,16 +459,27 @@ fn checked_page(db: &Db, run: RunId, from: u64, last_seq: u64) -> Result<Vec<Vec
 fn check_all(db: &Db, heads: &Heads, records: u64) -> Result<(), Damaged> {
     let count = db.walk(&mut |key, bytes| {
         let place = db::parse_key(key).filter(|(run, seq)| {
-            heads.get(*run).is_some_and(|head| *seq >= 1 && *seq <= head.last_seq) && is_event(bytes, *run, *seq)
+            heads
+                .get(*run)
+                .is_some_and(|head| *seq >= 1 && *seq <= head.last_seq)
+                && is_event(bytes, *run, *seq)
         });
-        place.map(|_| ()).ok_or_else(|| Damaged("an event is damaged".to_owned()))
+        place
+            .map(|_| ())
+            .ok_or_else(|| Damaged("an event is damaged".to_owned()))
     })?;
-    if count == records { Ok(()) } else { Err(Damaged(format!("it has {count} of {records} events"))) }
+    if count == records {
+        Ok(())
+    } else {
+        Err(Damaged(format!("it has {count} of {records} events")))
+    }
 }
 
 fn is_event(bytes: &[u8], run: RunId, seq: u64) -> bool {
     match frame::check(bytes) {
-        FrameCheck::Whole(header) => header.run == run && header.seq == seq && header.frame_bytes() == bytes.len(),
+        FrameCheck::Whole(header) => {
+            header.run == run && header.seq == seq && header.frame_bytes() == bytes.len()
+        }
         FrameCheck::Short(_) | FrameCheck::Bad(_) | FrameCheck::Newer { .. } => false,
     }
 }

@@ -1,4 +1,5 @@
-//! Records the log's end in place of a store that was never needed. Like a store, it detects a truncated log.
+//! Records the log's end in place of a store that was never needed. Like a store, it detects a
+//! truncated log.
 
 use std::fs;
 use std::io::{self, Write};
@@ -29,27 +30,44 @@ pub(super) fn is_alone(store: &Path) -> bool {
 /// Notes where the log ends; never synced.
 pub(super) fn write(store: &Path, log: Durable) -> io::Result<()> {
     let layout: Layout = (log.global, log.hash, log.end.segment, log.end.offset);
-    let bytes = db::sealed::<LAYOUT_BYTES>(FILE.as_bytes(), layout).map_err(|Damaged(why)| io::Error::other(why))?;
+    let bytes = db::sealed::<LAYOUT_BYTES>(FILE.as_bytes(), layout)
+        .map_err(|Damaged(why)| io::Error::other(why))?;
     match fs::DirBuilder::new().mode(0o700).create(store) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
-        Ok(()) | Err(_) => private::options().write(true).create(true).truncate(false).open(store.join(FILE))?.write_all(&bytes),
+        Ok(()) | Err(_) => private::options()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(store.join(FILE))?
+            .write_all(&bytes),
     }
 }
 
 /// Compares the mark with the log. A missing or torn mark is ignored.
 pub(super) fn check(store: &Path, log_dir: &Path, log: Durable) -> Result<(), Damaged> {
     let bytes = fs::read(store.join(FILE)).unwrap_or_default();
-    let Ok((global, hash, segment, offset)) = db::unsealed::<Layout>(FILE.as_bytes(), &bytes) else { return Ok(()) };
+    let Ok((global, hash, segment, offset)) = db::unsealed::<Layout>(FILE.as_bytes(), &bytes)
+    else {
+        return Ok(());
+    };
     if global > log.global {
         return Err(Damaged::ahead(global, log.global));
     }
     let found = if global == log.global {
         Some(log.hash)
     } else {
-        let mut scan = Scanner::new(log_dir.to_owned(), Position { segment, offset }).until(log.end);
-        scan.advance().ok().and_then(|_| scan.header()).map(|next| next.prev)
+        let mut scan =
+            Scanner::new(log_dir.to_owned(), Position { segment, offset }).until(log.end);
+        scan.advance()
+            .ok()
+            .and_then(|_| scan.header())
+            .map(|next| next.prev)
     };
-    if found == Some(hash) { Ok(()) } else { Err(Damaged::foreign()) }
+    if found == Some(hash) {
+        Ok(())
+    } else {
+        Err(Damaged::foreign())
+    }
 }
 
 /// Removes the mark when the store is created. A leftover mark is still valid.

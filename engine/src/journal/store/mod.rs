@@ -27,7 +27,8 @@ const QUEUE: usize = 1_024;
 pub(crate) struct StoreLimits {
     /// How many notes of a run are kept.
     pub(crate) notes_per_run: usize,
-    /// The store is abandoned after this timeout: sled can hang on a damaged file, and the log has everything.
+    /// The store is abandoned after this timeout: sled can hang on a damaged file, and the log has
+    /// everything.
     pub(crate) timeout: Duration,
 }
 
@@ -77,12 +78,21 @@ enum StoreRequest {
 
 impl DerivedStore {
     /// Starts the thread; the store is opened on it when it is first needed.
-    pub(crate) fn start(dir: &Path, log_dir: PathBuf, durable: Durable, limits: StoreLimits) -> Result<Self, JournalError> {
-        let shared = Arc::new(StoreSignals { durable: Mutex::new(durable), asleep: AtomicBool::new(true) });
+    pub(crate) fn start(
+        dir: &Path,
+        log_dir: PathBuf,
+        durable: Durable,
+        limits: StoreLimits,
+    ) -> Result<Self, JournalError> {
+        let shared = Arc::new(StoreSignals {
+            durable: Mutex::new(durable),
+            asleep: AtomicBool::new(true),
+        });
         let (requests, queue) = sync_channel(QUEUE);
         let (report, reports) = sync_channel(1);
         let (done, when_done) = sync_channel(1);
-        let follower = follow::StoreFollower::new(dir.to_owned(), log_dir, Arc::clone(&shared), limits);
+        let follower =
+            follow::StoreFollower::new(dir.to_owned(), log_dir, Arc::clone(&shared), limits);
         let thread = std::thread::Builder::new()
             .name("windlass-store".to_owned())
             .spawn(move || {
@@ -111,7 +121,10 @@ impl DerivedStore {
             reports.recv_timeout(self.timeout * 2).unwrap_or_else(|_| {
                 self.given_up.store(true, Ordering::Relaxed);
                 let reason = "it does not answer".to_owned();
-                StoreReport { notes: vec![RecoveryNote::StoreLost { reason }], ..StoreReport::default() }
+                StoreReport {
+                    notes: vec![RecoveryNote::StoreLost { reason }],
+                    ..StoreReport::default()
+                }
             })
         })
     }
@@ -148,7 +161,8 @@ impl DerivedStore {
         notes.recv_timeout(self.timeout).unwrap_or_default()
     }
 
-    /// Replays the run's records that the store has, and returns the next sequence number. All are in the current format.
+    /// Replays the run's records that the store has, and returns the next sequence number. All are
+    /// in the current format.
     pub(crate) fn replay(
         &mut self,
         run: RunId,
@@ -157,7 +171,11 @@ impl DerivedStore {
     ) -> Result<ControlFlow<(), u64>, JournalError> {
         let mut next = 1;
         let (pages, replies) = sync_channel(4);
-        if !self.send(StoreRequest::Replay { run, last_seq, pages }) {
+        if !self.send(StoreRequest::Replay {
+            run,
+            last_seq,
+            pages,
+        }) {
             return Ok(ControlFlow::Continue(next));
         }
         loop {
@@ -174,7 +192,9 @@ impl DerivedStore {
                 }
             };
             for bytes in &frames {
-                let Some(record) = decode(run, next, bytes) else { return Ok(ControlFlow::Continue(next)) };
+                let Some(record) = decode(run, next, bytes) else {
+                    return Ok(ControlFlow::Continue(next));
+                };
                 if each(record).is_break() {
                     return Ok(ControlFlow::Break(()));
                 }
@@ -202,7 +222,11 @@ impl DerivedStore {
 
     fn send(&self, request: StoreRequest) -> bool {
         // The queue is full only of notes, and only for as long as the thread is alive and busy.
-        !self.given_up.load(Ordering::Relaxed) && self.requests.as_ref().is_some_and(|requests| requests.send(request).is_ok())
+        !self.given_up.load(Ordering::Relaxed)
+            && self
+                .requests
+                .as_ref()
+                .is_some_and(|requests| requests.send(request).is_ok())
     }
 }
 
@@ -225,9 +249,14 @@ impl StoreSignals {
 /// The record, if the bytes are that event. Otherwise the caller falls back to the log.
 fn decode(run: RunId, seq: u64, bytes: &[u8]) -> Option<Record> {
     match frame::check(bytes) {
-        FrameCheck::Whole(header) if header.run == run && header.seq == seq && header.frame_bytes() == bytes.len() => {
+        FrameCheck::Whole(header)
+            if header.run == run && header.seq == seq && header.frame_bytes() == bytes.len() =>
+        {
             frame::record(&header, bytes, JournalFormat::CURRENT).ok()
         }
-        FrameCheck::Whole(_) | FrameCheck::Short(_) | FrameCheck::Bad(_) | FrameCheck::Newer { .. } => None,
+        FrameCheck::Whole(_)
+        | FrameCheck::Short(_)
+        | FrameCheck::Bad(_)
+        | FrameCheck::Newer { .. } => None,
     }
 }

@@ -1,4 +1,5 @@
-//! A fictional format 0: `TimerFired` called its command `timer`, one `GateDecided` event covered two current ones, and the `seconds` of `TimeoutChanged` were minutes.
+//! A fictional format 0: `TimerFired` called its command `timer`, one `GateDecided` event covered
+//! two current ones, and the `seconds` of `TimeoutChanged` were minutes.
 
 use std::fs;
 use std::ops::ControlFlow;
@@ -13,8 +14,8 @@ use crate::ids::{CommandId, RunId};
 use crate::journal::frame::{FRAME_HEADER_BYTES, FrameHeader};
 use crate::journal::segment::{self, SegmentHeader};
 use crate::journal::{
-    Damage, DiskJournal, Examined, Journal, JournalError, JournalOptions, JournalReader, ReplaySource, examine, refuse_newer,
-    verify,
+    Damage, DiskJournal, Examined, Journal, JournalError, JournalOptions, JournalReader,
+    ReplaySource, examine, refuse_newer, verify,
 };
 use crate::replica::{Directory, ReplicaTarget, read_directory};
 use crate::time::{Clock, SystemClock, Timestamp};
@@ -24,20 +25,33 @@ fn run() -> RunId {
 }
 
 pub(super) fn from_format_0(event: &mut Value) -> Result<(), String> {
-    let Some((kind, mut fields)) = event.as_object().and_then(|event| event.iter().next()).map(|(k, v)| (k.clone(), v.clone()))
+    let Some((kind, mut fields)) = event
+        .as_object()
+        .and_then(|event| event.iter().next())
+        .map(|(k, v)| (k.clone(), v.clone()))
     else {
         return Err("it has no kind".to_owned());
     };
-    let mut take =
-        |name: &str| fields.as_object_mut().and_then(|fields| fields.remove(name)).ok_or(format!("it has no `{name}`"));
+    let mut take = |name: &str| {
+        fields
+            .as_object_mut()
+            .and_then(|fields| fields.remove(name))
+            .ok_or(format!("it has no `{name}`"))
+    };
     match kind.as_str() {
         "TimeoutChanged" => {
-            let minutes = event["TimeoutChanged"]["seconds"].as_u64().ok_or("its time is no number")?;
+            let minutes = event["TimeoutChanged"]["seconds"]
+                .as_u64()
+                .ok_or("its time is no number")?;
             event["TimeoutChanged"]["seconds"] = json!(minutes * 60);
         }
         "TimerFired" => *event = json!({"TimerFired": {"command": take("timer")?}}),
         "GateDecided" => {
-            let kind = if take("yes")? == true { "GateApproved" } else { "GateRejected" };
+            let kind = if take("yes")? == true {
+                "GateApproved"
+            } else {
+                "GateRejected"
+            };
             let gate = take("gate")?;
             let by = take("by")?;
             *event = json!({kind: {"gate": gate, "by": by}});
@@ -55,14 +69,38 @@ fn known() -> [(&'static str, Event); 4] {
     [
         (
             r#"{"TimeoutChanged":{"command":3,"seconds":2,"by":"ada","reason":"a slow disk"}}"#,
-            Event::TimeoutChanged { command: CommandId(3), seconds: 120, by: "ada".to_owned(), reason: "a slow disk".to_owned() },
+            Event::TimeoutChanged {
+                command: CommandId(3),
+                seconds: 120,
+                by: "ada".to_owned(),
+                reason: "a slow disk".to_owned(),
+            },
         ),
-        (r#"{"TimerFired":{"timer":3}}"#, Event::TimerFired { command: CommandId(3) }),
+        (
+            r#"{"TimerFired":{"timer":3}}"#,
+            Event::TimerFired {
+                command: CommandId(3),
+            },
+        ),
         (
             r#"{"GateDecided":{"gate":"go","yes":true,"by":"ada"}}"#,
-            Event::GateApproved { gate, by, reason: None, in_advance: false, seen: None, plan: None },
+            Event::GateApproved {
+                gate,
+                by,
+                reason: None,
+                in_advance: false,
+                seen: None,
+                plan: None,
+            },
         ),
-        (r#"{"GateDecided":{"gate":"go","yes":false,"by":"ada"}}"#, Event::GateRejected { gate: gate_2, by: by_2, reason: None }),
+        (
+            r#"{"GateDecided":{"gate":"go","yes":false,"by":"ada"}}"#,
+            Event::GateRejected {
+                gate: gate_2,
+                by: by_2,
+                reason: None,
+            },
+        ),
     ]
 }
 
@@ -77,7 +115,13 @@ fn lay_down(dir: &Path, segments: &[(u32, &[&str])]) {
     let mut global = 1;
     let mut prev = [0; 32];
     for (segment, (format, payloads)) in (1..).zip(segments) {
-        let header = SegmentHeader { format: JournalFormat(*format), segment, first_global: global, commit: global, prev };
+        let header = SegmentHeader {
+            format: JournalFormat(*format),
+            segment,
+            first_global: global,
+            commit: global,
+            prev,
+        };
         let mut bytes = header.encode().unwrap().to_vec();
         for payload in *payloads {
             let header = FrameHeader {
@@ -112,7 +156,15 @@ fn old_journal() -> tempfile::TempDir {
 
 fn open(dir: &Path, replay_from: ReplaySource) -> DiskJournal {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    DiskJournal::open(dir, &clock, JournalOptions { replay_from, ..JournalOptions::default() }).unwrap()
+    DiskJournal::open(
+        dir,
+        &clock,
+        JournalOptions {
+            replay_from,
+            ..JournalOptions::default()
+        },
+    )
+    .unwrap()
 }
 
 fn replayed(journal: &mut DiskJournal) -> Vec<Event> {
@@ -126,17 +178,33 @@ fn replayed(journal: &mut DiskJournal) -> Vec<Event> {
 }
 
 fn read(dir: &Path) -> Vec<Event> {
-    JournalReader::open(dir).unwrap().records().map(|record| record.unwrap().event).collect()
+    JournalReader::open(dir)
+        .unwrap()
+        .records()
+        .map(|record| record.unwrap().event)
+        .collect()
 }
 
 fn note(seq: u64) -> NewEvent {
-    let event = Event::NoteAdded { by: "bo".to_owned(), text: format!("note {seq}") };
-    NewEvent { run: run(), seq, at: Timestamp::from_micros(2), event }
+    let event = Event::NoteAdded {
+        by: "bo".to_owned(),
+        text: format!("note {seq}"),
+    };
+    NewEvent {
+        run: run(),
+        seq,
+        at: Timestamp::from_micros(2),
+        event,
+    }
 }
 
 fn segments(dir: &Path) -> Vec<Vec<u8>> {
     let log = dir.join("log");
-    segment::list(&log).unwrap().into_iter().map(|number| fs::read(segment::path(&log, number)).unwrap()).collect()
+    segment::list(&log)
+        .unwrap()
+        .into_iter()
+        .map(|number| fs::read(segment::path(&log, number)).unwrap())
+        .collect()
 }
 
 /// A step that puts the event into a list with this number.
@@ -152,8 +220,14 @@ fn wrap<const NUMBER: u32>(event: &mut Value) -> Result<(), String> {
 #[test]
 fn remaining_upgrade_steps_apply_in_order() {
     let steps: [Upcaster; 3] = [wrap::<1>, wrap::<2>, wrap::<0>];
-    assert_eq!(upcast_with(&steps[..2], "0", 0), Ok(Cow::Owned("[[0,1],2]".to_owned())));
-    assert_eq!(upcast_with(&steps[..2], "0", 1), Ok(Cow::Owned("[0,2]".to_owned())));
+    assert_eq!(
+        upcast_with(&steps[..2], "0", 0),
+        Ok(Cow::Owned("[[0,1],2]".to_owned()))
+    );
+    assert_eq!(
+        upcast_with(&steps[..2], "0", 1),
+        Ok(Cow::Owned("[0,2]".to_owned()))
+    );
     assert_eq!(upcast_with(&steps[..2], " 0", 2), Ok(Cow::Borrowed(" 0")));
     assert_eq!(upcast_with(&steps, "0", 0), Err("no".to_owned()));
     assert!(upcast_with(&steps, "0 0", 0).is_err());
@@ -165,7 +239,10 @@ fn old_journal_is_upgraded_on_read() {
     let dir = old_journal();
     assert_eq!(read(dir.path()), today());
     let report = verify(dir.path()).unwrap();
-    assert_eq!((report.records, report.segments, report.damage), (4, 2, None));
+    assert_eq!(
+        (report.records, report.segments, report.damage),
+        (4, 2, None)
+    );
     refuse_newer(dir.path()).unwrap();
 }
 
@@ -183,7 +260,10 @@ fn old_journal_continues_in_a_current_format_segment() {
     assert_eq!(after[..2], before);
     assert_eq!(after.len(), 3);
     assert_eq!(after[2][8..12], JournalFormat::CURRENT.0.to_le_bytes());
-    let expect: Vec<Event> = today().into_iter().chain((5..9).map(|seq| note(seq).event)).collect();
+    let expect: Vec<Event> = today()
+        .into_iter()
+        .chain((5..9).map(|seq| note(seq).event))
+        .collect();
     assert_eq!(read(dir.path()), expect);
     assert_eq!(verify(dir.path()).unwrap().damage, None);
 }
@@ -195,20 +275,34 @@ fn old_run_is_upgraded_when_replayed_and_followed() {
     for round in 0..2 {
         let mut journal = open(dir.path(), ReplaySource::Store);
         journal.append(&[note(5 + round)]).unwrap();
-        let expect: Vec<Event> = today().into_iter().chain((5..=5 + round).map(|seq| note(seq).event)).collect();
+        let expect: Vec<Event> = today()
+            .into_iter()
+            .chain((5..=5 + round).map(|seq| note(seq).event))
+            .collect();
         assert_eq!(replayed(&mut journal), expect, "round {round}");
         let followed = journal.tail().next_batch(100, 1 << 20).unwrap();
-        assert_eq!(followed.into_iter().map(|record| record.event).collect::<Vec<_>>(), expect, "round {round}");
+        assert_eq!(
+            followed
+                .into_iter()
+                .map(|record| record.event)
+                .collect::<Vec<_>>(),
+            expect,
+            "round {round}"
+        );
         Box::new(journal).close().unwrap();
     }
 }
 
-/// An old build left an empty segment. Catches: it is appended to; the last incarnation is searched for only one segment back, so its number is reused.
+/// An old build left an empty segment. Catches: it is appended to; the last incarnation is searched
+/// for only one segment back, so its number is reused.
 #[test]
 fn an_old_segment_without_records_is_left_as_it_is() {
     let texts = known().map(|(text, _)| text);
     // In the second case the new build also wrote only a header.
-    for segments_there in [[(0, &texts[..]), (0, &[])].as_slice(), &[(0, &texts), (0, &[]), (JournalFormat::CURRENT.0, &[])]] {
+    for segments_there in [
+        [(0, &texts[..]), (0, &[])].as_slice(),
+        &[(0, &texts), (0, &[]), (JournalFormat::CURRENT.0, &[])],
+    ] {
         let dir = tempfile::tempdir().unwrap();
         lay_down(dir.path(), segments_there);
         let before = segments(dir.path());
@@ -228,23 +322,41 @@ fn an_old_segment_without_records_is_left_as_it_is() {
 fn failed_upgrade_is_reported_as_damage_with_its_position() {
     let dir = tempfile::tempdir().unwrap();
     let [first, ..] = known().map(|(text, _)| text);
-    lay_down(dir.path(), &[(0, &[first]), (0, &[first, r#"{"TimerFired":{"command":3}}"#, first])]);
+    lay_down(
+        dir.path(),
+        &[
+            (0, &[first]),
+            (0, &[first, r#"{"TimerFired":{"command":3}}"#, first]),
+        ],
+    );
     let second = segment::SEGMENT_HEADER_BYTES + FRAME_HEADER_BYTES + first.len();
     let detail = "its event can't be decoded: it has no `timer`";
-    let damage =
-        Damage { record: 3, segment: segment::name(2), offset: second as u64, detail: detail.to_owned(), at_tail: false };
+    let damage = Damage {
+        record: 3,
+        segment: segment::name(2),
+        offset: second as u64,
+        detail: detail.to_owned(),
+        at_tail: false,
+    };
     let report = verify(dir.path()).unwrap();
     assert_eq!((report.records, report.damage), (2, Some(damage)));
     let mut records = JournalReader::open(dir.path()).unwrap().records();
     assert!(records.next().unwrap().is_ok() && records.next().unwrap().is_ok());
-    let Err(JournalError::Corrupt { record: 3, .. }) = records.next().unwrap() else { panic!("it was read") };
+    let Err(JournalError::Corrupt { record: 3, .. }) = records.next().unwrap() else {
+        panic!("it was read")
+    };
     // A repair leaves intact records unchanged and writes its own to a new segment.
     let before = segments(dir.path());
-    let Examined::Damaged(repair) = examine(dir.path(), Timestamp::from_micros(5)).unwrap() else { panic!("it is damaged") };
+    let Examined::Damaged(repair) = examine(dir.path(), Timestamp::from_micros(5)).unwrap() else {
+        panic!("it is damaged")
+    };
     let repaired = repair.apply("ada", Timestamp::from_micros(5)).unwrap();
     assert_eq!(repaired.paused, [run()]);
     let after = segments(dir.path());
-    assert_eq!((after.len(), &after[0], &after[1][..]), (3, &before[0], &before[1][..second]));
+    assert_eq!(
+        (after.len(), &after[0], &after[1][..]),
+        (3, &before[0], &before[1][..second])
+    );
     assert_eq!(verify(dir.path()).unwrap().damage, None);
 }
 
@@ -255,8 +367,14 @@ fn formats_do_not_go_back() {
     let [first, ..] = known().map(|(text, _)| text);
     lay_down(dir.path(), &[(0, &[first]), (1, &[first]), (0, &[first])]);
     let damage = verify(dir.path()).unwrap().damage.unwrap();
-    assert_eq!((damage.record, damage.segment.as_str()), (3, "00000003.seg"));
-    assert_eq!(damage.detail, "the segment has format 0, after one of format 1");
+    assert_eq!(
+        (damage.record, damage.segment.as_str()),
+        (3, "00000003.seg")
+    );
+    assert_eq!(
+        damage.detail,
+        "the segment has format 0, after one of format 1"
+    );
 }
 
 /// A new build updates an old journal's replica. Catches: an old segment is appended to.
@@ -271,10 +389,25 @@ async fn old_replica_continues_in_a_current_format_segment() {
     let held = mirror.open(false).await.unwrap();
     assert_eq!(held.last_seq(run()), 4);
     let NewEvent { seq, at, event, .. } = note(5);
-    mirror.put(vec![Record { global: 5, run: run(), seq, at, event: event.clone() }]).await.unwrap();
+    mirror
+        .put(vec![Record {
+            global: 5,
+            run: run(),
+            seq,
+            at,
+            event: event.clone(),
+        }])
+        .await
+        .unwrap();
     drop(mirror);
     assert_eq!((segments(&dir).len(), &segments(&dir)[0]), (2, &before[0]));
     let copies = read_directory(root.path()).unwrap();
-    let adopted: Vec<Event> = copies[0].open[&run()].iter().map(|record| record.event.clone()).collect();
-    assert_eq!(adopted, today().into_iter().chain([event]).collect::<Vec<_>>());
+    let adopted: Vec<Event> = copies[0].open[&run()]
+        .iter()
+        .map(|record| record.event.clone())
+        .collect();
+    assert_eq!(
+        adopted,
+        today().into_iter().chain([event]).collect::<Vec<_>>()
+    );
 }

@@ -6,9 +6,14 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
-use windlass_engine::archive::{Archive, Export, ExportError, Exported, ReadError, Redactor, export, read};
+use windlass_engine::archive::{
+    Archive, Export, ExportError, Exported, ReadError, Redactor, export, read,
+};
 use windlass_engine::journal::{DiskJournal, Journal, JournalOptions, JournalReader};
-use windlass_engine::{ActivityError, Clock, CommandId, Effect, Event, Json, NewEvent, Record, RunId, SystemClock, Timestamp};
+use windlass_engine::{
+    ActivityError, Clock, CommandId, Effect, Event, Json, NewEvent, Record, RunId, SystemClock,
+    Timestamp,
+};
 
 pub(crate) fn run(number: u8) -> RunId {
     RunId::from_bytes([number; 16])
@@ -50,17 +55,29 @@ pub(crate) fn scheduled(command: u32, input: &serde_json::Value, summary: &str) 
 }
 
 pub(crate) fn done(command: u32, output: &serde_json::Value) -> Event {
-    Event::ActivityCompleted { command: CommandId(command), attempt: 1, output: Json::of(output).unwrap(), evidence: None }
+    Event::ActivityCompleted {
+        command: CommandId(command),
+        attempt: 1,
+        output: Json::of(output).unwrap(),
+        evidence: None,
+    }
 }
 
 pub(crate) fn failed(command: u32, message: &str) -> Event {
     let error = ActivityError::transient("refused", message);
     let due_at = Timestamp::from_micros(1_700_000_009_000_000);
-    Event::ActivityRetryScheduled { command: CommandId(command), attempt: 1, error, due_at }
+    Event::ActivityRetryScheduled {
+        command: CommandId(command),
+        attempt: 1,
+        error,
+        due_at,
+    }
 }
 
 pub(crate) fn ended() -> Event {
-    Event::RunCompleted { output: Json::null() }
+    Event::RunCompleted {
+        output: Json::null(),
+    }
 }
 
 pub(crate) fn open(dir: &Path) -> DiskJournal {
@@ -74,15 +91,34 @@ pub(crate) fn journal(events: Vec<Event>) -> tempfile::TempDir {
     let mut journal = open(dir.path());
     let new = |run, seq, event| {
         let at = Timestamp::from_micros(1_700_000_000_000_000 + i64::try_from(seq).unwrap());
-        NewEvent { run, seq, at, event }
+        NewEvent {
+            run,
+            seq,
+            at,
+            event,
+        }
     };
     let mut other = 0;
     for (seq, event) in (1..).zip(events) {
         let mut commit = vec![new(run(1), seq, event)];
         if seq % 3 == 0 {
             other += 1;
-            let event = Event::NoteAdded { by: "bo".to_owned(), text: "meanwhile".to_owned() };
-            commit.insert(0, new(run(2), other, if other == 1 { started(&serde_json::Value::Null) } else { event }));
+            let event = Event::NoteAdded {
+                by: "bo".to_owned(),
+                text: "meanwhile".to_owned(),
+            };
+            commit.insert(
+                0,
+                new(
+                    run(2),
+                    other,
+                    if other == 1 {
+                        started(&serde_json::Value::Null)
+                    } else {
+                        event
+                    },
+                ),
+            );
         }
         journal.append(&commit).unwrap();
     }
@@ -97,18 +133,35 @@ pub(crate) fn ordinary() -> Vec<Event> {
         started(&input),
         scheduled(0, &input, "call the \"worker\", and wait …"),
         failed(0, "connection refused"),
-        Event::ActivityStarted { command: CommandId(0), attempt: 2 },
+        Event::ActivityStarted {
+            command: CommandId(0),
+            attempt: 2,
+        },
         done(0, &serde_json::json!({"link": "x", "events": 3})),
-        Event::NoteAdded { by: "ada".to_owned(), text: "fine".to_owned() },
+        Event::NoteAdded {
+            by: "ada".to_owned(),
+            text: "fine".to_owned(),
+        },
         ended(),
     ]
 }
 
-pub(crate) fn try_export(dir: &Path, build: &str, redactor: Option<Redactor>) -> Result<(String, Exported), ExportError> {
+pub(crate) fn try_export(
+    dir: &Path,
+    build: &str,
+    redactor: Option<Redactor>,
+) -> Result<(String, Exported), ExportError> {
     let key = key(1);
     let mut text = Vec::new();
     let signing = |bytes: &[u8]| sign(&key, bytes);
-    let what = Export { run: run(1), build, journal: Some("j".to_owned()), key: public(&key), sign: &signing, redactor };
+    let what = Export {
+        run: run(1),
+        build,
+        journal: Some("j".to_owned()),
+        key: public(&key),
+        sign: &signing,
+        redactor,
+    };
     let exported = export(&JournalReader::open(dir).unwrap(), what, &mut text)?;
     Ok((String::from_utf8(text).unwrap(), exported))
 }

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 
 use windlass_engine::journal::{Damage, Journal, JournalReader, RecoveryNote, verify};
 
-use crate::journal_suite::support::{HEADER, copy, event, fill, open, open_on_store, run, segments, small_segments, try_open};
+use crate::journal_suite::support::{
+    HEADER, copy, event, fill, open, open_on_store, run, segments, small_segments, try_open,
+};
 
 fn path(dir: &Path, segment: usize) -> PathBuf {
     dir.join(format!("log/{segment:08}.seg"))
@@ -17,21 +19,32 @@ fn copy_file(from: &Path, to: &Path) {
 
 /// The number of records a reader returns before it stops.
 fn readable(dir: &Path) -> usize {
-    JournalReader::open(dir).unwrap().records().take_while(Result::is_ok).count()
+    JournalReader::open(dir)
+        .unwrap()
+        .records()
+        .take_while(Result::is_ok)
+        .count()
 }
 
 /// `record 5 at 00000002.seg:76: detail`.
 fn place(damage: Option<&Damage>) -> String {
     damage.map_or_else(
         || "sound".to_owned(),
-        |Damage { record, segment, offset, detail, at_tail }| {
+        |Damage {
+             record,
+             segment,
+             offset,
+             detail,
+             at_tail,
+         }| {
             let tail = if *at_tail { " (tail)" } else { "" };
             format!("record {record} at {segment}:{offset}{tail}: {detail}")
         },
     )
 }
 
-/// Catches: only the very next segment is looked for, silently skipping those after a gap; the number in a segment's header is not compared.
+/// Catches: only the very next segment is looked for, silently skipping those after a gap; the
+/// number in a segment's header is not compared.
 #[test]
 fn segments_that_are_missing_doubled_or_swapped_are_found() {
     let origin = tempfile::tempdir().unwrap();
@@ -46,32 +59,57 @@ fn segments_that_are_missing_doubled_or_swapped_are_found() {
         corrupt(dir.path());
         let report = verify(dir.path()).unwrap();
         assert_eq!(place(report.damage.as_ref()), expect, "{what}");
-        assert_eq!((report.records, readable(dir.path()) as u64), (first_bad - 1, first_bad - 1), "{what}");
+        assert_eq!(
+            (report.records, readable(dir.path()) as u64),
+            (first_bad - 1, first_bad - 1),
+            "{what}"
+        );
     };
     for missing in 1..last {
         let first = first_of(missing);
         let expect = format!("record {first} at {missing:08}.seg:0: the segment is missing");
-        check("missing", first, &expect, &|dir| fs::remove_file(path(dir, missing)).unwrap());
+        check("missing", first, &expect, &|dir| {
+            fs::remove_file(path(dir, missing)).unwrap()
+        });
     }
-    // Removing whole commits from the end leaves a valid log. Only the store or a saved head hash reveals it.
-    check("the last one missing", first_of(last), "sound", &|dir| fs::remove_file(path(dir, last)).unwrap());
+    // Removing whole commits from the end leaves a valid log. Only the store or a saved head hash
+    // reveals it.
+    check("the last one missing", first_of(last), "sound", &|dir| {
+        fs::remove_file(path(dir, last)).unwrap()
+    });
     for doubled in 1..last {
         let next = doubled + 1;
-        let expect = format!("record {} at {next:08}.seg:0: the file holds segment {doubled}", first_of(next));
-        check("doubled", first_of(next), &expect, &|dir| copy_file(&path(dir, doubled), &path(dir, next)));
+        let expect = format!(
+            "record {} at {next:08}.seg:0: the file holds segment {doubled}",
+            first_of(next)
+        );
+        check("doubled", first_of(next), &expect, &|dir| {
+            copy_file(&path(dir, doubled), &path(dir, next))
+        });
     }
     let end = layout[last - 1].1.last().unwrap().1 + 1;
-    let expect = format!("record {end} at {:08}.seg:0: the file holds segment 2", last + 1);
-    check("a second copy at the end", end, &expect, &|dir| copy_file(&path(dir, 2), &path(dir, last + 1)));
-    let expect = format!("record {} at 00000002.seg:0: the file holds segment 3", first_of(2));
+    let expect = format!(
+        "record {end} at {:08}.seg:0: the file holds segment 2",
+        last + 1
+    );
+    check("a second copy at the end", end, &expect, &|dir| {
+        copy_file(&path(dir, 2), &path(dir, last + 1))
+    });
+    let expect = format!(
+        "record {} at 00000002.seg:0: the file holds segment 3",
+        first_of(2)
+    );
     check("swapped", first_of(2), &expect, &|dir| {
         let two = fs::read(path(dir, 2)).unwrap();
         let three = fs::read(path(dir, 3)).unwrap();
         fs::write(path(dir, 2), three).unwrap();
         fs::write(path(dir, 3), two).unwrap();
     });
-    let detail =
-        format!("the segment does not follow the previous one: found record {} where {} should be", first_of(2), first_of(3));
+    let detail = format!(
+        "the segment does not follow the previous one: found record {} where {} should be",
+        first_of(2),
+        first_of(3)
+    );
     let expect = format!("record {} at 00000003.seg:0: {detail}", first_of(3));
     check("doubled, its number mended", first_of(3), &expect, &|dir| {
         let mut bytes = fs::read(path(dir, 2)).unwrap();
@@ -96,7 +134,10 @@ fn nonexistent_old_format_is_damage() {
     fs::write(path(dir.path(), 1), bytes).unwrap();
     let report = verify(dir.path()).unwrap();
     let detail = "the segment's header has an unknown format";
-    assert_eq!(place(report.damage.as_ref()), format!("record 1 at 00000001.seg:0: {detail}"));
+    assert_eq!(
+        place(report.damage.as_ref()),
+        format!("record 1 at 00000001.seg:0: {detail}")
+    );
     assert_eq!(readable(dir.path()), 0);
 }
 
@@ -139,7 +180,11 @@ fn swapped_dropped_or_forged_records_are_detected() {
     }
     Box::new(journal).close().unwrap();
     let chain = "the hash of the previous record does not match";
-    let check = |what: &str, first_bad: usize, detail: &str, read: usize, forge: &dyn Fn(&mut Vec<Vec<u8>>)| {
+    let check = |what: &str,
+                 first_bad: usize,
+                 detail: &str,
+                 read: usize,
+                 forge: &dyn Fn(&mut Vec<Vec<u8>>)| {
         copy(origin.path(), dir.path());
         let file = path(dir.path(), 1);
         let bytes = fs::read(&file).unwrap();
@@ -150,12 +195,36 @@ fn swapped_dropped_or_forged_records_are_detected() {
         let report = verify(dir.path()).unwrap();
         let expect = format!("record {first_bad} at 00000001.seg:{offset}: {detail}");
         assert_eq!(place(report.damage.as_ref()), expect, "{what}");
-        assert_eq!((report.records, readable(dir.path())), (first_bad as u64 - 1, read), "{what}");
+        assert_eq!(
+            (report.records, readable(dir.path())),
+            (first_bad as u64 - 1, read),
+            "{what}"
+        );
     };
-    check("flipped", 5, "its checksum does not match", 4, &|records| records[4][100] ^= 8);
-    check("swapped", 4, "found record 5 where 4 should be", 3, &|records| records.swap(3, 4));
-    check("dropped", 4, "found record 5 where 4 should be", 3, &|records| drop(records.remove(3)));
-    check("doubled", 5, "found record 4 where 5 should be", 4, &|records| records.insert(4, records[3].clone()));
+    check("flipped", 5, "its checksum does not match", 4, &|records| {
+        records[4][100] ^= 8
+    });
+    check(
+        "swapped",
+        4,
+        "found record 5 where 4 should be",
+        3,
+        &|records| records.swap(3, 4),
+    );
+    check(
+        "dropped",
+        4,
+        "found record 5 where 4 should be",
+        3,
+        &|records| drop(records.remove(3)),
+    );
+    check(
+        "doubled",
+        5,
+        "found record 4 where 5 should be",
+        4,
+        &|records| records.insert(4, records[3].clone()),
+    );
     // Checksums can't catch the following: a reader accepts them, but `verify` does not.
     check("replaced", 5, chain, 9, &|records| {
         records[3][40] ^= 1;
@@ -185,13 +254,19 @@ fn swapped_dropped_or_forged_records_are_detected() {
             seal(record);
         }
     });
-    check("replaced, and the next one's hash mended", 6, chain, 9, &|records| {
-        records[3][40] ^= 1;
-        seal(&mut records[3]);
-        let hash = blake3::hash(&records[3]);
-        records[4][PREVIOUS].copy_from_slice(hash.as_bytes());
-        seal(&mut records[4]);
-    });
+    check(
+        "replaced, and the next one's hash mended",
+        6,
+        chain,
+        9,
+        &|records| {
+            records[3][40] ^= 1;
+            seal(&mut records[3]);
+            let hash = blake3::hash(&records[3]);
+            records[4][PREVIOUS].copy_from_slice(hash.as_bytes());
+            seal(&mut records[4]);
+        },
+    );
 }
 
 /// The chain can't reveal a forged end, but the store or an earlier head from `verify` can.
@@ -219,10 +294,18 @@ fn forged_end_is_detected_by_the_store_and_the_head() {
             .any(|note| matches!(note, RecoveryNote::StoreRebuilt { reason, .. } if reason.contains(expect)));
         assert!(reported, "{what}: {:?}", journal.recovery());
     };
-    check("the last record taken away", "ahead of the log", &|records| drop(records.pop()));
-    check("the last record replaced", "belongs to another log", &|records| {
-        let last = records.last_mut().unwrap();
-        last[40] ^= 1;
-        seal(last);
-    });
+    check(
+        "the last record taken away",
+        "ahead of the log",
+        &|records| drop(records.pop()),
+    );
+    check(
+        "the last record replaced",
+        "belongs to another log",
+        &|records| {
+            let last = records.last_mut().unwrap();
+            last[40] ^= 1;
+            seal(last);
+        },
+    );
 }

@@ -4,7 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use proptest::prelude::*;
-use windlass_engine::journal::{DiskJournal, Journal, JournalError, JournalOptions, JournalReader, ReplaySource, verify};
+use windlass_engine::journal::{
+    DiskJournal, Journal, JournalError, JournalOptions, JournalReader, ReplaySource, verify,
+};
 use windlass_engine::{NewEvent, Record};
 
 use crate::journal_suite::support::{ending, event, history, run, try_open};
@@ -39,11 +41,19 @@ struct Model {
 
 impl Model {
     fn next(&self, of: u8) -> u64 {
-        self.records.iter().filter(|record| record.run == run(of)).count() as u64 + 1
+        self.records
+            .iter()
+            .filter(|record| record.run == run(of))
+            .count() as u64
+            + 1
     }
 
     fn open(&self, dir: &Path) -> DiskJournal {
-        let options = JournalOptions { segment_bytes: 2_000, replay_from: self.source, ..JournalOptions::default() };
+        let options = JournalOptions {
+            segment_bytes: 2_000,
+            replay_from: self.source,
+            ..JournalOptions::default()
+        };
         try_open(dir, options).unwrap()
     }
 
@@ -51,33 +61,73 @@ impl Model {
         let before = self.records.len();
         for of in runs {
             let seq = self.next(*of);
-            self.records.push(if seq == 9 { ending(run(*of), seq) } else { event(run(*of), seq) });
+            self.records.push(if seq == 9 {
+                ending(run(*of), seq)
+            } else {
+                event(run(*of), seq)
+            });
         }
         journal.append(&self.records[before..]).unwrap();
     }
 
     /// Truncates the log inside its last record, if that is long enough.
     fn tear(&mut self, dir: &Path, bytes: u8) {
-        let last = fs::read_dir(dir.join("log")).unwrap().map(|entry| entry.unwrap().path()).max().unwrap();
+        let last = fs::read_dir(dir.join("log"))
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+            .max()
+            .unwrap();
         let length = fs::metadata(&last).unwrap().len();
         if length > 76 {
             // A record is longer than the longest tear, so this takes exactly one.
-            fs::OpenOptions::new().write(true).open(last).unwrap().set_len(length - u64::from(bytes)).unwrap();
+            fs::OpenOptions::new()
+                .write(true)
+                .open(last)
+                .unwrap()
+                .set_len(length - u64::from(bytes))
+                .unwrap();
             self.records.pop();
         }
     }
 
     fn check(&self, dir: &Path, journal: &mut DiskJournal) {
-        let plain = |record: Record| NewEvent { run: record.run, seq: record.seq, at: record.at, event: record.event };
-        let read: Vec<Record> = JournalReader::open(dir).unwrap().records().collect::<Result<_, _>>().unwrap();
-        assert!(read.iter().map(|record| record.global).eq(1..=self.records.len() as u64));
-        assert_eq!(read.into_iter().map(plain).collect::<Vec<_>>(), self.records);
+        let plain = |record: Record| NewEvent {
+            run: record.run,
+            seq: record.seq,
+            at: record.at,
+            event: record.event,
+        };
+        let read: Vec<Record> = JournalReader::open(dir)
+            .unwrap()
+            .records()
+            .collect::<Result<_, _>>()
+            .unwrap();
+        assert!(
+            read.iter()
+                .map(|record| record.global)
+                .eq(1..=self.records.len() as u64)
+        );
+        assert_eq!(
+            read.into_iter().map(plain).collect::<Vec<_>>(),
+            self.records
+        );
         for of in 0..4 {
-            let expect: Vec<&NewEvent> = self.records.iter().filter(|record| record.run == run(of)).collect();
+            let expect: Vec<&NewEvent> = self
+                .records
+                .iter()
+                .filter(|record| record.run == run(of))
+                .collect();
             let found: Vec<NewEvent> = history(journal, run(of)).into_iter().map(plain).collect();
             assert_eq!(found.iter().collect::<Vec<_>>(), expect);
-            let head = journal.runs().unwrap().into_iter().find(|head| head.run == run(of));
-            assert_eq!(head.map(|head| (head.last_seq, head.ended)), expect.last().map(|e| (e.seq, e.event.ends_run())));
+            let head = journal
+                .runs()
+                .unwrap()
+                .into_iter()
+                .find(|head| head.run == run(of));
+            assert_eq!(
+                head.map(|head| (head.last_seq, head.ended)),
+                expect.last().map(|e| (e.seq, e.event.ends_run()))
+            );
         }
         assert_eq!(verify(dir).unwrap().damage, None);
     }

@@ -5,7 +5,9 @@ use std::os::unix::fs::PermissionsExt;
 
 use windlass_engine::journal::{Journal, JournalError, JournalOptions, JournalReader, verify};
 
-use crate::journal_suite::support::{copy, event, files, fill, open, run, small_segments, try_open};
+use crate::journal_suite::support::{
+    copy, event, files, fill, open, run, small_segments, try_open,
+};
 
 #[test]
 fn lock_error_names_the_first_worker() {
@@ -20,7 +22,11 @@ fn lock_error_names_the_first_worker() {
         other => panic!("{other:?}"),
     }
     drop(first);
-    assert_eq!(open(dir.path()).incarnation(), 2, "the refused start did not count");
+    assert_eq!(
+        open(dir.path()).incarnation(),
+        2,
+        "the refused start did not count"
+    );
 }
 
 #[test]
@@ -45,9 +51,20 @@ fn a_newer_format_is_refused_and_nothing_is_touched() {
         verify(&journal).map(|_| ()),
     ];
     for answer in refused {
-        assert!(matches!(answer, Err(JournalError::NewerFormat { found: 2, known: 1 })), "{answer:?}");
+        assert!(
+            matches!(
+                answer,
+                Err(JournalError::NewerFormat { found: 2, known: 1 })
+            ),
+            "{answer:?}"
+        );
     }
-    let contents = |dir: &std::path::Path| -> Vec<_> { files(dir).iter().map(|file| fs::read(file).unwrap()).collect() };
+    let contents = |dir: &std::path::Path| -> Vec<_> {
+        files(dir)
+            .iter()
+            .map(|file| fs::read(file).unwrap())
+            .collect()
+    };
     assert!(contents(&journal) == contents(&before));
 }
 
@@ -60,7 +77,14 @@ fn journal_is_readable_only_by_its_owner() {
     for directory in [journal.clone(), journal.join("log"), journal.join("store")] {
         assert_eq!(mode(&directory), 0o700, "{}", directory.display());
     }
-    for file in ["worker.lock", "incarnation", "log/00000001.seg", "log/00000002.seg", "store/db", "store/conf"] {
+    for file in [
+        "worker.lock",
+        "incarnation",
+        "log/00000001.seg",
+        "log/00000002.seg",
+        "store/db",
+        "store/conf",
+    ] {
         assert_eq!(mode(&journal.join(file)), 0o600, "{file}");
     }
 }
@@ -76,14 +100,23 @@ fn starts_are_counted_without_the_store() {
         fs::remove_dir_all(dir.path().join("store")).unwrap();
     }
     fs::remove_file(dir.path().join("incarnation")).unwrap();
-    assert_eq!(open(dir.path()).incarnation(), 4, "the log's last record knows its own");
+    assert_eq!(
+        open(dir.path()).incarnation(),
+        4,
+        "the log's last record knows its own"
+    );
 }
 
 #[test]
 fn a_reader_does_not_make_a_journal() {
     let dir = tempfile::tempdir().unwrap();
     let missing = dir.path().join("journal");
-    assert!(matches!(JournalReader::open(&missing), Err(JournalError::Missing { path }) if path == missing));
-    assert!(matches!(verify(&missing), Err(JournalError::Missing { .. })));
+    assert!(
+        matches!(JournalReader::open(&missing), Err(JournalError::Missing { path }) if path == missing)
+    );
+    assert!(matches!(
+        verify(&missing),
+        Err(JournalError::Missing { .. })
+    ));
     assert!(!missing.exists());
 }

@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::{fs, io};
 
-use windlass_engine::journal::{Journal, JournalError, JournalReader, MemoryJournal, OperationalNote, Pruned, verify};
+use windlass_engine::journal::{
+    Journal, JournalError, JournalReader, MemoryJournal, OperationalNote, Pruned, verify,
+};
 use windlass_engine::{CommandId, Event, Json, NewEvent, Timestamp};
 
 use crate::journal_suite::support::{
@@ -15,34 +17,91 @@ fn prune_all(journal: &mut dyn Journal) -> Result<Pruned, JournalError> {
 }
 
 fn note(number: u8, text: &str) -> OperationalNote {
-    OperationalNote { run: run(number), at: Timestamp::from_micros(1), command: None, text: text.to_owned() }
+    OperationalNote {
+        run: run(number),
+        at: Timestamp::from_micros(1),
+        command: None,
+        text: text.to_owned(),
+    }
 }
 
 fn holding(dir: &Path, text: &str) -> usize {
-    files(dir).iter().filter(|file| String::from_utf8_lossy(&fs::read(file).unwrap()).contains(text)).count()
+    files(dir)
+        .iter()
+        .filter(|file| String::from_utf8_lossy(&fs::read(file).unwrap()).contains(text))
+        .count()
 }
 
 #[test]
 fn prunes_only_expired_runs_without_pending_reverts() {
     let dir = tempfile::tempdir().unwrap();
     let command = CommandId(1);
-    let held = Event::ChangeHeld { command, key: "pool".to_owned(), text: String::new(), prior: Json::null() };
-    for journal in [&mut MemoryJournal::new() as &mut dyn Journal, &mut open_on_store(dir.path())] {
+    let held = Event::ChangeHeld {
+        command,
+        key: "pool".to_owned(),
+        text: String::new(),
+        prior: Json::null(),
+    };
+    for journal in [
+        &mut MemoryJournal::new() as &mut dyn Journal,
+        &mut open_on_store(dir.path()),
+    ] {
         fill(journal, 9);
         for (run, key) in [(run(3), "pool"), (run(4), "another")] {
-            let back = NewEvent { event: Event::ChangeGivenBack { command, key: key.to_owned() }, ..event(run, 2) };
-            journal.append(&[NewEvent { event: held.clone(), ..event(run, 1) }, back, ending(run, 3)]).unwrap();
+            let back = NewEvent {
+                event: Event::ChangeGivenBack {
+                    command,
+                    key: key.to_owned(),
+                },
+                ..event(run, 2)
+            };
+            journal
+                .append(&[
+                    NewEvent {
+                        event: held.clone(),
+                        ..event(run, 1)
+                    },
+                    back,
+                    ending(run, 3),
+                ])
+                .unwrap();
         }
         journal.append(&[ending(run(1), 10)]).unwrap();
         journal.note(note(1, "goes"));
         journal.note(note(2, "stays"));
-        assert_eq!(journal.prune(ending(run(1), 10).at).unwrap(), Pruned { runs: 1, events: 3 });
-        assert_eq!(prune_all(journal).unwrap(), Pruned { runs: 1, events: 10 });
+        assert_eq!(
+            journal.prune(ending(run(1), 10).at).unwrap(),
+            Pruned { runs: 1, events: 3 }
+        );
+        assert_eq!(
+            prune_all(journal).unwrap(),
+            Pruned {
+                runs: 1,
+                events: 10
+            }
+        );
         assert_eq!(prune_all(journal).unwrap(), Pruned::default());
-        assert!(journal.runs().unwrap().iter().map(|head| head.run).eq([run(2), run(4)]));
-        assert_eq!((journal.notes(run(1)), journal.notes(run(2))), (vec![], vec![note(2, "stays")]));
-        assert!(history(journal, run(2)).iter().map(|record| record.global).eq(1..=9));
-        journal.append(&[event(run(2), 10), event(run(1), 1)]).unwrap();
+        assert!(
+            journal
+                .runs()
+                .unwrap()
+                .iter()
+                .map(|head| head.run)
+                .eq([run(2), run(4)])
+        );
+        assert_eq!(
+            (journal.notes(run(1)), journal.notes(run(2))),
+            (vec![], vec![note(2, "stays")])
+        );
+        assert!(
+            history(journal, run(2))
+                .iter()
+                .map(|record| record.global)
+                .eq(1..=9)
+        );
+        journal
+            .append(&[event(run(2), 10), event(run(1), 1)])
+            .unwrap();
         assert_history(journal, run(1), 1);
         assert_history(journal, run(2), 10);
     }
@@ -55,10 +114,20 @@ fn prunes_only_expired_runs_without_pending_reverts() {
 fn pruned_run_leaves_no_trace_and_empty_journal_still_works() {
     let dir = tempfile::tempdir().unwrap();
     let mut journal = open(dir.path());
-    journal.append(&[NewEvent { event: Event::RunFailed { error: "card 4242".to_owned() }, ..event(run(1), 1) }]).unwrap();
+    journal
+        .append(&[NewEvent {
+            event: Event::RunFailed {
+                error: "card 4242".to_owned(),
+            },
+            ..event(run(1), 1)
+        }])
+        .unwrap();
     journal.note(note(1, "card 4242"));
     drop(journal);
-    copy(&dir.path().join("store"), &dir.path().join("store.damaged-1"));
+    copy(
+        &dir.path().join("store"),
+        &dir.path().join("store.damaged-1"),
+    );
     assert_eq!(holding(dir.path(), "card 4242"), 3);
     assert_eq!(prune_all(&mut open(dir.path())).unwrap().runs, 1);
     assert_eq!(holding(dir.path(), "card 4242"), 0);
@@ -72,7 +141,13 @@ fn a_long_log_and_many_notes_are_carried_over() {
     let mut journal = open(dir.path());
     journal.append(&[ending(run(3), 1)]).unwrap();
     for number in [1, 2] {
-        journal.append(&(1..=2_000).map(|seq| event(run(number), seq)).collect::<Vec<_>>()).unwrap();
+        journal
+            .append(
+                &(1..=2_000)
+                    .map(|seq| event(run(number), seq))
+                    .collect::<Vec<_>>(),
+            )
+            .unwrap();
         (0..700).for_each(|_| journal.note(note(number, "busy")));
         assert_eq!(journal.notes(run(number)).len(), 700);
     }
@@ -99,7 +174,10 @@ fn a_forged_record_is_not_given_a_new_chain() {
         let crc = crc32c::crc32c_append(crc32c::crc32c(&frame[..4]), &frame[8..]);
         frame[4..8].copy_from_slice(&crc.to_le_bytes());
         fs::write(&path, &bytes).unwrap();
-        assert!(matches!(prune_all(&mut journal), Err(JournalError::Corrupt { .. })), "record {forged}");
+        assert!(
+            matches!(prune_all(&mut journal), Err(JournalError::Corrupt { .. })),
+            "record {forged}"
+        );
         assert_eq!(fs::read(&path).unwrap(), bytes);
         assert!(!dir.path().join("log.pruned").exists());
     }
@@ -109,15 +187,25 @@ fn a_forged_record_is_not_given_a_new_chain() {
 fn a_journal_that_is_followed_is_not_pruned() {
     let dir = tempfile::tempdir().unwrap();
     let mut journal = open(dir.path());
-    journal.append(&[ending(run(1), 1), event(run(2), 1)]).unwrap();
+    journal
+        .append(&[ending(run(1), 1), event(run(2), 1)])
+        .unwrap();
     let tail = journal.tail();
-    assert!(prune_all(&mut journal).unwrap_err().to_string().contains("a mirror or a log tail follows"));
+    assert!(
+        prune_all(&mut journal)
+            .unwrap_err()
+            .to_string()
+            .contains("a mirror or a log tail follows")
+    );
     drop(tail);
     fs::write(dir.path().join("mirror.json"), "{}").unwrap();
     assert!(prune_all(&mut journal).is_err());
     fs::remove_file(dir.path().join("mirror.json")).unwrap();
     assert_eq!(prune_all(&mut journal).unwrap().runs, 1);
-    assert_eq!(journal.tail().next_batch(10, 1 << 20).unwrap(), history(&mut journal, run(2)));
+    assert_eq!(
+        journal.tail().next_batch(10, 1 << 20).unwrap(),
+        history(&mut journal, run(2))
+    );
 }
 
 #[test]
@@ -135,11 +223,24 @@ fn reader_detects_a_prune_at_any_position() {
     let readers: Vec<_> = (1..=before.len()).map(stopped_at).collect();
     prune_all(&mut journal).unwrap();
     for (count, records) in readers {
-        assert!(reader.records_from(records.position()).next().unwrap().is_err());
+        assert!(
+            reader
+                .records_from(records.position())
+                .next()
+                .unwrap()
+                .is_err()
+        );
         let mut rest: Vec<_> = records.collect();
         let last = rest.pop();
-        assert!(matches!(&last, Some(Err(JournalError::Io { source, .. })) if source.kind() == io::ErrorKind::Interrupted));
-        assert!(before[count..].starts_with(&rest.into_iter().map(Result::unwrap).collect::<Vec<_>>()));
+        assert!(
+            matches!(&last, Some(Err(JournalError::Io { source, .. })) if source.kind() == io::ErrorKind::Interrupted)
+        );
+        assert!(
+            before[count..].starts_with(&rest.into_iter().map(Result::unwrap).collect::<Vec<_>>())
+        );
     }
-    assert_eq!(reader.records().map(Result::unwrap).collect::<Vec<_>>(), history(&mut journal, run(2)));
+    assert_eq!(
+        reader.records().map(Result::unwrap).collect::<Vec<_>>(),
+        history(&mut journal, run(2))
+    );
 }

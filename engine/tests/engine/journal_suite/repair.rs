@@ -1,16 +1,19 @@
-//! A repair restores the intact prefix, sets the rest aside, and lets no affected run continue by itself.
+//! A repair restores the intact prefix, sets the rest aside, and lets no affected run continue by
+//! itself.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use windlass_engine::journal::{
-    Examined, Journal, JournalError, JournalReader, Loss, RecoveryNote, Repair, Repaired, RunLoss, examine, verify,
+    Examined, Journal, JournalError, JournalReader, Loss, RecoveryNote, Repair, Repaired, RunLoss,
+    examine, verify,
 };
 use windlass_engine::{Event, Record, Timestamp};
 
 use crate::journal_suite::forged::seal;
 use crate::journal_suite::support::{
-    copy, ending, event, files, fill, flip, history, open, open_on_store, run, segments, small_segments, try_open,
+    copy, ending, event, files, fill, flip, history, open, open_on_store, run, segments,
+    small_segments, try_open,
 };
 
 fn examined(dir: &Path) -> Repair {
@@ -22,15 +25,32 @@ fn examined(dir: &Path) -> Repair {
 
 fn repair(dir: &Path) -> (Loss, Repaired) {
     let repair = examined(dir);
-    (repair.loss().clone(), repair.apply("ada@bastion", Timestamp::from_micros(5)).unwrap())
+    (
+        repair.loss().clone(),
+        repair
+            .apply("ada@bastion", Timestamp::from_micros(5))
+            .unwrap(),
+    )
 }
 
 fn records(dir: &Path) -> Vec<Record> {
-    JournalReader::open(dir).unwrap().records().map(Result::unwrap).collect()
+    JournalReader::open(dir)
+        .unwrap()
+        .records()
+        .map(Result::unwrap)
+        .collect()
 }
 
 fn contents(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
-    files(dir).into_iter().map(|file| (file.strip_prefix(dir).unwrap().to_owned(), fs::read(&file).unwrap())).collect()
+    files(dir)
+        .into_iter()
+        .map(|file| {
+            (
+                file.strip_prefix(dir).unwrap().to_owned(),
+                fs::read(&file).unwrap(),
+            )
+        })
+        .collect()
 }
 
 /// Corrupts one payload byte of a record, and returns its segment number.
@@ -39,7 +59,10 @@ fn damage(dir: &Path, record: u64) -> usize {
         .iter()
         .enumerate()
         .find_map(|(index, (_, records))| {
-            records.iter().find(|(begins, number)| *begins > 0 && *number == record).map(|(begins, _)| (index, *begins))
+            records
+                .iter()
+                .find(|(begins, number)| *begins > 0 && *number == record)
+                .map(|(begins, _)| (index, *begins))
         })
         .unwrap();
     flip(&dir.join(format!("log/{:08}.seg", index + 1)), begins + 100);
@@ -56,14 +79,30 @@ fn repair_keeps_intact_records_saves_the_rest_and_pauses_runs() {
     Box::new(journal).close().unwrap();
     let segment = damage(dir.path(), 9);
     let before = contents(&dir.path().join("log"));
-    assert!(segment > 1 && segment < before.len(), "the damage is in the middle");
+    assert!(
+        segment > 1 && segment < before.len(),
+        "the damage is in the middle"
+    );
     let (loss, repaired) = repair(dir.path());
-    assert_eq!((loss.kept, loss.damage.record, loss.readable, loss.accounted), (8, 9, 15, true));
+    assert_eq!(
+        (loss.kept, loss.damage.record, loss.readable, loss.accounted),
+        (8, 9, 15, true)
+    );
     assert_eq!(
         loss.runs,
         [
-            RunLoss { run: run(1), last_good: 4, last_seen: 12, ended: false },
-            RunLoss { run: run(2), last_good: 4, last_seen: 12, ended: false }
+            RunLoss {
+                run: run(1),
+                last_good: 4,
+                last_seen: 12,
+                ended: false
+            },
+            RunLoss {
+                run: run(2),
+                last_good: 4,
+                last_seen: 12,
+                ended: false
+            }
         ]
     );
     // The intact records remain, and both runs are paused.
@@ -72,9 +111,16 @@ fn repair_keeps_intact_records_saves_the_rest_and_pauses_runs() {
     assert_eq!(now.len(), 10);
     for (record, number) in now[8..].iter().zip([1, 2]) {
         assert_eq!((record.run, record.seq), (run(number), 5));
-        let Event::RunPaused { by, reason } = &record.event else { panic!("{record:?}") };
+        let Event::RunPaused { by, reason } = &record.event else {
+            panic!("{record:?}")
+        };
         assert_eq!(by, "windlass repair");
-        for part in ["events after 4 were lost", "record 9", "log.damaged-1", "ada@bastion"] {
+        for part in [
+            "events after 4 were lost",
+            "record 9",
+            "log.damaged-1",
+            "ada@bastion",
+        ] {
             assert!(reason.contains(part), "{reason}");
         }
     }
@@ -84,15 +130,47 @@ fn repair_keeps_intact_records_saves_the_rest_and_pauses_runs() {
     assert_eq!(repaired.moved_to, dir.path().join("log.damaged-1"));
     let mut kept = contents(&repaired.moved_to);
     let (_, lines) = kept.pop().unwrap();
-    assert!(kept == before[segment - 1..], "the files from the damaged one on");
-    let lines: Vec<serde_json::Value> =
-        String::from_utf8(lines).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    assert!(
+        kept == before[segment - 1..],
+        "the files from the damaged one on"
+    );
+    let lines: Vec<serde_json::Value> = String::from_utf8(lines)
+        .unwrap()
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect();
     assert_eq!(lines.len(), 15);
-    assert_eq!(lines[0], serde_json::json!({"record": 10, "run": run(2), "seq": 5, "at": whole[9].at, "event": whole[9].event}));
+    assert_eq!(
+        lines[0],
+        serde_json::json!({
+            "record": 10,
+            "run": run(2),
+            "seq": 5,
+            "at": whole[9].at,
+            "event": whole[9].event,
+        })
+    );
     // The next worker continues with a rebuilt store.
     let mut journal = open_on_store(dir.path());
-    let rebuilt = |note: &RecoveryNote| matches!(note, RecoveryNote::StoreRebuilt { moved_to: Some(_), .. });
-    assert_eq!(journal.recovery().iter().filter(|note| rebuilt(note)).count(), 1, "{:?}", journal.recovery());
+    let rebuilt = |note: &RecoveryNote| {
+        matches!(
+            note,
+            RecoveryNote::StoreRebuilt {
+                moved_to: Some(_),
+                ..
+            }
+        )
+    };
+    assert_eq!(
+        journal
+            .recovery()
+            .iter()
+            .filter(|note| rebuilt(note))
+            .count(),
+        1,
+        "{:?}",
+        journal.recovery()
+    );
     assert_eq!(history(&mut journal, run(1)).len(), 5);
     journal.append(&[event(run(1), 6)]).unwrap();
     assert_eq!(verify(dir.path()).unwrap().records, 11);
@@ -106,43 +184,75 @@ fn repair_leaves_intact_and_locked_journals_alone() {
     fill(&mut journal, 6);
     drop(journal);
     let before = contents(dir.path());
-    let Examined::Sound(report) = examine(dir.path(), Timestamp::from_micros(5)).unwrap() else { panic!("it is sound") };
+    let Examined::Sound(report) = examine(dir.path(), Timestamp::from_micros(5)).unwrap() else {
+        panic!("it is sound")
+    };
     assert_eq!(report.records, 12);
     assert!(contents(dir.path()) == before);
-    // The store has all records, so a worker may start in spite of damage in an earlier segment; it keeps its journal.
+    // The store has all records, so a worker may start in spite of damage in an earlier segment; it
+    // keeps its journal.
     damage(dir.path(), 3);
     let held = try_open(dir.path(), small_segments()).unwrap();
     let refused = examine(dir.path(), Timestamp::from_micros(5)).map(|_| ());
-    assert!(matches!(refused, Err(JournalError::Locked { .. })), "{refused:?}");
+    assert!(
+        matches!(refused, Err(JournalError::Locked { .. })),
+        "{refused:?}"
+    );
     drop(held);
     let before = contents(&dir.path().join("log"));
     let _ = examined(dir.path());
-    assert!(contents(&dir.path().join("log")) == before, "looking changes nothing");
+    assert!(
+        contents(&dir.path().join("log")) == before,
+        "looking changes nothing"
+    );
     let missing = examine(&dir.path().join("nowhere"), Timestamp::from_micros(5)).map(|_| ());
-    assert!(matches!(missing, Err(JournalError::Missing { .. })), "{missing:?}");
+    assert!(
+        matches!(missing, Err(JournalError::Missing { .. })),
+        "{missing:?}"
+    );
 }
 
 /// One line for each run of a loss: what it keeps, what is known to be lost.
 fn describe_loss(loss: &Loss) -> String {
     let run = |lost: &RunLoss| {
         let end = if lost.ended { " ended" } else { "" };
-        format!("{}: {}..{}{end}", lost.run.as_bytes()[0], lost.last_good, lost.last_seen)
+        format!(
+            "{}: {}..{}{end}",
+            lost.run.as_bytes()[0],
+            lost.last_good,
+            lost.last_seen
+        )
     };
     let runs: Vec<String> = loss.runs.iter().map(run).collect();
-    format!("{} {}", if loss.accounted { "these:" } else { "at least:" }, runs.join(", "))
+    format!(
+        "{} {}",
+        if loss.accounted {
+            "these:"
+        } else {
+            "at least:"
+        },
+        runs.join(", ")
+    )
 }
 
-/// Catches: the accounting is always or never trusted; a misplaced intact record counts as an accident; runs that ended before the damage are paused; the damaged record counts as kept.
+/// Catches: the accounting is always or never trusted; a misplaced intact record counts as an
+/// accident; runs that ended before the damage are paused; the damaged record counts as kept.
 #[test]
 fn only_runs_that_may_have_lost_events_are_paused() {
     let origin = tempfile::tempdir().unwrap();
     let mut journal = open(origin.path());
     // Run 3 waits and run 4 has ended. Then 1 and 2 continue, 2 ends, and 5 starts.
-    journal.append(&[event(run(3), 1), event(run(4), 1), ending(run(4), 2)]).unwrap();
+    journal
+        .append(&[event(run(3), 1), event(run(4), 1), ending(run(4), 2)])
+        .unwrap();
     for seq in 1..=3 {
-        journal.append(&[event(run(1), seq), event(run(2), seq)]).unwrap();
+        journal
+            .append(&[event(run(1), seq), event(run(2), seq)])
+            .unwrap();
     }
-    journal.append(&[ending(run(2), 4), event(run(5), 1), event(run(1), 4)]).unwrap();
+    journal
+        .append(&[ending(run(2), 4), event(run(5), 1), event(run(1), 4)])
+        .unwrap();
     Box::new(journal).close().unwrap();
     let records = segments(origin.path()).remove(0).1;
     let begins = |record: usize| records[record].0;
@@ -156,27 +266,60 @@ fn only_runs_that_may_have_lost_events_are_paused() {
         let (loss, repaired) = repair(dir.path());
         assert_eq!(describe_loss(&loss), expect, "{what}");
         assert_eq!(verify(dir.path()).unwrap().damage, None, "{what}");
-        assert_eq!(repaired.paused, paused.iter().map(|number| run(*number)).collect::<Vec<_>>(), "{what}");
+        assert_eq!(
+            repaired.paused,
+            paused.iter().map(|number| run(*number)).collect::<Vec<_>>(),
+            "{what}"
+        );
         let mut journal = open(dir.path());
         for number in 1..=5 {
             let records = history(&mut journal, run(number));
-            let pauses = records.iter().filter(|record| matches!(record.event, Event::RunPaused { .. })).count();
-            assert_eq!(pauses, usize::from(paused.contains(&number)), "{what}: run {number}");
+            let pauses = records
+                .iter()
+                .filter(|record| matches!(record.event, Event::RunPaused { .. }))
+                .count();
+            assert_eq!(
+                pauses,
+                usize::from(paused.contains(&number)),
+                "{what}: run {number}"
+            );
         }
     };
     let all = "at least: 3: 1..1, 1: 2..4, 2: 2..4 ended, 5: 0..1";
-    check("a flipped bit", "these: 1: 2..4, 2: 2..4 ended, 5: 0..1", &[1, 2], &|bytes| bytes[begins(8) + 97] ^= 4);
-    check("the last record flipped", "at least: 3: 1..1, 1: 3..3, 5: 1..1", &[3, 1, 5], &|bytes| bytes[begins(12) + 97] ^= 4);
-    check("the end cut off too", "at least: 3: 1..1, 1: 2..2, 2: 2..4 ended, 5: 0..1", &[3, 1, 2], &|bytes| {
-        bytes[begins(8) + 97] ^= 4;
-        bytes.truncate(bytes.len() - 5);
+    check(
+        "a flipped bit",
+        "these: 1: 2..4, 2: 2..4 ended, 5: 0..1",
+        &[1, 2],
+        &|bytes| bytes[begins(8) + 97] ^= 4,
+    );
+    check(
+        "the last record flipped",
+        "at least: 3: 1..1, 1: 3..3, 5: 1..1",
+        &[3, 1, 5],
+        &|bytes| bytes[begins(12) + 97] ^= 4,
+    );
+    check(
+        "the end cut off too",
+        "at least: 3: 1..1, 1: 2..2, 2: 2..4 ended, 5: 0..1",
+        &[3, 1, 2],
+        &|bytes| {
+            bytes[begins(8) + 97] ^= 4;
+            bytes.truncate(bytes.len() - 5);
+        },
+    );
+    check("a record taken out", all, &[3, 1, 2], &|bytes| {
+        drop(bytes.drain(begins(8)..begins(9)))
     });
-    check("a record taken out", all, &[3, 1, 2], &|bytes| drop(bytes.drain(begins(8)..begins(9))));
-    check("a record that is whole and no event", all, &[3, 1, 2], &|bytes| {
-        let frame = &mut bytes[begins(8)..begins(9)];
-        frame[97] = b'?';
-        seal(frame);
-    });
+    check(
+        "a record that is whole and no event",
+        all,
+        &[3, 1, 2],
+        &|bytes| {
+            let frame = &mut bytes[begins(8)..begins(9)];
+            frame[97] = b'?';
+            seal(frame);
+        },
+    );
 }
 
 #[test]
@@ -186,7 +329,11 @@ fn the_first_record_can_be_the_damaged_one() {
     for at in [20, 80] {
         flip(&dir.path().join("log/00000001.seg"), at);
         let (loss, repaired) = repair(dir.path());
-        assert_eq!((loss.kept, repaired.paused.len()), (0, 0), "no run is left to be paused");
+        assert_eq!(
+            (loss.kept, repaired.paused.len()),
+            (0, 0),
+            "no run is left to be paused"
+        );
         let mut journal = open(dir.path());
         assert_eq!(journal.runs().unwrap(), []);
         fill(&mut journal, 4);
@@ -201,7 +348,9 @@ fn repair_keeps_the_intact_prefix_for_any_damage() {
     let whole = records(origin.path());
     let layout = segments(origin.path());
     for (index, (name, _)) in layout.iter().enumerate() {
-        let length = fs::metadata(origin.path().join("log").join(name)).unwrap().len();
+        let length = fs::metadata(origin.path().join("log").join(name))
+            .unwrap()
+            .len();
         for at in (index..usize::try_from(length).unwrap()).step_by(97) {
             let dir = tempfile::tempdir().unwrap();
             copy(&origin.path().join("log"), &dir.path().join("log"));
@@ -210,11 +359,18 @@ fn repair_keeps_the_intact_prefix_for_any_damage() {
             let good = usize::try_from(loss.kept).unwrap();
             let now = records(dir.path());
             assert_eq!(now[..good], whole[..good], "byte {at} of {name}");
-            assert_eq!(now.len(), good + repaired.paused.len(), "byte {at} of {name}");
+            assert_eq!(
+                now.len(),
+                good + repaired.paused.len(),
+                "byte {at} of {name}"
+            );
             let mut journal = open(dir.path());
             for head in journal.runs().unwrap() {
                 let pause = history(&mut journal, head.run).pop().unwrap().event;
-                assert!(matches!(pause, Event::RunPaused { .. }), "byte {at} of {name}: {pause:?}");
+                assert!(
+                    matches!(pause, Event::RunPaused { .. }),
+                    "byte {at} of {name}: {pause:?}"
+                );
             }
         }
     }

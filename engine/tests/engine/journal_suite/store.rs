@@ -14,7 +14,9 @@ pub(crate) const EVENTS: u64 = 60;
 fn rebuilt(journal: &dyn Journal) -> Option<String> {
     journal.recovery().iter().find_map(|note| match note {
         RecoveryNote::StoreRebuilt { reason, .. } => Some(reason.clone()),
-        RecoveryNote::TailCut { .. } | RecoveryNote::StoreLost { .. } | RecoveryNote::StoreCaughtUp { .. } => None,
+        RecoveryNote::TailCut { .. }
+        | RecoveryNote::StoreLost { .. }
+        | RecoveryNote::StoreCaughtUp { .. } => None,
     })
 }
 
@@ -56,7 +58,10 @@ fn foreign_journal() -> tempfile::TempDir {
 fn a_deleted_store_is_rebuilt() {
     let dir = origin();
     fs::remove_dir_all(dir.path().join("store")).unwrap();
-    assert_eq!(assert_history_survives(dir.path(), "deleted").as_deref(), Some("it was missing"));
+    assert_eq!(
+        assert_history_survives(dir.path(), "deleted").as_deref(),
+        Some("it was missing")
+    );
 }
 
 // Catches: the store is opened eagerly.
@@ -79,7 +84,13 @@ fn the_store_is_left_alone_until_it_is_needed() {
 fn store_is_created_only_for_sparse_runs() {
     let dir = tempfile::tempdir().unwrap();
     let grow = |number, events| {
-        open(dir.path()).append(&(1..=events).map(|seq| event(run(number), seq)).collect::<Vec<_>>()).unwrap();
+        open(dir.path())
+            .append(
+                &(1..=events)
+                    .map(|seq| event(run(number), seq))
+                    .collect::<Vec<_>>(),
+            )
+            .unwrap();
         dir.path().join("store/db").exists()
     };
     assert!(!grow(1, 5_000), "a dense run is replayed from the log");
@@ -96,7 +107,10 @@ fn deferred_store_is_not_reported_missing_and_is_kept_current() {
         if torn {
             crate::journal_suite::support::flip(&mark, 9);
         }
-        assert_eq!(open(dir.path()).recovery(), [RecoveryNote::StoreCaughtUp { records: EVENTS }]);
+        assert_eq!(
+            open(dir.path()).recovery(),
+            [RecoveryNote::StoreCaughtUp { records: EVENTS }]
+        );
         assert!(!mark.exists());
         open(dir.path()).append(&[event(run(3), 1)]).unwrap();
         assert_eq!(open(dir.path()).recovery(), []);
@@ -111,7 +125,10 @@ fn a_mark_that_contradicts_the_log_is_not_written_over() {
     copy(&other.path().join("store"), &mine.path().join("store"));
     let mut journal = open(mine.path());
     journal.append(&[event(run(3), 1)]).unwrap();
-    assert_eq!(rebuilt(&journal).as_deref(), Some("it belongs to another log"));
+    assert_eq!(
+        rebuilt(&journal).as_deref(),
+        Some("it belongs to another log")
+    );
 }
 
 #[test]
@@ -129,13 +146,27 @@ fn a_store_with_any_file_missing_cut_or_flipped_harms_nothing() {
         let length = fs::metadata(&file).unwrap().len();
         check("removed", &|dir| fs::remove_file(dir.join(&name)).unwrap());
         for part in [0, length / 3, length - length.min(1)] {
-            let cut = |dir: &Path| fs::OpenOptions::new().write(true).open(dir.join(&name)).unwrap().set_len(part).unwrap();
+            let cut = |dir: &Path| {
+                fs::OpenOptions::new()
+                    .write(true)
+                    .open(dir.join(&name))
+                    .unwrap()
+                    .set_len(part)
+                    .unwrap()
+            };
             check("cut", &cut);
         }
-        // sled pads its file to a segment that is mostly never read, so cover the written part densely.
-        let written = fs::read(&file).unwrap().iter().rposition(|byte| *byte != 0).unwrap_or(0);
+        // sled pads its file to a segment that is mostly never read, so cover the written part
+        // densely.
+        let written = fs::read(&file)
+            .unwrap()
+            .iter()
+            .rposition(|byte| *byte != 0)
+            .unwrap_or(0);
         for at in (0..written).step_by((written / 24).max(1)) {
-            check("flipped", &|dir| crate::journal_suite::support::flip(&dir.join(&name), at));
+            check("flipped", &|dir| {
+                crate::journal_suite::support::flip(&dir.join(&name), at)
+            });
         }
     }
     assert!(reported > 10, "only {reported} times was damage found");
@@ -147,7 +178,10 @@ fn another_journals_store_is_not_trusted() {
     let other = foreign_journal();
     open(other.path()).recovery();
     copy(&other.path().join("store"), &mine.path().join("store"));
-    assert_eq!(assert_history_survives(mine.path(), "another's").as_deref(), Some("it belongs to another log"));
+    assert_eq!(
+        assert_history_survives(mine.path(), "another's").as_deref(),
+        Some("it belongs to another log")
+    );
 }
 
 #[test]
@@ -161,7 +195,10 @@ fn a_store_that_is_behind_is_caught_up() {
     Box::new(journal).close().unwrap();
     copy(old.path(), &dir.path().join("store"));
     let mut journal = open_on_store(dir.path());
-    assert_eq!(journal.recovery(), [RecoveryNote::StoreCaughtUp { records: 9 }]);
+    assert_eq!(
+        journal.recovery(),
+        [RecoveryNote::StoreCaughtUp { records: 9 }]
+    );
     assert_history(&mut journal, run(7), 9);
     assert_history(&mut journal, run(2), EVENTS);
 }
@@ -173,10 +210,18 @@ fn two_damaged_stores_are_kept_and_no_more() {
     for _ in 0..4 {
         copy(&other.path().join("store"), &dir.path().join("store"));
         let journal = open(dir.path());
-        assert!(matches!(journal.recovery(), [RecoveryNote::StoreRebuilt { moved_to: Some(path), .. }]
-            if path.ends_with("store.damaged-1")));
+        assert!(
+            matches!(journal.recovery(), [RecoveryNote::StoreRebuilt { moved_to: Some(path), .. }]
+            if path.ends_with("store.damaged-1"))
+        );
         Box::new(journal).close().unwrap();
     }
-    let kept = fs::read_dir(dir.path()).unwrap().filter(|e| e.as_ref().unwrap().path().to_string_lossy().contains("damaged"));
+    let kept = fs::read_dir(dir.path()).unwrap().filter(|e| {
+        e.as_ref()
+            .unwrap()
+            .path()
+            .to_string_lossy()
+            .contains("damaged")
+    });
     assert_eq!(kept.count(), 2);
 }

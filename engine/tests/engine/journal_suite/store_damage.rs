@@ -8,7 +8,9 @@ use std::time::Duration;
 use windlass_engine::journal::{Journal, JournalOptions, RecoveryNote, ReplaySource};
 
 use crate::journal_suite::store::{EVENTS, assert_history_survives, origin};
-use crate::journal_suite::support::{assert_history, copy, files, flip, run, small_segments, try_open};
+use crate::journal_suite::support::{
+    assert_history, copy, files, flip, run, small_segments, try_open,
+};
 use crate::support::seeds::seeds;
 
 /// How many cases are drawn in every test run.
@@ -31,7 +33,10 @@ impl Rng {
 fn corrupt(file: &Path, rng: &mut Rng) -> String {
     let mut bytes = fs::read(file).unwrap();
     // sled pads its file to a segment; most of it is never read.
-    let written = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+    let written = bytes
+        .iter()
+        .rposition(|byte| *byte != 0)
+        .map_or(0, |last| last + 1);
     let what = match rng.below(7) {
         0 => {
             fs::remove_file(file).unwrap();
@@ -79,7 +84,9 @@ fn whatever_is_done_to_its_files_the_history_is_the_same() {
         copy(origin.path(), dir.path());
         let mut done = format!("seed {seed}");
         for _ in 0..=rng.below(2) {
-            let name = names[rng.below(names.len())].strip_prefix(origin.path()).unwrap();
+            let name = names[rng.below(names.len())]
+                .strip_prefix(origin.path())
+                .unwrap();
             let file = dir.path().join(name);
             if file.exists() {
                 done = format!("{done}, {} {}", name.display(), corrupt(&file, rng));
@@ -97,11 +104,21 @@ fn whatever_is_done_to_its_files_the_history_is_the_same() {
 fn a_changed_log_without_a_snapshot_is_survived() {
     let origin = origin();
     let dir = tempfile::tempdir().unwrap();
-    let written = fs::read(origin.path().join("store/db")).unwrap().iter().rposition(|byte| *byte != 0).unwrap();
+    let written = fs::read(origin.path().join("store/db"))
+        .unwrap()
+        .iter()
+        .rposition(|byte| *byte != 0)
+        .unwrap();
     for at in (0..48).chain((48..written).step_by(written / 24)) {
         copy(origin.path(), dir.path());
         for file in files(&dir.path().join("store")) {
-            if file.file_name().unwrap().to_str().unwrap().starts_with("snap.") {
+            if file
+                .file_name()
+                .unwrap()
+                .to_str()
+                .unwrap()
+                .starts_with("snap.")
+            {
                 fs::remove_file(file).unwrap();
             }
         }
@@ -111,7 +128,11 @@ fn a_changed_log_without_a_snapshot_is_survived() {
 }
 
 fn notes_of(dir: &Path, timeout: Duration) -> Vec<RecoveryNote> {
-    let options = JournalOptions { replay_from: ReplaySource::Store, store_patience: timeout, ..small_segments() };
+    let options = JournalOptions {
+        replay_from: ReplaySource::Store,
+        store_patience: timeout,
+        ..small_segments()
+    };
     let mut journal = try_open(dir, options).unwrap();
     let notes = journal.recovery().to_vec();
     for number in [1, 2] {
@@ -133,15 +154,30 @@ fn non_store_entries_are_moved_aside() {
         fs::write(dir.path().join("store.damaged-2"), "").unwrap();
         corrupt(&dir.path().join("store"));
         let notes = notes_of(dir.path(), Duration::from_millis(500));
-        let [RecoveryNote::StoreRebuilt { reason, moved_to: Some(moved_to), .. }] = notes.as_slice() else {
+        let [
+            RecoveryNote::StoreRebuilt {
+                reason,
+                moved_to: Some(moved_to),
+                ..
+            },
+        ] = notes.as_slice()
+        else {
             panic!("{what}: {notes:?}");
         };
         assert!(reason.contains(expect), "{what}: {reason}");
         assert!(fs::symlink_metadata(moved_to).is_ok(), "{what}");
-        assert_eq!(notes_of(dir.path(), Duration::from_secs(10)), [], "{what}: it is told once");
+        assert_eq!(
+            notes_of(dir.path(), Duration::from_secs(10)),
+            [],
+            "{what}: it is told once"
+        );
     };
     let replace = |path: &Path| {
-        if path.is_dir() { fs::remove_dir_all(path).unwrap() } else { fs::remove_file(path).unwrap() }
+        if path.is_dir() {
+            fs::remove_dir_all(path).unwrap()
+        } else {
+            fs::remove_file(path).unwrap()
+        }
     };
     check("a file", "opening it", &|store| {
         replace(store);
@@ -153,10 +189,15 @@ fn non_store_entries_are_moved_aside() {
             fs::create_dir(store.join(name)).unwrap();
         });
     }
-    check("a pipe, on which opening waits for ever", "timed out after", &|store| {
-        replace(&store.join("conf"));
-        rustix::fs::mkfifoat(rustix::fs::CWD, store.join("conf"), rustix::fs::Mode::RUSR).unwrap();
-    });
+    check(
+        "a pipe, on which opening waits for ever",
+        "timed out after",
+        &|store| {
+            replace(&store.join("conf"));
+            rustix::fs::mkfifoat(rustix::fs::CWD, store.join("conf"), rustix::fs::Mode::RUSR)
+                .unwrap();
+        },
+    );
 }
 
 /// Root can read everything; for other users the store fails to open.
@@ -167,8 +208,10 @@ fn a_store_that_may_not_be_read_harms_nothing() {
         fs::set_permissions(file, fs::Permissions::from_mode(0o000)).unwrap();
     }
     let notes = notes_of(origin.path(), Duration::from_secs(10));
-    let told_in_words =
-        |note: &RecoveryNote| matches!(note, RecoveryNote::StoreRebuilt { reason, .. } if reason.starts_with("opening it"));
-    assert!(notes.iter().all(told_in_words) && notes.len() <= 1, "{notes:?}");
+    let told_in_words = |note: &RecoveryNote| matches!(note, RecoveryNote::StoreRebuilt { reason, .. } if reason.starts_with("opening it"));
+    assert!(
+        notes.iter().all(told_in_words) && notes.len() <= 1,
+        "{notes:?}"
+    );
     assert_eq!(notes_of(origin.path(), Duration::from_secs(10)), []);
 }

@@ -31,15 +31,34 @@ pub(crate) fn run(number: u8) -> RunId {
 pub(crate) fn event(run: RunId, seq: u64) -> NewEvent {
     let command = CommandId(u32::try_from(seq).unwrap());
     let event = match seq % 3 {
-        1 => Event::SignalReceived { signal: format!("signal-{seq}"), payload: Json::of(&seq).unwrap(), by: "ada".to_owned() },
+        1 => Event::SignalReceived {
+            signal: format!("signal-{seq}"),
+            payload: Json::of(&seq).unwrap(),
+            by: "ada".to_owned(),
+        },
         2 => Event::TimerFired { command },
-        _ => Event::ActivityCompleted { command, attempt: 1, output: Json::of(&[seq, seq]).unwrap(), evidence: None },
+        _ => Event::ActivityCompleted {
+            command,
+            attempt: 1,
+            output: Json::of(&[seq, seq]).unwrap(),
+            evidence: None,
+        },
     };
-    NewEvent { run, seq, at: Timestamp::from_micros(1_000 + i64::from(command.0)), event }
+    NewEvent {
+        run,
+        seq,
+        at: Timestamp::from_micros(1_000 + i64::from(command.0)),
+        event,
+    }
 }
 
 pub(crate) fn ending(run: RunId, seq: u64) -> NewEvent {
-    NewEvent { event: Event::RunCompleted { output: Json::null() }, ..event(run, seq) }
+    NewEvent {
+        event: Event::RunCompleted {
+            output: Json::null(),
+        },
+        ..event(run, seq)
+    }
 }
 
 pub(crate) fn open(dir: &Path) -> DiskJournal {
@@ -47,11 +66,21 @@ pub(crate) fn open(dir: &Path) -> DiskJournal {
 }
 
 pub(crate) fn open_on_store(dir: &Path) -> DiskJournal {
-    try_open(dir, JournalOptions { replay_from: ReplaySource::Store, ..small_segments() }).unwrap()
+    try_open(
+        dir,
+        JournalOptions {
+            replay_from: ReplaySource::Store,
+            ..small_segments()
+        },
+    )
+    .unwrap()
 }
 
 pub(crate) fn small_segments() -> JournalOptions {
-    JournalOptions { segment_bytes: 1_000, ..JournalOptions::default() }
+    JournalOptions {
+        segment_bytes: 1_000,
+        ..JournalOptions::default()
+    }
 }
 
 pub(crate) fn try_open(dir: &Path, options: JournalOptions) -> Result<DiskJournal, JournalError> {
@@ -61,7 +90,9 @@ pub(crate) fn try_open(dir: &Path, options: JournalOptions) -> Result<DiskJourna
 
 /// Two runs with `each` events each, in commits of up to three.
 pub(crate) fn fill(journal: &mut dyn Journal, each: u64) {
-    let events: Vec<NewEvent> = (1..=each).flat_map(|seq| [event(run(1), seq), event(run(2), seq)]).collect();
+    let events: Vec<NewEvent> = (1..=each)
+        .flat_map(|seq| [event(run(1), seq), event(run(2), seq)])
+        .collect();
     let mut rest = events.as_slice();
     let mut size = 1;
     while !rest.is_empty() {
@@ -84,8 +115,23 @@ pub(crate) fn history(journal: &mut dyn Journal, run: RunId) -> Vec<Record> {
 
 /// Asserts a run's sequence numbers and events.
 pub(crate) fn assert_history(journal: &mut dyn Journal, run: RunId, count: u64) {
-    let found: Vec<NewEvent> =
-        history(journal, run).into_iter().map(|Record { run, seq, at, event, .. }| NewEvent { run, seq, at, event }).collect();
+    let found: Vec<NewEvent> = history(journal, run)
+        .into_iter()
+        .map(
+            |Record {
+                 run,
+                 seq,
+                 at,
+                 event,
+                 ..
+             }| NewEvent {
+                run,
+                seq,
+                at,
+                event,
+            },
+        )
+        .collect();
     let expect: Vec<NewEvent> = (1..=count).map(|seq| event(run, seq)).collect();
     assert_eq!(found, expect);
 }
@@ -94,7 +140,11 @@ pub(crate) fn files(dir: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
-        if path.is_dir() { files.extend(self::files(&path)) } else { files.push(path) }
+        if path.is_dir() {
+            files.extend(self::files(&path))
+        } else {
+            files.push(path)
+        }
     }
     files.sort();
     files
@@ -124,11 +174,15 @@ pub(crate) fn flip(file: &Path, at: usize) {
 /// The length of a segment's header.
 pub(crate) const HEADER: usize = 76;
 
-/// Each segment's file name, and its records' offsets and numbers. The header counts as part of the first record.
+/// Each segment's file name, and its records' offsets and numbers. The header counts as part of the
+/// first record.
 pub(crate) fn segments(dir: &Path) -> Vec<(String, Vec<(usize, u64)>)> {
     let mut next = 1;
     let mut segments = Vec::new();
-    let mut names: Vec<_> = fs::read_dir(dir.join("log")).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    let mut names: Vec<_> = fs::read_dir(dir.join("log"))
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name())
+        .collect();
     names.sort();
     for name in names {
         let bytes = fs::read(dir.join("log").join(&name)).unwrap();

@@ -4,8 +4,15 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn a_crash_at_any_append_after_an_override_leads_to_the_same_end() {
-    let overrides: [fn() -> Action; 5] =
-        [|| retry("0"), || skip("0"), || mark_done("0", Some("7")), || timeout(7200), || Action::Note { text: "hm".to_owned() }];
+    let overrides: [fn() -> Action; 5] = [
+        || retry("0"),
+        || skip("0"),
+        || mark_done("0", Some("7")),
+        || timeout(7200),
+        || Action::Note {
+            text: "hm".to_owned(),
+        },
+    ];
     for what in overrides {
         let expect = ended(&what(), None).await;
         for crash_at in 1.. {
@@ -19,7 +26,8 @@ async fn a_crash_at_any_append_after_an_override_leads_to_the_same_end() {
     }
 }
 
-/// A parked run's result after an override, and how often its at-most-once step ran. `None` if the crash point was not reached.
+/// A parked run's result after an override, and how often its at-most-once step ran. `None` if the
+/// crash point was not reached.
 async fn ended(what: &Action, crash_at: Option<u64>) -> Option<(String, usize)> {
     let (harness, run) = in_doubt(Mode::HangBefore).await;
     harness.override_as(run, what.clone()).unwrap();
@@ -36,10 +44,20 @@ async fn ended(what: &Action, crash_at: Option<u64>) -> Option<(String, usize)> 
     for end in 1..=records.len() {
         let step = replay(records[..end].to_vec(), harness.registry()).unwrap();
         let folded = OpenRun::fold(&records[..end]).unwrap();
-        assert_eq!(step.state.open.keys().collect::<Vec<_>>(), folded.open.keys().collect::<Vec<_>>());
+        assert_eq!(
+            step.state.open.keys().collect::<Vec<_>>(),
+            folded.open.keys().collect::<Vec<_>>()
+        );
         assert_eq!(step.state.is_suspended(), folded.is_suspended());
     }
-    Some((harness.state(run), harness.touched().iter().filter(|name| *name == "kick").count()))
+    Some((
+        harness.state(run),
+        harness
+            .touched()
+            .iter()
+            .filter(|name| *name == "kick")
+            .count(),
+    ))
 }
 
 #[test]
@@ -52,35 +70,99 @@ fn stored_form_of_overrides_is_stable() {
     let by = || "ann".to_owned();
     let reason = || "why".to_owned();
     let output = || Json::of(&7).unwrap();
-    check(Event::RunPaused { by: by(), reason: reason() }, r#"{"RunPaused":{"by":"ann","reason":"why"}}"#);
-    check(Event::RunUnpaused { by: by(), reason: None }, r#"{"RunUnpaused":{"by":"ann"}}"#);
     check(
-        Event::RetryRequested { command, by: by(), reason: reason() },
+        Event::RunPaused {
+            by: by(),
+            reason: reason(),
+        },
+        r#"{"RunPaused":{"by":"ann","reason":"why"}}"#,
+    );
+    check(
+        Event::RunUnpaused {
+            by: by(),
+            reason: None,
+        },
+        r#"{"RunUnpaused":{"by":"ann"}}"#,
+    );
+    check(
+        Event::RetryRequested {
+            command,
+            by: by(),
+            reason: reason(),
+        },
         r#"{"RetryRequested":{"command":7,"by":"ann","reason":"why"}}"#,
     );
     check(
-        Event::StepSkipped { command, output: output(), by: by(), reason: reason() },
+        Event::StepSkipped {
+            command,
+            output: output(),
+            by: by(),
+            reason: reason(),
+        },
         r#"{"StepSkipped":{"command":7,"output":7,"by":"ann","reason":"why"}}"#,
     );
     check(
-        Event::StepMarkedDone { command, output: output(), evidence: "seen".to_owned(), by: by(), reason: reason() },
+        Event::StepMarkedDone {
+            command,
+            output: output(),
+            evidence: "seen".to_owned(),
+            by: by(),
+            reason: reason(),
+        },
         r#"{"StepMarkedDone":{"command":7,"output":7,"evidence":"seen","by":"ann","reason":"why"}}"#,
     );
     check(
-        Event::TimeoutChanged { command, seconds: 60, by: by(), reason: reason() },
+        Event::TimeoutChanged {
+            command,
+            seconds: 60,
+            by: by(),
+            reason: reason(),
+        },
         r#"{"TimeoutChanged":{"command":7,"seconds":60,"by":"ann","reason":"why"}}"#,
     );
-    check(Event::NoteAdded { by: by(), text: "hm".to_owned() }, r#"{"NoteAdded":{"by":"ann","text":"hm"}}"#);
-    let resumed = |epoch| Event::RunResumed { incarnation: 2, build: "0.1.0".to_owned(), host: "b".to_owned(), pid: 4, epoch };
-    check(resumed(None), r#"{"RunResumed":{"incarnation":2,"build":"0.1.0","host":"b","pid":4}}"#);
-    check(resumed(Some(3)), r#"{"RunResumed":{"incarnation":2,"build":"0.1.0","host":"b","pid":4,"epoch":3}}"#);
     check(
-        Event::RunAdopted { from: "/mnt/m".to_owned(), host: "b".to_owned(), by: by(), reason: None },
+        Event::NoteAdded {
+            by: by(),
+            text: "hm".to_owned(),
+        },
+        r#"{"NoteAdded":{"by":"ann","text":"hm"}}"#,
+    );
+    let resumed = |epoch| Event::RunResumed {
+        incarnation: 2,
+        build: "0.1.0".to_owned(),
+        host: "b".to_owned(),
+        pid: 4,
+        epoch,
+    };
+    check(
+        resumed(None),
+        r#"{"RunResumed":{"incarnation":2,"build":"0.1.0","host":"b","pid":4}}"#,
+    );
+    check(
+        resumed(Some(3)),
+        r#"{"RunResumed":{"incarnation":2,"build":"0.1.0","host":"b","pid":4,"epoch":3}}"#,
+    );
+    check(
+        Event::RunAdopted {
+            from: "/mnt/m".to_owned(),
+            host: "b".to_owned(),
+            by: by(),
+            reason: None,
+        },
         r#"{"RunAdopted":{"from":"/mnt/m","host":"b","by":"ann"}}"#,
     );
-    let approved =
-        |seen, plan| Event::GateApproved { gate: "go".to_owned(), by: by(), reason: None, in_advance: false, seen, plan };
-    check(approved(None, None), r#"{"GateApproved":{"gate":"go","by":"ann"}}"#);
+    let approved = |seen, plan| Event::GateApproved {
+        gate: "go".to_owned(),
+        by: by(),
+        reason: None,
+        in_advance: false,
+        seen,
+        plan,
+    };
+    check(
+        approved(None, None),
+        r#"{"GateApproved":{"gate":"go","by":"ann"}}"#,
+    );
     check(
         approved(Some("d1".to_owned()), Some("d2".to_owned())),
         r#"{"GateApproved":{"gate":"go","by":"ann","seen":"d1","plan":"d2"}}"#,

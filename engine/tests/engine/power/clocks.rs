@@ -20,18 +20,24 @@ pub(crate) struct WallClock {
 impl WallClock {
     pub(crate) fn new() -> Self {
         let steady = TokioClock::starting_at(Timestamp::from_micros(1_800_000_000_000_000));
-        Self { steady, ahead_micros: Arc::default() }
+        Self {
+            steady,
+            ahead_micros: Arc::default(),
+        }
     }
 
     /// Moves the clock forward, or back if negative.
     pub(crate) fn jump(&self, seconds: i64) {
-        self.ahead_micros.fetch_add(seconds * 1_000_000, Ordering::Relaxed);
+        self.ahead_micros
+            .fetch_add(seconds * 1_000_000, Ordering::Relaxed);
     }
 }
 
 impl Clock for WallClock {
     fn now(&self) -> Timestamp {
-        Timestamp::from_micros(self.steady.now().as_micros() + self.ahead_micros.load(Ordering::Relaxed))
+        Timestamp::from_micros(
+            self.steady.now().as_micros() + self.ahead_micros.load(Ordering::Relaxed),
+        )
     }
 
     fn sleep_until(&self, at: Timestamp) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {

@@ -11,7 +11,8 @@ use crate::power::seeds::{Rng, each_seed};
 /// Catches:
 /// - an append's sync is skipped or its result ignored
 /// - a record is written after its acknowledgement
-/// - no sync of the directories, a segment's header or name, a torn segment's removal, the log's entries on opening, or a truncation
+/// - no sync of the directories, a segment's header or name, a torn segment's removal, the log's
+///   entries on opening, or a truncation
 /// - a torn segment is left in place
 /// - the incarnation is read from the last segment alone
 #[test]
@@ -49,7 +50,8 @@ fn survives_a_power_cut_at_every_call() {
             disk.trouble(FaultKind::Freeze, place, true);
             for _ in 0..3 {
                 if let Ok(mut journal) = harness.open() {
-                    let _cut_short = (0..6).all(|_| harness.append_commit(&mut journal, &mut rng).is_ok());
+                    let _cut_short =
+                        (0..6).all(|_| harness.append_commit(&mut journal, &mut rng).is_ok());
                 }
             }
             if !disk.is_off() {

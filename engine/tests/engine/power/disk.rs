@@ -1,4 +1,5 @@
-//! A [`Media`] with power cuts and faults. A real directory shows the page cache's view, while the durable state is tracked separately.
+//! A [`Media`] with power cuts and faults. A real directory shows the page cache's view, while the
+//! durable state is tracked separately.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -176,12 +177,19 @@ impl Disk {
             Node::File(file) => Some((path.clone(), state.files[*file].stable.clone())),
             Node::Directory => None,
         });
-        files.filter(|(path, _)| state.is_reachable(path, &state.stable)).collect()
+        files
+            .filter(|(path, _)| state.is_reachable(path, &state.stable))
+            .collect()
     }
 
     fn handle(&self, state: &mut State, path: &Path, file: usize) -> Box<dyn MediaFile> {
         state.handles += 1;
-        Box::new(OpenFile { disk: self.clone(), path: path.to_owned(), file, handle: state.handles - 1 })
+        Box::new(OpenFile {
+            disk: self.clone(),
+            path: path.to_owned(),
+            file,
+            handle: state.handles - 1,
+        })
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -192,8 +200,17 @@ impl Disk {
 impl State {
     /// Counts a call and decides whether it fails.
     fn begin(&mut self, op: Op, path: &Path, handle: Option<usize>) -> Result<(), FaultKind> {
-        let wrong = if self.off { Some(FaultKind::Freeze) } else { self.strike(op) };
-        self.calls.push(Call { op, path: path.to_owned(), handle, failed: wrong.is_some() });
+        let wrong = if self.off {
+            Some(FaultKind::Freeze)
+        } else {
+            self.strike(op)
+        };
+        self.calls.push(Call {
+            op,
+            path: path.to_owned(),
+            handle,
+            failed: wrong.is_some(),
+        });
         wrong.map_or(Ok(()), Err)
     }
 
@@ -223,7 +240,10 @@ impl State {
     }
 
     fn is_reachable(&self, path: &Path, names: &Names) -> bool {
-        path.ancestors().skip(1).take_while(|dir| *dir != self.root).all(|dir| names.contains_key(dir))
+        path.ancestors()
+            .skip(1)
+            .take_while(|dir| *dir != self.root)
+            .all(|dir| names.contains_key(dir))
     }
 
     fn fail_sync(&mut self, file: usize, aftermath: FailedSyncEffect) {
@@ -249,14 +269,19 @@ impl State {
         {
             left = exchanged(left, &pair);
         }
-        left = left.iter().filter(|(path, _)| self.is_reachable(path, &left)).map(|(path, node)| (path.clone(), *node)).collect();
+        left = left
+            .iter()
+            .filter(|(path, _)| self.is_reachable(path, &left))
+            .map(|(path, node)| (path.clone(), *node))
+            .collect();
         for file in &mut self.files {
             file.lose_power(&mut self.rng);
         }
         (self.shown, self.stable) = (left.clone(), left);
     }
 
-    /// Updates the real directory from the model. The store is not modelled and may or may not survive.
+    /// Updates the real directory from the model. The store is not modelled and may or may not
+    /// survive.
     fn show_all(&mut self) {
         let keep_store = self.rng.once_in(4);
         clear(&self.root, &self.shown, keep_store);
@@ -272,26 +297,53 @@ impl State {
 
     /// Shows an open file under the name that it has now.
     fn show_file(&self, file: usize) {
-        if let Some((path, _)) = self.shown.iter().find(|(_, node)| **node == Node::File(file)) {
+        if let Some((path, _)) = self
+            .shown
+            .iter()
+            .find(|(_, node)| **node == Node::File(file))
+        {
             self.show(path);
         }
     }
 
     /// Updates the real file from the model, in place because it may have readers.
     fn show(&self, path: &Path) {
-        let Some(Node::File(file)) = self.shown.get(path) else { return };
+        let Some(Node::File(file)) = self.shown.get(path) else {
+            return;
+        };
         let bytes = &self.files[*file].shown;
-        let real = fs::OpenOptions::new().write(true).create(true).truncate(false).open(path).unwrap();
+        let real = fs::OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(path)
+            .unwrap();
         real.write_all_at(bytes, 0).unwrap();
         real.set_len(bytes.len() as u64).unwrap();
     }
 }
 
 /// The names after two directories were exchanged.
-fn exchanged<T, C: IntoIterator<Item = (PathBuf, T)> + FromIterator<(PathBuf, T)>>(names: C, [one, other]: &[PathBuf; 2]) -> C {
-    let moved = |path: &Path, from: &Path, to: &Path| Some(to.iter().chain(path.strip_prefix(from).ok()?).collect::<PathBuf>());
-    let rename = |path: PathBuf| moved(&path, one, other).or_else(|| moved(&path, other, one)).unwrap_or(path);
-    names.into_iter().map(|(path, node)| (rename(path), node)).collect()
+fn exchanged<T, C: IntoIterator<Item = (PathBuf, T)> + FromIterator<(PathBuf, T)>>(
+    names: C,
+    [one, other]: &[PathBuf; 2],
+) -> C {
+    let moved = |path: &Path, from: &Path, to: &Path| {
+        Some(
+            to.iter()
+                .chain(path.strip_prefix(from).ok()?)
+                .collect::<PathBuf>(),
+        )
+    };
+    let rename = |path: PathBuf| {
+        moved(&path, one, other)
+            .or_else(|| moved(&path, other, one))
+            .unwrap_or(path)
+    };
+    names
+        .into_iter()
+        .map(|(path, node)| (rename(path), node))
+        .collect()
 }
 
 /// Removes from the real directory what the disk no longer has.
@@ -315,7 +367,9 @@ fn clear(dir: &Path, shown: &Names, keep_store: bool) {
 impl Media for Disk {
     fn create_dir(&self, path: &Path) -> io::Result<()> {
         let mut state = self.lock();
-        state.begin(Op::CreateDir, path, None).map_err(FaultKind::errno)?;
+        state
+            .begin(Op::CreateDir, path, None)
+            .map_err(FaultKind::errno)?;
         fs::create_dir(path)?;
         state.name(path, Some(Node::Directory));
         Ok(())
@@ -324,7 +378,9 @@ impl Media for Disk {
     fn create(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
         let mut state = self.lock();
         let handle = state.handles;
-        state.begin(Op::Create, path, Some(handle)).map_err(FaultKind::errno)?;
+        state
+            .begin(Op::Create, path, Some(handle))
+            .map_err(FaultKind::errno)?;
         if state.shown.contains_key(path) {
             return Err(Errno::EXIST.into());
         }
@@ -338,14 +394,20 @@ impl Media for Disk {
     fn open(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
         let mut state = self.lock();
         let handle = state.handles;
-        state.begin(Op::Open, path, Some(handle)).map_err(FaultKind::errno)?;
-        let Some(Node::File(file)) = state.shown.get(path).copied() else { return Err(Errno::NOENT.into()) };
+        state
+            .begin(Op::Open, path, Some(handle))
+            .map_err(FaultKind::errno)?;
+        let Some(Node::File(file)) = state.shown.get(path).copied() else {
+            return Err(Errno::NOENT.into());
+        };
         Ok(self.handle(&mut state, path, file))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         let mut state = self.lock();
-        state.begin(Op::Remove, path, None).map_err(FaultKind::errno)?;
+        state
+            .begin(Op::Remove, path, None)
+            .map_err(FaultKind::errno)?;
         fs::remove_file(path)?;
         state.name(path, None);
         Ok(())
@@ -353,21 +415,35 @@ impl Media for Disk {
 
     fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
         let mut state = self.lock();
-        state.begin(Op::Exchange, other, None).map_err(FaultKind::errno)?;
+        state
+            .begin(Op::Exchange, other, None)
+            .map_err(FaultKind::errno)?;
         FileSystem.exchange(one, other)?;
         let pair = [one.to_owned(), other.to_owned()];
         state.shown = exchanged(state.shown.clone(), &pair);
         state.stable = exchanged(state.stable.clone(), &pair);
         state.renames = exchanged(state.renames.clone(), &pair);
-        assert_eq!(state.exchanged.replace(pair), None, "the exchange before was never synced");
+        assert_eq!(
+            state.exchanged.replace(pair),
+            None,
+            "the exchange before was never synced"
+        );
         Ok(())
     }
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
-        let files: Vec<PathBuf> = self.lock().shown.keys().filter(|name| name.parent() == Some(path)).cloned().collect();
+        let files: Vec<PathBuf> = self
+            .lock()
+            .shown
+            .keys()
+            .filter(|name| name.parent() == Some(path))
+            .cloned()
+            .collect();
         files.iter().try_for_each(|file| self.remove(file))?;
         let mut state = self.lock();
-        state.begin(Op::Remove, path, None).map_err(FaultKind::errno)?;
+        state
+            .begin(Op::Remove, path, None)
+            .map_err(FaultKind::errno)?;
         fs::remove_dir(path)?;
         state.name(path, None);
         Ok(())
@@ -375,8 +451,12 @@ impl Media for Disk {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         let mut state = self.lock();
-        state.begin(Op::SyncDir, path, None).map_err(FaultKind::errno)?;
-        state.exchanged.take_if(|[one, _]| one.parent() == Some(path));
+        state
+            .begin(Op::SyncDir, path, None)
+            .map_err(FaultKind::errno)?;
+        state
+            .exchanged
+            .take_if(|[one, _]| one.parent() == Some(path));
         let renames = std::mem::take(&mut state.renames);
         for (name, node) in renames {
             match node {
@@ -410,7 +490,9 @@ impl MediaFile for OpenFile {
         let (mut state, started) = self.begin(Op::Write);
         let out = match started {
             Ok(()) => bytes.len(),
-            Err(FaultKind::Freeze | FaultKind::Full | FaultKind::WriteFails) if !was_off => state.rng.below(bytes.len() + 1),
+            Err(FaultKind::Freeze | FaultKind::Full | FaultKind::WriteFails) if !was_off => {
+                state.rng.below(bytes.len() + 1)
+            }
             Err(_) => 0,
         };
         if out > 0 {
@@ -432,7 +514,11 @@ impl MediaFile for OpenFile {
         let on_sync = Arc::clone(&state.on_sync);
         drop(state);
         on_sync();
-        if started == Err(FaultKind::SyncLies) { Ok(()) } else { started.map_err(|what| what.errno().into()) }
+        if started == Err(FaultKind::SyncLies) {
+            Ok(())
+        } else {
+            started.map_err(|what| what.errno().into())
+        }
     }
 
     fn truncate(&mut self, length: u64) -> io::Result<()> {

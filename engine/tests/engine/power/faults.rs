@@ -19,7 +19,8 @@ pub(crate) const FAULTS: [FaultKind; 7] = [
     FaultKind::NoHandles,
 ];
 
-/// Injects each fault at each call, both transient and permanent. The journal must fail cleanly, lose nothing and recover. A final power cut checks durability.
+/// Injects each fault at each call, both transient and permanent. The journal must fail cleanly,
+/// lose nothing and recover. A final power cut checks durability.
 ///
 /// Catches:
 /// - the last commit is not rewritten on opening, or only its last record
@@ -30,8 +31,13 @@ pub(crate) const FAULTS: [FaultKind; 7] = [
 #[test]
 fn every_fault_at_every_call_loses_nothing() {
     each_seed(1, |seed| {
-        for (what, lasting) in FAULTS.into_iter().flat_map(|what| [(what, false), (what, true)]) {
-            let struck = (0..200).take_while(|place| check_fault_at(seed, what, *place, lasting)).count();
+        for (what, lasting) in FAULTS
+            .into_iter()
+            .flat_map(|what| [(what, false), (what, true)])
+        {
+            let struck = (0..200)
+                .take_while(|place| check_fault_at(seed, what, *place, lasting))
+                .count();
             assert!(struck > 5 && struck < 200, "{what:?} struck {struck} times");
         }
     });
@@ -48,7 +54,9 @@ fn check_fault_at(seed: u64, what: FaultKind, place: usize, lasting: bool) -> bo
     let mut failed = false;
     for _ in 0..3 {
         match harness.open() {
-            Ok(mut journal) => failed |= append_until_refused(&mut harness, &mut journal, &mut rng, lasting),
+            Ok(mut journal) => {
+                failed |= append_until_refused(&mut harness, &mut journal, &mut rng, lasting)
+            }
             Err(error) => {
                 assert_explained(&error.to_string(), what, root.path(), &case);
                 failed = true;
@@ -68,15 +76,30 @@ fn check_fault_at(seed: u64, what: FaultKind, place: usize, lasting: bool) -> bo
     failed
 }
 
-/// Writes until the fault hits, then once more. That may succeed after a transient fault, but never after a failed sync.
-fn append_until_refused(harness: &mut JournalHarness, journal: &mut DiskJournal, rng: &mut Rng, lasting: bool) -> bool {
-    let Some(error) = (0..6).find_map(|_| harness.append_commit(journal, rng).err()) else { return false };
+/// Writes until the fault hits, then once more. That may succeed after a transient fault, but never
+/// after a failed sync.
+fn append_until_refused(
+    harness: &mut JournalHarness,
+    journal: &mut DiskJournal,
+    rng: &mut Rng,
+    lasting: bool,
+) -> bool {
+    let Some(error) = (0..6).find_map(|_| harness.append_commit(journal, rng).err()) else {
+        return false;
+    };
     let calls = harness.disk.calls().len();
     let started = harness.started.clone();
     let again = harness.append_commit(journal, rng);
     if matches!(error, JournalError::SyncFailed { .. }) {
-        assert!(matches!(again, Err(JournalError::SyncFailed { .. })), "{again:?} after {error}");
-        assert_eq!(harness.disk.calls().len(), calls, "a journal that failed to sync is left alone");
+        assert!(
+            matches!(again, Err(JournalError::SyncFailed { .. })),
+            "{again:?} after {error}"
+        );
+        assert_eq!(
+            harness.disk.calls().len(),
+            calls,
+            "a journal that failed to sync is left alone"
+        );
         harness.started = started;
     } else {
         assert!(lasting || again.is_ok(), "{again:?} after {error}");
@@ -90,15 +113,27 @@ pub(crate) fn assert_explained(text: &str, what: FaultKind, root: &Path, case: &
         FaultKind::Full => "no disk space left for the journal at",
         FaultKind::ReadOnly => "Read-only file system",
         FaultKind::NoHandles => "Too many open files",
-        FaultKind::WriteFails | FaultKind::SyncFails(_) | FaultKind::SyncLies | FaultKind::Freeze => "Input/output error",
+        FaultKind::WriteFails
+        | FaultKind::SyncFails(_)
+        | FaultKind::SyncLies
+        | FaultKind::Freeze => "Input/output error",
     };
-    assert!(text.contains(reason) && text.contains(root.parent().unwrap().to_str().unwrap()), "{case}: {text}");
+    assert!(
+        text.contains(reason) && text.contains(root.parent().unwrap().to_str().unwrap()),
+        "{case}: {text}"
+    );
 }
 
 /// After a failed sync, that file handle is never written or synced again.
 pub(crate) fn assert_no_call_on_what_failed_to_sync(calls: &[Call], case: &str) {
-    for (at, call) in calls.iter().enumerate().filter(|(_, call)| call.failed && call.op == Op::Sync) {
-        let again = calls[at + 1..].iter().find(|later| later.handle == call.handle);
+    for (at, call) in calls
+        .iter()
+        .enumerate()
+        .filter(|(_, call)| call.failed && call.op == Op::Sync)
+    {
+        let again = calls[at + 1..]
+            .iter()
+            .find(|later| later.handle == call.handle);
         assert_eq!(again, None, "{case}");
     }
 }
@@ -114,8 +149,16 @@ fn faults_among_crashes_lose_nothing() {
         let disk = Disk::below(root.path(), rng.next());
         let mut harness = JournalHarness::new(&disk, root.path(), 1_000 + rng.next() % 6_000);
         for _ in 0..3 + rng.below(4) {
-            let what = if rng.once_in(3) { FaultKind::Freeze } else { FAULTS[rng.below(FAULTS.len())] };
-            disk.trouble(what, rng.below(20), what == FaultKind::Freeze || rng.once_in(2));
+            let what = if rng.once_in(3) {
+                FaultKind::Freeze
+            } else {
+                FAULTS[rng.below(FAULTS.len())]
+            };
+            disk.trouble(
+                what,
+                rng.below(20),
+                what == FaultKind::Freeze || rng.once_in(2),
+            );
             if let Ok(mut journal) = harness.open() {
                 let mut refusals = 0;
                 let most = rng.below(4);
@@ -140,7 +183,8 @@ fn faults_among_crashes_lose_nothing() {
     });
 }
 
-/// A half-created segment must be removed durably. If it reappeared after a power cut, the previous segment's torn tail would look like damage.
+/// A half-created segment must be removed durably. If it reappeared after a power cut, the previous
+/// segment's torn tail would look like damage.
 ///
 /// Catches: the directory is not synced after the removal.
 #[test]

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
 
-use windlass_engine::journal::{DiskJournal, Journal, JournalError, JournalOptions, JournalReader, verify};
+use windlass_engine::journal::{
+    DiskJournal, Journal, JournalError, JournalOptions, JournalReader, verify,
+};
 use windlass_engine::{Clock, Event, NewEvent, Record, RunId, Timestamp};
 
 use crate::power::disk::Disk;
@@ -14,7 +16,11 @@ use crate::power::seeds::Rng;
 /// A directory in memory if possible, since only the simulated disk is under test.
 pub(crate) fn scratch() -> tempfile::TempDir {
     let memory = Path::new("/dev/shm");
-    if memory.is_dir() { tempfile::tempdir_in(memory).unwrap() } else { tempfile::tempdir().unwrap() }
+    if memory.is_dir() {
+        tempfile::tempdir_in(memory).unwrap()
+    } else {
+        tempfile::tempdir().unwrap()
+    }
 }
 
 /// How many runs write to a journal at once.
@@ -39,32 +45,79 @@ impl JournalHarness {
         let dir = root.join("state/windlass");
         let acknowledged = Vec::new();
         let started = Vec::new();
-        Self { disk: disk.clone(), dir, acknowledged, started, recorded: 0, segment_bytes, generated: 0 }
+        Self {
+            disk: disk.clone(),
+            dir,
+            acknowledged,
+            started,
+            recorded: 0,
+            segment_bytes,
+            generated: 0,
+        }
     }
 
     /// Opens the journal and checks everything that is in it.
     pub(crate) fn open(&mut self) -> Result<DiskJournal, JournalError> {
         let clock: Arc<dyn Clock> = Arc::new(FrozenClock);
         let media = Arc::new(self.disk.clone());
-        let options = JournalOptions { segment_bytes: self.segment_bytes, media, ..JournalOptions::default() };
+        let options = JournalOptions {
+            segment_bytes: self.segment_bytes,
+            media,
+            ..JournalOptions::default()
+        };
         let mut journal = DiskJournal::open(&self.dir, &clock, options)?;
         self.check(&mut journal);
-        assert!(journal.incarnation() > self.recorded, "opening {} comes again", journal.incarnation());
+        assert!(
+            journal.incarnation() > self.recorded,
+            "opening {} comes again",
+            journal.incarnation()
+        );
         Ok(journal)
     }
 
     fn check(&mut self, journal: &mut DiskJournal) {
-        let records: Vec<Record> = JournalReader::open(&self.dir).unwrap().records().collect::<Result<_, _>>().unwrap();
-        assert!(records.iter().map(|record| record.global).eq(1..=records.len() as u64));
+        let records: Vec<Record> = JournalReader::open(&self.dir)
+            .unwrap()
+            .records()
+            .collect::<Result<_, _>>()
+            .unwrap();
+        assert!(
+            records
+                .iter()
+                .map(|record| record.global)
+                .eq(1..=records.len() as u64)
+        );
         let found: Vec<NewEvent> = records.into_iter().map(plain).collect();
-        let known: Vec<NewEvent> = self.acknowledged.iter().chain(&self.started).cloned().collect();
-        assert!(found.len() >= self.acknowledged.len(), "{} acknowledged, {} found", self.acknowledged.len(), found.len());
-        assert!(found.len() <= known.len() && found == known[..found.len()], "what was never told is there, or in another order");
+        let known: Vec<NewEvent> = self
+            .acknowledged
+            .iter()
+            .chain(&self.started)
+            .cloned()
+            .collect();
+        assert!(
+            found.len() >= self.acknowledged.len(),
+            "{} acknowledged, {} found",
+            self.acknowledged.len(),
+            found.len()
+        );
+        assert!(
+            found.len() <= known.len() && found == known[..found.len()],
+            "what was never told is there, or in another order"
+        );
         self.acknowledged = found;
         self.started.clear();
         for run in (0..RUNS).map(run) {
-            let expect: Vec<NewEvent> = self.acknowledged.iter().filter(|event| event.run == run).cloned().collect();
-            let head = journal.runs().unwrap().into_iter().find(|head| head.run == run);
+            let expect: Vec<NewEvent> = self
+                .acknowledged
+                .iter()
+                .filter(|event| event.run == run)
+                .cloned()
+                .collect();
+            let head = journal
+                .runs()
+                .unwrap()
+                .into_iter()
+                .find(|head| head.run == run);
             assert_eq!(head.map_or(0, |head| head.last_seq), expect.len() as u64);
             assert_eq!(history(journal, run), expect);
         }
@@ -72,14 +125,19 @@ impl JournalHarness {
     }
 
     /// Appends a unique commit of random size.
-    pub(crate) fn append_commit(&mut self, journal: &mut DiskJournal, rng: &mut Rng) -> Result<(), JournalError> {
+    pub(crate) fn append_commit(
+        &mut self,
+        journal: &mut DiskJournal,
+        rng: &mut Rng,
+    ) -> Result<(), JournalError> {
         self.started.clear();
         for _ in 0..=rng.below(4) {
             let event = self.event(rng);
             self.started.push(event);
         }
         if let Err(error) = journal.append(&self.started) {
-            // Only a failed sync leaves the disk state unknown; other failed commits never reappear.
+            // Only a failed sync leaves the disk state unknown; other failed commits never
+            // reappear.
             if !matches!(error, JournalError::SyncFailed { .. }) {
                 self.started.clear();
             }
@@ -92,14 +150,27 @@ impl JournalHarness {
 
     fn event(&mut self, rng: &mut Rng) -> NewEvent {
         let run = run(u8::try_from(rng.below(usize::from(RUNS))).unwrap());
-        let known = self.acknowledged.iter().chain(&self.started).filter(|event| event.run == run).count();
+        let known = self
+            .acknowledged
+            .iter()
+            .chain(&self.started)
+            .filter(|event| event.run == run)
+            .count();
         self.generated += 1;
         // Most are shorter than a sector, some span several.
         let most = if rng.once_in(5) { 1_800 } else { 120 };
         let length = rng.below(most);
         let text = format!("{} {}", self.generated, "x".repeat(length));
         let at = Timestamp::from_micros(i64::try_from(rng.below(1_000_000)).unwrap());
-        NewEvent { run, seq: known as u64 + 1, at, event: Event::NoteAdded { by: "ada".to_owned(), text } }
+        NewEvent {
+            run,
+            seq: known as u64 + 1,
+            at,
+            event: Event::NoteAdded {
+                by: "ada".to_owned(),
+                text,
+            },
+        }
     }
 }
 
@@ -118,7 +189,12 @@ pub(crate) fn history(journal: &mut DiskJournal, run: RunId) -> Vec<NewEvent> {
 }
 
 pub(crate) fn plain(record: Record) -> NewEvent {
-    NewEvent { run: record.run, seq: record.seq, at: record.at, event: record.event }
+    NewEvent {
+        run: record.run,
+        seq: record.seq,
+        at: record.at,
+        event: record.event,
+    }
 }
 
 /// A stopped clock.

@@ -1,4 +1,5 @@
-//! Random workflows with random outcomes in random order: each history prefix must replay to the next recorded commands.
+//! Random workflows with random outcomes in random order: each history prefix must replay to the
+//! next recorded commands.
 //!
 //! `WINDLASS_SOAK=N` tries N times as many seeds; `WINDLASS_SEED=N` repeats one.
 
@@ -11,8 +12,8 @@ use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestCaseError, TestRunner};
 use serde::{Deserialize, Serialize};
 use windlass_engine::{
-    ActivityError, CommandId, DeterminismCheck, Either, Event, Gate, Json, OpenCommand, Record, Registry, RunId, Step, Timestamp,
-    WorkflowContext, WorkflowError, WorkflowResult, replay_with,
+    ActivityError, CommandId, DeterminismCheck, Either, Event, Gate, Json, OpenCommand, Record,
+    Registry, RunId, Step, Timestamp, WorkflowContext, WorkflowError, WorkflowResult, replay_with,
 };
 
 use crate::replay::support::{Echo, echo};
@@ -73,13 +74,22 @@ type Walk = Pin<Box<dyn Future<Output = WorkflowResult<u64>> + Send>>;
 fn walk(ctx: WorkflowContext, node: Node) -> Walk {
     Box::pin(async move {
         match node {
-            Node::Say(word) => ctx.run(echo(&word.to_string())).await.map(|word| word.len() as u64),
+            Node::Say(word) => ctx
+                .run(echo(&word.to_string()))
+                .await
+                .map(|word| word.len() as u64),
             Node::Draw => {
                 let word = format!("{} {} {}", ctx.now(), ctx.uuid(), ctx.random());
                 ctx.run(echo(&word)).await.map(|word| word.len() as u64)
             }
-            Node::Sleep(seconds) => ctx.sleep(Duration::from_secs(seconds.into())).await.map(|()| 1),
-            Node::Gate(name) => ctx.gate(Gate::new(format!("gate-{name}"), "?")).await.map(|yes| yes.by.len() as u64),
+            Node::Sleep(seconds) => ctx
+                .sleep(Duration::from_secs(seconds.into()))
+                .await
+                .map(|()| 1),
+            Node::Gate(name) => ctx
+                .gate(Gate::new(format!("gate-{name}"), "?"))
+                .await
+                .map(|yes| yes.by.len() as u64),
             Node::Signal(name) => ctx.signal(format!("signal-{name}")).await,
             Node::Sequence(parts) => {
                 let mut sum = 0;
@@ -89,10 +99,16 @@ fn walk(ctx: WorkflowContext, node: Node) -> Walk {
                 Ok(sum)
             }
             Node::All(parts) => {
-                let parts: Vec<Walk> = parts.into_iter().map(|part| walk(ctx.clone(), part)).collect();
+                let parts: Vec<Walk> = parts
+                    .into_iter()
+                    .map(|part| walk(ctx.clone(), part))
+                    .collect();
                 ctx.all(parts).await.into_iter().sum()
             }
-            Node::Race(first, second) => match ctx.race(walk(ctx.clone(), *first), walk(ctx.clone(), *second)).await {
+            Node::Race(first, second) => match ctx
+                .race(walk(ctx.clone(), *first), walk(ctx.clone(), *second))
+                .await
+            {
                 Either::First(end) | Either::Second(end) => end,
             },
             Node::Retry(times, body) => {
@@ -112,7 +128,11 @@ fn walk(ctx: WorkflowContext, node: Node) -> Walk {
                 end
             }
             Node::Patched(name, new, old) => {
-                let side = if ctx.patched(&format!("patch-{name}")) { new } else { old };
+                let side = if ctx.patched(&format!("patch-{name}")) {
+                    new
+                } else {
+                    old
+                };
                 walk(ctx.clone(), *side).await
             }
             Node::Cleanup(body, after) => match walk(ctx.clone(), *body).await {
@@ -127,7 +147,9 @@ fn walk(ctx: WorkflowContext, node: Node) -> Walk {
 }
 
 fn registry() -> Registry {
-    Registry::new().workflow("walk", 1, walk).activity::<Echo>(&Arc::new(()))
+    Registry::new()
+        .workflow("walk", 1, walk)
+        .activity::<Echo>(&Arc::new(()))
 }
 
 /// The program before its patches were written.
@@ -159,7 +181,9 @@ impl Choices {
 
     /// True with probability `1 / one_in`; never once the choices run out.
     fn rarely(&mut self, one_in: u16) -> bool {
-        self.choices.next().is_some_and(|choice| choice % one_in == 1)
+        self.choices
+            .next()
+            .is_some_and(|choice| choice % one_in == 1)
     }
 }
 
@@ -182,7 +206,13 @@ struct Driver<'a> {
 impl Driver<'_> {
     fn record(&mut self, event: Event) {
         let seq = self.history.len() as u64 + 1;
-        self.history.push(Record { global: seq, run: RunId::from_bytes([3; 16]), seq, at: self.now, event });
+        self.history.push(Record {
+            global: seq,
+            run: RunId::from_bytes([3; 16]),
+            seq,
+            at: self.now,
+            event,
+        });
     }
 
     fn drive(mut self, program: &Node, mut choices: Choices) -> Result<Driven, String> {
@@ -190,10 +220,19 @@ impl Driver<'_> {
         let build = "test".to_owned();
         let by = "tester".to_owned();
         let input = Json::of(program).unwrap();
-        self.record(Event::RunStarted { workflow, revision: 1, build, input, cluster: None, by });
+        self.record(Event::RunStarted {
+            workflow,
+            revision: 1,
+            build,
+            input,
+            cluster: None,
+            by,
+        });
         while self.history.len() < MAX_EVENTS {
             let step = self.replayed()?;
-            self.now = self.now.plus(Duration::from_millis(choices.below(40_000) as u64));
+            self.now = self
+                .now
+                .plus(Duration::from_millis(choices.below(40_000) as u64));
             // As after a crash between a result and its follow-up commands.
             if choices.rarely(12) {
                 self.send(&mut choices);
@@ -203,17 +242,24 @@ impl Driver<'_> {
             step.asked.into_iter().for_each(|event| self.record(event));
             if let Some(end) = step.ended {
                 self.record(ending(&end));
-                return Ok(Driven { history: self.history, end });
+                return Ok(Driven {
+                    history: self.history,
+                    end,
+                });
             }
             if asked {
                 self.answer(&step.state.open, &mut choices)?;
             }
         }
-        Err(format!("it does not come to an end: {:?}", self.history.last()))
+        Err(format!(
+            "it does not come to an end: {:?}",
+            self.history.last()
+        ))
     }
 
     fn replayed(&self) -> Result<Step, String> {
-        replay_with(self.history.clone(), self.registry, DeterminismCheck::Once).map_err(|mismatch| mismatch.message)
+        replay_with(self.history.clone(), self.registry, DeterminismCheck::Once)
+            .map_err(|mismatch| mismatch.message)
     }
 
     /// Injects an external event that the workflow may not be waiting for.
@@ -221,23 +267,43 @@ impl Driver<'_> {
         let name = choices.below(3);
         let by = "tester".to_owned();
         let event = match choices.below(5) {
-            0 => Event::SignalReceived { signal: format!("signal-{name}"), payload: Json::of(&7_u64).unwrap(), by },
+            0 => Event::SignalReceived {
+                signal: format!("signal-{name}"),
+                payload: Json::of(&7_u64).unwrap(),
+                by,
+            },
             1 => approved(format!("gate-{name}")),
             2 if choices.may_cancel && !self.cancelled => {
                 self.cancelled = true;
                 Event::CancelRequested { by, reason: None }
             }
-            3 => Event::RunResumed { incarnation: 2, build: "test".to_owned(), host: String::new(), pid: 1, epoch: None },
-            _ => Event::NoteAdded { by, text: "a note".to_owned() },
+            3 => Event::RunResumed {
+                incarnation: 2,
+                build: "test".to_owned(),
+                host: String::new(),
+                pid: 1,
+                epoch: None,
+            },
+            _ => Event::NoteAdded {
+                by,
+                text: "a note".to_owned(),
+            },
         };
         self.record(event);
     }
 
     /// Completes or advances one open command.
-    fn answer(&mut self, open: &std::collections::BTreeMap<CommandId, OpenCommand>, choices: &mut Choices) -> Result<(), String> {
+    fn answer(
+        &mut self,
+        open: &std::collections::BTreeMap<CommandId, OpenCommand>,
+        choices: &mut Choices,
+    ) -> Result<(), String> {
         let number = choices.below(open.len().max(1));
         let Some((command, open)) = open.iter().nth(number) else {
-            return Err(format!("nothing is open, and it does not end: {:?}", self.history.last()));
+            return Err(format!(
+                "nothing is open, and it does not end: {:?}",
+                self.history.last()
+            ));
         };
         let command = *command;
         let by = "tester".to_owned();
@@ -247,10 +313,16 @@ impl Driver<'_> {
                 self.now = self.now.max(*due_at);
                 Event::TimerFired { command }
             }
-            OpenCommand::Signal { signal } => {
-                Event::SignalReceived { signal: signal.clone(), payload: Json::of(&9_u64).unwrap(), by }
-            }
-            OpenCommand::Gate { gate, .. } if choices.rarely(4) => Event::GateRejected { gate: gate.clone(), by, reason: None },
+            OpenCommand::Signal { signal } => Event::SignalReceived {
+                signal: signal.clone(),
+                payload: Json::of(&9_u64).unwrap(),
+                by,
+            },
+            OpenCommand::Gate { gate, .. } if choices.rarely(4) => Event::GateRejected {
+                gate: gate.clone(),
+                by,
+                reason: None,
+            },
             OpenCommand::Gate { gate, .. } => approved(gate.clone()),
         };
         self.record(event);
@@ -260,35 +332,85 @@ impl Driver<'_> {
     fn attempt(&self, command: CommandId, attempt: u32, choices: &mut Choices) -> Event {
         let error = || ActivityError::permanent("refused", "the world said no");
         match choices.below(8) {
-            1 => Event::ActivityFailed { command, attempt, error: error() },
-            2 => Event::ActivityRetryScheduled { command, attempt, error: error(), due_at: self.now },
+            1 => Event::ActivityFailed {
+                command,
+                attempt,
+                error: error(),
+            },
+            2 => Event::ActivityRetryScheduled {
+                command,
+                attempt,
+                error: error(),
+                due_at: self.now,
+            },
             3 => {
                 let output = Json::of("skipped").unwrap();
                 let by = "tester".to_owned();
                 let reason = "because".to_owned();
-                Event::StepSkipped { command, output, by, reason }
+                Event::StepSkipped {
+                    command,
+                    output,
+                    by,
+                    reason,
+                }
             }
-            _ => Event::ActivityCompleted { command, attempt, output: Json::of("said").unwrap(), evidence: None },
+            _ => Event::ActivityCompleted {
+                command,
+                attempt,
+                output: Json::of("said").unwrap(),
+                evidence: None,
+            },
         }
     }
 }
 
 fn approved(gate: String) -> Event {
-    Event::GateApproved { gate, by: "tester".to_owned(), reason: None, in_advance: false, seen: None, plan: None }
+    Event::GateApproved {
+        gate,
+        by: "tester".to_owned(),
+        reason: None,
+        in_advance: false,
+        seen: None,
+        plan: None,
+    }
 }
 
 fn ending(end: &WorkflowResult<Json>) -> Event {
     match end {
-        Ok(output) => Event::RunCompleted { output: output.clone() },
-        Err(WorkflowError::Cancelled) => Event::RunCancelled { error: "cancelled".to_owned() },
-        Err(error) => Event::RunFailed { error: error.to_string() },
+        Ok(output) => Event::RunCompleted {
+            output: output.clone(),
+        },
+        Err(WorkflowError::Cancelled) => Event::RunCancelled {
+            error: "cancelled".to_owned(),
+        },
+        Err(error) => Event::RunFailed {
+            error: error.to_string(),
+        },
     }
 }
 
-fn driven(registry: &Registry, program: &Node, choices: Vec<u16>, may_cancel: bool) -> Result<Driven, TestCaseError> {
+fn driven(
+    registry: &Registry,
+    program: &Node,
+    choices: Vec<u16>,
+    may_cancel: bool,
+) -> Result<Driven, TestCaseError> {
     let begins = Timestamp::from_micros(1_800_000_000_000_000);
-    let driver = Driver { registry, history: Vec::new(), now: begins, cancelled: false };
-    driver.drive(program, Choices { choices: choices.into_iter(), may_cancel }).map_err(TestCaseError::fail)
+    let driver = Driver {
+        registry,
+        history: Vec::new(),
+        now: begins,
+        cancelled: false,
+    };
+    driver
+        .drive(
+            program,
+            Choices {
+                choices: choices.into_iter(),
+                may_cancel,
+            },
+        )
+        .map_err(TestCaseError::fail)
 }
 
 /// Each prefix replays to the next recorded commands, and the full history to the recorded end.
@@ -297,10 +419,18 @@ fn assert_every_prefix_replays(program: &Node, choices: Vec<u16>) -> Result<(), 
     let Driven { history, end } = driven(&registry, program, choices, true)?;
     for length in 1..=history.len() {
         let (before, after) = history.split_at(length);
-        let step = replay_with(before.to_vec(), &registry, DeterminismCheck::Once).map_err(|m| TestCaseError::fail(m.message))?;
-        let recorded: Vec<&Event> = after.iter().map(|record| &record.event).filter(|event| event.asked().is_some()).collect();
+        let step = replay_with(before.to_vec(), &registry, DeterminismCheck::Once)
+            .map_err(|m| TestCaseError::fail(m.message))?;
+        let recorded: Vec<&Event> = after
+            .iter()
+            .map(|record| &record.event)
+            .filter(|event| event.asked().is_some())
+            .collect();
         let asked: Vec<&Event> = step.asked.iter().collect();
-        prop_assert!(recorded.starts_with(&asked), "after event {length}: asked {asked:?}, recorded {recorded:?}");
+        prop_assert!(
+            recorded.starts_with(&asked),
+            "after event {length}: asked {asked:?}, recorded {recorded:?}"
+        );
         if let Some(ended) = step.ended {
             prop_assert_eq!(asked.len(), recorded.len());
             prop_assert_eq!(&ended, &end);
@@ -308,18 +438,23 @@ fn assert_every_prefix_replays(program: &Node, choices: Vec<u16>) -> Result<(), 
             prop_assert!(length < history.len());
         }
     }
-    replay_with(history, &registry, DeterminismCheck::Twice).map_err(|m| TestCaseError::fail(m.message))?;
+    replay_with(history, &registry, DeterminismCheck::Twice)
+        .map_err(|m| TestCaseError::fail(m.message))?;
     Ok(())
 }
 
 /// A history that the program recorded before it was patched replays with the patches in it.
-fn assert_patch_keeps_old_histories(program: &Node, choices: Vec<u16>) -> Result<(), TestCaseError> {
+fn assert_patch_keeps_old_histories(
+    program: &Node,
+    choices: Vec<u16>,
+) -> Result<(), TestCaseError> {
     let registry = registry();
     let Driven { mut history, end } = driven(&registry, &unpatched(program), choices, false)?;
     if let Event::RunStarted { input, .. } = &mut history[0].event {
         *input = Json::of(program).unwrap();
     }
-    let step = replay_with(history, &registry, DeterminismCheck::Once).map_err(|m| TestCaseError::fail(m.message))?;
+    let step = replay_with(history, &registry, DeterminismCheck::Once)
+        .map_err(|m| TestCaseError::fail(m.message))?;
     prop_assert_eq!(step.asked, Vec::<Event>::new());
     prop_assert_eq!(step.ended, Some(end));
     Ok(())
@@ -334,7 +469,8 @@ fn check_random_programs(property: fn(&Node, Vec<u16>) -> Result<(), TestCaseErr
             ..ProptestConfig::default()
         };
         let given = (node(), prop::collection::vec(any::<u16>(), 0..120));
-        let held = TestRunner::new(config).run(&given, |(program, choices)| property(&program, choices));
+        let held =
+            TestRunner::new(config).run(&given, |(program, choices)| property(&program, choices));
         held.unwrap_or_else(|error| panic!("WINDLASS_SEED={seed}: {error}"));
     }
 }

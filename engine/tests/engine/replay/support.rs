@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, CommandId, Effect, Event, Json, Record, RunId, Timestamp,
+    Activity, ActivityContext, ActivityError, ActivityName, CommandId, Effect, Event, Json, Record,
+    RunId, Timestamp,
 };
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -26,7 +27,9 @@ impl Activity for Echo {
 }
 
 pub fn echo(word: &str) -> Echo {
-    Echo { word: word.to_owned() }
+    Echo {
+        word: word.to_owned(),
+    }
 }
 
 /// Builds a history by hand, one event per second.
@@ -38,13 +41,26 @@ impl History {
         let workflow = workflow.to_owned();
         let build = "test".to_owned();
         let by = "tester".to_owned();
-        Self(Vec::new()).then(Event::RunStarted { workflow, revision: 1, build, input, cluster: None, by })
+        Self(Vec::new()).then(Event::RunStarted {
+            workflow,
+            revision: 1,
+            build,
+            input,
+            cluster: None,
+            by,
+        })
     }
 
     pub fn then(mut self, event: Event) -> Self {
         let seq = self.0.len() as u64 + 1;
         let at = Timestamp::from_micros(1_000_000 * i64::try_from(seq).unwrap());
-        self.0.push(Record { global: seq, run: RunId::from_bytes([1; 16]), seq, at, event });
+        self.0.push(Record {
+            global: seq,
+            run: RunId::from_bytes([1; 16]),
+            seq,
+            at,
+            event,
+        });
         self
     }
 
@@ -63,19 +79,30 @@ impl History {
 
     pub fn answered(self, command: u32, word: &str) -> Self {
         let output = Json::of(word).unwrap();
-        self.then(Event::ActivityCompleted { command: CommandId(command), attempt: 1, output, evidence: None })
+        self.then(Event::ActivityCompleted {
+            command: CommandId(command),
+            attempt: 1,
+            output,
+            evidence: None,
+        })
     }
 }
 
 /// Source locations change with every edit, and lack `engine/` outside the workspace.
 pub fn without_lines(message: &str) -> String {
-    let message = message.replace("engine/tests/", "tests/").replace("tests/engine/", "tests/");
+    let message = message
+        .replace("engine/tests/", "tests/")
+        .replace("tests/engine/", "tests/");
     let mut parts = message.split(".rs:");
     let mut out = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let old = out.ends_with("old");
         out.push_str(".rs:");
-        out.push_str(if old { part } else { part.trim_start_matches(|c: char| c.is_ascii_digit()) });
+        out.push_str(if old {
+            part
+        } else {
+            part.trim_start_matches(|c: char| c.is_ascii_digit())
+        });
     }
     out
 }

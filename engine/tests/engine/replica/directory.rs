@@ -9,7 +9,9 @@ use std::sync::{Arc, Mutex};
 
 use windlass_engine::NewEvent;
 use windlass_engine::journal::{FileSystem, JournalReader, Media, MediaFile};
-use windlass_engine::replica::{Directory, ReplicaCopy, ReplicaError, ReplicaTarget as _, adoptable, read_directory};
+use windlass_engine::replica::{
+    Directory, ReplicaCopy, ReplicaError, ReplicaTarget as _, adoptable, read_directory,
+};
 
 use crate::replica::harness::{ReplicaHarness, Rng, by_run, event, run, until, until_held};
 use crate::support::seeds::seeds;
@@ -34,7 +36,11 @@ impl Disk {
     /// Truncates every file to its synced length.
     fn cut_power(&self) {
         for (path, length) in &self.0.lock().unwrap().lengths {
-            fs::OpenOptions::new().write(true).open(path).and_then(|file| file.set_len(*length)).unwrap();
+            fs::OpenOptions::new()
+                .write(true)
+                .open(path)
+                .and_then(|file| file.set_len(*length))
+                .unwrap();
         }
     }
 
@@ -43,8 +49,17 @@ impl Disk {
     }
 
     fn file(&self, inner: Box<dyn MediaFile>, path: &Path, synced: u64) -> Box<dyn MediaFile> {
-        self.0.lock().unwrap().lengths.entry(path.to_owned()).or_insert(synced);
-        Box::new(DiskFile { inner, path: path.to_owned(), disk: self.clone() })
+        self.0
+            .lock()
+            .unwrap()
+            .lengths
+            .entry(path.to_owned())
+            .or_insert(synced);
+        Box::new(DiskFile {
+            inner,
+            path: path.to_owned(),
+            disk: self.clone(),
+        })
     }
 }
 
@@ -121,7 +136,8 @@ async fn acknowledged_records_survive_a_power_cut() {
                 if rng.below(4) == 0 {
                     disk.fail_syncs(u32::try_from(rng.below(3)).unwrap());
                 }
-                // Virtual time only passes once the replica's writer threads finish; otherwise they are interrupted anywhere.
+                // Virtual time only passes once the replica's writer threads finish; otherwise they
+                // are interrupted anywhere.
                 if rng.below(2) == 0 {
                     tokio::time::sleep(std::time::Duration::from_millis(1)).await;
                 }
@@ -133,9 +149,15 @@ async fn acknowledged_records_survive_a_power_cut() {
             let held = directory(&harness, &disk).open(false).await.unwrap();
             for (number, last) in seqs.iter().enumerate() {
                 let run = run(u8::try_from(number).unwrap());
-                let claims = (1..=*last).take_while(|seq| claimed.holds(run, *seq)).last().unwrap_or(0);
+                let claims = (1..=*last)
+                    .take_while(|seq| claimed.holds(run, *seq))
+                    .last()
+                    .unwrap_or(0);
                 let there = held.last_seq(run);
-                assert!(claims <= there && there <= *last, "seed {seed}: {claims} claimed, {there} there, {last} recorded");
+                assert!(
+                    claims <= there && there <= *last,
+                    "seed {seed}: {claims} claimed, {there} there, {last} recorded"
+                );
             }
         }
         let (watch, _following) = harness.follow(directory(&harness, &disk));
@@ -152,24 +174,56 @@ async fn replica_is_a_readable_journal_with_metadata() {
     let mut harness = ReplicaHarness::new();
     let disk = Disk::default();
     harness.append(&[event(1, 1), event(2, 1), event(1, 2)]);
-    harness.append(&[NewEvent { event: ended(), ..event(2, 2) }]);
-    let follower =
-        harness.follower(directory(&harness, &disk), &windlass_engine::replica::ReplicaState::default()).required(true);
+    harness.append(&[NewEvent {
+        event: ended(),
+        ..event(2, 2)
+    }]);
+    let follower = harness
+        .follower(
+            directory(&harness, &disk),
+            &windlass_engine::replica::ReplicaState::default(),
+        )
+        .required(true);
     let watch = follower.watch();
     let following = tokio::spawn(follower.run());
     until_held(&watch, 4).await;
     let vouches = || read_directory(&harness.path("share")).unwrap()[0].required;
     until("it vouches", vouches).await;
     let other = directory(&harness, &disk).open(false).await.unwrap_err();
-    assert!(other.to_string().contains("another windlass is writing to it"), "{other}");
+    assert!(
+        other
+            .to_string()
+            .contains("another windlass is writing to it"),
+        "{other}"
+    );
     stop(following).await;
     let copies = read_directory(&harness.path("share")).unwrap();
     assert_eq!(copies, read_directory(&harness.path("share/j1")).unwrap());
-    let [copy] = copies.as_slice() else { panic!("{copies:?}") };
-    assert_eq!((copy.journal.as_str(), copy.required, copy.open.len()), ("j1", true, 1));
-    assert_eq!((copy.open[&run(1)].len(), copy.ended.contains(&run(2))), (2, true));
-    for (path, mode) in [("share/j1", 0o700), ("share/j1/mirror.json", 0o600), ("share/j1/log/00000001.seg", 0o600)] {
-        assert_eq!(fs::metadata(harness.path(path)).unwrap().permissions().mode() & 0o777, mode, "{path}");
+    let [copy] = copies.as_slice() else {
+        panic!("{copies:?}")
+    };
+    assert_eq!(
+        (copy.journal.as_str(), copy.required, copy.open.len()),
+        ("j1", true, 1)
+    );
+    assert_eq!(
+        (copy.open[&run(1)].len(), copy.ended.contains(&run(2))),
+        (2, true)
+    );
+    for (path, mode) in [
+        ("share/j1", 0o700),
+        ("share/j1/mirror.json", 0o600),
+        ("share/j1/log/00000001.seg", 0o600),
+    ] {
+        assert_eq!(
+            fs::metadata(harness.path(path))
+                .unwrap()
+                .permissions()
+                .mode()
+                & 0o777,
+            mode,
+            "{path}"
+        );
     }
 }
 
@@ -180,9 +234,13 @@ async fn guarantee_lasts_from_request_until_reopened_as_optional() {
     let disk = Disk::default();
     let mut share = directory(&harness, &disk);
     let vouches = || read_directory(&harness.path("share")).unwrap()[0].required;
-    for (required, reported, expect) in
-        [(true, false, false), (true, true, true), (true, false, true), (false, false, false), (true, false, false)]
-    {
+    for (required, reported, expect) in [
+        (true, false, false),
+        (true, true, true),
+        (true, false, true),
+        (false, false, false),
+        (true, false, false),
+    ] {
         share.open(required).await.unwrap();
         if reported {
             share.vouch().await.unwrap();
@@ -192,7 +250,9 @@ async fn guarantee_lasts_from_request_until_reopened_as_optional() {
 }
 
 fn ended() -> windlass_engine::Event {
-    windlass_engine::Event::RunCompleted { output: windlass_engine::Json::null() }
+    windlass_engine::Event::RunCompleted {
+        output: windlass_engine::Json::null(),
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -212,43 +272,110 @@ async fn damaged_replica_is_refused_by_follower_and_adopter() {
     bytes[200] ^= 4;
     fs::write(&segment, bytes).unwrap();
     let error = directory(&harness, &disk).open(false).await.unwrap_err();
-    assert!(matches!(&error, ReplicaError::Refused(text) if text.contains("damaged at record 1")), "{error}");
+    assert!(
+        matches!(&error, ReplicaError::Refused(text) if text.contains("damaged at record 1")),
+        "{error}"
+    );
     let error = read_directory(&harness.path("share")).unwrap_err();
-    assert!(matches!(&error, ReplicaError::Refused(text) if text.contains("damaged at record 1")), "{error}");
+    assert!(
+        matches!(&error, ReplicaError::Refused(text) if text.contains("damaged at record 1")),
+        "{error}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
 async fn missing_directory_is_not_created() {
     let harness = ReplicaHarness::new();
-    let error = Directory::new(&harness.path("mnt"), "j1", harness.clock.clone()).open(false).await.unwrap_err();
-    assert_eq!(error, ReplicaError::Trouble("there is no such directory".to_owned()));
+    let error = Directory::new(&harness.path("mnt"), "j1", harness.clock.clone())
+        .open(false)
+        .await
+        .unwrap_err();
+    assert_eq!(
+        error,
+        ReplicaError::Trouble("there is no such directory".to_owned())
+    );
     assert!(!harness.path("mnt").exists());
 }
 
 fn copy(journal: &str, events: &[NewEvent]) -> ReplicaCopy {
     let mut harness = ReplicaHarness::new();
     harness.append(events);
-    ReplicaCopy::of(journal.to_owned(), true, harness.records().into_iter().map(Ok)).unwrap()
+    ReplicaCopy::of(
+        journal.to_owned(),
+        true,
+        harness.records().into_iter().map(Ok),
+    )
+    .unwrap()
 }
 
 /// Catches: the longest history wins regardless of its content.
 #[tokio::test(start_paused = true)]
 async fn adoption_picks_the_latest_history_among_replicas() {
-    let adopted =
-        windlass_engine::Event::RunAdopted { from: "m".to_owned(), host: "b".to_owned(), by: "bo".to_owned(), reason: None };
-    let adopted = |number, seq| NewEvent { event: adopted.clone(), ..event(number, seq) };
-    let first = copy("j1", &[event(1, 1), event(1, 2), event(1, 3), event(1, 4), event(2, 1), event(3, 1), event(3, 2)]);
-    let second = copy("j2", &[event(1, 1), event(1, 2), adopted(1, 3), event(2, 1), event(2, 2), event(3, 1), ended_at(3, 2)]);
+    let adopted = windlass_engine::Event::RunAdopted {
+        from: "m".to_owned(),
+        host: "b".to_owned(),
+        by: "bo".to_owned(),
+        reason: None,
+    };
+    let adopted = |number, seq| NewEvent {
+        event: adopted.clone(),
+        ..event(number, seq)
+    };
+    let first = copy(
+        "j1",
+        &[
+            event(1, 1),
+            event(1, 2),
+            event(1, 3),
+            event(1, 4),
+            event(2, 1),
+            event(3, 1),
+            event(3, 2),
+        ],
+    );
+    let second = copy(
+        "j2",
+        &[
+            event(1, 1),
+            event(1, 2),
+            adopted(1, 3),
+            event(2, 1),
+            event(2, 2),
+            event(3, 1),
+            ended_at(3, 2),
+        ],
+    );
     for copies in [[first.clone(), second.clone()], [second, first.clone()]] {
-        let found: Vec<_> =
-            adoptable(&copies).unwrap().into_iter().map(|run| (run.run, run.journal, run.records.len())).collect();
-        assert_eq!(found, [(run(1), "j2".to_owned(), 3), (run(2), "j2".to_owned(), 2)]);
+        let found: Vec<_> = adoptable(&copies)
+            .unwrap()
+            .into_iter()
+            .map(|run| (run.run, run.journal, run.records.len()))
+            .collect();
+        assert_eq!(
+            found,
+            [(run(1), "j2".to_owned(), 3), (run(2), "j2".to_owned(), 2)]
+        );
     }
-    let parted = copy("j3", &[event(1, 1), NewEvent { at: windlass_engine::Timestamp::from_micros(7), ..event(1, 2) }]);
+    let parted = copy(
+        "j3",
+        &[
+            event(1, 1),
+            NewEvent {
+                at: windlass_engine::Timestamp::from_micros(7),
+                ..event(1, 2)
+            },
+        ],
+    );
     let error = adoptable(&[first, parted]).unwrap_err();
-    assert!(error.to_string().contains("continued separately"), "{error}");
+    assert!(
+        error.to_string().contains("continued separately"),
+        "{error}"
+    );
 }
 
 fn ended_at(number: u8, seq: u64) -> NewEvent {
-    NewEvent { event: ended(), ..event(number, seq) }
+    NewEvent {
+        event: ended(),
+        ..event(number, seq)
+    }
 }

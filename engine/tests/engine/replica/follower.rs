@@ -5,7 +5,9 @@ use std::time::Duration;
 use windlass_engine::replica::{Follower, ReplicaState, Selection};
 use windlass_engine::{Event, NewEvent};
 
-use crate::replica::harness::{Fault, MemoryReplica, ReplicaHarness, Rng, by_run, ends, event, run, until, until_held};
+use crate::replica::harness::{
+    Fault, MemoryReplica, ReplicaHarness, Rng, by_run, ends, event, run, until, until_held,
+};
 use crate::support::seeds::seeds;
 
 #[tokio::test(start_paused = true)]
@@ -22,7 +24,11 @@ async fn existing_and_new_records_are_replicated_in_order() {
     harness.append(&[event(2, 3)]);
     harness.journal = None;
     ends(following).await;
-    assert_eq!(replica.runs()[&run(2)].len(), 3, "what was recorded last is brought before the follower ends");
+    assert_eq!(
+        replica.runs()[&run(2)].len(),
+        3,
+        "what was recorded last is brought before the follower ends"
+    );
 }
 
 /// Catches: records count as replicated before the put completes.
@@ -51,7 +57,9 @@ async fn storm(seed: u64) {
                 }
                 harness.open();
             }
-            1 | 2 => replica.plan(&[[Fault::Before, Fault::After, Fault::Half][usize::try_from(rng.below(3)).unwrap()]]),
+            1 | 2 => replica
+                .plan(&[[Fault::Before, Fault::After, Fault::Half]
+                    [usize::try_from(rng.below(3)).unwrap()]]),
             3 => tokio::time::sleep(Duration::from_secs(rng.below(90))).await,
             _ => {
                 let count = 1 + rng.below(4);
@@ -78,10 +86,18 @@ async fn storm(seed: u64) {
         for (run, records) in &there {
             assert!(ours[run].starts_with(records), "seed {seed}: run {run}");
         }
-        let claimed = |run| (1..=seqs.iter().sum()).take_while(|seq| standing.holds(run, *seq)).count();
+        let claimed = |run| {
+            (1..=seqs.iter().sum())
+                .take_while(|seq| standing.holds(run, *seq))
+                .count()
+        };
         for run in ours.keys() {
             let have = there.get(run).map_or(0, Vec::len);
-            assert!(claimed(*run) <= have, "seed {seed}: {} of run {run} are claimed, {have} are there", claimed(*run));
+            assert!(
+                claimed(*run) <= have,
+                "seed {seed}: {} of run {run} are claimed, {have} are there",
+                claimed(*run)
+            );
         }
     }
     replica.plan(&[]);
@@ -97,7 +113,10 @@ async fn diverged_replica_is_refused_and_left_unchanged() {
     let mut harness = ReplicaHarness::new();
     harness.append(&[event(1, 1), event(1, 2)]);
     let mut other = harness.records();
-    other[1].event = Event::RunPaused { by: "bo".to_owned(), reason: "elsewhere".to_owned() };
+    other[1].event = Event::RunPaused {
+        by: "bo".to_owned(),
+        reason: "elsewhere".to_owned(),
+    };
     let replica = MemoryReplica::default().holding(&other);
     let (watch, following) = harness.follow(replica.clone());
     ends(following).await;
@@ -119,7 +138,10 @@ async fn replica_that_is_ahead_is_refused_until_adopted() {
     let (watch, following) = behind.follow(replica.clone());
     ends(following).await;
     let error = watch.state().error.unwrap();
-    assert!(error.contains("it has 3 events of run") && error.contains("this journal only 1"), "{error}");
+    assert!(
+        error.contains("it has 3 events of run") && error.contains("this journal only 1"),
+        "{error}"
+    );
     assert_eq!(replica.records(), all);
     behind.append(&[event(1, 2), event(1, 3)]);
     let (watch, _following) = behind.follow(replica);
@@ -156,7 +178,10 @@ async fn hung_replica_is_reported_without_blocking_or_duplicates() {
         harness.append(&[event(1, seq)]);
     }
     let state = watch.state();
-    assert_eq!((state.held_to, state.error.as_deref(), state.refused), (0, Some("it does not answer"), false));
+    assert_eq!(
+        (state.held_to, state.error.as_deref(), state.refused),
+        (0, Some("it does not answer"), false)
+    );
     assert_eq!(replica.calls(), 2, "it is asked once and waited for");
     replica.unblock();
     until_held(&watch, 5).await;
@@ -177,7 +202,10 @@ async fn full_replica_is_retried_with_backoff() {
     let state = watch.state();
     let calls = replica.calls();
     assert_eq!(state.since, Some(started));
-    assert!(state.error.is_some() && (10..=20).contains(&calls), "{calls} calls, {state:?}");
+    assert!(
+        state.error.is_some() && (10..=20).contains(&calls),
+        "{calls} calls, {state:?}"
+    );
     until_held(&watch, 1).await;
     assert_eq!((watch.state().since, watch.state().error), (None, None));
 }
@@ -193,40 +221,78 @@ async fn until_attached(watch: &windlass_engine::replica::ReplicaWatch) {
 async fn cluster_replica_gets_its_own_and_unbound_runs() {
     let mut harness = ReplicaHarness::new();
     let replica = MemoryReplica::default();
-    let unbound = NewEvent { event: unbound(), ..event(3, 1) };
-    harness.append(&[event(1, 1), event(2, 1), unbound, event(1, 2), event(2, 2), event(2, 3)]);
+    let unbound = NewEvent {
+        event: unbound(),
+        ..event(3, 1)
+    };
+    harness.append(&[
+        event(1, 1),
+        event(2, 1),
+        unbound,
+        event(1, 2),
+        event(2, 2),
+        event(2, 3),
+    ]);
     let tail = harness.journal().tail();
     let clock = harness.clock.clone();
     let ours = Selection::OfCluster("cluster-1".to_owned());
-    let follower = Follower::new(tail, Box::new(replica.clone()), ours, &ReplicaState::default(), clock).required(true);
+    let follower = Follower::new(
+        tail,
+        Box::new(replica.clone()),
+        ours,
+        &ReplicaState::default(),
+        clock,
+    )
+    .required(true);
     let watch = follower.watch();
     let _following = tokio::spawn(follower.run());
     until_held(&watch, 6).await;
-    let lengths: Vec<(_, usize)> = replica.runs().into_iter().map(|(run, records)| (run, records.len())).collect();
+    let lengths: Vec<(_, usize)> = replica
+        .runs()
+        .into_iter()
+        .map(|(run, records)| (run, records.len()))
+        .collect();
     assert_eq!(lengths, [(run(1), 2), (run(3), 1)]);
     until("it vouches", || replica.required() == Some(true)).await;
 }
 
 fn unbound() -> Event {
     match event(3, 1).event {
-        Event::RunStarted { workflow, revision, build, input, by, .. } => {
-            Event::RunStarted { workflow, revision, build, input, cluster: None, by }
-        }
+        Event::RunStarted {
+            workflow,
+            revision,
+            build,
+            input,
+            by,
+            ..
+        } => Event::RunStarted {
+            workflow,
+            revision,
+            build,
+            input,
+            cluster: None,
+            by,
+        },
         other => panic!("{other:?}"),
     }
 }
 
-/// Records from before the replica was required may have been acted on, so it must not look complete if the laptop dies now. Catches: the guarantee is given on opening.
+/// Records from before the replica was required may have been acted on, so it must not look
+/// complete if the laptop dies now. Catches: the guarantee is given on opening.
 #[tokio::test(start_paused = true)]
 async fn replica_gives_its_guarantee_only_once_caught_up() {
     let mut harness = ReplicaHarness::new();
     let replica = MemoryReplica::default();
     harness.append(&[event(1, 1), event(1, 2)]);
     replica.plan(&[Fault::None, Fault::Hang]);
-    let follower = |harness: &mut ReplicaHarness| harness.follower(replica.clone(), &ReplicaState::default());
+    let follower =
+        |harness: &mut ReplicaHarness| harness.follower(replica.clone(), &ReplicaState::default());
     let following = tokio::spawn(follower(&mut harness).required(true).run());
     until("it is asked to take them", || replica.calls() == 2).await;
-    assert_eq!((replica.records().len(), replica.required()), (0, Some(false)));
+    assert_eq!(
+        (replica.records().len(), replica.required()),
+        (0, Some(false))
+    );
     replica.unblock();
     until("it vouches", || replica.required() == Some(true)).await;
     assert_eq!(replica.records().len(), 2);
@@ -236,7 +302,11 @@ async fn replica_gives_its_guarantee_only_once_caught_up() {
     replica.plan(&[Fault::None, Fault::Hang]);
     let following = tokio::spawn(follower(&mut harness).required(true).run());
     until("it is asked to take more", || replica.calls() == 4).await;
-    assert_eq!(replica.required(), Some(true), "it was required all the time");
+    assert_eq!(
+        replica.required(),
+        Some(true),
+        "it was required all the time"
+    );
     following.abort();
     harness.open();
     let _following = tokio::spawn(follower(&mut harness).run());
@@ -244,31 +314,54 @@ async fn replica_gives_its_guarantee_only_once_caught_up() {
 }
 
 fn ended(number: u8, seq: u64) -> NewEvent {
-    NewEvent { event: Event::RunCompleted { output: windlass_engine::Json::null() }, ..event(number, seq) }
+    NewEvent {
+        event: Event::RunCompleted {
+            output: windlass_engine::Json::null(),
+        },
+        ..event(number, seq)
+    }
 }
 
-/// Catches: ended runs are not reported to the replica, so they are copied in full; other clusters' runs are reported too.
+/// Catches: ended runs are not reported to the replica, so they are copied in full; other clusters'
+/// runs are reported too.
 #[tokio::test(start_paused = true)]
 async fn size_limited_replica_drops_ended_runs_permanently() {
     let mut harness = ReplicaHarness::new();
     let replica = MemoryReplica::default().releasing_ended(&[]);
-    harness.append(&[event(1, 1), event(2, 1), ended(1, 2), event(3, 1), ended(3, 2)]);
+    harness.append(&[
+        event(1, 1),
+        event(2, 1),
+        ended(1, 2),
+        event(3, 1),
+        ended(3, 2),
+    ]);
     for _ in 0..2 {
         let tail = harness.journal().tail();
         let clock = harness.clock.clone();
         let ours = Selection::OfCluster("cluster-1".to_owned());
-        let follower = Follower::new(tail, Box::new(replica.clone()), ours, &ReplicaState::default(), clock);
+        let follower = Follower::new(
+            tail,
+            Box::new(replica.clone()),
+            ours,
+            &ReplicaState::default(),
+            clock,
+        );
         let watch = follower.watch();
         let following = tokio::spawn(follower.run());
         until_held(&watch, 5).await;
         assert_eq!((replica.gone(), replica.records().len()), (vec![run(1)], 0));
-        assert_eq!(watch.state().runs, 1, "a mirror that knows of an ended run is not empty");
+        assert_eq!(
+            watch.state().runs,
+            1,
+            "a mirror that knows of an ended run is not empty"
+        );
         following.abort();
         harness.open();
     }
 }
 
-/// A journal restored from an old copy must not resume ended runs. Catches: that comparison is missing.
+/// A journal restored from an old copy must not resume ended runs. Catches: that comparison is
+/// missing.
 #[tokio::test(start_paused = true)]
 async fn replica_with_a_run_end_unknown_to_the_journal_is_refused() {
     let mut harness = ReplicaHarness::new();
@@ -277,6 +370,13 @@ async fn replica_with_a_run_end_unknown_to_the_journal_is_refused() {
     let (watch, following) = harness.follow(replica.clone());
     ends(following).await;
     let error = watch.state().error.unwrap();
-    assert!(error.contains(" has ended there, but is still open in this journal"), "{error}");
-    assert_eq!(replica.gone(), [run(1)], "nothing is let go before it is known to be this journal's");
+    assert!(
+        error.contains(" has ended there, but is still open in this journal"),
+        "{error}"
+    );
+    assert_eq!(
+        replica.gone(),
+        [run(1)],
+        "nothing is let go before it is known to be this journal's"
+    );
 }

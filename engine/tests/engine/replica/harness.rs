@@ -9,8 +9,12 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use tokio::sync::Notify;
 use windlass_engine::journal::{DiskJournal, Journal, JournalOptions};
-use windlass_engine::replica::{Follower, ReplicaContents, ReplicaError, ReplicaState, ReplicaTarget, ReplicaWatch, Selection};
-use windlass_engine::{Clock, CommandId, Event, Json, NewEvent, Record, RunId, Timestamp, TokioClock};
+use windlass_engine::replica::{
+    Follower, ReplicaContents, ReplicaError, ReplicaState, ReplicaTarget, ReplicaWatch, Selection,
+};
+use windlass_engine::{
+    Clock, CommandId, Event, Json, NewEvent, Record, RunId, Timestamp, TokioClock,
+};
 
 /// A fault injected into a call.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -62,7 +66,14 @@ impl MemoryReplica {
     }
 
     pub(crate) fn gone(&self) -> Vec<RunId> {
-        self.0.gone.lock().unwrap().iter().flatten().copied().collect()
+        self.0
+            .gone
+            .lock()
+            .unwrap()
+            .iter()
+            .flatten()
+            .copied()
+            .collect()
     }
 
     pub(crate) fn holding(self, records: &[Record]) -> Self {
@@ -89,7 +100,13 @@ impl MemoryReplica {
 
     async fn fault(&self) -> Fault {
         *self.0.calls.lock().unwrap() += 1;
-        let fault = self.0.faults.lock().unwrap().pop_front().unwrap_or(Fault::None);
+        let fault = self
+            .0
+            .faults
+            .lock()
+            .unwrap()
+            .pop_front()
+            .unwrap_or(Fault::None);
         if fault == Fault::Hang {
             self.0.go.notified().await;
         }
@@ -110,19 +127,31 @@ impl ReplicaTarget for MemoryReplica {
             let vouches = *self.0.required.lock().unwrap() == Some(true);
             *self.0.required.lock().unwrap() = Some(required && vouches);
             let mut held = ReplicaContents::default();
-            self.records().iter().try_for_each(|record| held.absorb(record)).map_err(ReplicaError::refused)?;
+            self.records()
+                .iter()
+                .try_for_each(|record| held.absorb(record))
+                .map_err(ReplicaError::refused)?;
             held.let_go.extend(self.gone());
             Ok(held)
         }
         .boxed()
     }
 
-    fn release_ended(&mut self, ended: BTreeSet<RunId>) -> BoxFuture<'_, Result<BTreeSet<RunId>, ReplicaError>> {
+    fn release_ended(
+        &mut self,
+        ended: BTreeSet<RunId>,
+    ) -> BoxFuture<'_, Result<BTreeSet<RunId>, ReplicaError>> {
         async move {
             let mut gone = self.0.gone.lock().unwrap();
-            let Some(gone) = gone.as_mut() else { return Ok(BTreeSet::new()) };
+            let Some(gone) = gone.as_mut() else {
+                return Ok(BTreeSet::new());
+            };
             gone.extend(&ended);
-            self.0.records.lock().unwrap().retain(|record| !ended.contains(&record.run));
+            self.0
+                .records
+                .lock()
+                .unwrap()
+                .retain(|record| !ended.contains(&record.run));
             Ok(ended)
         }
         .boxed()
@@ -144,10 +173,16 @@ impl ReplicaTarget for MemoryReplica {
                 Fault::Half => records.len() / 2,
                 Fault::None | Fault::After | Fault::Hang => records.len(),
             };
-            self.0.records.lock().unwrap().extend_from_slice(&records[..count]);
+            self.0
+                .records
+                .lock()
+                .unwrap()
+                .extend_from_slice(&records[..count]);
             match fault {
                 Fault::None | Fault::Hang => Ok(()),
-                Fault::Before | Fault::After | Fault::Half => Err(ReplicaError::trouble("no space left")),
+                Fault::Before | Fault::After | Fault::Half => {
+                    Err(ReplicaError::trouble("no space left"))
+                }
             }
         }
         .boxed()
@@ -160,7 +195,10 @@ pub(crate) fn by_run(records: &[Record]) -> BTreeMap<RunId, Vec<Record>> {
         let run = runs.entry(record.run).or_default();
         assert_eq!(record.seq, run.len() as u64 + 1, "run {}", record.run);
         // Global numbers are local to each journal.
-        run.push(Record { global: 0, ..record.clone() });
+        run.push(Record {
+            global: 0,
+            ..record.clone()
+        });
     }
     runs
 }
@@ -175,8 +213,14 @@ pub(crate) struct ReplicaHarness {
 impl ReplicaHarness {
     pub(crate) fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from_micros(1_800_000_000_000_000)));
-        let mut harness = Self { dir, clock, journal: None };
+        let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from_micros(
+            1_800_000_000_000_000,
+        )));
+        let mut harness = Self {
+            dir,
+            clock,
+            journal: None,
+        };
         harness.open();
         harness
     }
@@ -208,20 +252,36 @@ impl ReplicaHarness {
     }
 
     /// A follower with the replica's last known state.
-    pub(crate) fn follower(&mut self, target: impl ReplicaTarget, known: &ReplicaState) -> Follower {
+    pub(crate) fn follower(
+        &mut self,
+        target: impl ReplicaTarget,
+        known: &ReplicaState,
+    ) -> Follower {
         let tail = self.journal().tail();
-        Follower::new(tail, Box::new(target), Selection::All, known, self.clock.clone())
+        Follower::new(
+            tail,
+            Box::new(target),
+            Selection::All,
+            known,
+            self.clock.clone(),
+        )
     }
 
     /// Spawns a follower.
-    pub(crate) fn follow(&mut self, target: impl ReplicaTarget) -> (ReplicaWatch, tokio::task::JoinHandle<()>) {
+    pub(crate) fn follow(
+        &mut self,
+        target: impl ReplicaTarget,
+    ) -> (ReplicaWatch, tokio::task::JoinHandle<()>) {
         let follower = self.follower(target, &ReplicaState::default());
         (follower.watch(), tokio::spawn(follower.run()))
     }
 }
 
 pub(crate) fn open(dir: &Path, clock: &Arc<dyn Clock>) -> DiskJournal {
-    let options = JournalOptions { segment_bytes: 2_000, ..JournalOptions::default() };
+    let options = JournalOptions {
+        segment_bytes: 2_000,
+        ..JournalOptions::default()
+    };
     DiskJournal::open(dir, clock, options).unwrap()
 }
 
@@ -251,9 +311,19 @@ pub(crate) fn event(number: u8, seq: u64) -> NewEvent {
             cluster: Some(format!("cluster-{number}")),
             by: "ada".to_owned(),
         },
-        _ => Event::ActivityCompleted { command, attempt: 1, output: Json::of(&[seq, seq]).unwrap(), evidence: None },
+        _ => Event::ActivityCompleted {
+            command,
+            attempt: 1,
+            output: Json::of(&[seq, seq]).unwrap(),
+            evidence: None,
+        },
     };
-    NewEvent { run: run(number), seq, at: Timestamp::from_micros(1_000 + i64::from(command.0)), event }
+    NewEvent {
+        run: run(number),
+        seq,
+        at: Timestamp::from_micros(1_000 + i64::from(command.0)),
+        event,
+    }
 }
 
 /// Waits until the replica has all records up to `global`. An hour of virtual time costs nothing.
@@ -261,10 +331,16 @@ pub(crate) async fn until_held(watch: &ReplicaWatch, global: u64) {
     let mut watch = watch.clone();
     let waited = tokio::time::timeout(Duration::from_secs(3600), async {
         while watch.state().held_to < global {
-            assert!(watch.changed().await, "the follower has ended: {:?}", watch.state());
+            assert!(
+                watch.changed().await,
+                "the follower has ended: {:?}",
+                watch.state()
+            );
         }
     });
-    waited.await.unwrap_or_else(|_| panic!("{:?}", watch.state()));
+    waited
+        .await
+        .unwrap_or_else(|_| panic!("{:?}", watch.state()));
 }
 
 /// Waits until a condition holds.
@@ -279,7 +355,10 @@ pub(crate) async fn until(what: &str, is_so: impl Fn() -> bool) {
 
 /// Waits until a follower ends, which on virtual time is at once or never.
 pub(crate) async fn ends(following: tokio::task::JoinHandle<()>) {
-    tokio::time::timeout(Duration::from_secs(3600), following).await.expect("the follower ends").unwrap();
+    tokio::time::timeout(Duration::from_secs(3600), following)
+        .await
+        .expect("the follower ends")
+        .unwrap();
 }
 
 /// A seeded random number generator.

@@ -1,4 +1,5 @@
-//! A worker test harness: an in-memory journal, a world that records side effects, and a paused clock.
+//! A worker test harness: an in-memory journal, a world that records side effects, and a paused
+//! clock.
 
 pub mod counting;
 pub mod seeds;
@@ -12,9 +13,9 @@ use serde::{Deserialize, Serialize};
 use windlass_engine::control::{Action, Refusal, Request, record_offline_with};
 use windlass_engine::journal::{Journal, MemoryJournal};
 use windlass_engine::{
-    Activity, ActivityContext, ActivityError, ActivityName, Clock, Effect, Event, Json, OpenRun, OutcomeCheck, ParkReason,
-    Record, Registry, RunEnd, RunId, Timestamp, TokioClock, Until, Worker, WorkerHandle, WorkerOptions, WorkflowContext,
-    WorkflowResult,
+    Activity, ActivityContext, ActivityError, ActivityName, Clock, Effect, Event, Json, OpenRun,
+    OutcomeCheck, ParkReason, Record, Registry, RunEnd, RunId, Timestamp, TokioClock, Until,
+    Worker, WorkerHandle, WorkerOptions, WorkflowContext, WorkflowResult,
 };
 
 /// How a touch behaves.
@@ -77,7 +78,10 @@ pub struct Touch {
 }
 
 pub fn touch(name: &str) -> Touch {
-    Touch { name: name.to_owned(), mode: Mode::Plain }
+    Touch {
+        name: name.to_owned(),
+        mode: Mode::Plain,
+    }
 }
 
 /// One type for each class, because the class belongs to the type.
@@ -100,7 +104,10 @@ macro_rules! touching {
                 act(&self.0, &cx).await
             }
 
-            async fn check_outcome(&self, cx: ActivityContext<FakeWorld>) -> Result<OutcomeCheck<u32>, ActivityError> {
+            async fn check_outcome(
+                &self,
+                cx: ActivityContext<FakeWorld>,
+            ) -> Result<OutcomeCheck<u32>, ActivityError> {
                 Ok(check_touch(&self.0, &cx))
             }
 
@@ -140,7 +147,10 @@ fn check_touch(touch: &Touch, cx: &ActivityContext<FakeWorld>) -> OutcomeCheck<u
     }
     let there = world.touched.lock().unwrap().contains(&touch.name);
     if there {
-        OutcomeCheck::Happened { output: cx.attempt().number, evidence: "its mark is there".to_owned() }
+        OutcomeCheck::Happened {
+            output: cx.attempt().number,
+            evidence: "its mark is there".to_owned(),
+        }
     } else {
         OutcomeCheck::DidNotHappen("no mark".to_owned())
     }
@@ -179,7 +189,12 @@ impl Activity for Wait {
 
 /// A request with an author and a reason.
 pub fn signed(run: RunId, what: Action) -> Request {
-    Request { run, by: "tester".to_owned(), reason: Some("because".to_owned()), what }
+    Request {
+        run,
+        by: "tester".to_owned(),
+        reason: Some("because".to_owned()),
+        what,
+    }
 }
 
 pub struct WorkerHarness {
@@ -201,7 +216,14 @@ impl WorkerHarness {
             .activity::<Wait>(&world);
         let started = Timestamp::from_micros(1_800_000_000_000_000);
         let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(started));
-        Self { journal: MemoryJournal::new(), world, clock, started, registry, crash_at: None }
+        Self {
+            journal: MemoryJournal::new(),
+            world,
+            clock,
+            started,
+            registry,
+            crash_at: None,
+        }
     }
 
     /// The same journal and world under a build in which one workflow is another function.
@@ -228,12 +250,20 @@ impl WorkerHarness {
     }
 
     fn worker(&self, until: Until) -> Worker {
-        let options = WorkerOptions { until, ..WorkerOptions::default() };
+        let options = WorkerOptions {
+            until,
+            ..WorkerOptions::default()
+        };
         let journal = self.journal.reopen();
         if let Some(append) = self.crash_at {
             journal.fail_after(append - 1);
         }
-        Worker::new(Box::new(journal), self.registry.clone(), self.clock.clone(), options)
+        Worker::new(
+            Box::new(journal),
+            self.registry.clone(),
+            self.clock.clone(),
+            options,
+        )
     }
 
     /// A worker with another journal and options.
@@ -251,12 +281,21 @@ impl WorkerHarness {
             approvals: Vec::new(),
             plan: None,
         };
-        Request { run: RunId::new(self.clock.now(), [number; 10]), by: "tester".to_owned(), reason: None, what }
+        Request {
+            run: RunId::new(self.clock.now(), [number; 10]),
+            by: "tester".to_owned(),
+            reason: None,
+            what,
+        }
     }
 
-    /// Starts a run and drives it until it ends, parks, or waits for a person. A crash of the journal ends it too.
+    /// Starts a run and drives it until it ends, parks, or waits for a person. A crash of the
+    /// journal ends it too.
     pub async fn start(&self, workflow: &str) -> RunId {
-        let request = self.start_request(workflow, u8::try_from(self.journal.appends() % 200).unwrap());
+        let request = self.start_request(
+            workflow,
+            u8::try_from(self.journal.appends() % 200).unwrap(),
+        );
         let run = request.run;
         let worker = self.worker(Until::Settled);
         let handle = worker.handle();
@@ -270,7 +309,8 @@ impl WorkerHarness {
         let run = request.run;
         let worker = self.worker(Until::Settled);
         let handle = worker.handle();
-        let requests = std::iter::once(request).chain(more.into_iter().map(|what| signed(run, what)));
+        let requests =
+            std::iter::once(request).chain(more.into_iter().map(|what| signed(run, what)));
         let tells = futures::future::join_all(requests.map(|request| handle.send(request)));
         futures::future::join(tells, worker.run()).await.1.unwrap();
         run
@@ -279,7 +319,9 @@ impl WorkerHarness {
     pub async fn start_many(&self, workflow: &str, count: u8) {
         let worker = self.worker(Until::Settled);
         let handle = worker.handle();
-        let starts = futures::future::join_all((0..count).map(|n| handle.send(self.start_request(workflow, n))));
+        let starts = futures::future::join_all(
+            (0..count).map(|n| handle.send(self.start_request(workflow, n))),
+        );
         futures::future::join(starts, worker.run()).await.1.unwrap();
     }
 
@@ -294,7 +336,10 @@ impl WorkerHarness {
             tokio::time::sleep(Duration::from_secs(1)).await;
             handle.stop();
         };
-        futures::future::join(stopped, worker.run()).await.1.unwrap();
+        futures::future::join(stopped, worker.run())
+            .await
+            .1
+            .unwrap();
         run
     }
 
@@ -323,7 +368,12 @@ impl WorkerHarness {
     }
 
     pub fn try_send(&self, run: RunId, what: Action) -> Result<(), Refusal> {
-        self.record(&Request { run, by: "tester".to_owned(), reason: None, what })
+        self.record(&Request {
+            run,
+            by: "tester".to_owned(),
+            reason: None,
+            what,
+        })
     }
 
     /// Overrides something in a run that no worker drives.
@@ -332,7 +382,13 @@ impl WorkerHarness {
     }
 
     fn record(&self, request: &Request) -> Result<(), Refusal> {
-        record_offline_with(&mut self.journal.reopen(), &self.registry, request, self.clock.now()).unwrap()
+        record_offline_with(
+            &mut self.journal.reopen(),
+            &self.registry,
+            request,
+            self.clock.now(),
+        )
+        .unwrap()
     }
 
     /// Starts a run and keeps its worker alive during the callback.
@@ -358,10 +414,21 @@ impl WorkerHarness {
 
     /// Resumes with a worker that fails at the given append, from 1; `false` if it finished first.
     pub async fn resume_and_crash(&self, append: u64) -> bool {
-        let options = WorkerOptions { until: Until::Settled, ..WorkerOptions::default() };
+        let options = WorkerOptions {
+            until: Until::Settled,
+            ..WorkerOptions::default()
+        };
         let journal = self.journal.reopen();
         journal.fail_after(append - 1);
-        Worker::new(Box::new(journal), self.registry.clone(), self.clock.clone(), options).run().await.is_err()
+        Worker::new(
+            Box::new(journal),
+            self.registry.clone(),
+            self.clock.clone(),
+            options,
+        )
+        .run()
+        .await
+        .is_err()
     }
 
     pub fn registry(&self) -> &Registry {
@@ -385,7 +452,10 @@ impl WorkerHarness {
         let lines = self.records(run).into_iter().filter_map(|record| {
             let json = serde_json::to_value(&record.event).unwrap();
             let (name, fields) = json.as_object().and_then(|o| o.iter().next()).unwrap();
-            let command = fields.get("command").map(|c| format!(" #{c}")).unwrap_or_default();
+            let command = fields
+                .get("command")
+                .map(|c| format!(" #{c}"))
+                .unwrap_or_default();
             (!matches!(record.event, Event::RunResumed { .. })).then(|| format!("{name}{command}"))
         });
         lines.collect::<Vec<_>>().join("\n")
@@ -394,20 +464,42 @@ impl WorkerHarness {
     /// A run's state in one line.
     pub fn state(&self, run: RunId) -> String {
         let records = self.records(run);
-        let Some(state) = OpenRun::fold(&records) else { return "unknown".to_owned() };
+        let Some(state) = OpenRun::fold(&records) else {
+            return "unknown".to_owned();
+        };
         if let Some(pause) = &state.paused {
-            let parked = if state.parked.is_some() { ", and parked" } else { "" };
+            let parked = if state.parked.is_some() {
+                ", and parked"
+            } else {
+                ""
+            };
             return format!("paused by {}: {}{parked}", pause.by, pause.reason);
         }
         match (&state.ended, &state.parked) {
             (Some(RunEnd::Completed(output)), _) => format!("completed {output}"),
             (Some(RunEnd::Failed(error)), _) => format!("failed: {error}"),
             (Some(RunEnd::Cancelled(error)), _) => format!("cancelled: {error}"),
-            (None, Some(ParkReason::RetriesExhausted { summary, attempts, error, .. })) => {
+            (
+                None,
+                Some(ParkReason::RetriesExhausted {
+                    summary,
+                    attempts,
+                    error,
+                    ..
+                }),
+            ) => {
                 format!("parked: {summary}: {error} ({attempts} attempts)")
             }
-            (None, Some(ParkReason::InDoubt { summary, evidence, .. })) => format!("parked: {summary}: in doubt: {evidence}"),
-            (None, Some(ParkReason::Nondeterminism { message } | ParkReason::Unsupported { message })) => {
+            (
+                None,
+                Some(ParkReason::InDoubt {
+                    summary, evidence, ..
+                }),
+            ) => format!("parked: {summary}: in doubt: {evidence}"),
+            (
+                None,
+                Some(ParkReason::Nondeterminism { message } | ParkReason::Unsupported { message }),
+            ) => {
                 format!("parked: {message}")
             }
             (None, None) => match state.open_gates().next() {
@@ -418,7 +510,11 @@ impl WorkerHarness {
     }
 
     pub fn held(&self, run: RunId) -> Vec<String> {
-        OpenRun::fold(&self.records(run)).unwrap().held.into_keys().collect()
+        OpenRun::fold(&self.records(run))
+            .unwrap()
+            .held
+            .into_keys()
+            .collect()
     }
 
     pub fn touched(&self) -> Vec<String> {

@@ -1,13 +1,22 @@
-//! Seed ranges for randomized tests: a few per normal run, and as many as time allows in `tests/soak`.
-#![allow(dead_code, clippy::panic, reason = "a test fails by panicking, its helpers too, and each uses its own part of them")]
+//! Seed ranges for randomized tests: a few per normal run, and as many as time allows in
+//! `tests/soak`.
+#![allow(
+    dead_code,
+    clippy::panic,
+    reason = "a test fails by panicking, its helpers too, and each uses its own part of them"
+)]
 
 use std::ops::Range;
 
 fn setting(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is a number, not {text:?}")))
+    std::env::var(name).ok().map(|text| {
+        text.parse()
+            .unwrap_or_else(|_| panic!("{name} is a number, not {text:?}"))
+    })
 }
 
-/// Seeds for a test with `cases` cases by default. `WINDLASS_SOAK=N` multiplies the count, `WINDLASS_FIRST=N` starts at seed N, and `WINDLASS_SEED=N` runs only that seed.
+/// Seeds for a test with `cases` cases by default. `WINDLASS_SOAK=N` multiplies the count,
+/// `WINDLASS_FIRST=N` starts at seed N, and `WINDLASS_SEED=N` runs only that seed.
 pub fn seeds(cases: u64) -> Seeds {
     let left = if let Some(seed) = setting("WINDLASS_SEED") {
         seed..seed + 1

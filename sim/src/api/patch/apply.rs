@@ -18,7 +18,11 @@ pub(in super::super) struct Manager {
 impl Manager {
     /// The request's field manager.
     pub(in super::super) fn of(request: &ApiRequest, time: String) -> Self {
-        Self { name: request.manager(), subresource: request.target.subresource.clone(), time }
+        Self {
+            name: request.manager(),
+            subresource: request.target.subresource.clone(),
+            time,
+        }
     }
 }
 
@@ -33,7 +37,9 @@ struct ManagedFieldsEntry {
 
 impl ManagedFieldsEntry {
     fn is(&self, manager: &Manager, operation: &str) -> bool {
-        self.manager == manager.name && self.operation == operation && self.subresource == manager.subresource
+        self.manager == manager.name
+            && self.operation == operation
+            && self.subresource == manager.subresource
     }
 
     fn new(manager: &Manager, operation: &str) -> Self {
@@ -55,7 +61,10 @@ pub(in super::super) fn apply(
     manager: &Manager,
     force: bool,
 ) -> Result<Value, ApiError> {
-    if config["metadata"].get("managedFields").is_some_and(|m| m.as_array().is_some_and(|m| !m.is_empty())) {
+    if config["metadata"]
+        .get("managedFields")
+        .is_some_and(|m| m.as_array().is_some_and(|m| !m.is_empty()))
+    {
         return Err(ApiError::bad_request("metadata.managedFields must be nil"));
     }
     let mut config = config.clone();
@@ -73,9 +82,18 @@ pub(in super::super) fn apply(
         return Err(refusal(r, &conflicts));
     }
     let mut object = current.clone();
-    let before = entries.iter().position(|e| e.is(manager, "Apply")).map(|at| entries.remove(at));
-    let kept = |path: &fields::Path| wanted.contains(path) || entries.iter().any(|e| e.fields.contains(path));
-    for path in before.iter().flat_map(|e| &e.fields).filter(|path| !kept(path)) {
+    let before = entries
+        .iter()
+        .position(|e| e.is(manager, "Apply"))
+        .map(|at| entries.remove(at));
+    let kept = |path: &fields::Path| {
+        wanted.contains(path) || entries.iter().any(|e| e.fields.contains(path))
+    };
+    for path in before
+        .iter()
+        .flat_map(|e| &e.fields)
+        .filter(|path| !kept(path))
+    {
         fields::remove(&mut object, path);
     }
     merge(r, &mut object, &config, &mut Vec::new());
@@ -86,51 +104,79 @@ pub(in super::super) fn apply(
     }
     let unchanged_since = before.filter(|e| e.fields == wanted).map(|e| e.time);
     let own = ManagedFieldsEntry::new(manager, "Apply");
-    entries.push(ManagedFieldsEntry { fields: wanted, time: unchanged_since.unwrap_or(own.time.clone()), ..own });
+    entries.push(ManagedFieldsEntry {
+        fields: wanted,
+        time: unchanged_since.unwrap_or(own.time.clone()),
+        ..own
+    });
     write_entries(r, &mut object, entries);
     Ok(object)
 }
 
 /// Makes the manager the owner of the fields it created.
 pub(in super::super) fn note_creation(r: &ResourceType, new: &mut Value, manager: &Manager) {
-    let own = ManagedFieldsEntry { fields: fields::stated(r, new), ..ManagedFieldsEntry::new(manager, "Update") };
+    let own = ManagedFieldsEntry {
+        fields: fields::stated(r, new),
+        ..ManagedFieldsEntry::new(manager, "Update")
+    };
     write_entries(r, new, vec![own]);
 }
 
-/// Transfers the fields that an update changed to its manager. Never-applied objects track no owners.
-pub(in super::super) fn note_update(r: &ResourceType, old: &Value, new: &mut Value, manager: &Manager) {
-    if old["metadata"]["managedFields"].as_array().is_none_or(Vec::is_empty) {
+/// Transfers the fields that an update changed to its manager. Never-applied objects track no
+/// owners.
+pub(in super::super) fn note_update(
+    r: &ResourceType,
+    old: &Value,
+    new: &mut Value,
+    manager: &Manager,
+) {
+    if old["metadata"]["managedFields"]
+        .as_array()
+        .is_none_or(Vec::is_empty)
+    {
         return;
     }
     let before = fields::stated(r, old);
     let after = fields::stated(r, new);
-    let changed: Fields =
-        after.iter().filter(|p| !before.contains(*p) || fields::get(old, p) != fields::get(new, p)).cloned().collect();
+    let changed: Fields = after
+        .iter()
+        .filter(|p| !before.contains(*p) || fields::get(old, p) != fields::get(new, p))
+        .cloned()
+        .collect();
     let gone: Fields = before.difference(&after).cloned().collect();
-    let is_leaf = |p: &&fields::Path| !p.last().is_some_and(|s| s.starts_with("k:")) || !before.contains(*p);
+    let is_leaf =
+        |p: &&fields::Path| !p.last().is_some_and(|s| s.starts_with("k:")) || !before.contains(*p);
     let changed: Fields = changed.iter().filter(is_leaf).cloned().collect();
     if changed.is_empty() && gone.is_empty() {
         return;
     }
     let mut entries = read_entries(r, old, manager);
     for entry in &mut entries {
-        entry.fields.retain(|p| !changed.contains(p) && !gone.contains(p));
+        entry
+            .fields
+            .retain(|p| !changed.contains(p) && !gone.contains(p));
     }
     match entries.iter_mut().find(|e| e.is(manager, "Update")) {
         Some(own) => {
             own.fields.extend(changed);
             own.time = json!(manager.time);
         }
-        None => entries.push(ManagedFieldsEntry { fields: changed, ..ManagedFieldsEntry::new(manager, "Update") }),
+        None => entries.push(ManagedFieldsEntry {
+            fields: changed,
+            ..ManagedFieldsEntry::new(manager, "Update")
+        }),
     }
     write_entries(r, new, entries);
 }
 
 /// An apply to the main resource ignores the status; an apply to the status ignores the rest.
 fn keep_part(r: &ResourceType, config: &mut Value, subresource: Option<&str>) {
-    let Some(map) = config.as_object_mut() else { return };
+    let Some(map) = config.as_object_mut() else {
+        return;
+    };
     match subresource {
-        Some("status") => map.retain(|key, _| matches!(key.as_str(), "apiVersion" | "kind" | "metadata" | "status")),
+        Some("status") => map
+            .retain(|key, _| matches!(key.as_str(), "apiVersion" | "kind" | "metadata" | "status")),
         Some(_) | None if r.status => _ = map.remove("status"),
         Some(_) | None => {}
     }
@@ -149,7 +195,9 @@ fn conflicts(
         let owner = format!("\"{}\"", entry.manager);
         let disputed = |path: &&fields::Path| {
             let is_item = path.last().is_some_and(|s| s.starts_with("k:"));
-            !is_item && wanted.contains(*path) && fields::get(current, path) != fields::get(config, path)
+            !is_item
+                && wanted.contains(*path)
+                && fields::get(current, path) != fields::get(config, path)
         };
         let disputed: Vec<fields::Path> = entry.fields.iter().filter(disputed).cloned().collect();
         if force {
@@ -164,15 +212,31 @@ fn conflicts(
 fn refusal(r: &ResourceType, conflicts: &[(String, fields::Path)]) -> ApiError {
     let version = r.api_version();
     let cause = |(owner, path): &(String, fields::Path)| {
-        StatusCause::new("FieldManagerConflict", fields::show(path), format!("conflict with {owner} using {version}"))
+        StatusCause::new(
+            "FieldManagerConflict",
+            fields::show(path),
+            format!("conflict with {owner} using {version}"),
+        )
     };
-    let list: Vec<String> =
-        conflicts.iter().map(|(owner, path)| format!("conflict with {owner} using {version}: {}", fields::show(path))).collect();
+    let list: Vec<String> = conflicts
+        .iter()
+        .map(|(owner, path)| {
+            format!(
+                "conflict with {owner} using {version}: {}",
+                fields::show(path)
+            )
+        })
+        .collect();
     // The details name neither the kind nor the object.
     let n = conflicts.len();
     let s = if conflicts.len() == 1 { "" } else { "s" };
     let causes: Vec<StatusCause> = conflicts.iter().map(cause).collect();
-    ApiError::new(409, "Conflict", format!("Apply failed with {n} conflict{s}: {}", list.join(", "))).because(&causes)
+    ApiError::new(
+        409,
+        "Conflict",
+        format!("Apply failed with {n} conflict{s}: {}", list.join(", ")),
+    )
+    .because(&causes)
 }
 
 fn merge<'a>(r: &ResourceType, live: &mut Value, config: &'a Value, names: &mut Vec<&'a str>) {
@@ -195,13 +259,18 @@ fn merge<'a>(r: &ResourceType, live: &mut Value, config: &'a Value, names: &mut 
             };
             for item in items {
                 let step = fields::step(kind, item);
-                match list.iter_mut().find(|have| fields::step(kind, have) == step) {
+                match list
+                    .iter_mut()
+                    .find(|have| fields::step(kind, have) == step)
+                {
                     Some(have) => merge(r, have, item, names),
                     None => list.push(item.clone()),
                 }
             }
         }
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => *live = config.clone(),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
+            *live = config.clone()
+        }
     }
 }
 
@@ -211,8 +280,15 @@ fn read_entries(r: &ResourceType, object: &Value, manager: &Manager) -> Vec<Mana
     let Some(entries) = entries.filter(|e| !e.is_empty()) else {
         let fields = fields::stated(r, object);
         let subresource = None;
-        let earlier = Manager { name: "before-first-apply".to_owned(), subresource, time: manager.time.clone() };
-        return vec![ManagedFieldsEntry { fields, ..ManagedFieldsEntry::new(&earlier, "Update") }];
+        let earlier = Manager {
+            name: "before-first-apply".to_owned(),
+            subresource,
+            time: manager.time.clone(),
+        };
+        return vec![ManagedFieldsEntry {
+            fields,
+            ..ManagedFieldsEntry::new(&earlier, "Update")
+        }];
     };
     let text = |entry: &Value, key: &str| entry[key].as_str().unwrap_or_default().to_owned();
     entries
@@ -230,15 +306,23 @@ fn read_entries(r: &ResourceType, object: &Value, manager: &Manager) -> Vec<Mana
 fn write_entries(r: &ResourceType, object: &mut Value, entries: Vec<ManagedFieldsEntry>) {
     let render = |entry: ManagedFieldsEntry| {
         let mut rendered = json!({
-            "manager": entry.manager, "operation": entry.operation, "apiVersion": r.api_version(), "time": entry.time,
-            "fieldsType": "FieldsV1", "fieldsV1": fields::encode(&entry.fields),
+            "manager": entry.manager,
+            "operation": entry.operation,
+            "apiVersion": r.api_version(),
+            "time": entry.time,
+            "fieldsType": "FieldsV1",
+            "fieldsV1": fields::encode(&entry.fields),
         });
         if let Some(subresource) = entry.subresource {
             rendered["subresource"] = json!(subresource);
         }
         rendered
     };
-    object["metadata"]["managedFields"] = entries.into_iter().filter(|e| !e.fields.is_empty()).map(render).collect();
+    object["metadata"]["managedFields"] = entries
+        .into_iter()
+        .filter(|e| !e.fields.is_empty())
+        .map(render)
+        .collect();
 }
 
 #[cfg(test)]
@@ -247,11 +331,20 @@ mod tests {
     use crate::store::resources::CONFIGMAPS;
 
     fn manager(name: &str) -> Manager {
-        Manager { name: name.to_owned(), subresource: None, time: "2025-01-01T00:00:00Z".to_owned() }
+        Manager {
+            name: name.to_owned(),
+            subresource: None,
+            time: "2025-01-01T00:00:00Z".to_owned(),
+        }
     }
 
     fn config(data: &Value) -> Value {
-        json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "c" }, "data": data })
+        json!({
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": { "name": "c" },
+            "data": data,
+        })
     }
 
     /// Applies each step in turn and checks the last result.
@@ -259,7 +352,13 @@ mod tests {
         let mut object = None;
         let mut last = Ok(Value::Null);
         for (name, data, force) in steps {
-            last = apply(&CONFIGMAPS, object.as_ref(), &config(data), &manager(name), *force);
+            last = apply(
+                &CONFIGMAPS,
+                object.as_ref(),
+                &config(data),
+                &manager(name),
+                *force,
+            );
             object = last.as_ref().ok().cloned().or(object);
         }
         let got = last.map(|o| o["data"].clone()).map_err(|e| e.message);
@@ -268,54 +367,143 @@ mod tests {
 
     #[test]
     fn managers_share_fields_and_conflict() {
-        check(&[("a", json!({ "x": "1" }), false)], &Ok(json!({ "x": "1" })));
-        check(&[("a", json!({ "x": "1" }), false), ("b", json!({ "y": "2" }), false)], &Ok(json!({ "x": "1", "y": "2" })));
-        check(&[("a", json!({ "x": "1" }), false), ("b", json!({ "x": "1" }), false)], &Ok(json!({ "x": "1" })));
         check(
-            &[("a", json!({ "x": "1" }), false), ("b", json!({ "x": "2" }), false)],
+            &[("a", json!({ "x": "1" }), false)],
+            &Ok(json!({ "x": "1" })),
+        );
+        check(
+            &[
+                ("a", json!({ "x": "1" }), false),
+                ("b", json!({ "y": "2" }), false),
+            ],
+            &Ok(json!({ "x": "1", "y": "2" })),
+        );
+        check(
+            &[
+                ("a", json!({ "x": "1" }), false),
+                ("b", json!({ "x": "1" }), false),
+            ],
+            &Ok(json!({ "x": "1" })),
+        );
+        check(
+            &[
+                ("a", json!({ "x": "1" }), false),
+                ("b", json!({ "x": "2" }), false),
+            ],
             &Err("Apply failed with 1 conflict: conflict with \"a\" using v1: .data.x"),
         );
-        check(&[("a", json!({ "x": "1" }), false), ("b", json!({ "x": "2" }), true)], &Ok(json!({ "x": "2" })));
+        check(
+            &[
+                ("a", json!({ "x": "1" }), false),
+                ("b", json!({ "x": "2" }), true),
+            ],
+            &Ok(json!({ "x": "2" })),
+        );
     }
 
     #[test]
     fn omitted_fields_are_removed_unless_co_owned() {
-        check(&[("a", json!({ "x": "1", "y": "1" }), false), ("a", json!({ "x": "1" }), false)], &Ok(json!({ "x": "1" })));
         check(
-            &[("a", json!({ "x": "1", "y": "1" }), false), ("b", json!({ "y": "1" }), false), ("a", json!({ "x": "1" }), false)],
+            &[
+                ("a", json!({ "x": "1", "y": "1" }), false),
+                ("a", json!({ "x": "1" }), false),
+            ],
+            &Ok(json!({ "x": "1" })),
+        );
+        check(
+            &[
+                ("a", json!({ "x": "1", "y": "1" }), false),
+                ("b", json!({ "y": "1" }), false),
+                ("a", json!({ "x": "1" }), false),
+            ],
             &Ok(json!({ "x": "1", "y": "1" })),
         );
         check(
-            &[("a", json!({ "x": "1" }), false), ("b", json!({ "x": "2" }), true), ("a", json!({}), false)],
+            &[
+                ("a", json!({ "x": "1" }), false),
+                ("b", json!({ "x": "2" }), true),
+                ("a", json!({}), false),
+            ],
             &Ok(json!({ "x": "2" })),
         );
     }
 
     #[test]
     fn an_update_takes_ownership_of_what_it_changes() {
-        let applied = apply(&CONFIGMAPS, None, &config(&json!({ "x": "1", "y": "1" })), &manager("a"), false).expect("applies");
+        let applied = apply(
+            &CONFIGMAPS,
+            None,
+            &config(&json!({ "x": "1", "y": "1" })),
+            &manager("a"),
+            false,
+        )
+        .expect("applies");
         let mut edited = applied.clone();
         edited["data"]["x"] = json!("2");
         note_update(&CONFIGMAPS, &applied, &mut edited, &manager("editor"));
-        let again = apply(&CONFIGMAPS, Some(&edited), &config(&json!({ "x": "1", "y": "3" })), &manager("a"), false);
+        let again = apply(
+            &CONFIGMAPS,
+            Some(&edited),
+            &config(&json!({ "x": "1", "y": "3" })),
+            &manager("a"),
+            false,
+        );
         let error = again.expect_err("the editor owns x now");
-        assert_eq!(error.message, "Apply failed with 1 conflict: conflict with \"editor\" using v1: .data.x");
-        assert_eq!(error.to_status()["details"]["causes"][0]["field"], ".data.x");
+        assert_eq!(
+            error.message,
+            "Apply failed with 1 conflict: conflict with \"editor\" using v1: .data.x"
+        );
+        assert_eq!(
+            error.to_status()["details"]["causes"][0]["field"],
+            ".data.x"
+        );
     }
 
     #[test]
     fn never_applied_object_belongs_to_its_previous_writer() {
         let live = config(&json!({ "x": "1" }));
-        let error = apply(&CONFIGMAPS, Some(&live), &config(&json!({ "x": "2" })), &manager("a"), false).expect_err("a conflict");
+        let error = apply(
+            &CONFIGMAPS,
+            Some(&live),
+            &config(&json!({ "x": "2" })),
+            &manager("a"),
+            false,
+        )
+        .expect_err("a conflict");
         assert!(error.message.contains("before-first-apply"), "{error}");
-        let same = apply(&CONFIGMAPS, Some(&live), &config(&json!({ "x": "1" })), &manager("a"), false);
+        let same = apply(
+            &CONFIGMAPS,
+            Some(&live),
+            &config(&json!({ "x": "1" })),
+            &manager("a"),
+            false,
+        );
         assert_eq!(same.map(|o| o["data"].clone()), Ok(json!({ "x": "1" })));
     }
 
     #[test]
     fn applying_the_same_again_changes_nothing() {
-        let first = apply(&CONFIGMAPS, None, &config(&json!({ "x": "1" })), &manager("a"), false).expect("applies");
-        let later = Manager { time: "2026-01-01T00:00:00Z".to_owned(), ..manager("a") };
-        assert_eq!(apply(&CONFIGMAPS, Some(&first), &config(&json!({ "x": "1" })), &later, false), Ok(first));
+        let first = apply(
+            &CONFIGMAPS,
+            None,
+            &config(&json!({ "x": "1" })),
+            &manager("a"),
+            false,
+        )
+        .expect("applies");
+        let later = Manager {
+            time: "2026-01-01T00:00:00Z".to_owned(),
+            ..manager("a")
+        };
+        assert_eq!(
+            apply(
+                &CONFIGMAPS,
+                Some(&first),
+                &config(&json!({ "x": "1" })),
+                &later,
+                false
+            ),
+            Ok(first)
+        );
     }
 }

@@ -7,7 +7,8 @@ use serde_json::{Map, Value, json};
 use super::schema::{ListKind, list_kind};
 use crate::store::ResourceType;
 
-/// A path to a field: steps `f:name`, `k:{"name":"x"}` (a list's item by key), `v:"x"` (an item of a set).
+/// A path to a field: steps `f:name`, `k:{"name":"x"}` (a list's item by key), `v:"x"` (an item of
+/// a set).
 pub(super) type Path = Vec<String>;
 
 pub(super) type Fields = BTreeSet<Path>;
@@ -38,12 +39,20 @@ pub(super) fn stated(r: &ResourceType, object: &Value) -> Fields {
 fn is_managed(path: &Path) -> bool {
     match path.first().map(String::as_str) {
         None | Some("f:apiVersion" | "f:kind") => false,
-        Some("f:metadata") => path.get(1).is_some_and(|step| !UNMANAGED.contains(&step.as_str())),
+        Some("f:metadata") => path
+            .get(1)
+            .is_some_and(|step| !UNMANAGED.contains(&step.as_str())),
         Some(_) => true,
     }
 }
 
-fn collect<'a>(r: &ResourceType, value: &'a Value, names: &mut Vec<&'a str>, path: &mut Path, fields: &mut Fields) {
+fn collect<'a>(
+    r: &ResourceType,
+    value: &'a Value,
+    names: &mut Vec<&'a str>,
+    path: &mut Path,
+    fields: &mut Fields,
+) {
     match value {
         Value::Object(map) if !map.is_empty() => {
             for (key, value) in map {
@@ -70,7 +79,11 @@ fn collect<'a>(r: &ResourceType, value: &'a Value, names: &mut Vec<&'a str>, pat
             }
         }
         Value::Null => {}
-        Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Array(_) | Value::Object(_) => {
+        Value::Bool(_)
+        | Value::Number(_)
+        | Value::String(_)
+        | Value::Array(_)
+        | Value::Object(_) => {
             fields.insert(path.clone());
         }
     }
@@ -78,12 +91,21 @@ fn collect<'a>(r: &ResourceType, value: &'a Value, names: &mut Vec<&'a str>, pat
 
 /// The step to an item of a list that merges by item.
 pub(super) fn step(kind: ListKind, item: &Value) -> String {
-    let ListKind::Map(keys) = kind else { return format!("v:{item}") };
+    let ListKind::Map(keys) = kind else {
+        return format!("v:{item}");
+    };
     let mut found = Map::new();
     for key in keys {
         // A port without protocol is a TCP port.
-        let default = if *key == "protocol" { json!("TCP") } else { Value::Null };
-        found.insert((*key).to_owned(), item.get(*key).cloned().unwrap_or(default));
+        let default = if *key == "protocol" {
+            json!("TCP")
+        } else {
+            Value::Null
+        };
+        found.insert(
+            (*key).to_owned(),
+            item.get(*key).cloned().unwrap_or(default),
+        );
     }
     format!("k:{}", Value::Object(found))
 }
@@ -92,7 +114,10 @@ fn matches(step: &str, item: &Value) -> bool {
     if let Some(value) = step.strip_prefix("v:") {
         return serde_json::from_str::<Value>(value).is_ok_and(|v| v == *item);
     }
-    let keys: Map<String, Value> = step.strip_prefix("k:").and_then(|k| serde_json::from_str(k).ok()).unwrap_or_default();
+    let keys: Map<String, Value> = step
+        .strip_prefix("k:")
+        .and_then(|k| serde_json::from_str(k).ok())
+        .unwrap_or_default();
     keys.iter().all(|(key, want)| match item.get(key) {
         Some(have) => have == want,
         None => want.is_null() || key == "protocol" && want == "TCP",
@@ -101,24 +126,33 @@ fn matches(step: &str, item: &Value) -> bool {
 
 /// The value at a path.
 pub(super) fn get<'a>(object: &'a Value, path: &[String]) -> Option<&'a Value> {
-    path.iter().try_fold(object, |value, step| match step.strip_prefix("f:") {
-        Some(name) => value.get(name),
-        None => value.as_array()?.iter().find(|item| matches(step, item)),
-    })
+    path.iter()
+        .try_fold(object, |value, step| match step.strip_prefix("f:") {
+            Some(name) => value.get(name),
+            None => value.as_array()?.iter().find(|item| matches(step, item)),
+        })
 }
 
 /// Removes the value at a path, and any parents left empty.
 pub(super) fn remove(object: &mut Value, path: &[String]) {
-    let Some((step, rest)) = path.split_first() else { return };
-    let is_empty = |v: &Value| v.as_object().is_some_and(Map::is_empty) || v.as_array().is_some_and(Vec::is_empty);
+    let Some((step, rest)) = path.split_first() else {
+        return;
+    };
+    let is_empty = |v: &Value| {
+        v.as_object().is_some_and(Map::is_empty) || v.as_array().is_some_and(Vec::is_empty)
+    };
     if let Some((name, map)) = step.strip_prefix("f:").zip(object.as_object_mut()) {
-        let Some(value) = map.get_mut(name) else { return };
+        let Some(value) = map.get_mut(name) else {
+            return;
+        };
         remove(value, rest);
         if rest.is_empty() || is_empty(value) {
             map.remove(name);
         }
     } else if let Some(list) = object.as_array_mut() {
-        let Some(at) = list.iter().position(|item| matches(step, item)) else { return };
+        let Some(at) = list.iter().position(|item| matches(step, item)) else {
+            return;
+        };
         remove(&mut list[at], rest);
         if rest.is_empty() || is_empty(&list[at]) {
             list.remove(at);
@@ -181,7 +215,10 @@ fn show_step(step: &str) -> String {
     if let Some(value) = step.strip_prefix("v:") {
         return format!("[={value}]");
     }
-    let keys: Map<String, Value> = step.strip_prefix("k:").and_then(|k| serde_json::from_str(k).ok()).unwrap_or_default();
+    let keys: Map<String, Value> = step
+        .strip_prefix("k:")
+        .and_then(|k| serde_json::from_str(k).ok())
+        .unwrap_or_default();
     let keys: Vec<String> = keys.iter().map(|(k, v)| format!("{k}={v}")).collect();
     format!("[{}]", keys.join(","))
 }
@@ -194,9 +231,13 @@ mod tests {
     #[test]
     fn sets_survive_their_encoding() {
         let pod = json!({
-            "apiVersion": "v1", "kind": "Pod",
+            "apiVersion": "v1",
+            "kind": "Pod",
             "metadata": { "name": "p", "labels": { "a": "1" }, "finalizers": ["x/y"] },
-            "spec": { "containers": [{ "name": "c", "image": "i", "ports": [{ "containerPort": 80 }] }], "tolerations": [{ "key": "k" }] },
+            "spec": {
+                "containers": [{ "name": "c", "image": "i", "ports": [{ "containerPort": 80 }] }],
+                "tolerations": [{ "key": "k" }],
+            },
         });
         let fields = stated(&PODS, &pod);
         let tree = encode(&fields);
@@ -204,22 +245,58 @@ mod tests {
             tree,
             json!({
                 "f:metadata": { "f:labels": { "f:a": {} }, "f:finalizers": { "v:\"x/y\"": {} } },
-                "f:spec": { "f:tolerations": {}, "f:containers": { "k:{\"name\":\"c\"}": {
-                    ".": {}, "f:name": {}, "f:image": {},
-                    "f:ports": { "k:{\"containerPort\":80,\"protocol\":\"TCP\"}": { ".": {}, "f:containerPort": {} } } } } },
+                "f:spec": {
+                    "f:tolerations": {},
+                    "f:containers": {
+                        "k:{\"name\":\"c\"}": {
+                            ".": {},
+                            "f:name": {},
+                            "f:image": {},
+                            "f:ports": {
+                                "k:{\"containerPort\":80,\"protocol\":\"TCP\"}": {
+                                    ".": {},
+                                    "f:containerPort": {},
+                                },
+                            },
+                        },
+                    },
+                },
             })
         );
         assert_eq!(decode(&tree), fields);
         assert!(fields.iter().all(|path| get(&pod, path).is_some()));
-        let image = fields.iter().map(|p| show(p)).find(|p| p.ends_with("image"));
+        let image = fields
+            .iter()
+            .map(|p| show(p))
+            .find(|p| p.ends_with("image"));
         assert_eq!(image.as_deref(), Some(".spec.containers[name=\"c\"].image"));
     }
 
     #[test]
     fn removal_deletes_emptied_parents() {
-        let mut object = json!({ "metadata": { "labels": { "a": "1" } }, "spec": { "containers": [{ "name": "c" }] } });
-        remove(&mut object, &["f:metadata".to_owned(), "f:labels".to_owned(), "f:a".to_owned()]);
-        remove(&mut object, &["f:spec".to_owned(), "f:containers".to_owned(), "k:{\"name\":\"x\"}".to_owned()]);
-        assert_eq!(object, json!({ "spec": { "containers": [{ "name": "c" }] } }));
+        let mut object = json!({
+            "metadata": { "labels": { "a": "1" } },
+            "spec": { "containers": [{ "name": "c" }] },
+        });
+        remove(
+            &mut object,
+            &[
+                "f:metadata".to_owned(),
+                "f:labels".to_owned(),
+                "f:a".to_owned(),
+            ],
+        );
+        remove(
+            &mut object,
+            &[
+                "f:spec".to_owned(),
+                "f:containers".to_owned(),
+                "k:{\"name\":\"x\"}".to_owned(),
+            ],
+        );
+        assert_eq!(
+            object,
+            json!({ "spec": { "containers": [{ "name": "c" }] } })
+        );
     }
 }

@@ -44,7 +44,8 @@ impl PatchKind {
                     accepted.insert(2, STRATEGIC);
                 }
                 let message = format!(
-                    "the body of the request was in an unknown format - accepted media types include: {}",
+                    "the body of the request was in an unknown format - accepted media types \
+                     include: {}",
                     accepted.join(", ")
                 );
                 Err(ApiError::new(415, "UnsupportedMediaType", message))
@@ -54,17 +55,24 @@ impl PatchKind {
 }
 
 /// The patched object, for all kinds but apply.
-pub(super) fn patched(r: &ResourceType, kind: PatchKind, current: &Value, patch: &Value) -> Result<Value, ApiError> {
+pub(super) fn patched(
+    r: &ResourceType,
+    kind: PatchKind,
+    current: &Value,
+    patch: &Value,
+) -> Result<Value, ApiError> {
     let mut object = current.clone();
     match kind {
         PatchKind::Json => {
-            let operations: json_patch::Patch =
-                serde_json::from_value(patch.clone()).map_err(|e| ApiError::bad_request(format!("error decoding patch: {e}")))?;
+            let operations: json_patch::Patch = serde_json::from_value(patch.clone())
+                .map_err(|e| ApiError::bad_request(format!("error decoding patch: {e}")))?;
             json_patch::patch(&mut object, &operations).map_err(|_| ApiError::unprocessable())?;
         }
         PatchKind::Merge | PatchKind::Apply => {
             if !patch.is_object() {
-                return Err(ApiError::bad_request("error decoding patch: a merge patch is a JSON object"));
+                return Err(ApiError::bad_request(
+                    "error decoding patch: a merge patch is a JSON object",
+                ));
             }
             json_patch::merge(&mut object, patch);
         }
@@ -104,17 +112,32 @@ mod tests {
         );
         check(
             PatchKind::Json,
-            &ops(json!([{ "op": "test", "path": "/d", "value": "z" }, { "op": "remove", "path": "/d" }])),
+            &ops(json!([
+                { "op": "test", "path": "/d", "value": "z" },
+                { "op": "remove", "path": "/d" },
+            ])),
             &Err(422),
         );
-        check(PatchKind::Json, &ops(json!([{ "op": "remove", "path": "/nothing" }])), &Err(422));
+        check(
+            PatchKind::Json,
+            &ops(json!([{ "op": "remove", "path": "/nothing" }])),
+            &Err(422),
+        );
         check(PatchKind::Json, &ops(json!({ "op": "remove" })), &Err(400));
-        check(PatchKind::Json, &ops(json!([{ "op": "fly", "path": "/d" }])), &Err(400));
+        check(
+            PatchKind::Json,
+            &ops(json!([{ "op": "fly", "path": "/d" }])),
+            &Err(400),
+        );
     }
 
     #[test]
     fn merge_patches() {
-        check(PatchKind::Merge, &json!({ "a": { "b": null, "c": [9] } }), &Ok(json!({ "a": { "c": [9] }, "d": "x" })));
+        check(
+            PatchKind::Merge,
+            &json!({ "a": { "b": null, "c": [9] } }),
+            &Ok(json!({ "a": { "c": [9] }, "d": "x" })),
+        );
         check(
             PatchKind::Merge,
             &json!({ "new": { "deep": null } }),
@@ -126,7 +149,13 @@ mod tests {
     #[test]
     fn custom_resources_have_no_strategic_merge() {
         assert_eq!(PatchKind::of(&PODS, STRATEGIC), Ok(PatchKind::Strategic));
-        assert_eq!(PatchKind::of(&CLUSTERVERSIONS, STRATEGIC).map_err(|e| e.code), Err(415));
-        assert_eq!(PatchKind::of(&PODS, "application/json").map_err(|e| e.code), Err(415));
+        assert_eq!(
+            PatchKind::of(&CLUSTERVERSIONS, STRATEGIC).map_err(|e| e.code),
+            Err(415)
+        );
+        assert_eq!(
+            PatchKind::of(&PODS, "application/json").map_err(|e| e.code),
+            Err(415)
+        );
     }
 }

@@ -25,10 +25,21 @@ pub(super) fn list_kind(r: &ResourceType, path: &[&str]) -> ListKind {
         ["status", "addresses"] => ListKind::Map(&["type"]),
         ["spec", "podCIDRs"] => ListKind::Set,
         ["status", "podIPs" | "hostIPs"] | [.., "hostAliases"] => ListKind::Map(&["ip"]),
-        [.., "containers" | "initContainers" | "ephemeralContainers", "ports"] => ListKind::Map(&["containerPort", "protocol"]),
-        [.., "containers" | "initContainers" | "ephemeralContainers" | "env" | "imagePullSecrets" | "volumes"] | ["secrets"] => {
-            ListKind::Map(&["name"])
-        }
+        [
+            ..,
+            "containers" | "initContainers" | "ephemeralContainers",
+            "ports",
+        ] => ListKind::Map(&["containerPort", "protocol"]),
+        [
+            ..,
+            "containers"
+            | "initContainers"
+            | "ephemeralContainers"
+            | "env"
+            | "imagePullSecrets"
+            | "volumes",
+        ]
+        | ["secrets"] => ListKind::Map(&["name"]),
         [.., "volumeMounts"] => ListKind::Map(&["mountPath"]),
         [.., "volumeDevices"] => ListKind::Map(&["devicePath"]),
         [.., "topologySpreadConstraints"] => ListKind::Map(&["topologyKey", "whenUnsatisfiable"]),

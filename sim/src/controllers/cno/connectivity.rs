@@ -13,7 +13,14 @@ use crate::world::operators::PayloadOperator;
 /// Seconds that operators take to recover once all pods are connected again.
 const RECOVERS_IN: std::ops::Range<u64> = 120..360;
 /// Operators whose pods on several nodes have to reach one another.
-const AFFECTED: [&str; 6] = ["authentication", "console", "image-registry", "ingress", "monitoring", "openshift-apiserver"];
+const AFFECTED: [&str; 6] = [
+    "authentication",
+    "console",
+    "image-registry",
+    "ingress",
+    "monitoring",
+    "openshift-apiserver",
+];
 
 /// Pod connectivity between nodes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -26,10 +33,17 @@ pub(super) enum Connectivity {
 
 impl Connectivity {
     /// Fails and recovers operators; returns when a pending recovery is due.
-    pub(super) fn follow(&mut self, cx: &ReconcileContext<'_>, rng: &mut Rng) -> Option<DateTime<Utc>> {
+    pub(super) fn follow(
+        &mut self,
+        cx: &ReconcileContext<'_>,
+        rng: &mut Rng,
+    ) -> Option<DateTime<Utc>> {
         let running = Network::read(cx.store).running;
-        let split = !cx.shared.both_plugins
-            && cx.shared.plugins.iter().any(|(node, plugin)| *plugin != running && cx.informer.nodes.contains_key(node));
+        let split =
+            !cx.shared.both_plugins
+                && cx.shared.plugins.iter().any(|(node, plugin)| {
+                    *plugin != running && cx.informer.nodes.contains_key(node)
+                });
         let next = match *self {
             Self::Full | Self::Recovering(_) if split => Self::Split,
             Self::Split if !split => Self::Recovering(cx.in_seconds(rng.range(RECOVERS_IN))),
@@ -42,7 +56,11 @@ impl Connectivity {
             }
         }
         *self = next;
-        if let Self::Recovering(at) = next { Some(at) } else { None }
+        if let Self::Recovering(at) = next {
+            Some(at)
+        } else {
+            None
+        }
     }
 }
 
@@ -50,15 +68,27 @@ fn set_health(cx: &ReconcileContext<'_>, name: &str, well: bool) {
     if cx.shared.faults.degraded(name) {
         return;
     }
-    let Some(operator) = PayloadOperator::named(name) else { return };
+    let Some(operator) = PayloadOperator::named(name) else {
+        return;
+    };
     cx.modify(&CLUSTEROPERATORS, None, name, |object: &mut Value| {
-        let version = object["status"]["versions"].as_array().into_iter().flatten().find(|v| v["name"] == "operator");
+        let version = object["status"]["versions"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .find(|v| v["name"] == "operator");
         let [available, _, _] = operator.healthy(version.map_or("", |v| text(v, "/version")), 0, 0);
         let (available, degraded) = if well {
-            (ConditionValue::new("True", "AsExpected", available), ConditionValue::no())
+            (
+                ConditionValue::new("True", "AsExpected", available),
+                ConditionValue::no(),
+            )
         } else {
             let why = "pods on other nodes can't be reached";
-            (ConditionValue::new("False", "Unreachable", why), ConditionValue::new("True", "Unreachable", why))
+            (
+                ConditionValue::new("False", "Unreachable", why),
+                ConditionValue::new("True", "Unreachable", why),
+            )
         };
         set_condition(object, "Available", &available, cx.now);
         set_condition(object, "Degraded", &degraded, cx.now);

@@ -13,7 +13,8 @@ use crate::world::workloads::daemon_set_object;
 
 const MULTUS: (&str, &str) = ("openshift-multus", "multus");
 
-/// The operator's DaemonSets for a plugin. Only clusters that are copied from a snapshot have the second one.
+/// The operator's DaemonSets for a plugin. Only clusters that are copied from a snapshot have the
+/// second one.
 fn sets(plugin: CniPlugin) -> impl Iterator<Item = (&'static str, &'static str)> {
     let (namespace, on_nodes) = plugin.daemon_set();
     let control_plane = match plugin {
@@ -21,7 +22,9 @@ fn sets(plugin: CniPlugin) -> impl Iterator<Item = (&'static str, &'static str)>
         CniPlugin::Sdn => Some("sdn-controller"),
         CniPlugin::Kuryr => None,
     };
-    std::iter::once(on_nodes).chain(control_plane).map(move |set| (namespace, set))
+    std::iter::once(on_nodes)
+        .chain(control_plane)
+        .map(move |set| (namespace, set))
 }
 
 fn all_sets() -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -35,7 +38,10 @@ pub(super) fn apply(cx: &mut ReconcileContext<'_>, previous: &Spec, spec: &Spec)
         cx.shared.switched = Some(cx.now);
         cx.shared.wake("disruptions");
     }
-    if CniPlugin::ALL.into_iter().all(|plugin| previous.deploys(plugin) == spec.deploys(plugin)) {
+    if CniPlugin::ALL
+        .into_iter()
+        .all(|plugin| previous.deploys(plugin) == spec.deploys(plugin))
+    {
         return;
     }
     cx.shared.wake("kubelets");
@@ -44,46 +50,78 @@ pub(super) fn apply(cx: &mut ReconcileContext<'_>, previous: &Spec, spec: &Spec)
             let (namespace, set) = plugin.daemon_set();
             cx.create(
                 &NAMESPACES,
-                json!({ "metadata": { "name": namespace, "labels": { "kubernetes.io/metadata.name": namespace } },
-                "spec": { "finalizers": ["kubernetes"] }, "status": { "phase": "Active" } }),
+                json!({
+                    "metadata": {
+                        "name": namespace,
+                        "labels": { "kubernetes.io/metadata.name": namespace },
+                    },
+                    "spec": { "finalizers": ["kubernetes"] },
+                    "status": { "phase": "Active" },
+                }),
             );
             cx.create(&DAEMONSETS, daemon_set_object(namespace, set));
             continue;
         }
         for (namespace, set) in sets(plugin) {
-            if cx.store.delete(&DAEMONSETS, Some(namespace), set, &Preconditions::default()).is_err() {
-                tracing::debug!(namespace, set, "an unused plugin's daemons were already gone");
+            if cx
+                .store
+                .delete(&DAEMONSETS, Some(namespace), set, &Preconditions::default())
+                .is_err()
+            {
+                tracing::debug!(
+                    namespace,
+                    set,
+                    "an unused plugin's daemons were already gone"
+                );
             }
         }
     }
     // The daemons' arguments depend on which plugins are deployed.
-    let deployed = if spec.is_live() { "both" } else { spec.network_type() };
+    let deployed = if spec.is_live() {
+        "both"
+    } else {
+        spec.network_type()
+    };
     for (namespace, set) in all_sets() {
         cx.modify(&DAEMONSETS, Some(namespace), set, |s| {
-            annotate(&mut s["spec"]["template"], "network.operator.openshift.io/plugin", deployed);
+            annotate(
+                &mut s["spec"]["template"],
+                "network.operator.openshift.io/plugin",
+                deployed,
+            );
         });
     }
 }
 
 pub(super) fn is_ready(set: &Value) -> bool {
     let status = &set["status"];
-    ["numberReady", "updatedNumberScheduled"].iter().all(|count| status[count] == status["desiredNumberScheduled"])
+    ["numberReady", "updatedNumberScheduled"]
+        .iter()
+        .all(|count| status[count] == status["desiredNumberScheduled"])
 }
 
 /// `Progressing`, if one of the operator's DaemonSets is rolling out or lacks a pod.
 pub(super) fn rollout(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
     all_sets().find_map(|(namespace, name)| {
         let set = cx.store.get(&DAEMONSETS, Some(namespace), name)?;
-        let is_done = set["metadata"]["generation"] == set["status"]["observedGeneration"] && is_ready(&set);
-        (!is_done)
-            .then(|| ConditionValue::new("True", "Deploying", format!("DaemonSet \"/{namespace}/{name}\" is not available")))
+        let is_done =
+            set["metadata"]["generation"] == set["status"]["observedGeneration"] && is_ready(&set);
+        (!is_done).then(|| {
+            ConditionValue::new(
+                "True",
+                "Deploying",
+                format!("DaemonSet \"/{namespace}/{name}\" is not available"),
+            )
+        })
     })
 }
 
 /// The MTU that the operator probed when it was installed.
 pub(super) fn probed_mtu(cx: &ReconcileContext<'_>) -> u64 {
     let probed = cx.store.get(&CONFIGMAPS, Some(PROBED_MTU.0), PROBED_MTU.1);
-    probed.and_then(|map| text(&map, "/data/mtu").parse().ok()).unwrap_or_else(|| default_host_mtu(cx.shared.shape.network))
+    probed
+        .and_then(|map| text(&map, "/data/mtu").parse().ok())
+        .unwrap_or_else(|| default_host_mtu(cx.shared.shape.network))
 }
 
 /// The MTU of the default route on the operator's own host, a control-plane node.
@@ -91,8 +129,15 @@ pub(super) fn host_mtu(cx: &ReconcileContext<'_>) -> u64 {
     let reported = cx.informer.masters.iter().find_map(|node| {
         let object = cx.store.get(&NODENETWORKSTATES, None, node)?;
         let state = &object["status"]["currentState"];
-        let route = state["routes"]["running"].as_array()?.iter().find(|route| route["destination"] == "0.0.0.0/0")?;
-        state["interfaces"].as_array()?.iter().find(|link| link["name"] == route["next-hop-interface"])?["mtu"].as_u64()
+        let route = state["routes"]["running"]
+            .as_array()?
+            .iter()
+            .find(|route| route["destination"] == "0.0.0.0/0")?;
+        state["interfaces"]
+            .as_array()?
+            .iter()
+            .find(|link| link["name"] == route["next-hop-interface"])?["mtu"]
+            .as_u64()
     });
     reported.unwrap_or_else(|| probed_mtu(cx))
 }

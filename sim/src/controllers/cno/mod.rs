@@ -1,7 +1,8 @@
 //! The network operator of releases 4.12 to 4.16, with its two control loops.
 //!
-//! One copies `network.config` into `network.operator`. The other validates `network.operator`, deploys the plugins and writes the
-//! status of `network.config`. That status names a plugin before any node runs it.
+//! One copies `network.config` into `network.operator`. The other validates `network.operator`,
+//! deploys the plugins and writes the status of `network.config`. That status names a plugin before
+//! any node runs it.
 
 mod connectivity;
 mod deploy;
@@ -17,7 +18,9 @@ use serde_json::Value;
 use super::informer::ChangeSet;
 use super::{Controller, ReconcileContext, earlier};
 use crate::rng::Rng;
-use crate::store::resources::{CLUSTEROPERATORS, CLUSTERVERSIONS, NETWORKS_CONFIG, NETWORKS_OPERATOR};
+use crate::store::resources::{
+    CLUSTEROPERATORS, CLUSTERVERSIONS, NETWORKS_CONFIG, NETWORKS_OPERATOR,
+};
 use crate::world::egress::{self, Conversion};
 use crate::world::graph::{ordinal, parse};
 use crate::world::json::{ConditionValue, set_condition, text};
@@ -28,7 +31,8 @@ use spec::Spec;
 
 /// Seconds from a change of `network.operator` to its effect.
 const APPLIES_IN: std::ops::Range<u64> = 10..40;
-/// Seconds until the operator notices what it does not watch: pools, DaemonSets, a request for a live migration.
+/// Seconds until the operator notices what it does not watch: pools, DaemonSets, a request for a
+/// live migration.
 const RESYNC: u64 = 180;
 /// The first minor release that converts egress objects only once the target is the default plugin.
 const CONVERTS_AFTER_SWITCH: u64 = 16;
@@ -67,7 +71,11 @@ impl Cno {
 
     fn sync(&mut self, cx: &mut ReconcileContext<'_>) {
         let config = cx.store.get(&NETWORKS_CONFIG, None, CLUSTER);
-        let (Some(config), Some(operator)) = (config, cx.store.get(&NETWORKS_OPERATOR, None, CLUSTER)) else { return };
+        let (Some(config), Some(operator)) =
+            (config, cx.store.get(&NETWORKS_OPERATOR, None, CLUSTER))
+        else {
+            return;
+        };
         let mut spec = Spec(operator["spec"].clone());
         let previous = Spec::applied(self.applied.take(), &spec, &config["status"]);
         self.applied = Some(previous.clone());
@@ -89,7 +97,11 @@ impl Cno {
         });
         let degraded = invalid.or_else(|| self.refusal.clone());
         // An idle cluster needs no timer.
-        if !is_due || degraded.is_some() || !spec.target().is_empty() || live::is_in_progress(&config) {
+        if !is_due
+            || degraded.is_some()
+            || !spec.target().is_empty()
+            || live::is_in_progress(&config)
+        {
             self.due = earlier(self.due, Some(cx.in_seconds(RESYNC)));
         }
         if !cx.shared.faults.degraded(NETWORK) {
@@ -115,10 +127,16 @@ impl Cno {
         }
         let mut updated = config.clone();
         spec.write_status(previous, &mut updated["status"]);
-        let rollout = live::is_in_progress(config).then(|| deploy::rollout(cx)).flatten();
+        let rollout = live::is_in_progress(config)
+            .then(|| deploy::rollout(cx))
+            .flatten();
         if live::is_requested(cx, config) && rollout.is_none() {
             let conditions = live::conditions(cx, config, spec).map_err(|why| {
-                ConditionValue::new("True", "StatusError", format!("Could not update cluster configuration status: {why}"))
+                ConditionValue::new(
+                    "True",
+                    "StatusError",
+                    format!("Could not update cluster configuration status: {why}"),
+                )
             })?;
             for (kind, condition) in conditions {
                 set_condition(&mut updated, kind, &condition, cx.now);
@@ -126,7 +144,9 @@ impl Cno {
         }
         report(cx, "Progressing", &mut self.progressing, rollout);
         if updated != *config {
-            cx.modify(&NETWORKS_CONFIG, None, CLUSTER, |c| c["status"] = updated["status"].take());
+            cx.modify(&NETWORKS_CONFIG, None, CLUSTER, |c| {
+                c["status"] = updated["status"].take()
+            });
         }
         self.refusal = None;
         Ok(())
@@ -139,7 +159,9 @@ impl Controller for Cno {
     }
 
     fn concerns(&self, change_set: &ChangeSet) -> bool {
-        change_set.of(&NETWORKS_CONFIG) || change_set.of(&NETWORKS_OPERATOR) || !change_set.nodes.is_empty()
+        change_set.of(&NETWORKS_CONFIG)
+            || change_set.of(&NETWORKS_OPERATOR)
+            || !change_set.nodes.is_empty()
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
@@ -155,19 +177,41 @@ impl Controller for Cno {
 
 fn release(cx: &ReconcileContext<'_>) -> Version {
     let version = cx.store.get(&CLUSTERVERSIONS, None, "version");
-    parse(version.as_deref().map_or(cx.shared.shape.version.as_str(), |v| text(v, "/status/desired/version")))
+    parse(
+        version
+            .as_deref()
+            .map_or(cx.shared.shape.version.as_str(), |v| {
+                text(v, "/status/desired/version")
+            }),
+    )
 }
 
 /// Copies `network.config` into the operator's spec; a live migration does so step by step.
 fn merge(cx: &ReconcileContext<'_>, config: &Value, spec: &mut Spec) -> Result<(), ConditionValue> {
-    let failed =
-        |reason, what: &str, why: &str| ConditionValue::new("True", reason, format!("{what} ({why}). {EDIT_CONFIG} to fix."));
-    let invalid = |why: String| failed("InvalidClusterConfig", "The cluster configuration is invalid", &why);
+    let failed = |reason, what: &str, why: &str| {
+        ConditionValue::new(
+            "True",
+            reason,
+            format!("{what} ({why}). {EDIT_CONFIG} to fix."),
+        )
+    };
+    let invalid = |why: String| {
+        failed(
+            "InvalidClusterConfig",
+            "The cluster configuration is invalid",
+            &why,
+        )
+    };
     subnets::validate_cluster(&config["spec"]).map_err(invalid)?;
     if live::is_requested(cx, config) {
         live::validate(cx, config, spec).map_err(invalid)?;
-        live::advance(cx, config, spec)
-            .map_err(|why| failed("NetworkTypeMigrationFailed", "Failed to process SDN live migration", why))?;
+        live::advance(cx, config, spec).map_err(|why| {
+            failed(
+                "NetworkTypeMigrationFailed",
+                "Failed to process SDN live migration",
+                why,
+            )
+        })?;
     } else {
         spec.set_type(text(config, "/spec/networkType"));
         // Without the annotation, the operator drops the fields that it had set.
@@ -180,21 +224,43 @@ fn merge(cx: &ReconcileContext<'_>, config: &Value, spec: &mut Spec) -> Result<(
 }
 
 /// The spec with its defaults, if it is valid and safe to apply.
-fn accept(cx: &ReconcileContext<'_>, previous: &Spec, spec: &Spec, status: &Value) -> Result<Spec, ConditionValue> {
+fn accept(
+    cx: &ReconcileContext<'_>,
+    previous: &Spec,
+    spec: &Spec,
+    status: &Value,
+) -> Result<Spec, ConditionValue> {
     let minor = ordinal(&release(cx));
-    let list = |errors: Vec<String>| (!errors.is_empty()).then(|| format!("invalid configuration: [{}]", errors.join(" ")));
-    let refuse = |message: String| Err(ConditionValue::new("True", "InvalidOperatorConfig", message));
+    let list = |errors: Vec<String>| {
+        (!errors.is_empty()).then(|| format!("invalid configuration: [{}]", errors.join(" ")))
+    };
+    let refuse = |message: String| {
+        Err(ConditionValue::new(
+            "True",
+            "InvalidOperatorConfig",
+            message,
+        ))
+    };
     if let Some(why) = list(validate::settings(spec, minor)) {
-        return refuse(format!("The operator configuration is invalid ({why}). {EDIT_OPERATOR} to fix."));
+        return refuse(format!(
+            "The operator configuration is invalid ({why}). {EDIT_OPERATOR} to fix."
+        ));
     }
     let mut filled = spec.clone();
-    if let Some(migration) = filled.0.get_mut("migration").and_then(Value::as_object_mut).filter(|_| minor < live::SINCE) {
+    if let Some(migration) = filled
+        .0
+        .get_mut("migration")
+        .and_then(Value::as_object_mut)
+        .filter(|_| minor < live::SINCE)
+    {
         // The CRD of these releases has no such field.
         migration.remove("mode");
     }
     filled.fill_defaults(previous, deploy::host_mtu(cx));
     if let Some(why) = list(validate::change(previous, &filled, status, minor)) {
-        return refuse(format!("Not applying unsafe configuration change: {why}. {EDIT_OPERATOR} to undo the change."));
+        return refuse(format!(
+            "Not applying unsafe configuration change: {why}. {EDIT_OPERATOR} to undo the change."
+        ));
     }
     Ok(filled)
 }
@@ -202,14 +268,25 @@ fn accept(cx: &ReconcileContext<'_>, previous: &Spec, spec: &Spec, status: &Valu
 fn convert_egress(cx: &ReconcileContext<'_>, previous: &Spec, spec: &Spec) -> Result<(), String> {
     if spec.target().is_empty() {
         // The other plugin's CRDs exist only during a migration, and take their objects with them.
-        let mut unused = CniPlugin::ALL.into_iter().filter(|plugin| !previous.target().is_empty() && !spec.deploys(*plugin));
-        return unused.try_for_each(|plugin| egress::forget(cx.store, plugin)).map_err(|error| error.to_string());
+        let mut unused = CniPlugin::ALL
+            .into_iter()
+            .filter(|plugin| !previous.target().is_empty() && !spec.deploys(*plugin));
+        return unused
+            .try_for_each(|plugin| egress::forget(cx.store, plugin))
+            .map_err(|error| error.to_string());
     }
     let minor = ordinal(&release(cx));
     let features = &spec.0["migration"]["features"];
-    let conversion = Conversion { store: cx.store, features, minor, platform: cx.shared.shape.platform };
+    let conversion = Conversion {
+        store: cx.store,
+        features,
+        minor,
+        platform: cx.shared.shape.platform,
+    };
     let converted = match CniPlugin::named(spec.target()) {
-        Some(CniPlugin::Kuryr) | None => return Err(format!("{} is not a target of a migration", spec.target())),
+        Some(CniPlugin::Kuryr) | None => {
+            return Err(format!("{} is not a target of a migration", spec.target()));
+        }
         Some(_) if minor >= CONVERTS_AFTER_SWITCH && spec.target() != spec.network_type() => Ok(()),
         Some(CniPlugin::Ovn) => conversion.forward(),
         Some(CniPlugin::Sdn) => conversion.back(previous.deploys(CniPlugin::Sdn)),
@@ -218,11 +295,18 @@ fn convert_egress(cx: &ReconcileContext<'_>, previous: &Spec, spec: &Spec) -> Re
 }
 
 /// Writes a changed condition to `network.operator` and the ClusterOperator. `None` means `False`.
-fn report(cx: &ReconcileContext<'_>, kind: &str, reported: &mut ConditionValue, condition: Option<ConditionValue>) {
+fn report(
+    cx: &ReconcileContext<'_>,
+    kind: &str,
+    reported: &mut ConditionValue,
+    condition: Option<ConditionValue>,
+) {
     let condition = condition.unwrap_or_else(ConditionValue::no);
     if *reported != condition {
         for (resource, name) in [(&NETWORKS_OPERATOR, CLUSTER), (&CLUSTEROPERATORS, NETWORK)] {
-            cx.modify(resource, None, name, |o| set_condition(o, kind, &condition, cx.now));
+            cx.modify(resource, None, name, |o| {
+                set_condition(o, kind, &condition, cx.now)
+            });
         }
         *reported = condition;
     }

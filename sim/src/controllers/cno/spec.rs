@@ -15,7 +15,8 @@ const RANGES: [&str; 2] = ["clusterNetwork", "serviceNetwork"];
 pub(super) struct Spec(pub(super) Value);
 
 impl Spec {
-    /// The effective spec. The status of `network.config` wins where possible, so a cluster may start in any state.
+    /// The effective spec. The status of `network.config` wins where possible, so a cluster may
+    /// start in any state.
     pub(super) fn applied(remembered: Option<Self>, desired: &Self, status: &Value) -> Self {
         let mut applied = remembered.unwrap_or_else(|| {
             let mut initial = desired.clone();
@@ -25,7 +26,11 @@ impl Spec {
         applied.set_type(text(status, "/networkType"));
         applied.copy_ranges(status);
         if applied.0["migration"].is_null() && !status["migration"].is_null() {
-            let source = if desired.is_live() { &desired.0 } else { status };
+            let source = if desired.is_live() {
+                &desired.0
+            } else {
+                status
+            };
             applied.0["migration"] = source["migration"].clone();
         }
         applied
@@ -69,7 +74,11 @@ impl Spec {
 
     /// Replaces the operator's part of `migration`; `features` belong to the administrator.
     pub(super) fn set_migration(&mut self, mut migration: Value) {
-        put(&mut migration, "features", self.0["migration"]["features"].clone());
+        put(
+            &mut migration,
+            "features",
+            self.0["migration"]["features"].clone(),
+        );
         put(&mut self.0, "migration", migration);
     }
 
@@ -77,17 +86,28 @@ impl Spec {
     pub(super) fn fill_defaults(&mut self, previous: &Self, host_mtu: u64) {
         for (plugin, mut settings) in [
             (CniPlugin::Ovn, json!({ "genevePort": 6081 })),
-            (CniPlugin::Sdn, json!({ "vxlanPort": 4789, "mode": "NetworkPolicy" })),
+            (
+                CniPlugin::Sdn,
+                json!({ "vxlanPort": 4789, "mode": "NetworkPolicy" }),
+            ),
         ] {
             if !self.deploys(plugin) {
                 continue;
             }
             let given = self.settings(plugin);
-            let encrypts = given["ipsecConfig"].is_object() && matches!(text(given, "/ipsecConfig/mode"), "" | "Full");
+            let encrypts = given["ipsecConfig"].is_object()
+                && matches!(text(given, "/ipsecConfig/mode"), "" | "Full");
             let overhead = overhead(plugin) + if encrypts { IPSEC_OVERHEAD } else { 0 };
-            let kept = previous.settings(plugin)["mtu"].as_u64().filter(|_| previous.deploys(plugin));
+            let kept = previous.settings(plugin)["mtu"]
+                .as_u64()
+                .filter(|_| previous.deploys(plugin));
             settings["mtu"] = json!(kept.unwrap_or(host_mtu.saturating_sub(overhead)));
-            for (key, value) in given.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null()) {
+            for (key, value) in given
+                .as_object()
+                .into_iter()
+                .flatten()
+                .filter(|(_, value)| !value.is_null())
+            {
                 settings[key] = value.clone();
             }
             self.0["defaultNetwork"][settings_key(plugin)] = settings;
@@ -99,13 +119,25 @@ impl Spec {
         for key in RANGES {
             put(status, key, self.0[key].clone());
         }
-        let mtu = |spec: &Self| spec.plugin().and_then(|plugin| Some((plugin, spec.settings(plugin)["mtu"].as_u64()?)));
+        let mtu = |spec: &Self| {
+            spec.plugin()
+                .and_then(|plugin| Some((plugin, spec.settings(plugin)["mtu"].as_u64()?)))
+        };
         if let Some((_, changed)) = mtu(self).filter(|now| Some(*now) != mtu(previous)) {
             status["clusterNetworkMTU"] = json!(changed);
         }
-        // Hosts are configured from this. In a live migration they follow the default plugin, not the target.
-        let hosts = if self.is_live() { self.network_type() } else { self.target() };
-        let mut migration = if hosts.is_empty() { Value::Null } else { json!({ "networkType": hosts }) };
+        // Hosts are configured from this. In a live migration they follow the default plugin, not
+        // the target.
+        let hosts = if self.is_live() {
+            self.network_type()
+        } else {
+            self.target()
+        };
+        let mut migration = if hosts.is_empty() {
+            Value::Null
+        } else {
+            json!({ "networkType": hosts })
+        };
         put(&mut migration, "mtu", self.0["migration"]["mtu"].clone());
         put(status, "migration", migration);
     }

@@ -7,17 +7,27 @@ use super::{live, subnets};
 use crate::world::json::text;
 use crate::world::shape::CniPlugin;
 
-/// Errors in the settings of the default plugin. Those of a migration's target are not read before the switch.
+/// Errors in the settings of the default plugin. Those of a migration's target are not read before
+/// the switch.
 pub(super) fn settings(spec: &Spec, minor: u64) -> Vec<String> {
-    let Some(plugin) = spec.plugin() else { return vec![] };
+    let Some(plugin) = spec.plugin() else {
+        return vec![];
+    };
     let settings = spec.settings(plugin);
     let bounded = |key: &str, name: &str, least: i64, max: i64| {
-        settings[key].as_i64().filter(|value| !(least..=max).contains(value)).map(|value| format!("invalid {name} {value}"))
+        settings[key]
+            .as_i64()
+            .filter(|value| !(least..=max).contains(value))
+            .map(|value| format!("invalid {name} {value}"))
     };
     let mut errors = vec![];
     match plugin {
         CniPlugin::Ovn => {
-            let least = if subnets::pod_ranges(&spec.0).any(subnets::is_v6) { 1280 } else { 576 };
+            let least = if subnets::pod_ranges(&spec.0).any(subnets::is_v6) {
+                1280
+            } else {
+                576
+            };
             errors.extend(bounded("mtu", "MTU", least, 65536));
             errors.extend(bounded("genevePort", "GenevePort", 1, 65535));
             errors.extend(subnets::validate_internal(&spec.0, settings, minor));
@@ -37,7 +47,8 @@ pub(super) fn settings(spec: &Spec, minor: u64) -> Vec<String> {
             let target = spec.target();
             if minor >= 13 && !spec.0["migration"].is_null() && target != CniPlugin::Ovn.name() {
                 errors.push(format!(
-                    "when migrating from Kuryr only OVNKubernetes is supported as a target. Currently set {target}"
+                    "when migrating from Kuryr only OVNKubernetes is supported as a target. \
+                     Currently set {target}"
                 ));
             }
         }
@@ -57,18 +68,42 @@ pub(super) fn change(previous: &Spec, next: &Spec, status: &Value, minor: u64) -
     let redirected = previous.target() != next.target() || previous.is_live() != next.is_live();
     let switched = previous.network_type() != next.network_type();
     let rules = [
-        (migrating && differs("serviceNetwork"), "cannot change ServiceNetwork during migration"),
-        (!migrating && differs("serviceNetwork"), "unsupported change to ServiceNetwork"),
-        (!migrating && differs("clusterNetwork"), "cannot change ClusterNetwork"),
-        (both_migrate && redirected, "cannot change migration network type after migration has started"),
-        (switched && !migrating, "cannot change default network type when not doing migration"),
+        (
+            migrating && differs("serviceNetwork"),
+            "cannot change ServiceNetwork during migration",
+        ),
+        (
+            !migrating && differs("serviceNetwork"),
+            "unsupported change to ServiceNetwork",
+        ),
+        (
+            !migrating && differs("clusterNetwork"),
+            "cannot change ClusterNetwork",
+        ),
+        (
+            both_migrate && redirected,
+            "cannot change migration network type after migration has started",
+        ),
+        (
+            switched && !migrating,
+            "cannot change default network type when not doing migration",
+        ),
         (
             switched && migrating && previous.target() != next.network_type(),
             "can only change default network type to the target migration network type",
         ),
     ];
-    let mut errors: Vec<String> = rules.iter().filter(|(broken, _)| *broken).map(|(_, why)| (*why).to_owned()).collect();
-    let Some(plugin) = next.plugin().filter(|_| !switched && previous.target().is_empty()) else { return errors };
+    let mut errors: Vec<String> = rules
+        .iter()
+        .filter(|(broken, _)| *broken)
+        .map(|(_, why)| (*why).to_owned())
+        .collect();
+    let Some(plugin) = next
+        .plugin()
+        .filter(|_| !switched && previous.target().is_empty())
+    else {
+        return errors;
+    };
     let (name, mtu, fixed): (_, _, &[&str]) = match plugin {
         CniPlugin::Ovn => ("ovn-kubernetes", "MTU", &["genevePort"]),
         CniPlugin::Sdn => ("openshift-sdn", "mtu", &["mode", "vxlanPort"]),
@@ -77,8 +112,15 @@ pub(super) fn change(previous: &Spec, next: &Spec, status: &Value, minor: u64) -
     let old = previous.settings(plugin);
     let new = next.settings(plugin);
     let changed = |key: &str| !old[key].is_null() && old[key] != new[key];
-    errors.extend(fixed.iter().filter(|key| changed(key)).map(|key| format!("cannot change {name} {key}")));
-    let migrates_mtu = [previous, next].iter().any(|spec| !spec.0["migration"]["mtu"].is_null());
+    errors.extend(
+        fixed
+            .iter()
+            .filter(|key| changed(key))
+            .map(|key| format!("cannot change {name} {key}")),
+    );
+    let migrates_mtu = [previous, next]
+        .iter()
+        .any(|spec| !spec.0["migration"]["mtu"].is_null());
     if changed("mtu") && new["mtu"] != status["clusterNetworkMTU"] && !migrates_mtu {
         errors.push(format!("cannot change {name} {mtu} without migration"));
     }

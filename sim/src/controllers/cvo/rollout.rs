@@ -58,23 +58,52 @@ pub(super) struct RolloutWait {
 }
 
 impl PayloadRollout {
-    pub(super) fn new(cx: &ReconcileContext<'_>, release: SimRelease, revision: u64, rng: &mut Rng) -> Self {
+    pub(super) fn new(
+        cx: &ReconcileContext<'_>,
+        release: SimRelease,
+        revision: u64,
+        rng: &mut Rng,
+    ) -> Self {
         let timing = &cx.shared.shape.timing;
         let mut total = rng.lognormal(timing.operators_minutes, timing.sigma);
         if rng.chance(timing.heavy_tail) {
             total *= 10.0;
         }
-        let tasks = OPERATORS.iter().map(|operator| Task { operator, state: TaskProgress::Waiting }).collect();
-        Self { release, tasks, minutes: total, next_level_at: cx.in_seconds(rng.range(10..40)), revision }
+        let tasks = OPERATORS
+            .iter()
+            .map(|operator| Task {
+                operator,
+                state: TaskProgress::Waiting,
+            })
+            .collect();
+        Self {
+            release,
+            tasks,
+            minutes: total,
+            next_level_at: cx.in_seconds(rng.range(10..40)),
+            revision,
+        }
     }
 
     /// Finishes and starts operator updates; returns the next reconcile time.
-    pub(super) fn step(&mut self, cx: &mut ReconcileContext<'_>, rng: &mut Rng) -> Option<DateTime<Utc>> {
+    pub(super) fn step(
+        &mut self,
+        cx: &mut ReconcileContext<'_>,
+        rng: &mut Rng,
+    ) -> Option<DateTime<Utc>> {
         for index in 0..self.tasks.len() {
             self.try_finish(cx, index);
         }
-        let open = self.tasks.iter().filter(|t| t.state != TaskProgress::Done).map(|t| t.operator.level).min()?;
-        let waiting = self.tasks.iter().any(|t| t.operator.level == open && t.state == TaskProgress::Waiting);
+        let open = self
+            .tasks
+            .iter()
+            .filter(|t| t.state != TaskProgress::Done)
+            .map(|t| t.operator.level)
+            .min()?;
+        let waiting = self
+            .tasks
+            .iter()
+            .any(|t| t.operator.level == open && t.state == TaskProgress::Waiting);
         if waiting && self.next_level_at > cx.now {
             return Some(self.next_level_at);
         }
@@ -91,23 +120,39 @@ impl PayloadRollout {
 
     fn due(&self, now: DateTime<Utc>) -> Option<DateTime<Utc>> {
         self.tasks.iter().fold(None, |next, task| {
-            let TaskProgress::Running { since, due } = task.state else { return next };
+            let TaskProgress::Running { since, due } = task.state else {
+                return next;
+            };
             let slow = since + slow_after(task.operator);
             let failing = since + FAILING_AFTER;
-            [due, Some(slow), Some(failing)].into_iter().flatten().filter(|at| *at > now).fold(next, |n, at| earlier(n, Some(at)))
+            [due, Some(slow), Some(failing)]
+                .into_iter()
+                .flatten()
+                .filter(|at| *at > now)
+                .fold(next, |n, at| earlier(n, Some(at)))
         })
     }
 
     fn start_level(&mut self, cx: &mut ReconcileContext<'_>, level: u8, rng: &mut Rng) {
         if level == GATES_LEVEL {
             let data = gates(&cx.shared.shape, self.release.ordinal());
-            cx.modify(&CONFIGMAPS, Some(ADMIN_GATES.0), ADMIN_GATES.1, |m| m["data"] = data);
+            cx.modify(&CONFIGMAPS, Some(ADMIN_GATES.0), ADMIN_GATES.1, |m| {
+                m["data"] = data
+            });
         }
-        let share = LEVELS.iter().find(|(l, _)| *l == level).map_or(0.0, |(_, share)| *share);
-        for task in self.tasks.iter_mut().filter(|t| t.operator.level == level && t.state == TaskProgress::Waiting) {
+        let share = LEVELS
+            .iter()
+            .find(|(l, _)| *l == level)
+            .map_or(0.0, |(_, share)| *share);
+        for task in self
+            .tasks
+            .iter_mut()
+            .filter(|t| t.operator.level == level && t.state == TaskProgress::Waiting)
+        {
             let (factor, extra) = cx.shared.faults.slowness(task.operator.name);
             let jitter = 1.0 - 0.15 * rng.uniform();
-            let takes = minutes(self.minutes * share * task.operator.pace * jitter * factor) + extra;
+            let takes =
+                minutes(self.minutes * share * task.operator.pace * jitter * factor) + extra;
             let due = (task.operator.name != MACHINE_CONFIG).then(|| cx.now + takes);
             task.state = TaskProgress::Running { since: cx.now, due };
             start(cx, task.operator, &self.release, self.revision);
@@ -116,7 +161,9 @@ impl PayloadRollout {
 
     fn try_finish(&mut self, cx: &mut ReconcileContext<'_>, index: usize) {
         let task = &mut self.tasks[index];
-        let TaskProgress::Running { due, .. } = task.state else { return };
+        let TaskProgress::Running { due, .. } = task.state else {
+            return;
+        };
         let operator = task.operator;
         let held = cx.shared.faults.degraded(operator.name);
         let finished = match due {
@@ -146,8 +193,10 @@ impl PayloadRollout {
                     let name = task.operator.name;
                     waiting.on.push(name);
                     let long = |limit| cx.now - since >= limit;
-                    let degraded =
-                        cx.store.get(&CLUSTEROPERATORS, None, name).is_some_and(|o| condition_is(&o, "Degraded", "True"));
+                    let degraded = cx
+                        .store
+                        .get(&CLUSTEROPERATORS, None, name)
+                        .is_some_and(|o| condition_is(&o, "Degraded", "True"));
                     if degraded && long(FAILING_AFTER) {
                         waiting.failing.push(name);
                     } else if long(slow_after(task.operator)) {
@@ -169,13 +218,19 @@ impl RolloutWait {
             );
         }
         let percent = self.done * 100 / MANIFESTS;
-        let mut message = format!("Working towards {version}: {} of {MANIFESTS} done ({percent}% complete)", self.done);
+        let mut message = format!(
+            "Working towards {version}: {} of {MANIFESTS} done ({percent}% complete)",
+            self.done
+        );
         if !self.on.is_empty() {
             message.push_str(", waiting on ");
             message.push_str(&self.on.join(", "));
         }
         if !self.slow.is_empty() {
-            let over = format!(" over {} minutes which is longer than expected", self.limit());
+            let over = format!(
+                " over {} minutes which is longer than expected",
+                self.limit()
+            );
             message.push_str(&over);
         }
         message
@@ -183,7 +238,11 @@ impl RolloutWait {
 
     fn limit(&self) -> i64 {
         let nodes = self.slow.iter().all(|o| *o == MACHINE_CONFIG);
-        if nodes { SLOW_NODES_AFTER.num_minutes() } else { SLOW_AFTER.num_minutes() }
+        if nodes {
+            SLOW_NODES_AFTER.num_minutes()
+        } else {
+            SLOW_AFTER.num_minutes()
+        }
     }
 
     pub(super) fn reason(&self) -> &'static str {
@@ -201,11 +260,18 @@ impl RolloutWait {
         match (self.failing.as_slice(), self.slow.as_slice()) {
             ([], []) => ConditionValue::no(),
             ([], slow) => {
-                let message =
-                    format!("waiting on {} over {} minutes which is longer than expected", slow.join(", "), self.limit());
+                let message = format!(
+                    "waiting on {} over {} minutes which is longer than expected",
+                    slow.join(", "),
+                    self.limit()
+                );
                 ConditionValue::new("Unknown", "SlowClusterOperator", message)
             }
-            ([one], _) => ConditionValue::new("True", "ClusterOperatorDegraded", format!("Cluster operator {one} is degraded")),
+            ([one], _) => ConditionValue::new(
+                "True",
+                "ClusterOperatorDegraded",
+                format!("Cluster operator {one} is degraded"),
+            ),
             (many, _) => ConditionValue::new(
                 "True",
                 "ClusterOperatorsDegraded",
@@ -216,44 +282,83 @@ impl RolloutWait {
 }
 
 fn slow_after(operator: &PayloadOperator) -> TimeDelta {
-    if operator.name == MACHINE_CONFIG { SLOW_NODES_AFTER } else { SLOW_AFTER }
+    if operator.name == MACHINE_CONFIG {
+        SLOW_NODES_AFTER
+    } else {
+        SLOW_AFTER
+    }
 }
 
 fn control_plane_size(cx: &ReconcileContext<'_>) -> usize {
     let master = cx.store.get(&MACHINECONFIGPOOLS, None, "master");
-    let count = master.and_then(|p| p["status"]["machineCount"].as_u64()).and_then(|n| usize::try_from(n).ok());
+    let count = master
+        .and_then(|p| p["status"]["machineCount"].as_u64())
+        .and_then(|n| usize::try_from(n).ok());
     count.unwrap_or(cx.shared.shape.control_plane)
 }
 
 fn runs(cx: &ReconcileContext<'_>, operator: &PayloadOperator, version: &str) -> bool {
-    cx.store.get(&CLUSTEROPERATORS, None, operator.name).is_some_and(|o| {
-        o["status"]["versions"]
-            .as_array()
-            .is_some_and(|all| all.iter().any(|v| text(v, "/name") == "operator" && text(v, "/version") == version))
-    })
+    cx.store
+        .get(&CLUSTEROPERATORS, None, operator.name)
+        .is_some_and(|o| {
+            o["status"]["versions"].as_array().is_some_and(|all| {
+                all.iter()
+                    .any(|v| text(v, "/name") == "operator" && text(v, "/version") == version)
+            })
+        })
 }
 
-fn start(cx: &mut ReconcileContext<'_>, operator: &PayloadOperator, release: &SimRelease, revision: u64) {
+fn start(
+    cx: &mut ReconcileContext<'_>,
+    operator: &PayloadOperator,
+    release: &SimRelease,
+    revision: u64,
+) {
     if operator.name == MACHINE_CONFIG {
-        cx.modify(&CONFIGMAPS, Some(MCO_IMAGES.0), MCO_IMAGES.1, |m| m["data"]["releaseVersion"] = json!(release.version));
+        cx.modify(&CONFIGMAPS, Some(MCO_IMAGES.0), MCO_IMAGES.1, |m| {
+            m["data"]["releaseVersion"] = json!(release.version)
+        });
     }
     let (reason, message) = operator.rolling(&release.version, control_plane_size(cx), revision);
     let progressing = ConditionValue::new("True", reason, message);
-    cx.modify(&CLUSTEROPERATORS, None, operator.name, |o| set_condition(o, "Progressing", &progressing, cx.now));
+    cx.modify(&CLUSTEROPERATORS, None, operator.name, |o| {
+        set_condition(o, "Progressing", &progressing, cx.now)
+    });
 }
 
-fn finish(cx: &mut ReconcileContext<'_>, operator: &PayloadOperator, release: &SimRelease, revision: u64) {
-    let [available, progressing, degraded] = operator.healthy(&release.version, control_plane_size(cx), revision);
+fn finish(
+    cx: &mut ReconcileContext<'_>,
+    operator: &PayloadOperator,
+    release: &SimRelease,
+    revision: u64,
+) {
+    let [available, progressing, degraded] =
+        operator.healthy(&release.version, control_plane_size(cx), revision);
     let scripted = cx.shared.faults.degraded(operator.name);
     if operator.name == "kube-apiserver" {
         cx.shared.api.set_version(&release.kubelet());
     }
     cx.modify(&CLUSTEROPERATORS, None, operator.name, |o| {
         o["status"]["versions"] = operator.versions(&release.version, &release.kubelet());
-        set_condition(o, "Available", &ConditionValue::new("True", "AsExpected", available), cx.now);
-        set_condition(o, "Progressing", &ConditionValue::new("False", "AsExpected", progressing), cx.now);
+        set_condition(
+            o,
+            "Available",
+            &ConditionValue::new("True", "AsExpected", available),
+            cx.now,
+        );
+        set_condition(
+            o,
+            "Progressing",
+            &ConditionValue::new("False", "AsExpected", progressing),
+            cx.now,
+        );
         if !scripted {
-            set_condition(o, "Degraded", &ConditionValue::new("False", "AsExpected", degraded), cx.now);
+            set_condition(
+                o,
+                "Degraded",
+                &ConditionValue::new("False", "AsExpected", degraded),
+                cx.now,
+            );
         }
     });
 }

@@ -1,4 +1,5 @@
-//! Rendered configs that nodes reference: whether they exist, and what switching between them requires.
+//! Rendered configs that nodes reference: whether they exist, and what switching between them
+//! requires.
 
 use serde_json::Value;
 
@@ -25,7 +26,11 @@ pub(super) enum ConfigChange {
 
 /// The action needed to go from `current` to `target`.
 pub(super) fn change(cx: &ReconcileContext<'_>, current: &str, target: &str) -> ConfigChange {
-    let config = |name: &str| cx.store.get(&MACHINECONFIGS, None, name).ok_or_else(|| name.to_owned());
+    let config = |name: &str| {
+        cx.store
+            .get(&MACHINECONFIGS, None, name)
+            .ok_or_else(|| name.to_owned())
+    };
     match (config(current), config(target)) {
         (Err(missing), _) | (_, Err(missing)) => ConfigChange::Missing(missing),
         (Ok(old), Ok(new)) if old["spec"] == new["spec"] => ConfigChange::Rename,
@@ -42,7 +47,16 @@ pub(super) fn not_found(config: &str) -> String {
 pub(super) fn collect(cx: &ReconcileContext<'_>, pool_uid: &Value) {
     let owned = |mc: &Value| mc.pointer("/metadata/ownerReferences/0/uid") == Some(pool_uid);
     for config in cx.store.list(&MACHINECONFIGS).iter().filter(|mc| owned(mc)) {
-        if cx.store.delete(&MACHINECONFIGS, None, name(config), &Preconditions::default()).is_err() {
+        if cx
+            .store
+            .delete(
+                &MACHINECONFIGS,
+                None,
+                name(config),
+                &Preconditions::default(),
+            )
+            .is_err()
+        {
             tracing::debug!(config = name(config), "a rendered config was already gone");
         }
     }
@@ -50,9 +64,16 @@ pub(super) fn collect(cx: &ReconcileContext<'_>, pool_uid: &Value) {
 
 /// Flags nodes whose configs are missing, and recovers those whose configs are back.
 pub(super) fn check_node_configs(cx: &ReconcileContext<'_>) {
-    for (node, object) in cx.informer.nodes.iter().filter(|(_, object)| !is_windows(object)) {
+    for (node, object) in cx
+        .informer
+        .nodes
+        .iter()
+        .filter(|(_, object)| !is_windows(object))
+    {
         let named = ["currentConfig", "desiredConfig"].map(|key| annotation(object, &mco(key)));
-        let missing = named.into_iter().find(|config| cx.store.get(&MACHINECONFIGS, None, config).is_none());
+        let missing = named
+            .into_iter()
+            .find(|config| cx.store.get(&MACHINECONFIGS, None, config).is_none());
         let reported = annotation(object, &mco("reason")).ends_with(NOT_FOUND);
         let (state, reason) = match missing {
             Some(config) => ("Degraded", not_found(config)),

@@ -36,12 +36,21 @@ pub(super) struct Drain {
 
 impl Drain {
     pub(super) fn new(now: DateTime<Utc>) -> Self {
-        Self { since: now, attempt: now, next: now, reported: false }
+        Self {
+            since: now,
+            attempt: now,
+            next: now,
+            reported: false,
+        }
     }
 
     /// Tries to evict the remaining pods; returns whether the node is empty.
     pub(super) fn request_evictions(&mut self, cx: &ReconcileContext<'_>, node: &str) -> bool {
-        let left: Vec<(&PodKey, &CachedPod)> = cx.informer.pods_on(node).filter(|(_, pod)| pod.evictable()).collect();
+        let left: Vec<(&PodKey, &CachedPod)> = cx
+            .informer
+            .pods_on(node)
+            .filter(|(_, pod)| pod.evictable())
+            .collect();
         if left.is_empty() {
             return true;
         }
@@ -65,7 +74,11 @@ impl Drain {
             self.next = now + WITHIN;
             return;
         }
-        let pause = if now - self.since < BACK_OFF_AFTER { SOON } else { LATER };
+        let pause = if now - self.since < BACK_OFF_AFTER {
+            SOON
+        } else {
+            LATER
+        };
         self.next = now + pause;
         self.attempt = self.next;
         if !self.reported {
@@ -81,7 +94,9 @@ fn evict(cx: &ReconcileContext<'_>, (ns, pod_name): &PodKey, pod: &CachedPod) {
     if refuse_eviction(cx.store, &pod.object, false).is_some() {
         return;
     }
-    let Ok((_, budgets)) = cx.store.snapshot(&PDBS, Some(ns), None) else { return };
+    let Ok((_, budgets)) = cx.store.snapshot(&PDBS, Some(ns), None) else {
+        return;
+    };
     let guards: Vec<&Value> = budgets
         .iter()
         .map(|b| &**b)
@@ -94,12 +109,18 @@ fn evict(cx: &ReconcileContext<'_>, (ns, pod_name): &PodKey, pod: &CachedPod) {
             if allowed == 0 {
                 return;
             }
-            cx.modify(&PDBS, Some(ns), name(budget), |b| b["status"]["disruptionsAllowed"] = json!(allowed - 1));
+            cx.modify(&PDBS, Some(ns), name(budget), |b| {
+                b["status"]["disruptionsAllowed"] = json!(allowed - 1)
+            });
         }
         // The server always returns 500 for a pod with two budgets.
         [..] => return,
     }
-    if cx.store.delete(&PODS, Some(ns), pod_name, &Preconditions::default()).is_err() {
+    if cx
+        .store
+        .delete(&PODS, Some(ns), pod_name, &Preconditions::default())
+        .is_err()
+    {
         tracing::debug!(ns, pod_name, "an evicted pod was already gone");
     }
 }
@@ -127,6 +148,9 @@ mod tests {
         assert_eq!(between(0, 90), 18);
         assert_eq!(between(91, 150), 0);
         assert!(between(600, 900) < between(0, 300));
-        assert!(between(3601, 4500) <= 4, "one question an attempt after the report");
+        assert!(
+            between(3601, 4500) <= 4,
+            "one question an attempt after the report"
+        );
     }
 }

@@ -22,11 +22,17 @@ pub(super) enum Image {
 impl Image {
     pub(super) fn of_pool(cx: &ReconcileContext<'_>, pool: &Value) -> Self {
         let configs = cx.store.list(&MACHINEOSCONFIGS);
-        let Some(config) = configs.iter().find(|c| text(c, "/spec/machineConfigPool/name") == name(pool)) else {
+        let Some(config) = configs
+            .iter()
+            .find(|c| text(c, "/spec/machineConfigPool/name") == name(pool))
+        else {
             return Self::Plain;
         };
         let build = build_name(config, text(pool, "/spec/configuration/name"));
-        let succeeded = cx.store.get(&MACHINEOSBUILDS, None, &build).is_some_and(|b| condition_is(&b, "Succeeded", "True"));
+        let succeeded = cx
+            .store
+            .get(&MACHINEOSBUILDS, None, &build)
+            .is_some_and(|b| condition_is(&b, "Succeeded", "True"));
         if succeeded && text(config, "/status/machineOSBuild/name") == build {
             Self::Built(text(config, "/status/currentImagePullSpec").to_owned())
         } else {
@@ -34,7 +40,8 @@ impl Image {
         }
     }
 
-    /// Whether this is a node's desired image. A node leaving image mode still references its old image.
+    /// Whether this is a node's desired image. A node leaving image mode still references its old
+    /// image.
     pub(super) fn is_desired_by(&self, node: &NodeFacts) -> bool {
         let desired = node.desired_image.as_str();
         match self {

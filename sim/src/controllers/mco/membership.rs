@@ -21,12 +21,21 @@ pub(super) struct PoolAssignments {
 }
 
 impl PoolAssignments {
-    /// Records node moves and returns their old and new pools. `reshaped` means the pools themselves changed.
-    pub(super) fn follow(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>], reshaped: bool) -> BTreeSet<String> {
+    /// Records node moves and returns their old and new pools. `reshaped` means the pools
+    /// themselves changed.
+    pub(super) fn follow(
+        &mut self,
+        cx: &ReconcileContext<'_>,
+        pools: &[Arc<Value>],
+        reshaped: bool,
+    ) -> BTreeSet<String> {
         let primed = self.homes.is_some();
         let homes = self.homes.get_or_insert_default();
         let mut touched = BTreeSet::new();
-        let all = reshaped.then(|| cx.informer.nodes.keys()).into_iter().flatten();
+        let all = reshaped
+            .then(|| cx.informer.nodes.keys())
+            .into_iter()
+            .flatten();
         for node in cx.change_set.nodes.iter().chain(all) {
             let object = cx.informer.nodes.get(node);
             let home = object.and_then(|o| pool_of(pools, o)).map(str::to_owned);
@@ -47,7 +56,12 @@ impl PoolAssignments {
             }
         }
         if !primed {
-            touched.extend(pools.iter().filter(|p| !counts(p, homes)).map(|p| name(p).to_owned()));
+            touched.extend(
+                pools
+                    .iter()
+                    .filter(|p| !counts(p, homes))
+                    .map(|p| name(p).to_owned()),
+            );
         }
         touched
     }
@@ -55,7 +69,9 @@ impl PoolAssignments {
     /// The nodes of a pool by name.
     pub(super) fn nodes_of<'a>(&'a self, pool: &'a str) -> impl Iterator<Item = &'a str> {
         let homes = self.homes.iter().flatten();
-        homes.filter(move |(_, home)| *home == pool).map(|(node, _)| node.as_str())
+        homes
+            .filter(move |(_, home)| *home == pool)
+            .map(|(node, _)| node.as_str())
     }
 }
 
@@ -66,18 +82,31 @@ fn counts(pool: &Value, homes: &BTreeMap<String, String>) -> bool {
 }
 
 fn custom_pools(pools: &[Arc<Value>], node: &Value) -> usize {
-    pools_selecting(pools, node).into_iter().filter(|p| *p != "worker").count()
+    pools_selecting(pools, node)
+        .into_iter()
+        .filter(|p| *p != "worker")
+        .count()
 }
 
 /// Emits an event for a node that has no pool because several claim it.
 fn warn(cx: &ReconcileContext<'_>, node: &str, object: &Value, claims: usize) {
     let at = rfc3339(cx.now);
-    let involved = json!({ "apiVersion": "v1", "kind": "Node", "name": node, "uid": object["metadata"]["uid"] });
+    let involved = json!({
+        "apiVersion": "v1",
+        "kind": "Node",
+        "name": node,
+        "uid": object["metadata"]["uid"],
+    });
     cx.create(
         &EVENTS,
         json!({
-            "metadata": { "generateName": format!("{node}."), "namespace": "default" }, "involvedObject": involved,
-            "type": "Warning", "reason": "FailedToFindPool", "count": 1, "firstTimestamp": at, "lastTimestamp": at,
+            "metadata": { "generateName": format!("{node}."), "namespace": "default" },
+            "involvedObject": involved,
+            "type": "Warning",
+            "reason": "FailedToFindPool",
+            "count": 1,
+            "firstTimestamp": at,
+            "lastTimestamp": at,
             "message": format!("node {node} belongs to {claims} custom roles, cannot proceed with this Node"),
             "source": { "component": "machineconfigcontroller-nodecontroller" },
         }),

@@ -47,7 +47,12 @@ enum NodeUpdatePhase {
 
 impl NodeUpdate {
     pub(super) fn new(pool: &str, target: &str, release: SimRelease, due: DateTime<Utc>) -> Self {
-        Self { pool: pool.to_owned(), target: target.to_owned(), release, phase: NodeUpdatePhase::Told(due) }
+        Self {
+            pool: pool.to_owned(),
+            target: target.to_owned(),
+            release,
+            phase: NodeUpdatePhase::Told(due),
+        }
     }
 
     /// When the next timed step is due.
@@ -64,7 +69,12 @@ impl NodeUpdate {
     }
 
     /// Advances if due; returns whether the node is done.
-    pub(super) fn step(&mut self, cx: &mut ReconcileContext<'_>, node: &str, rng: &mut Rng) -> bool {
+    pub(super) fn step(
+        &mut self,
+        cx: &mut ReconcileContext<'_>,
+        node: &str,
+        rng: &mut Rng,
+    ) -> bool {
         if self.due().is_some_and(|at| at > cx.now) {
             return false;
         }
@@ -99,14 +109,32 @@ impl NodeUpdate {
     }
 
     /// Evaluates the config change; returns whether the node is done.
-    fn classify_change(&mut self, cx: &mut ReconcileContext<'_>, node: &str, rng: &mut Rng) -> bool {
-        let current = cx.informer.nodes.get(node).map_or_else(String::new, |n| annotation(n, &mco("currentConfig")).to_owned());
+    fn classify_change(
+        &mut self,
+        cx: &mut ReconcileContext<'_>,
+        node: &str,
+        rng: &mut Rng,
+    ) -> bool {
+        let current = cx.informer.nodes.get(node).map_or_else(String::new, |n| {
+            annotation(n, &mco("currentConfig")).to_owned()
+        });
         // Another image is written and booted, even if the config is the same.
-        let reimaged = cx.informer.nodes.get(node).is_some_and(|n| !image::is_done(n));
+        let reimaged = cx
+            .informer
+            .nodes
+            .get(node)
+            .is_some_and(|n| !image::is_done(n));
         match configs::change(cx, &current, &self.target) {
             ConfigChange::Rename if reimaged => self.request_drain(cx, node, rng),
             ConfigChange::Missing(config) => {
-                set(cx, node, &[("state", "Degraded"), ("reason", &configs::not_found(&config))]);
+                set(
+                    cx,
+                    node,
+                    &[
+                        ("state", "Degraded"),
+                        ("reason", &configs::not_found(&config)),
+                    ],
+                );
                 return true;
             }
             ConfigChange::Rename => {
@@ -125,7 +153,15 @@ impl NodeUpdate {
 
     fn request_drain(&mut self, cx: &ReconcileContext<'_>, node: &str, rng: &mut Rng) {
         let drain = format!("drain-{}", self.target);
-        set(cx, node, &[("state", "Working"), ("reason", ""), ("desiredDrain", &drain)]);
+        set(
+            cx,
+            node,
+            &[
+                ("state", "Working"),
+                ("reason", ""),
+                ("desiredDrain", &drain),
+            ],
+        );
         self.phase = NodeUpdatePhase::Asked(cx.in_seconds(rng.range(1..4)));
     }
 
@@ -134,21 +170,36 @@ impl NodeUpdate {
         self.phase = NodeUpdatePhase::Writing(cx.now + takes);
     }
 
-    fn drain(&mut self, cx: &mut ReconcileContext<'_>, node: &str, mut drain: Drain, rng: &mut Rng) {
+    fn drain(
+        &mut self,
+        cx: &mut ReconcileContext<'_>,
+        node: &str,
+        mut drain: Drain,
+        rng: &mut Rng,
+    ) {
         // Revert another actor's uncordon.
         if cx.informer.nodes.get(node).is_some_and(|n| !cordoned(n)) {
             cordon(cx, node);
         }
         if drain.request_evictions(cx, node) {
             let applied = format!("drain-{}", self.target);
-            set(cx, node, &[("lastAppliedDrain", &applied), ("state", "Working"), ("reason", "")]);
+            set(
+                cx,
+                node,
+                &[
+                    ("lastAppliedDrain", &applied),
+                    ("state", "Working"),
+                    ("reason", ""),
+                ],
+            );
             self.write(cx, rng);
             return;
         }
         if drain.is_overdue(cx.now) {
             drain.reported = true;
             let reason = format!(
-                "failed to drain node: {node} after 1 hour. Please see machine-config-controller logs for more information"
+                "failed to drain node: {node} after 1 hour. Please see machine-config-controller \
+                 logs for more information"
             );
             set(cx, node, &[("state", "Degraded"), ("reason", &reason)]);
         }
@@ -180,7 +231,11 @@ fn uncordon(cx: &ReconcileContext<'_>, node: &str, target: &str) {
         n["spec"].as_object_mut().map(|s| s.remove("unschedulable"));
         remove_taints(n, UNSCHEDULABLE);
         let applied = n["metadata"]["annotations"][mco("desiredDrain")].clone();
-        annotate(n, &mco("lastAppliedDrain"), applied.as_str().unwrap_or_default());
+        annotate(
+            n,
+            &mco("lastAppliedDrain"),
+            applied.as_str().unwrap_or_default(),
+        );
         annotate(n, &mco("currentConfig"), target);
         image::arrive(n);
         annotate(n, &mco("state"), "Done");

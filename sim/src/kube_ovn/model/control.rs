@@ -15,12 +15,19 @@ type AppctlResult = Result<String, String>;
 
 impl RaftModel {
     /// Runs or resumes a command in a pod; `None` if the command or pod does not exist.
-    pub(super) fn command(&mut self, pod: &str, words: &[String], since: Option<Pending>) -> Option<CommandReply> {
+    pub(super) fn command(
+        &mut self,
+        pod: &str,
+        words: &[String],
+        since: Option<Pending>,
+    ) -> Option<CommandReply> {
         self.pods.get(pod)?;
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         match words.split_first()? {
             (tool @ &("ovn-appctl" | "ovs-appctl"), rest) => Some(self.control(pod, tool, rest)),
-            (tool @ &("ovn-nbctl" | "ovn-sbctl"), rest) => Some(self.transact(&OvsdbClient { pod, tool }, rest, since)),
+            (tool @ &("ovn-nbctl" | "ovn-sbctl"), rest) => {
+                Some(self.transact(&OvsdbClient { pod, tool }, rest, since))
+            }
             (&"ovsdb-client", rest) => Some(self.back_up(pod, rest)),
             _ => None,
         }
@@ -37,9 +44,14 @@ impl RaftModel {
             [first, rest @ ..] => (first.strip_prefix("--target=").unwrap_or_default(), rest),
             [] => ("", words),
         };
-        let unreachable = format!("{tool}: cannot connect to \"{target}\" (No such file or directory)\n");
-        let database = OvnDb::BOTH.into_iter().find(|database| database.control() == target);
-        let Some(database) = database.filter(|database| self.servers_of(*database).contains_key(pod)) else {
+        let unreachable =
+            format!("{tool}: cannot connect to \"{target}\" (No such file or directory)\n");
+        let database = OvnDb::BOTH
+            .into_iter()
+            .find(|database| database.control() == target);
+        let Some(database) =
+            database.filter(|database| self.servers_of(*database).contains_key(pod))
+        else {
             return CommandReply::Now(Output::failed(1, unreachable));
         };
         if self.hangs(pod, database) {
@@ -47,7 +59,10 @@ impl RaftModel {
         }
         CommandReply::Now(match self.ask(pod, database, words) {
             Ok(text) => Output::success(text),
-            Err(text) => Output::failed(2, format!("{text}\n{tool}: {target}: server returned an error\n")),
+            Err(text) => Output::failed(
+                2,
+                format!("{text}\n{tool}: {target}: server returned an error\n"),
+            ),
         })
     }
 
@@ -56,11 +71,16 @@ impl RaftModel {
         let invalid = || "command has wrong number of arguments".to_owned();
         let (command, arguments) = words.split_first().ok_or_else(invalid)?;
         let (schema, arguments) = arguments.split_first().ok_or_else(invalid)?;
-        let server = self.servers_of(database).get_mut(pod).filter(|s| !s.disk.left && *schema == database.schema());
+        let server = self
+            .servers_of(database)
+            .get_mut(pod)
+            .filter(|s| !s.disk.left && *schema == database.schema());
         let unknown = || Err("unknown cluster".to_owned());
         match (*command, server, arguments) {
             ("ovsdb-server/get-db-storage-status", Some(_), []) => Ok("status: ok\n".to_owned()),
-            ("ovsdb-server/get-db-storage-status", None, []) => Err("Failed to find the database.".to_owned()),
+            ("ovsdb-server/get-db-storage-status", None, []) => {
+                Err("Failed to find the database.".to_owned())
+            }
             ("cluster/status", Some(server), []) => Ok(status(server, database, now)),
             ("cluster/sid", Some(server), []) => Ok(format!("{}\n", server.id())),
             ("cluster/cid", Some(server), []) => match server.disk.cluster {
@@ -69,18 +89,32 @@ impl RaftModel {
             },
             ("cluster/kick", Some(_), [name]) => self.kick(pod, database, name),
             ("cluster/leave", Some(_), []) => self.leave(pod, database),
-            ("cluster/change-election-timer", Some(server), [millis]) => change_timer(server, millis),
-            ("cluster/status" | "cluster/sid" | "cluster/cid" | "cluster/kick" | "cluster/leave", None, _) => unknown(),
-            (other, ..) => {
-                Err(format!("\"{other}\" is not a valid command (use \"list-commands\" to see a list of valid commands)"))
+            ("cluster/change-election-timer", Some(server), [millis]) => {
+                change_timer(server, millis)
             }
+            (
+                "cluster/status" | "cluster/sid" | "cluster/cid" | "cluster/kick" | "cluster/leave",
+                None,
+                _,
+            ) => unknown(),
+            (other, ..) => Err(format!(
+                "\"{other}\" is not a valid command (use \"list-commands\" to see a list of valid \
+                 commands)"
+            )),
         }
     }
 
-    /// Kicks the best match for a name, however poor. The last remaining server always matches itself.
+    /// Kicks the best match for a name, however poor. The last remaining server always matches
+    /// itself.
     fn kick(&mut self, pod: &str, database: OvnDb, name: &str) -> AppctlResult {
-        let Some(server) = self.servers_of(database).get(pod) else { return Err("unknown cluster".to_owned()) };
-        let scores = server.disk.config().into_iter().map(|(id, address)| (score(id, &address, name), id));
+        let Some(server) = self.servers_of(database).get(pod) else {
+            return Err("unknown cluster".to_owned());
+        };
+        let scores = server
+            .disk
+            .config()
+            .into_iter()
+            .map(|(id, address)| (score(id, &address, name), id));
         let mut scores: Vec<(usize, uuid::Uuid)> = scores.collect();
         scores.sort_unstable_by(|one, other| other.cmp(one));
         let found = match scores.as_slice() {
@@ -88,7 +122,9 @@ impl RaftModel {
             [(best, _), (second, _), ..] if best == second => None,
             [(_, id), ..] => Some(*id),
         };
-        let Some(id) = found else { return Err("unknown server".to_owned()) };
+        let Some(id) = found else {
+            return Err("unknown server".to_owned());
+        };
         if id == server.id() {
             return self.leave(pod, database);
         }
@@ -97,7 +133,10 @@ impl RaftModel {
         }
         let leader = server.leader;
         let reported = self.on(database, |servers, net| {
-            let leader = servers.iter_mut().find(|(at, s)| Some(s.id()) == leader && net.reach(pod, at))?.1;
+            let leader = servers
+                .iter_mut()
+                .find(|(at, s)| Some(s.id()) == leader && net.reach(pod, at))?
+                .1;
             if leader.leading().is_some() && leader.disk.config().contains_key(&id) {
                 mark(leader, id);
             }
@@ -111,11 +150,19 @@ impl RaftModel {
 
     /// Handles a request sent directly to the leader.
     fn remove(&mut self, pod: &str, database: OvnDb, id: uuid::Uuid) -> AppctlResult {
-        let Some(server) = self.servers_of(database).get_mut(pod) else { return Err("unknown cluster".to_owned()) };
+        let Some(server) = self.servers_of(database).get_mut(pod) else {
+            return Err("unknown cluster".to_owned());
+        };
         let cluster = server.disk.cluster.map(short).unwrap_or_default();
-        let failed =
-            |why: &str| Err(format!("request via unixctl to remove {} from cluster {cluster} failed ({why})", short(id)));
-        let Some(leading) = server.leading_mut() else { return failed("not leader") };
+        let failed = |why: &str| {
+            Err(format!(
+                "request via unixctl to remove {} from cluster {cluster} failed ({why})",
+                short(id)
+            ))
+        };
+        let Some(leading) = server.leading_mut() else {
+            return failed("not leader");
+        };
         if leading.marked.contains(&id) {
             return failed("in progress");
         }
@@ -129,7 +176,9 @@ impl RaftModel {
     }
 
     fn leave(&mut self, pod: &str, database: OvnDb) -> AppctlResult {
-        let Some(server) = self.servers_of(database).get(pod) else { return Err("unknown cluster".to_owned()) };
+        let Some(server) = self.servers_of(database).get(pod) else {
+            return Err("unknown cluster".to_owned());
+        };
         if server.leaving {
             return Err("already in progress leaving cluster".to_owned());
         }
@@ -137,7 +186,9 @@ impl RaftModel {
             return Err("can't leave while join in progress".to_owned());
         }
         self.on(database, |servers, net| {
-            let Some(mut server) = servers.remove(pod) else { return };
+            let Some(mut server) = servers.remove(pod) else {
+                return;
+            };
             leave(pod, &mut server, servers, net);
             servers.insert(pod.to_owned(), server);
         });
@@ -150,11 +201,17 @@ fn score(id: uuid::Uuid, address: &str, name: &str) -> usize {
     if name == address {
         return usize::MAX;
     }
-    if id.to_string().starts_with(name) { name.len() } else { 0 }
+    if id.to_string().starts_with(name) {
+        name.len()
+    } else {
+        0
+    }
 }
 
 fn change_timer(server: &mut ModelServer, millis: &str) -> AppctlResult {
-    let wanted: i64 = millis.parse().map_err(|_| "election timer must be between 100 and 600000, in msec.".to_owned())?;
+    let wanted: i64 = millis
+        .parse()
+        .map_err(|_| "election timer must be between 100 and 600000, in msec.".to_owned())?;
     if server.leading().is_none() {
         return Err("election timer must be changed through leader.".to_owned());
     }

@@ -15,11 +15,21 @@ pub(super) fn load(path: &Path, database: OvnDb) -> Result<Option<Disk>, String>
     let bytes = match fs::read(path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(format!("ovsdb-server: I/O error: {}: open failed ({error})", path.display())),
+        Err(error) => {
+            return Err(format!(
+                "ovsdb-server: I/O error: {}: open failed ({error})",
+                path.display()
+            ));
+        }
     };
     let header = first(&bytes).filter(|header| header["name"] == database.schema());
     let disk = header.and_then(|header| serde_json::from_value(header["model"].clone()).ok());
-    disk.map(Some).ok_or_else(|| format!("ovsdb-server: ovsdb error: {}: unexpected file format", path.display()))
+    disk.map(Some).ok_or_else(|| {
+        format!(
+            "ovsdb-server: ovsdb error: {}: unexpected file format",
+            path.display()
+        )
+    })
 }
 
 /// Writes a server's file. Its directory may have been moved.
@@ -30,8 +40,12 @@ pub(super) fn save(path: &Path, database: OvnDb, disk: &Disk) {
 }
 
 fn text(database: OvnDb, disk: &Disk) -> String {
-    let mut header =
-        json!({ "name": database.schema(), "server_id": disk.id, "local_address": disk.address, "model": json!(disk) });
+    let mut header = json!({
+        "name": database.schema(),
+        "server_id": disk.id,
+        "local_address": disk.address,
+        "model": json!(disk),
+    });
     if let Some(cluster) = disk.cluster.filter(|_| disk.remotes.is_empty()) {
         header["cluster_id"] = json!(cluster);
     }
@@ -52,13 +66,20 @@ impl RaftModel {
     pub(super) fn save(&mut self) {
         for (database, servers) in &self.servers {
             for (pod, server) in servers {
-                let Some(script) = self.pods.get(pod) else { continue };
+                let Some(script) = self.pods.get(pod) else {
+                    continue;
+                };
                 let saved = self.saved.get(&(pod.clone(), *database));
                 if saved.is_some_and(|saved| *saved == server.disk) {
                     continue;
                 }
-                save(&script.member.directory.join(database.file()), *database, &server.disk);
-                self.saved.insert((pod.clone(), *database), server.disk.clone());
+                save(
+                    &script.member.directory.join(database.file()),
+                    *database,
+                    &server.disk,
+                );
+                self.saved
+                    .insert((pod.clone(), *database), server.disk.clone());
             }
         }
     }

@@ -1,4 +1,5 @@
-//! A Raft model: in-memory OVN database servers on virtual time, with the output and behavior of real ones.
+//! A Raft model: in-memory OVN database servers on virtual time, with the output and behavior of
+//! real ones.
 
 mod control;
 mod data;
@@ -68,17 +69,23 @@ impl Modelled {
             now: clock.now(),
             rng: Rng::new(seed).fork("raft"),
             pods: BTreeMap::new(),
-            servers: OvnDb::BOTH.map(|database| (database, Servers::new())).into(),
+            servers: OvnDb::BOTH
+                .map(|database| (database, Servers::new()))
+                .into(),
             suspended: BTreeSet::new(),
             cut: BTreeSet::new(),
             hung: BTreeSet::new(),
             removed: vec![],
             saved: BTreeMap::new(),
         };
-        Self { clock, world: Arc::new(Mutex::new(world)) }
+        Self {
+            clock,
+            world: Arc::new(Mutex::new(world)),
+        }
     }
 
-    /// Sets up an established cluster whose first member leads both databases. `ghost` adds a member that no longer exists.
+    /// Sets up an established cluster whose first member leads both databases. `ghost` adds a
+    /// member that no longer exists.
     pub fn found(&self, members: &[Member], ghost: Option<Ipv4Addr>) {
         self.lock().found(members, ghost);
     }
@@ -138,8 +145,10 @@ impl Modelled {
         const POLL_INTERVAL: Duration = Duration::from_millis(100);
         /// Exit code of a command that hits its own timeout.
         const ALARMED: i32 = 128 + 14;
-        let election_deadline =
-            words.iter().find_map(|word| word.strip_prefix("--timeout=")?.parse().ok()).map(Duration::from_secs);
+        let election_deadline = words
+            .iter()
+            .find_map(|word| word.strip_prefix("--timeout=")?.parse().ok())
+            .map(Duration::from_secs);
         let until = election_deadline.map(|election_deadline| self.clock.now() + election_deadline);
         let mut since = None;
         loop {
@@ -147,14 +156,21 @@ impl Modelled {
             match reply {
                 None => return None,
                 Some(CommandReply::Now(output)) => return Some(output),
-                Some(CommandReply::Hangs) => self.clock.sleep(election_deadline.unwrap_or(INDEFINITELY)).await,
+                Some(CommandReply::Hangs) => {
+                    self.clock
+                        .sleep(election_deadline.unwrap_or(INDEFINITELY))
+                        .await
+                }
                 Some(CommandReply::Later(state)) => {
                     since = Some(state);
                     self.clock.sleep(POLL_INTERVAL).await;
                 }
             }
             if until.is_some_and(|until| self.clock.now() >= until) {
-                return Some(Output::failed(ALARMED, "fatal_signal|WARN|terminating with signal 14 (Alarm clock)\n"));
+                return Some(Output::failed(
+                    ALARMED,
+                    "fatal_signal|WARN|terminating with signal 14 (Alarm clock)\n",
+                ));
             }
         }
     }
@@ -198,8 +214,20 @@ impl RaftModel {
 
     /// Runs `work` on a database's servers.
     fn on<T>(&mut self, database: OvnDb, work: impl FnOnce(&mut Servers, &mut Net<'_>) -> T) -> T {
-        let Self { now, rng, servers, suspended, cut, .. } = self;
-        let mut net = Net { now: *now, rng, suspended, cut };
+        let Self {
+            now,
+            rng,
+            servers,
+            suspended,
+            cut,
+            ..
+        } = self;
+        let mut net = Net {
+            now: *now,
+            rng,
+            suspended,
+            cut,
+        };
         work(servers.entry(database).or_default(), &mut net)
     }
 
@@ -208,10 +236,15 @@ impl RaftModel {
         let step = ((to - self.now) / MAX_STEPS).max(STEP);
         while self.now < to {
             // When settled, one final step is enough to deliver all heartbeats.
-            self.now = if self.is_settled() { to } else { (self.now + step).min(to) };
+            self.now = if self.is_settled() {
+                to
+            } else {
+                (self.now + step).min(to)
+            };
             for database in OvnDb::BOTH {
                 let gone = self.on(database, raft::step);
-                self.removed.extend(gone.into_iter().map(|id| (database, id)));
+                self.removed
+                    .extend(gone.into_iter().map(|id| (database, id)));
             }
             self.follow_scripts();
             self.save();
@@ -220,6 +253,8 @@ impl RaftModel {
 
     fn is_settled(&mut self) -> bool {
         self.scripts_rest()
-            && OvnDb::BOTH.into_iter().all(|database| self.on(database, |servers, net| raft::is_settled(servers, net)))
+            && OvnDb::BOTH
+                .into_iter()
+                .all(|database| self.on(database, |servers, net| raft::is_settled(servers, net)))
     }
 }

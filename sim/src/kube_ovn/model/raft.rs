@@ -33,7 +33,10 @@ impl Net<'_> {
 
     /// Whether two pods can reach each other.
     pub(super) fn reach(&self, one: &str, other: &str) -> bool {
-        one != other && [one, other].iter().all(|pod| self.moves(pod) && !self.cut.contains(*pod))
+        one != other
+            && [one, other]
+                .iter()
+                .all(|pod| self.moves(pod) && !self.cut.contains(*pod))
     }
 
     /// When a leaderless server starts an election.
@@ -48,9 +51,18 @@ impl Net<'_> {
 pub(super) fn step(servers: &mut Servers, net: &mut Net<'_>) -> Vec<Uuid> {
     let mut gone = vec![];
     // Leaders go first; otherwise followers would time out after a long step.
-    let (first, then): (Vec<_>, Vec<_>) = servers.iter().partition(|(_, server)| server.leading().is_some());
-    for pod in first.into_iter().chain(then).map(|(pod, _)| pod.clone()).collect::<Vec<_>>() {
-        let Some(mut server) = servers.remove(&pod) else { continue };
+    let (first, then): (Vec<_>, Vec<_>) = servers
+        .iter()
+        .partition(|(_, server)| server.leading().is_some());
+    for pod in first
+        .into_iter()
+        .chain(then)
+        .map(|(pod, _)| pod.clone())
+        .collect::<Vec<_>>()
+    {
+        let Some(mut server) = servers.remove(&pod) else {
+            continue;
+        };
         if net.moves(&pod) && !server.disk.left {
             connect(&pod, &mut server, servers, net);
             if server.leading().is_some() {
@@ -73,53 +85,81 @@ pub(super) fn step(servers: &mut Servers, net: &mut Net<'_>) -> Vec<Uuid> {
 /// Whether the state is stable without external input.
 pub(super) fn is_settled(servers: &Servers, net: &Net<'_>) -> bool {
     let busy = |leading: &LeaderState| {
-        !(leading.adding.is_empty() && leading.committing.is_empty() && leading.marked.is_empty() && leading.removing.is_none())
+        !(leading.adding.is_empty()
+            && leading.committing.is_empty()
+            && leading.marked.is_empty()
+            && leading.removing.is_none())
     };
-    servers.iter().filter(|(pod, server)| net.moves(pod) && !server.disk.left).all(|(pod, server)| match &server.part {
-        ServerRole::Leader(leading) => {
-            !busy(leading) && server.commit == server.disk.log.len() && has_majority(pod, server, servers, net)
-        }
-        ServerRole::Follower | ServerRole::Candidate => {
-            let leader = servers.iter().find(|(_, other)| other.leading().is_some() && Some(other.id()) == server.leader);
-            let followed = leader.is_some_and(|(at, leader)| {
-                net.reach(pod, at)
-                    && leader.disk.config().contains_key(&server.id())
-                    && leader.disk.log == server.disk.log
-                    && leader.commit == server.commit
-            });
-            followed && !server.is_joining() && !server.leaving
-        }
-    })
+    servers
+        .iter()
+        .filter(|(pod, server)| net.moves(pod) && !server.disk.left)
+        .all(|(pod, server)| match &server.part {
+            ServerRole::Leader(leading) => {
+                !busy(leading)
+                    && server.commit == server.disk.log.len()
+                    && has_majority(pod, server, servers, net)
+            }
+            ServerRole::Follower | ServerRole::Candidate => {
+                let leader = servers.iter().find(|(_, other)| {
+                    other.leading().is_some() && Some(other.id()) == server.leader
+                });
+                let followed = leader.is_some_and(|(at, leader)| {
+                    net.reach(pod, at)
+                        && leader.disk.config().contains_key(&server.id())
+                        && leader.disk.log == server.disk.log
+                        && leader.commit == server.commit
+                });
+                followed && !server.is_joining() && !server.leaving
+            }
+        })
 }
 
 /// Whether a leader reaches a majority.
 fn has_majority(pod: &str, leader: &ModelServer, servers: &Servers, net: &Net<'_>) -> bool {
     let config = leader.disk.config();
-    let others =
-        servers.iter().filter(|(other, s)| net.reach(pod, other) && config.contains_key(&s.id()) && !s.disk.left).count();
+    let others = servers
+        .iter()
+        .filter(|(other, s)| net.reach(pod, other) && config.contains_key(&s.id()) && !s.disk.left)
+        .count();
     others + usize::from(config.contains_key(&leader.id())) > config.len() / 2
 }
 
 /// Updates a server's connections.
 fn connect(pod: &str, server: &mut ModelServer, servers: &Servers, net: &Net<'_>) {
     let known = server.disk.config();
-    let adding: BTreeSet<Uuid> = server.leading().map(|l| l.adding.keys().copied().collect()).unwrap_or_default();
+    let adding: BTreeSet<Uuid> = server
+        .leading()
+        .map(|l| l.adding.keys().copied().collect())
+        .unwrap_or_default();
     let concerns = |other: &ModelServer| {
-        let mutual = known.contains_key(&other.id()) || other.disk.config().contains_key(&server.disk.id);
-        !other.disk.left && (mutual || adding.contains(&other.id()) || server.leader == Some(other.id()))
+        let mutual =
+            known.contains_key(&other.id()) || other.disk.config().contains_key(&server.disk.id);
+        !other.disk.left
+            && (mutual || adding.contains(&other.id()) || server.leader == Some(other.id()))
     };
-    let now: BTreeSet<Uuid> =
-        servers.iter().filter(|(at, other)| net.reach(pod, at) && concerns(other)).map(|(_, other)| other.id()).collect();
+    let now: BTreeSet<Uuid> = servers
+        .iter()
+        .filter(|(at, other)| net.reach(pod, at) && concerns(other))
+        .map(|(_, other)| other.id())
+        .collect();
     server.lost_connections += server.connected.difference(&now).count() as u64;
     server.connected = now;
 }
 
-fn lead(pod: &str, leader: &mut ModelServer, servers: &mut Servers, net: &mut Net<'_>) -> Vec<Uuid> {
+fn lead(
+    pod: &str,
+    leader: &mut ModelServer,
+    servers: &mut Servers,
+    net: &mut Net<'_>,
+) -> Vec<Uuid> {
     let config = leader.disk.config();
     for (_, other) in servers.iter_mut().filter(|(at, _)| net.reach(pod, at)) {
         let id = other.id();
         let asked = leader.leading().is_some_and(|l| l.adding.contains_key(&id));
-        if other.disk.left || other.disk.cluster != leader.disk.cluster || !(config.contains_key(&id) || asked) {
+        if other.disk.left
+            || other.disk.cluster != leader.disk.cluster
+            || !(config.contains_key(&id) || asked)
+        {
             continue;
         }
         if other.disk.term > leader.disk.term {
@@ -136,8 +176,18 @@ fn lead(pod: &str, leader: &mut ModelServer, servers: &mut Servers, net: &mut Ne
     }
     let now = net.now;
     let timer = leader.disk.timer();
-    let fresh = leader.election.as_ref().and_then(|e| e.won).is_some_and(|won| now - won < timer);
-    let last_contact = |id: &Uuid| *id == leader.id() || leader.last_contact.get(id).is_some_and(|at| now - *at < timer);
+    let fresh = leader
+        .election
+        .as_ref()
+        .and_then(|e| e.won)
+        .is_some_and(|won| now - won < timer);
+    let last_contact = |id: &Uuid| {
+        *id == leader.id()
+            || leader
+                .last_contact
+                .get(id)
+                .is_some_and(|at| now - *at < timer)
+    };
     if !fresh && config.keys().filter(|id| last_contact(id)).count() <= config.len() / 2 {
         // A leader without a majority starts a new election and drops its pending changes.
         stand(pod, leader, servers, net, "timeout");
@@ -152,26 +202,48 @@ fn lead(pod: &str, leader: &mut ModelServer, servers: &mut Servers, net: &mut Ne
 fn agree(leader: &mut ModelServer) {
     let config = leader.disk.config();
     let own = leader.disk.log.len();
-    let Some(leading) = leader.leading() else { return };
-    let mut has: Vec<usize> =
-        config.keys().map(|id| if *id == leader.id() { own } else { leading.matched.get(id).copied().unwrap_or(0) }).collect();
+    let Some(leading) = leader.leading() else {
+        return;
+    };
+    let mut has: Vec<usize> = config
+        .keys()
+        .map(|id| {
+            if *id == leader.id() {
+                own
+            } else {
+                leading.matched.get(id).copied().unwrap_or(0)
+            }
+        })
+        .collect();
     has.sort_unstable_by(|one, other| other.cmp(one));
     let agreed = has.get(config.len() / 2).copied().unwrap_or(0);
-    let own_term = leader.disk.log.get(agreed.wrapping_sub(1)).is_some_and(|entry| entry.term == leader.disk.term);
+    let own_term = leader
+        .disk
+        .log
+        .get(agreed.wrapping_sub(1))
+        .is_some_and(|entry| entry.term == leader.disk.term);
     if own_term && agreed > leader.commit {
         leader.commit = agreed;
     }
 }
 
 /// Advances membership changes one at a time, each committed before the next.
-fn reconfigure(leader: &mut ModelServer, servers: &mut Servers, net: &Net<'_>, pod: &str) -> Vec<Uuid> {
+fn reconfigure(
+    leader: &mut ModelServer,
+    servers: &mut Servers,
+    net: &Net<'_>,
+    pod: &str,
+) -> Vec<Uuid> {
     let now = net.now;
     let changing = leader.is_changing();
     let own = leader.id();
     let length = leader.disk.log.len();
-    let Some(leading) = leader.leading_mut() else { return vec![] };
+    let Some(leading) = leader.leading_mut() else {
+        return vec![];
+    };
     for (id, adding) in &mut leading.adding {
-        adding.caught_up = now - adding.since >= CATCHES_UP_IN && leading.matched.get(id) == Some(&length);
+        adding.caught_up =
+            now - adding.since >= CATCHES_UP_IN && leading.matched.get(id) == Some(&length);
     }
     if changing {
         return vec![];
@@ -188,7 +260,10 @@ fn reconfigure(leader: &mut ModelServer, servers: &mut Servers, net: &Net<'_>, p
         leaves = id == own;
         // A frozen server gets the message when it resumes.
         let reported = |at: &String| ![pod, at].iter().any(|end| net.cut.contains(*end));
-        for (_, server) in servers.iter_mut().filter(|(at, server)| server.id() == id && reported(at)) {
+        for (_, server) in servers
+            .iter_mut()
+            .filter(|(at, server)| server.id() == id && reported(at))
+        {
             server.disk.left = true;
         }
     }
@@ -197,7 +272,11 @@ fn reconfigure(leader: &mut ModelServer, servers: &mut Servers, net: &Net<'_>, p
         leader.part = ServerRole::Follower;
         return gone;
     }
-    let caught_up = leading.adding.iter().find(|(_, adding)| adding.caught_up).map(|(id, _)| *id);
+    let caught_up = leading
+        .adding
+        .iter()
+        .find(|(_, adding)| adding.caught_up)
+        .map(|(id, _)| *id);
     if let Some((id, adding)) = caught_up.and_then(|id| leading.adding.remove_entry(&id)) {
         leading.committing.insert(id);
         let mut config = leader.disk.config();
@@ -214,13 +293,18 @@ fn request_join(pod: &str, server: &mut ModelServer, servers: &mut Servers, net:
         return;
     }
     server.due = net.now + REQUEST_INTERVAL;
-    let asked = servers
-        .iter()
-        .find(|(at, other)| net.reach(pod, at) && server.disk.remotes.contains(&other.disk.address) && !other.disk.left);
+    let asked = servers.iter().find(|(at, other)| {
+        net.reach(pod, at) && server.disk.remotes.contains(&other.disk.address) && !other.disk.left
+    });
     let Some((_, asked)) = asked else { return };
-    let leader = if asked.leading().is_some() { Some(asked.id()) } else { asked.leader };
-    let found =
-        servers.iter_mut().find(|(at, other)| Some(other.id()) == leader && net.reach(pod, at) && other.leading().is_some());
+    let leader = if asked.leading().is_some() {
+        Some(asked.id())
+    } else {
+        asked.leader
+    };
+    let found = servers.iter_mut().find(|(at, other)| {
+        Some(other.id()) == leader && net.reach(pod, at) && other.leading().is_some()
+    });
     let Some((_, leader)) = found else { return };
     if server.disk.cluster.is_some() && server.disk.cluster != leader.disk.cluster {
         return;
@@ -229,14 +313,21 @@ fn request_join(pod: &str, server: &mut ModelServer, servers: &mut Servers, net:
     let id = server.id();
     let now = net.now;
     if leader.disk.config().contains_key(&id) {
-        if leader.leading().is_some_and(|leading| !leading.committing.contains(&id)) {
+        if leader
+            .leading()
+            .is_some_and(|leading| !leading.committing.contains(&id))
+        {
             server.disk.remotes.clear();
         }
         return;
     }
     let address = server.disk.address.clone();
     if let Some(leading) = leader.leading_mut() {
-        leading.adding.entry(id).or_insert(JoiningServer { address, since: now, caught_up: false });
+        leading.adding.entry(id).or_insert(JoiningServer {
+            address,
+            since: now,
+            caught_up: false,
+        });
     }
 }
 
@@ -247,7 +338,9 @@ fn request_leave(pod: &str, server: &mut ModelServer, servers: &mut Servers, net
     server.due = net.now + REQUEST_INTERVAL;
     let id = server.id();
     let cluster = server.disk.cluster;
-    let found = servers.iter_mut().find(|(at, s)| net.reach(pod, at) && s.leading().is_some() && s.disk.cluster == cluster);
+    let found = servers
+        .iter_mut()
+        .find(|(at, s)| net.reach(pod, at) && s.leading().is_some() && s.disk.cluster == cluster);
     let Some((_, leader)) = found else { return };
     if leader.disk.config().contains_key(&id) {
         mark(leader, id);
@@ -260,7 +353,9 @@ fn request_leave(pod: &str, server: &mut ModelServer, servers: &mut Servers, net
 pub(super) fn begin_removal(leader: &mut ModelServer) {
     let changing = leader.is_changing();
     let mut config = leader.disk.config();
-    let Some(leading) = leader.leading_mut() else { return };
+    let Some(leading) = leader.leading_mut() else {
+        return;
+    };
     if changing || leading.removing.is_some() || !leading.committing.is_empty() {
         return;
     }
@@ -279,9 +374,13 @@ pub(super) fn mark(leader: &mut ModelServer, id: Uuid) {
 
 /// Gives a follower a new id, as if it had left and rejoined. The leader resends the log.
 pub(super) fn exchange(servers: &mut Servers, pod: &str, id: Uuid) {
-    let Some(mut server) = servers.remove(pod) else { return };
+    let Some(mut server) = servers.remove(pod) else {
+        return;
+    };
     let old = server.id();
-    let leader = servers.values_mut().find(|s| s.leading().is_some() && s.disk.config().contains_key(&old));
+    let leader = servers
+        .values_mut()
+        .find(|s| s.leading().is_some() && s.disk.config().contains_key(&old));
     if let Some(leader) = leader {
         let mut config = leader.disk.config();
         config.remove(&old);
@@ -294,19 +393,31 @@ pub(super) fn exchange(servers: &mut Servers, pod: &str, id: Uuid) {
 }
 
 /// Starts an election.
-pub(super) fn stand(pod: &str, server: &mut ModelServer, servers: &mut Servers, net: &mut Net<'_>, reason: &'static str) {
+pub(super) fn stand(
+    pod: &str,
+    server: &mut ModelServer,
+    servers: &mut Servers,
+    net: &mut Net<'_>,
+    reason: &'static str,
+) {
     server.retrying = server.part == ServerRole::Candidate;
     server.enter_term(server.disk.term + 1);
     let id = server.id();
     server.disk.vote = Some(id);
     server.part = ServerRole::Candidate;
-    server.election = Some(Candidacy { started: net.now, won: None, reason });
+    server.election = Some(Candidacy {
+        started: net.now,
+        won: None,
+        reason,
+    });
     server.due = net.election_deadline(server);
     let config = server.disk.config();
     let handed_over = reason == "leadership_transfer";
     let mut votes = usize::from(config.contains_key(&id));
     for (at, voter) in servers.iter_mut() {
-        let known = config.contains_key(&voter.id()) && voter.disk.cluster == server.disk.cluster && !voter.disk.left;
+        let known = config.contains_key(&voter.id())
+            && voter.disk.cluster == server.disk.cluster
+            && !voter.disk.left;
         // A server with a leader ignores disruptive candidates.
         if !known || !net.reach(pod, at) || (voter.has_leader(net.now) && !handed_over) {
             continue;
@@ -345,9 +456,18 @@ pub(super) fn leave(pod: &str, server: &mut ModelServer, servers: &mut Servers, 
     server.part = ServerRole::Follower;
     server.leader = None;
     let config = server.disk.config();
-    let heir = servers.iter().filter(|(at, s)| net.reach(pod, at) && config.contains_key(&s.id()) && !s.disk.left);
-    let heir = heir.max_by_key(|(_, s)| s.disk.log.len()).map(|(at, _)| at.clone());
-    let Some((at, mut heir)) = heir.filter(|_| led).and_then(|at| servers.remove_entry(&at)) else { return };
+    let heir = servers
+        .iter()
+        .filter(|(at, s)| net.reach(pod, at) && config.contains_key(&s.id()) && !s.disk.left);
+    let heir = heir
+        .max_by_key(|(_, s)| s.disk.log.len())
+        .map(|(at, _)| at.clone());
+    let Some((at, mut heir)) = heir
+        .filter(|_| led)
+        .and_then(|at| servers.remove_entry(&at))
+    else {
+        return;
+    };
     // It still votes for its successor.
     servers.insert(pod.to_owned(), server.clone());
     stand(&at, &mut heir, servers, net, "leadership_transfer");

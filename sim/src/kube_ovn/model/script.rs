@@ -19,7 +19,8 @@ const JOINS_WITHIN: TimeDelta = TimeDelta::seconds(120);
 const OUTLIVES_SERVER: TimeDelta = TimeDelta::seconds(3);
 /// How long it may be unready before the liveness probe kills it: five failures in a row.
 const UNREADY_FOR: TimeDelta = TimeDelta::seconds(75);
-/// Versions that delete a member's databases if it lists fewer servers than `NODE_IPS`, as after a kick.
+/// Versions that delete a member's databases if it lists fewer servers than `NODE_IPS`, as after a
+/// kick.
 const DELETE_FILES: [&str; 4] = ["1.15.9", "1.15.10", "1.16.0", "1.16.1"];
 
 /// The term of a pre-existing cluster.
@@ -56,14 +57,24 @@ impl RaftModel {
     /// Starts a pod's script unless it is running.
     pub(super) fn start(&mut self, member: Member) {
         let pod = member.pod.clone();
-        if self.pods.get(&pod).is_some_and(|script| !matches!(script.state, ScriptPhase::Ended(_))) {
+        if self
+            .pods
+            .get(&pod)
+            .is_some_and(|script| !matches!(script.state, ScriptPhase::Ended(_)))
+        {
             return;
         }
         let state = if member.node_ips.contains(&member.address) {
-            ScriptPhase::Looking { until: self.now + LEADER_SEARCH }
+            ScriptPhase::Looking {
+                until: self.now + LEADER_SEARCH,
+            }
         } else {
             let listed: Vec<String> = member.node_ips.iter().map(ToString::to_string).collect();
-            ScriptPhase::Ended(format!("ERROR! host ip {} not in env NODE_IPS {}", member.address, listed.join(",")))
+            ScriptPhase::Ended(format!(
+                "ERROR! host ip {} not in env NODE_IPS {}",
+                member.address,
+                listed.join(",")
+            ))
         };
         self.pods.insert(pod, Script { member, state });
     }
@@ -84,19 +95,25 @@ impl RaftModel {
     pub(super) fn found(&mut self, members: &[Member], ghost: Option<Ipv4Addr>) {
         for database in OvnDb::BOTH {
             let addresses = members.iter().map(|member| member.address).chain(ghost);
-            let ids: Vec<(uuid::Uuid, String)> =
-                addresses.map(|address| (self.rng.uuid(), database.raft_address(address))).collect();
+            let ids: Vec<(uuid::Uuid, String)> = addresses
+                .map(|address| (self.rng.uuid(), database.raft_address(address)))
+                .collect();
             let cluster = self.rng.uuid();
             for (member, (id, address)) in members.iter().zip(&ids) {
                 let mut disk = Disk::founded(*id, cluster, address, self.now);
                 disk.term = FOUNDED_TERM;
-                disk.log = vec![RaftEntry { term: FOUNDED_TERM, data: Data::Members(ids.iter().cloned().collect()) }];
+                disk.log = vec![RaftEntry {
+                    term: FOUNDED_TERM,
+                    data: Data::Members(ids.iter().cloned().collect()),
+                }];
                 let server = ModelServer::opened(disk, self.now, self.now + LEADER_SEARCH);
                 self.servers_of(database).insert(member.pod.clone(), server);
             }
             if let Some(first) = members.first() {
                 self.on(database, |servers, net| {
-                    let Some(mut server) = servers.remove(&first.pod) else { return };
+                    let Some(mut server) = servers.remove(&first.pod) else {
+                        return;
+                    };
                     stand(&first.pod, &mut server, servers, net, "timeout");
                     servers.insert(first.pod.clone(), server);
                     // Three steps: send the first entry, commit it, announce the commit.
@@ -112,7 +129,10 @@ impl RaftModel {
             }
             self.pods.insert(
                 member.pod.clone(),
-                Script { member: member.clone(), state: ScriptPhase::Runs(ScriptMonitor::default()) },
+                Script {
+                    member: member.clone(),
+                    state: ScriptPhase::Runs(ScriptMonitor::default()),
+                },
             );
         }
         self.save();
@@ -134,7 +154,9 @@ impl RaftModel {
 
     /// Whether all scripts are idle.
     pub(super) fn scripts_rest(&self) -> bool {
-        self.pods.values().all(|script| !matches!(script.state, ScriptPhase::Looking { .. }))
+        self.pods
+            .values()
+            .all(|script| !matches!(script.state, ScriptPhase::Looking { .. }))
     }
 
     /// Runs the script steps that are due.
@@ -160,7 +182,8 @@ impl RaftModel {
         }
     }
 
-    /// Stops a pod whose servers exited or stayed unready too long, or whose version wrongly deletes the databases.
+    /// Stops a pod whose servers exited or stayed unready too long, or whose version wrongly
+    /// deletes the databases.
     fn watch(&mut self, pod: &str) {
         let now = self.now;
         let trouble = match self.health(pod) {
@@ -168,14 +191,27 @@ impl RaftModel {
             Health::Ready | Health::Starting | Health::Ended(_) => None,
         };
         let lists = OvnDb::BOTH.map(|database| self.members_listed(pod, database));
-        let dead = OvnDb::BOTH.into_iter().any(|database| !self.servers_of(database).contains_key(pod));
-        let Some(Script { member, state: ScriptPhase::Runs(watch) }) = self.pods.get_mut(pod) else { return };
+        let dead = OvnDb::BOTH
+            .into_iter()
+            .any(|database| !self.servers_of(database).contains_key(pod));
+        let Some(Script {
+            member,
+            state: ScriptPhase::Runs(watch),
+        }) = self.pods.get_mut(pod)
+        else {
+            return;
+        };
         watch.dead = dead.then(|| watch.dead.unwrap_or(now));
         watch.unready = trouble.is_some().then(|| watch.unready.unwrap_or(now));
         let [Some(north), Some(south)] = lists.map(|list| list.filter(|count| *count > 0)) else {
-            let late = |since: Option<DateTime<Utc>>, limit| since.is_some_and(|since| now - since >= limit);
+            let late = |since: Option<DateTime<Utc>>, limit| {
+                since.is_some_and(|since| now - since >= limit)
+            };
             if late(watch.dead, OUTLIVES_SERVER) || late(watch.unready, UNREADY_FOR) {
-                let state = self.end(pod, format!("liveness probe failed: {}", trouble.unwrap_or_default()));
+                let state = self.end(
+                    pod,
+                    format!("liveness probe failed: {}", trouble.unwrap_or_default()),
+                );
                 self.set(pod, state);
             }
             return;
@@ -183,15 +219,22 @@ impl RaftModel {
         let fewest = north.min(south);
         let wanted = member.node_ips.len();
         watch.max = watch.max.max(fewest);
-        if DELETE_FILES.contains(&member.version.as_str()) && watch.max >= wanted && fewest < wanted {
+        if DELETE_FILES.contains(&member.version.as_str()) && watch.max >= wanted && fewest < wanted
+        {
             let directory = member.directory.clone();
             let state = self.end(pod, format!("{fewest} servers for {wanted} addresses in NODE_IPS: the databases were deleted"));
             for database in OvnDb::BOTH {
                 files::remove(&directory.join(database.file()));
             }
             self.set(pod, state);
-        } else if watch.unready.is_some_and(|since| now - since >= UNREADY_FOR) {
-            let state = self.end(pod, format!("liveness probe failed: {}", trouble.unwrap_or_default()));
+        } else if watch
+            .unready
+            .is_some_and(|since| now - since >= UNREADY_FOR)
+        {
+            let state = self.end(
+                pod,
+                format!("liveness probe failed: {}", trouble.unwrap_or_default()),
+            );
             self.set(pod, state);
         }
     }
@@ -215,10 +258,13 @@ impl RaftModel {
         ScriptPhase::Ended(reported)
     }
 
-    /// Starts both servers, using existing files. Only the northbound leader determines whether there is a cluster to join.
+    /// Starts both servers, using existing files. Only the northbound leader determines whether
+    /// there is a cluster to join.
     fn open_both(&mut self, member: &Member) -> Result<(), String> {
         if let Err(error) = std::fs::create_dir_all(&member.directory) {
-            return Err(format!("mkdir: cannot create directory '/etc/ovn': {error}"));
+            return Err(format!(
+                "mkdir: cannot create directory '/etc/ovn': {error}"
+            ));
         }
         let northbound = self.leader_for(member, OvnDb::Northbound);
         let southbound = northbound.and_then(|_| self.leader_for(member, OvnDb::Southbound));
@@ -235,14 +281,21 @@ impl RaftModel {
         self.on(database, |servers, net| {
             let leads = |ip: &Ipv4Addr| {
                 let address = database.raft_address(*ip);
-                servers.iter().any(|(at, s)| s.disk.address == address && s.leading().is_some() && net.reach(&member.pod, at))
+                servers.iter().any(|(at, s)| {
+                    s.disk.address == address && s.leading().is_some() && net.reach(&member.pod, at)
+                })
             };
             member.node_ips.iter().copied().find(leads)
         })
     }
 
     /// Starts one server from its file, or by joining an address, or else as a new cluster.
-    fn open(&mut self, member: &Member, database: OvnDb, join: Option<Ipv4Addr>) -> Result<(), String> {
+    fn open(
+        &mut self,
+        member: &Member,
+        database: OvnDb,
+        join: Option<Ipv4Addr>,
+    ) -> Result<(), String> {
         let path = member.directory.join(database.file());
         let now = self.now;
         let hopeless = |disk: &Disk| !disk.remotes.is_empty() && now - disk.since >= JOINS_WITHIN;
@@ -258,22 +311,32 @@ impl RaftModel {
         });
         if disk.left {
             let path = path.display();
-            return Err(format!("ovsdb-server: ovsdb error: {path}: server has left the cluster and cannot be added back"));
+            return Err(format!(
+                "ovsdb-server: ovsdb error: {path}: server has left the cluster and cannot be \
+                 added back"
+            ));
         }
         let server = ModelServer::opened(disk, now, now);
         let server = self.on(database, |_, net| {
-            let due = if server.is_joining() { net.now } else { net.election_deadline(&server) };
+            let due = if server.is_joining() {
+                net.now
+            } else {
+                net.election_deadline(&server)
+            };
             ModelServer { due, ..server }
         });
         files::save(&path, database, &server.disk);
-        self.saved.insert((member.pod.clone(), database), server.disk.clone());
+        self.saved
+            .insert((member.pod.clone(), database), server.disk.clone());
         self.servers_of(database).insert(member.pod.clone(), server);
         Ok(())
     }
 
     /// The health check result.
     pub(super) fn health(&self, pod: &str) -> Health {
-        let Some(script) = self.pods.get(pod) else { return Health::Ended("never started".to_owned()) };
+        let Some(script) = self.pods.get(pod) else {
+            return Health::Ended("never started".to_owned());
+        };
         match &script.state {
             ScriptPhase::Looking { .. } => return Health::Starting,
             ScriptPhase::Ended(reported) => return Health::Ended(reported.clone()),
@@ -283,7 +346,10 @@ impl RaftModel {
             return Health::Unready("the health check hangs".to_owned());
         }
         let ill = OvnDb::BOTH.into_iter().find_map(|database| {
-            let server = self.servers.get(&database).and_then(|servers| servers.get(pod));
+            let server = self
+                .servers
+                .get(&database)
+                .and_then(|servers| servers.get(pod));
             let reports = match server {
                 None => "is not running",
                 Some(server) if server.disk.left => "unknown cluster",

@@ -124,14 +124,22 @@ impl Disk {
             remotes: vec![],
             term: 0,
             vote: None,
-            log: vec![RaftEntry { term: 0, data: Data::Members(members) }],
+            log: vec![RaftEntry {
+                term: 0,
+                data: Data::Members(members),
+            }],
             left: false,
             since: now,
         }
     }
 
     /// The files of a server joining through `remotes`.
-    pub(super) fn joining(id: Uuid, address: &str, remotes: Vec<String>, now: DateTime<Utc>) -> Self {
+    pub(super) fn joining(
+        id: Uuid,
+        address: &str,
+        remotes: Vec<String>,
+        now: DateTime<Utc>,
+    ) -> Self {
         Self {
             id,
             cluster: None,
@@ -181,7 +189,10 @@ impl Disk {
     }
 
     fn newest(&self) -> (u64, usize) {
-        (self.log.last().map_or(0, |entry| entry.term), self.log.len())
+        (
+            self.log.last().map_or(0, |entry| entry.term),
+            self.log.len(),
+        )
     }
 }
 
@@ -229,7 +240,11 @@ impl ModelServer {
 
     /// Whether it is the leader, or had contact with one within the election timer.
     pub(super) fn has_leader(&self, now: DateTime<Utc>) -> bool {
-        let recent = |leader: &Uuid| self.last_contact.get(leader).is_some_and(|at| now - *at < self.disk.timer());
+        let recent = |leader: &Uuid| {
+            self.last_contact
+                .get(leader)
+                .is_some_and(|at| now - *at < self.disk.timer())
+        };
         self.leading().is_some() || self.leader.as_ref().is_some_and(recent)
     }
 
@@ -250,7 +265,13 @@ impl ModelServer {
         self.leader = Some(leader.id());
         self.retrying = false;
         self.last_contact.insert(leader.id(), now);
-        let same = self.disk.log.iter().zip(&leader.disk.log).take_while(|(ours, theirs)| ours == theirs).count();
+        let same = self
+            .disk
+            .log
+            .iter()
+            .zip(&leader.disk.log)
+            .take_while(|(ours, theirs)| ours == theirs)
+            .count();
         if same < leader.disk.log.len() || same < self.disk.log.len() {
             self.disk.log.truncate(same);
             self.disk.log.extend_from_slice(&leader.disk.log[same..]);
@@ -260,7 +281,10 @@ impl ModelServer {
 
     /// Appends an entry as the leader.
     pub(super) fn append(&mut self, data: Data) {
-        self.disk.log.push(RaftEntry { term: self.disk.term, data });
+        self.disk.log.push(RaftEntry {
+            term: self.disk.term,
+            data,
+        });
     }
 
     /// Whether it would vote for a candidate with these files.
@@ -271,6 +295,10 @@ impl ModelServer {
 
     /// Whether the last membership change is uncommitted.
     pub(super) fn is_changing(&self) -> bool {
-        self.disk.log.iter().skip(self.commit).any(|entry| matches!(entry.data, Data::Members(_)))
+        self.disk
+            .log
+            .iter()
+            .skip(self.commit)
+            .any(|entry| matches!(entry.data, Data::Members(_)))
     }
 }

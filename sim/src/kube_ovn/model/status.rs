@@ -21,7 +21,12 @@ pub(super) fn status(server: &ModelServer, database: OvnDb, now: DateTime<Utc>) 
     text
 }
 
-fn write(out: &mut String, server: &ModelServer, database: OvnDb, now: DateTime<Utc>) -> std::fmt::Result {
+fn write(
+    out: &mut String,
+    server: &ModelServer,
+    database: OvnDb,
+    now: DateTime<Utc>,
+) -> std::fmt::Result {
     let disk = &server.disk;
     let own = short(disk.id);
     writeln!(out, "{own}\nName: {}", database.schema())?;
@@ -29,7 +34,13 @@ fn write(out: &mut String, server: &ModelServer, database: OvnDb, now: DateTime<
         Some(cluster) => writeln!(out, "Cluster ID: {} ({cluster})", short(cluster))?,
         None => writeln!(out, "Cluster ID: not yet known")?,
     }
-    writeln!(out, "Server ID: {own} ({})\nAddress: {}\nStatus: {}", disk.id, disk.address, membership(server))?;
+    writeln!(
+        out,
+        "Server ID: {own} ({})\nAddress: {}\nStatus: {}",
+        disk.id,
+        disk.address,
+        membership(server)
+    )?;
     if server.is_joining() {
         writeln!(out, "Remotes for joining: {}", disk.remotes.join(" "))?;
     }
@@ -47,16 +58,34 @@ fn write(out: &mut String, server: &ModelServer, database: OvnDb, now: DateTime<
         who(server, disk.vote)
     )?;
     if let Some(election) = &server.election {
-        writeln!(out, "Last Election started {} ms ago, reason: {}", millis(now - election.started), election.reason)?;
+        writeln!(
+            out,
+            "Last Election started {} ms ago, reason: {}",
+            millis(now - election.started),
+            election.reason
+        )?;
         if let Some(won) = election.won {
             writeln!(out, "Last Election won: {} ms ago", millis(now - won))?;
         }
     }
     let end = disk.log.len() + 1;
-    writeln!(out, "Election timer: {}\nLog: [{}, {end}]", millis(disk.timer()), end.min(2))?;
+    writeln!(
+        out,
+        "Election timer: {}\nLog: [{}, {end}]",
+        millis(disk.timer()),
+        end.min(2)
+    )?;
     let open = disk.log.len() - server.commit;
-    writeln!(out, "Entries not yet committed: {open}\nEntries not yet applied: {open}")?;
-    writeln!(out, "Connections:{}\nDisconnections: {}\nServers:", connections(server), server.lost_connections)?;
+    writeln!(
+        out,
+        "Entries not yet committed: {open}\nEntries not yet applied: {open}"
+    )?;
+    writeln!(
+        out,
+        "Connections:{}\nDisconnections: {}\nServers:",
+        connections(server),
+        server.lost_connections
+    )?;
     members(out, server, now)
 }
 
@@ -86,13 +115,28 @@ fn millis(span: TimeDelta) -> i64 {
 }
 
 fn changes(out: &mut String, server: &ModelServer) -> std::fmt::Result {
-    let Some(leading) = server.leading() else { return Ok(()) };
+    let Some(leading) = server.leading() else {
+        return Ok(());
+    };
     for (id, adding) in &leading.adding {
-        let phase = if adding.caught_up { "caught up" } else { "catchup" };
-        writeln!(out, "Adding server {0} ({0} at {1}) (adding: {phase})", short(*id), adding.address)?;
+        let phase = if adding.caught_up {
+            "caught up"
+        } else {
+            "catchup"
+        };
+        writeln!(
+            out,
+            "Adding server {0} ({0} at {1}) (adding: {phase})",
+            short(*id),
+            adding.address
+        )?;
     }
     if let Some((id, address)) = &leading.removing {
-        writeln!(out, "Removing server {0} ({0} at {address}) (removing)", short(*id))?;
+        writeln!(
+            out,
+            "Removing server {0} ({0} at {address}) (removing)",
+            short(*id)
+        )?;
     }
     Ok(())
 }
@@ -103,7 +147,11 @@ fn connections(server: &ModelServer) -> String {
         let id = short(*id);
         text.extend([" <-", &id, " ->", &id]);
     }
-    let lost = server.disk.config().into_keys().filter(|id| *id != server.id() && !server.connected.contains(id));
+    let lost = server
+        .disk
+        .config()
+        .into_keys()
+        .filter(|id| *id != server.id() && !server.connected.contains(id));
     for id in lost {
         text.extend([" (->", &short(id), ")"]);
     }

@@ -33,7 +33,9 @@ impl Addresses {
         let mut last = None;
         for _ in 0..MAX_TRIES {
             // Processes start far apart; an odd stride visits every range.
-            let number = std::process::id().wrapping_mul(29).wrapping_add(CLAIMED.fetch_add(1, Ordering::Relaxed) * 7);
+            let number = std::process::id()
+                .wrapping_mul(29)
+                .wrapping_add(CLAIMED.fetch_add(1, Ordering::Relaxed) * 7);
             let network = (16 + octet(number >> 8) % 200, octet(number));
             match Self::of(network) {
                 Ok(addresses) => return Ok(addresses),
@@ -48,7 +50,10 @@ impl Addresses {
         for (node, port) in (1..=NODES).flat_map(|node| PORTS.map(move |port| (node, port))) {
             TcpListener::bind((of(network, node), port))?;
         }
-        Ok(Self { network, _claim: claim })
+        Ok(Self {
+            network,
+            _claim: claim,
+        })
     }
 
     /// The `number`th address, from 1.

@@ -6,7 +6,14 @@ use super::{ContainerEnv, tools};
 use crate::containers::Output;
 
 /// The supported programs.
-const PROGRAMS: [&str; 6] = ["ovn-appctl", "ovs-appctl", "ovsdb-client", "ovsdb-tool", "ovn-nbctl", "ovn-sbctl"];
+const PROGRAMS: [&str; 6] = [
+    "ovn-appctl",
+    "ovs-appctl",
+    "ovsdb-client",
+    "ovsdb-tool",
+    "ovn-nbctl",
+    "ovn-sbctl",
+];
 
 /// The exit code a kubelet reports for a killed command.
 const KILLED: i32 = 137;
@@ -20,14 +27,23 @@ pub(super) fn run(place: &ContainerEnv, words: &[String], limit: Duration) -> Op
     let run = || {
         let mut command = tools::tethered(program)?;
         command.args(arguments.iter().map(|word| place.real(word)));
-        command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
-        for (name, value) in [("OVN_RUNDIR", &place.run), ("OVS_RUNDIR", &place.run), ("OVN_DBDIR", &place.data)] {
+        command
+            .env_clear()
+            .env("PATH", std::env::var_os("PATH").unwrap_or_default());
+        for (name, value) in [
+            ("OVN_RUNDIR", &place.run),
+            ("OVS_RUNDIR", &place.run),
+            ("OVN_DBDIR", &place.data),
+        ] {
             command.env(name, value);
         }
         tools::run(command, limit)
     };
     Some(match run() {
-        Ok(output) => Output { stderr: place.as_seen(&output.stderr), ..output },
+        Ok(output) => Output {
+            stderr: place.as_seen(&output.stderr),
+            ..output
+        },
         Err(error) => Output::failed(KILLED, format!("{program}: {error}\n")),
     })
 }
@@ -35,7 +51,8 @@ pub(super) fn run(place: &ContainerEnv, words: &[String], limit: Duration) -> Op
 impl ContainerEnv {
     /// Pod paths and their local equivalents.
     fn names(&self) -> [(&'static str, String); 2] {
-        [("/var/run/ovn/", &self.run), ("/etc/ovn/", &self.data)].map(|(seen, real)| (seen, format!("{}/", real.display())))
+        [("/var/run/ovn/", &self.run), ("/etc/ovn/", &self.data)]
+            .map(|(seen, real)| (seen, format!("{}/", real.display())))
     }
 
     fn real(&self, word: &str) -> String {
@@ -48,6 +65,11 @@ impl ContainerEnv {
 
     fn as_seen(&self, reported: &[u8]) -> Vec<u8> {
         let reported = String::from_utf8_lossy(reported).into_owned();
-        self.names().into_iter().fold(reported, |reported, (seen, real)| reported.replace(&real, seen)).into_bytes()
+        self.names()
+            .into_iter()
+            .fold(reported, |reported, (seen, real)| {
+                reported.replace(&real, seen)
+            })
+            .into_bytes()
     }
 }

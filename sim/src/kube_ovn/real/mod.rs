@@ -1,6 +1,8 @@
-//! OVN's databases as real processes: Open vSwitch's `ovsdb-server` with Raft, on loopback addresses.
+//! OVN's databases as real processes: Open vSwitch's `ovsdb-server` with Raft, on loopback
+//! addresses.
 //!
-//! Each pod has a thread that mimics Kube-OVN's start script, starts both servers, probes them like the kubelet, and stops them. It runs on wall-clock time, not the cluster's clock.
+//! Each pod has a thread that mimics Kube-OVN's start script, starts both servers, probes them like
+//! the kubelet, and stops them. It runs on wall-clock time, not the cluster's clock.
 
 mod addresses;
 mod exec;
@@ -77,13 +79,20 @@ impl RealRaft {
     /// Claims addresses and a directory; starts no process yet.
     ///
     /// # Errors
-    /// If a program is missing (with the message from [`missing`]), or no address range or directory is available.
+    /// If a program is missing (with the message from [`missing`]), or no address range or
+    /// directory is available.
     pub fn new(settings: RealSettings) -> io::Result<Self> {
         if let Some(words) = missing() {
             return Err(io::Error::new(io::ErrorKind::NotFound, words));
         }
         let root = short_directory()?;
-        Ok(Self { settings, addresses: Addresses::claim()?, pods: Mutex::default(), root, started: AtomicUsize::new(0) })
+        Ok(Self {
+            settings,
+            addresses: Addresses::claim()?,
+            pods: Mutex::default(),
+            root,
+            started: AtomicUsize::new(0),
+        })
     }
 
     /// The address of the `number`th node, from 1.
@@ -111,7 +120,11 @@ impl RealRaft {
 fn short_directory() -> io::Result<TempDir> {
     let named = |parent: PathBuf| tempfile::Builder::new().prefix("ovn-").tempdir_in(parent);
     let usual = named(std::env::temp_dir())?;
-    if usual.path().as_os_str().len() <= LONGEST_ROOT { Ok(usual) } else { named(PathBuf::from("/tmp")) }
+    if usual.path().as_os_str().len() <= LONGEST_ROOT {
+        Ok(usual)
+    } else {
+        named(PathBuf::from("/tmp"))
+    }
 }
 
 impl Backend for RealRaft {
@@ -122,7 +135,14 @@ impl Backend for RealRaft {
         }
         let number = self.started.fetch_add(1, Ordering::Relaxed);
         let name = member.pod.clone();
-        pods.insert(name, RealPod::start(member, self.root.path().join(number.to_string()), self.settings.clone()));
+        pods.insert(
+            name,
+            RealPod::start(
+                member,
+                self.root.path().join(number.to_string()),
+                self.settings.clone(),
+            ),
+        );
     }
 
     fn stop(&self, pod: &str) {
@@ -130,7 +150,10 @@ impl Backend for RealRaft {
     }
 
     fn health(&self, pod: &str) -> Health {
-        self.pods().get(pod).map_or_else(|| Health::Ended("it was never started".to_owned()), RealPod::health)
+        self.pods().get(pod).map_or_else(
+            || Health::Ended("it was never started".to_owned()),
+            RealPod::health,
+        )
     }
 
     fn suspend(&self, pod: &str, suspended: bool) {
@@ -146,8 +169,11 @@ impl Backend for RealRaft {
         let limit = self.settings.command_limit;
         async move {
             let place = place?;
-            // A blocking task keeps a paused clock from advancing, so callers don't time out while a real command runs.
-            tokio::task::spawn_blocking(move || exec::run(&place, &words, limit)).await.ok()?
+            // A blocking task keeps a paused clock from advancing, so callers don't time out while
+            // a real command runs.
+            tokio::task::spawn_blocking(move || exec::run(&place, &words, limit))
+                .await
+                .ok()?
         }
         .boxed()
     }

@@ -23,7 +23,8 @@ const UNRESPONSIVE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How long the previous pod may take to release the address.
 const ADDRESS_FREE_WITHIN: Duration = Duration::from_secs(10);
 
-/// Versions that delete a member's databases if it lists fewer servers than `NODE_IPS`, as after a kick.
+/// Versions that delete a member's databases if it lists fewer servers than `NODE_IPS`, as after a
+/// kick.
 const DELETING: [&str; 4] = ["1.15.9", "1.15.10", "1.16.0", "1.16.1"];
 
 /// A request to a pod.
@@ -55,17 +56,32 @@ struct RealPodState {
 
 impl RealPod {
     pub(super) fn start(member: Member, run: PathBuf, settings: RealSettings) -> Self {
-        let place = ContainerEnv { run, data: member.directory.clone() };
+        let place = ContainerEnv {
+            run,
+            data: member.directory.clone(),
+        };
         let health = Arc::new(Mutex::new(Health::Starting));
-        let state = Arc::new(RealPodState { member, place, settings, health, leaving: AtomicBool::new(false) });
+        let state = Arc::new(RealPodState {
+            member,
+            place,
+            settings,
+            health,
+            leaving: AtomicBool::new(false),
+        });
         let (asks, asked) = channel();
         // The servers are children of this thread and die with it.
         let working = Arc::clone(&state);
-        let thread = thread::Builder::new().name("ovn-central".to_owned()).spawn(move || working.run(&asked));
+        let thread = thread::Builder::new()
+            .name("ovn-central".to_owned())
+            .spawn(move || working.run(&asked));
         if let Err(error) = &thread {
             state.set(Health::Ended(format!("can't start a thread: {error}")));
         }
-        Self { state, asks: Some(asks), thread: thread.ok() }
+        Self {
+            state,
+            asks: Some(asks),
+            thread: thread.ok(),
+        }
     }
 
     pub(super) fn ask(&self, ask: PodCommand) {
@@ -77,7 +93,11 @@ impl RealPod {
     }
 
     pub(super) fn health(&self) -> Health {
-        self.state.health.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.state
+            .health
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     pub(super) fn runs(&self) -> bool {
@@ -117,17 +137,23 @@ impl RealPodState {
 
     fn bring_up(&self) -> Result<Vec<OvsdbProcess>, String> {
         fs::create_dir_all(&self.place.run).map_err(|error| error.to_string())?;
-        self.await_address().map_err(|error| format!("{}: {error}", self.member.address))?;
+        self.await_address()
+            .map_err(|error| format!("{}: {error}", self.member.address))?;
         script::start(&self.member, &self.place, &self.settings, &|| self.leaves())
     }
 
     /// Waits for the node's previous pod to exit, since it may overlap with this one.
     fn await_address(&self) -> io::Result<()> {
         let until = Instant::now() + ADDRESS_FREE_WITHIN;
-        let free = || (6641..=6644).try_for_each(|port| net::TcpListener::bind((self.member.address, port)).map(drop));
+        let free = || {
+            (6641..=6644)
+                .try_for_each(|port| net::TcpListener::bind((self.member.address, port)).map(drop))
+        };
         loop {
             match free() {
-                Err(_) if !self.leaves() && Instant::now() < until => thread::sleep(POLL_INTERVAL / 4),
+                Err(_) if !self.leaves() && Instant::now() < until => {
+                    thread::sleep(POLL_INTERVAL / 4)
+                }
                 other => return other,
             }
         }
@@ -142,7 +168,15 @@ impl RealPodState {
                 Ok(PodCommand::Stop) => break "it was stopped".to_owned(),
                 Err(RecvTimeoutError::Disconnected) => return "it was killed".to_owned(),
                 Ok(PodCommand::Suspend(suspended)) => {
-                    signal(&mut servers, &OvnDb::BOTH, if suspended { Signal::STOP } else { Signal::CONT });
+                    signal(
+                        &mut servers,
+                        &OvnDb::BOTH,
+                        if suspended {
+                            Signal::STOP
+                        } else {
+                            Signal::CONT
+                        },
+                    );
                     watch.suspended = suspended;
                 }
                 Ok(PodCommand::Crash(database)) => signal(&mut servers, &[database], Signal::KILL),
@@ -169,13 +203,22 @@ impl RealPodState {
     fn wipe(&self, watch: &ServerMonitor) -> Option<String> {
         let wanted = self.member.node_ips.len();
         let fewest = watch.members?;
-        let deleting = DELETING.contains(&self.member.version.trim_start_matches('v')) && watch.were >= wanted && fewest < wanted;
-        deleting.then(|| format!("{fewest} servers for {wanted} addresses in NODE_IPS: the databases were deleted"))
+        let deleting = DELETING.contains(&self.member.version.trim_start_matches('v'))
+            && watch.were >= wanted
+            && fewest < wanted;
+        deleting.then(|| {
+            format!(
+                "{fewest} servers for {wanted} addresses in NODE_IPS: the databases were deleted"
+            )
+        })
     }
 }
 
 fn signal(servers: &mut [OvsdbProcess], databases: &[OvnDb], signal: Signal) {
-    for server in servers.iter_mut().filter(|server| databases.contains(&server.database)) {
+    for server in servers
+        .iter_mut()
+        .filter(|server| databases.contains(&server.database))
+    {
         server.signal(signal);
     }
 }
@@ -206,13 +249,21 @@ impl ServerMonitor {
         let mut dead = false;
         for server in servers {
             let condition = server.condition();
-            members = if let ProcessHealth::Member(listed) = condition { members.map(|least| least.min(listed)) } else { None };
+            members = if let ProcessHealth::Member(listed) = condition {
+                members.map(|least| least.min(listed))
+            } else {
+                None
+            };
             let reported = match condition {
                 ProcessHealth::Member(_) => continue,
                 ProcessHealth::Unwell(reported) => reported,
                 // The socket appears shortly after the process starts.
                 ProcessHealth::Silent(reported) => {
-                    pause = if reported.contains("No such file") { POLL_INTERVAL / 4 } else { UNRESPONSIVE_POLL_INTERVAL };
+                    pause = if reported.contains("No such file") {
+                        POLL_INTERVAL / 4
+                    } else {
+                        UNRESPONSIVE_POLL_INTERVAL
+                    };
                     reported
                 }
                 ProcessHealth::Dead(reported) => {
@@ -230,18 +281,26 @@ impl ServerMonitor {
     }
 
     fn note(&mut self, trouble: Option<String>) {
-        let since = self.trouble.take().map_or_else(Instant::now, |(_, since)| since);
+        let since = self
+            .trouble
+            .take()
+            .map_or_else(Instant::now, |(_, since)| since);
         self.trouble = trouble.map(|words| (words, since));
     }
 
     fn health(&self) -> Health {
-        self.trouble.as_ref().map_or(Health::Ready, |(words, _)| Health::Unready(words.clone()))
+        self.trouble
+            .as_ref()
+            .map_or(Health::Ready, |(words, _)| Health::Unready(words.clone()))
     }
 
     /// Why the kubelet kills the container, if it does.
     fn end(&self, settings: &RealSettings) -> Option<String> {
         let (words, since) = self.trouble.as_ref()?;
-        let gone = self.dead.is_some_and(|dead| dead.elapsed() >= settings.restart_dead);
-        (gone || since.elapsed() >= settings.restart_unready).then(|| format!("liveness probe failed: {words}"))
+        let gone = self
+            .dead
+            .is_some_and(|dead| dead.elapsed() >= settings.restart_dead);
+        (gone || since.elapsed() >= settings.restart_unready)
+            .then(|| format!("liveness probe failed: {words}"))
     }
 }

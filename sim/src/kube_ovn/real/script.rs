@@ -1,6 +1,10 @@
 //! The decisions Kube-OVN's start script makes before starting a pod's servers.
 //!
-//! Only the northbound leader determines whether a cluster exists. If none does, the first address in `NODE_IPS` creates one. The others join through the leader, or the first address if no leader is known. Existing files are used as is, whichever cluster they belong to; only one that never joined is eventually removed. Repair of corrupt files needs Kube-OVN's own programs and is omitted.
+//! Only the northbound leader determines whether a cluster exists. If none does, the first address
+//! in `NODE_IPS` creates one. The others join through the leader, or the first address if no leader
+//! is known. Existing files are used as is, whichever cluster they belong to; only one that never
+//! joined is eventually removed. Repair of corrupt files needs Kube-OVN's own programs and is
+//! omitted.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -30,15 +34,24 @@ pub(super) fn start(
 ) -> Result<Vec<OvsdbProcess>, String> {
     if !member.node_ips.contains(&member.address) {
         let all: Vec<String> = member.node_ips.iter().map(ToString::to_string).collect();
-        return Err(format!("ERROR! host ip {} not in env NODE_IPS {}", member.address, all.join(",")));
+        return Err(format!(
+            "ERROR! host ip {} not in env NODE_IPS {}",
+            member.address,
+            all.join(",")
+        ));
     }
     let failed = |what: &str, error: std::io::Error| format!("{what}: {error}");
     fs::create_dir_all(&place.data).map_err(|error| failed("can't create /etc/ovn", error))?;
     for database in OvnDb::BOTH {
         drop_hopeless(&place.file(database), settings);
     }
-    let leader =
-        |database| member.node_ips.iter().copied().find(|ip| !leave() && rpc::leads(*ip, database, settings.query_limit));
+    let leader = |database| {
+        member
+            .node_ips
+            .iter()
+            .copied()
+            .find(|ip| !leave() && rpc::leads(*ip, database, settings.query_limit))
+    };
     let northbound = leader(OvnDb::Northbound);
     let southbound = northbound.and_then(|_| leader(OvnDb::Southbound));
     let origins = decide(member.address, &member.node_ips, northbound, southbound);
@@ -48,8 +61,12 @@ pub(super) fn start(
             break;
         }
         let path = place.file(database);
-        make(&path, database, member.address, origin, settings).map_err(|error| failed(database.schema(), error))?;
-        servers.push(OvsdbProcess::start(database, member.address, place).map_err(|error| failed("ovsdb-server", error))?);
+        make(&path, database, member.address, origin, settings)
+            .map_err(|error| failed(database.schema(), error))?;
+        servers.push(
+            OvsdbProcess::start(database, member.address, place)
+                .map_err(|error| failed("ovsdb-server", error))?,
+        );
     }
     Ok(servers)
 }
@@ -67,7 +84,13 @@ fn decide(
     [northbound, southbound].map(|leader| DatabaseOrigin::Join(leader.unwrap_or(first)))
 }
 
-fn make(path: &Path, database: OvnDb, own: Ipv4Addr, origin: DatabaseOrigin, settings: &RealSettings) -> std::io::Result<()> {
+fn make(
+    path: &Path,
+    database: OvnDb,
+    own: Ipv4Addr,
+    origin: DatabaseOrigin,
+    settings: &RealSettings,
+) -> std::io::Result<()> {
     if path.exists() {
         return Ok(());
     }
@@ -77,12 +100,24 @@ fn make(path: &Path, database: OvnDb, own: Ipv4Addr, origin: DatabaseOrigin, set
         DatabaseOrigin::Found => {
             let timer = format!("--election-timer={}", settings.election_timer.as_millis());
             let schema = tools::schema(database);
-            let words = [timer.as_ref(), "create-cluster".as_ref(), path.as_os_str(), schema.as_os_str(), local.as_ref()];
+            let words = [
+                timer.as_ref(),
+                "create-cluster".as_ref(),
+                path.as_os_str(),
+                schema.as_os_str(),
+                local.as_ref(),
+            ];
             tools::ovsdb_tool(&words)?;
         }
         DatabaseOrigin::Join(remote) => {
             let remote = raft(remote);
-            let words = ["join-cluster".as_ref(), path.as_os_str(), database.schema().as_ref(), local.as_ref(), remote.as_ref()];
+            let words = [
+                "join-cluster".as_ref(),
+                path.as_os_str(),
+                database.schema().as_ref(),
+                local.as_ref(),
+                remote.as_ref(),
+            ];
             tools::ovsdb_tool(&words)?;
         }
     }
@@ -91,7 +126,10 @@ fn make(path: &Path, database: OvnDb, own: Ipv4Addr, origin: DatabaseOrigin, set
 
 /// Removes a file that has been joining for too long.
 fn drop_hopeless(path: &Path, settings: &RealSettings) {
-    let age = fs::metadata(path).and_then(|data| data.created()).ok().and_then(|born| born.elapsed().ok());
+    let age = fs::metadata(path)
+        .and_then(|data| data.created())
+        .ok()
+        .and_then(|born| born.elapsed().ok());
     if age.is_some_and(|age| age >= settings.joining_limit) {
         let check = tools::ovsdb_tool(&["check-cluster".as_ref(), path.as_os_str()]);
         if check.is_err_and(|error| error.to_string().contains("has not joined the cluster")) {
@@ -104,7 +142,8 @@ fn drop_hopeless(path: &Path, settings: &RealSettings) {
 mod tests {
     use super::*;
 
-    /// Catches: the southbound leader decides whether a cluster exists; the pod's own address is treated as the first.
+    /// Catches: the southbound leader decides whether a cluster exists; the pod's own address is
+    /// treated as the first.
     #[test]
     fn first_address_creates_the_cluster_and_others_join() {
         let ip = |host| Ipv4Addr::new(127, 0, 0, host);
@@ -119,7 +158,17 @@ mod tests {
         check(1, None, None, [DatabaseOrigin::Found; 2]);
         check(1, None, Some(2), [DatabaseOrigin::Found; 2]);
         check(2, None, None, [DatabaseOrigin::Join(ip(1)); 2]);
-        check(1, Some(2), Some(3), [DatabaseOrigin::Join(ip(2)), DatabaseOrigin::Join(ip(3))]);
-        check(3, Some(2), None, [DatabaseOrigin::Join(ip(2)), DatabaseOrigin::Join(ip(1))]);
+        check(
+            1,
+            Some(2),
+            Some(3),
+            [DatabaseOrigin::Join(ip(2)), DatabaseOrigin::Join(ip(3))],
+        );
+        check(
+            3,
+            Some(2),
+            None,
+            [DatabaseOrigin::Join(ip(2)), DatabaseOrigin::Join(ip(1))],
+        );
     }
 }

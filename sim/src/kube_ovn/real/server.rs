@@ -43,20 +43,37 @@ pub(super) enum ProcessHealth {
 
 impl OvsdbProcess {
     /// Starts a server on its file, which must exist.
-    pub(super) fn start(database: OvnDb, address: Ipv4Addr, place: &ContainerEnv) -> io::Result<Self> {
+    pub(super) fn start(
+        database: OvnDb,
+        address: Ipv4Addr,
+        place: &ContainerEnv,
+    ) -> io::Result<Self> {
         let named = |ending: &str| place.run.join(format!("{}.{ending}", database.stem()));
         let control = named("ctl");
         let reported = named("out");
         let mut command = tools::tethered("ovsdb-server")?;
         command.args(["-vconsole:emer", "-vsyslog:off", "-vfile:info"]);
         command.arg(option("--log-file", &named("log").display()));
-        command.arg(format!("--remote=ptcp:{}:[{address}]", database.client_port()));
-        command.arg(option("--remote", &format_args!("punix:{}", named("sock").display())));
-        command.arg(option("--unixctl", &control.display())).arg(option("--pidfile", &named("pid").display()));
+        command.arg(format!(
+            "--remote=ptcp:{}:[{address}]",
+            database.client_port()
+        ));
+        command.arg(option(
+            "--remote",
+            &format_args!("punix:{}", named("sock").display()),
+        ));
+        command
+            .arg(option("--unixctl", &control.display()))
+            .arg(option("--pidfile", &named("pid").display()));
         command.arg(place.file(database));
         let out = File::create(&reported)?;
         let child = command.stdout(Stdio::null()).stderr(out).spawn()?;
-        Ok(Self { database, child, control, reported })
+        Ok(Self {
+            database,
+            child,
+            control,
+            reported,
+        })
     }
 
     /// Its self-reported health.
@@ -66,7 +83,11 @@ impl OvsdbProcess {
             Ok(Some(status)) => return ProcessHealth::Dead(self.last_output(&status.to_string())),
             Err(error) => return ProcessHealth::Dead(error.to_string()),
         }
-        match rpc::command(&self.control, ("cluster/status", self.database.schema()), ANSWERS_WITHIN) {
+        match rpc::command(
+            &self.control,
+            ("cluster/status", self.database.schema()),
+            ANSWERS_WITHIN,
+        ) {
             Ok(ControlReply::Yes(status)) => parse_health(&status),
             Ok(ControlReply::No(words)) => ProcessHealth::Unwell(words),
             Err(error) => ProcessHealth::Silent(error.to_string()),
@@ -75,13 +96,20 @@ impl OvsdbProcess {
 
     fn last_output(&self, status: &str) -> String {
         let reported = std::fs::read_to_string(&self.reported).unwrap_or_default();
-        reported.lines().rfind(|line| !line.is_empty()).unwrap_or(status).to_owned()
+        reported
+            .lines()
+            .rfind(|line| !line.is_empty())
+            .unwrap_or(status)
+            .to_owned()
     }
 
     /// Sends a signal. The process has not been reaped, so its PID is still valid.
     pub(super) fn signal(&mut self, signal: Signal) {
         let alive = matches!(self.child.try_wait(), Ok(None));
-        let pid = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw).filter(|_| alive);
+        let pid = i32::try_from(self.child.id())
+            .ok()
+            .and_then(Pid::from_raw)
+            .filter(|_| alive);
         if let Some(pid) = pid {
             let _ = kill_process(pid, signal);
         }
@@ -103,8 +131,19 @@ impl Drop for OvsdbProcess {
 
 /// Parses the status for display only. Code that makes decisions has its own parser.
 fn parse_health(status: &str) -> ProcessHealth {
-    let line = |key: &str| status.lines().find_map(|line| line.strip_prefix(key)).unwrap_or("not reported").trim();
-    let servers = status.lines().skip_while(|line| *line != "Servers:").skip(1).filter(|line| !line.trim().is_empty()).count();
+    let line = |key: &str| {
+        status
+            .lines()
+            .find_map(|line| line.strip_prefix(key))
+            .unwrap_or("not reported")
+            .trim()
+    };
+    let servers = status
+        .lines()
+        .skip_while(|line| *line != "Servers:")
+        .skip(1)
+        .filter(|line| !line.trim().is_empty())
+        .count();
     match (line("Status:"), line("Leader:")) {
         ("cluster member", "unknown") => ProcessHealth::Unwell("no leader is known".to_owned()),
         ("cluster member", _) => ProcessHealth::Member(servers),

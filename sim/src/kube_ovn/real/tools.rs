@@ -12,8 +12,16 @@ use super::super::backend::OvnDb;
 use crate::containers::Output;
 
 /// All required programs. `setpriv` ensures that no process outlives the thread that started it.
-const NEEDED: [&str; 8] =
-    ["ovsdb-server", "ovsdb-tool", "ovsdb-client", "ovn-appctl", "ovs-appctl", "ovn-nbctl", "ovn-sbctl", "setpriv"];
+const NEEDED: [&str; 8] = [
+    "ovsdb-server",
+    "ovsdb-tool",
+    "ovsdb-client",
+    "ovn-appctl",
+    "ovs-appctl",
+    "ovn-nbctl",
+    "ovn-sbctl",
+    "setpriv",
+];
 
 /// Searched after `PATH`, which lacks server binaries for ordinary users.
 const MORE_PLACES: [&str; 2] = ["/usr/sbin", "/usr/local/sbin"];
@@ -23,21 +31,30 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Describes what this machine lacks to run real Raft servers; `None` if nothing.
 pub fn missing() -> Option<String> {
-    let program = NEEDED.iter().find(|name| find(name).is_none()).map(|name| format!("the program {name}"));
+    let program = NEEDED
+        .iter()
+        .find(|name| find(name).is_none())
+        .map(|name| format!("the program {name}"));
     let schema = || {
-        let schema = OvnDb::BOTH.map(schema).into_iter().find(|path| !path.is_file())?;
+        let schema = OvnDb::BOTH
+            .map(schema)
+            .into_iter()
+            .find(|path| !path.is_file())?;
         Some(format!("the file {}", schema.display()))
     };
     let what = program.or_else(schema)?;
     Some(format!(
-        "{what} is missing: install the Debian packages ovn-central and util-linux (apt-get install ovn-central util-linux)"
+        "{what} is missing: install the Debian packages ovn-central and util-linux (apt-get \
+         install ovn-central util-linux)"
     ))
 }
 
 pub(super) fn find(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let places = std::env::split_paths(&path).chain(MORE_PLACES.iter().map(PathBuf::from));
-    places.map(|place| place.join(name)).find(|file| file.is_file())
+    places
+        .map(|place| place.join(name))
+        .find(|file| file.is_file())
 }
 
 /// A database's schema from the OVN package.
@@ -50,9 +67,16 @@ pub(super) fn schema(database: OvnDb) -> PathBuf {
 
 /// A command that is killed when its parent thread exits, however this process ends.
 pub(super) fn tethered(program: &str) -> io::Result<Command> {
-    let find = |name: &str| find(name).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("{name} is not installed")));
+    let find = |name: &str| {
+        find(name).ok_or_else(|| {
+            io::Error::new(io::ErrorKind::NotFound, format!("{name} is not installed"))
+        })
+    };
     let mut command = Command::new(find("setpriv")?);
-    command.args(["--pdeathsig", "KILL", "--"]).arg(find(program)?).stdin(Stdio::null());
+    command
+        .args(["--pdeathsig", "KILL", "--"])
+        .arg(find(program)?)
+        .stdin(Stdio::null());
     Ok(command)
 }
 
@@ -61,7 +85,10 @@ pub(super) fn tethered(program: &str) -> io::Result<Command> {
 /// # Errors
 /// If it can't be started or was killed.
 pub(super) fn run(mut command: Command, limit: Duration) -> io::Result<Output> {
-    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    let mut child = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()?;
     let stdout = reader(child.stdout.take());
     let stderr = reader(child.stderr.take());
     let status = wait(&mut child, limit);
@@ -74,13 +101,23 @@ pub(super) fn run(mut command: Command, limit: Duration) -> io::Result<Output> {
     let stderr = whole(stderr);
     match status? {
         // Killed by a signal: use the shell's convention.
-        Some(status) => Ok(Output { stdout, stderr, code: status.code().unwrap_or(128 + status.signal().unwrap_or(0)) }),
-        None => Err(io::Error::new(io::ErrorKind::TimedOut, format!("it did not finish within {} s", limit.as_secs()))),
+        Some(status) => Ok(Output {
+            stdout,
+            stderr,
+            code: status.code().unwrap_or(128 + status.signal().unwrap_or(0)),
+        }),
+        None => Err(io::Error::new(
+            io::ErrorKind::TimedOut,
+            format!("it did not finish within {} s", limit.as_secs()),
+        )),
     }
 }
 
 /// Waits for a child to exit; `None` on timeout.
-pub(super) fn wait(child: &mut Child, limit: Duration) -> io::Result<Option<std::process::ExitStatus>> {
+pub(super) fn wait(
+    child: &mut Child,
+    limit: Duration,
+) -> io::Result<Option<std::process::ExitStatus>> {
     let until = Instant::now() + limit;
     loop {
         match child.try_wait()? {
@@ -111,5 +148,9 @@ pub(super) fn ovsdb_tool(words: &[&OsStr]) -> io::Result<String> {
     command.args(["-vconsole:off", "-vsyslog:off"]).args(words);
     let output = run(command, LIMIT)?;
     let reported = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-    if output.code == 0 { Ok(reported(&output.stdout)) } else { Err(io::Error::other(reported(&output.stderr))) }
+    if output.code == 0 {
+        Ok(reported(&output.stdout))
+    } else {
+        Err(io::Error::other(reported(&output.stderr)))
+    }
 }

@@ -20,10 +20,16 @@ impl CloudState {
 
     /// Points a floating IP at a port, or at none.
     pub(crate) fn associate(&mut self, id: &str, port: Option<&str>) {
-        let fixed =
-            port.and_then(|port| self.get(CloudKind::Port, port)).map_or(Value::Null, |port| port["fixed_ips"][0].clone());
-        let is_interface = |port: &&Value| ROUTER_PORTS.contains(&owner_of(port)) && is_on(port, text(&fixed, "/subnet_id"));
-        let router = self.all(CloudKind::Port).find(is_interface).map_or(Value::Null, |port| port["device_id"].clone());
+        let fixed = port
+            .and_then(|port| self.get(CloudKind::Port, port))
+            .map_or(Value::Null, |port| port["fixed_ips"][0].clone());
+        let is_interface = |port: &&Value| {
+            ROUTER_PORTS.contains(&owner_of(port)) && is_on(port, text(&fixed, "/subnet_id"))
+        };
+        let router = self
+            .all(CloudKind::Port)
+            .find(is_interface)
+            .map_or(Value::Null, |port| port["device_id"].clone());
         if let Some(floating) = self.get_mut(CloudKind::FloatingIp, id) {
             floating["port_id"] = json!(port);
             floating["fixed_ip_address"] = fixed["ip_address"].clone();
@@ -33,8 +39,12 @@ impl CloudState {
     }
 
     pub(in crate::openstack) fn detach_floating_ips(&mut self, port: &str) {
-        let attached = self.all(CloudKind::FloatingIp).filter(|floating| floating["port_id"] == port);
-        let attached: Vec<String> = attached.map(|floating| text(floating, "/id").to_owned()).collect();
+        let attached = self
+            .all(CloudKind::FloatingIp)
+            .filter(|floating| floating["port_id"] == port);
+        let attached: Vec<String> = attached
+            .map(|floating| text(floating, "/id").to_owned())
+            .collect();
         for id in attached {
             self.associate(&id, None);
         }
@@ -42,7 +52,11 @@ impl CloudState {
 
     /// Whether a router forwards a floating IP to a port on a subnet.
     pub(super) fn routes_floating_ip(&self, router: &str, subnet: &str) -> bool {
-        let attached = self.all(CloudKind::FloatingIp).filter(|floating| floating["router_id"] == router);
-        attached.filter_map(|floating| self.get(CloudKind::Port, text(floating, "/port_id"))).any(|port| is_on(port, subnet))
+        let attached = self
+            .all(CloudKind::FloatingIp)
+            .filter(|floating| floating["router_id"] == router);
+        attached
+            .filter_map(|floating| self.get(CloudKind::Port, text(floating, "/port_id")))
+            .any(|port| is_on(port, subnet))
     }
 }

@@ -15,13 +15,22 @@ use super::protocol::{ServiceError, ServiceRequest, ServiceResponse};
 use super::state::{CloudKind, CloudState};
 use list::only;
 
-pub(super) fn answer(state: &mut CloudState, request: &ServiceRequest<'_>) -> Result<ServiceResponse, ServiceError> {
-    let (first, path) = request.path.split_first().ok_or_else(ServiceError::no_such_path)?;
+pub(super) fn answer(
+    state: &mut CloudState,
+    request: &ServiceRequest<'_>,
+) -> Result<ServiceResponse, ServiceError> {
+    let (first, path) = request
+        .path
+        .split_first()
+        .ok_or_else(ServiceError::no_such_path)?;
     if *first != "v2.0" {
         return Err(ServiceError::no_such_path());
     }
     let (named, path) = path.split_first().ok_or_else(ServiceError::no_such_path)?;
-    let kind = CloudKind::NETWORK.into_iter().find(|kind| kind.in_path() == *named).ok_or_else(ServiceError::no_such_path)?;
+    let kind = CloudKind::NETWORK
+        .into_iter()
+        .find(|kind| kind.in_path() == *named)
+        .ok_or_else(ServiceError::no_such_path)?;
     match path {
         [] if *request.method == Method::GET => list::list(state, kind, request),
         [] if *request.method == Method::POST => creation::create(state, kind, request),
@@ -34,10 +43,18 @@ pub(super) fn answer(state: &mut CloudState, request: &ServiceRequest<'_>) -> Re
     }
 }
 
-fn one(state: &mut CloudState, kind: CloudKind, id: &str, request: &ServiceRequest<'_>) -> Result<ServiceResponse, ServiceError> {
+fn one(
+    state: &mut CloudState,
+    kind: CloudKind,
+    id: &str,
+    request: &ServiceRequest<'_>,
+) -> Result<ServiceResponse, ServiceError> {
     let object = known(state, kind, id)?;
     match *request.method {
-        Method::GET => Ok(ServiceResponse::new(200, json!({ kind.one(): only(object, request) }))),
+        Method::GET => Ok(ServiceResponse::new(
+            200,
+            json!({ kind.one(): only(object, request) }),
+        )),
         Method::PUT => creation::update(state, kind, id, request),
         Method::DELETE => deletion::delete(state, kind, id).map(|()| ServiceResponse::empty(204)),
         _ => Err(ServiceError::no_such_method()),
@@ -53,7 +70,9 @@ fn act(
 ) -> Result<ServiceResponse, ServiceError> {
     match (kind, action, request.method) {
         (_, "tags", &Method::GET) => {
-            let tags = state.get(kind, id).map_or(Value::Null, |object| object["tags"].clone());
+            let tags = state
+                .get(kind, id)
+                .map_or(Value::Null, |object| object["tags"].clone());
             Ok(ServiceResponse::new(200, json!({ "tags": tags })))
         }
         (_, "tags", &Method::PUT) => {
@@ -64,8 +83,12 @@ fn act(
             state.touch(kind, id, request.now);
             Ok(ServiceResponse::new(200, json!({ "tags": tags })))
         }
-        (CloudKind::Router, "add_router_interface", &Method::PUT) => interfaces::add(state, id, request),
-        (CloudKind::Router, "remove_router_interface", &Method::PUT) => interfaces::remove(state, id, request),
+        (CloudKind::Router, "add_router_interface", &Method::PUT) => {
+            interfaces::add(state, id, request)
+        }
+        (CloudKind::Router, "remove_router_interface", &Method::PUT) => {
+            interfaces::remove(state, id, request)
+        }
         (CloudKind::Trunk, "get_subports", &Method::GET) => trunks::sub_ports(state, id),
         (CloudKind::Trunk, "add_subports", &Method::PUT) => trunks::add(state, id, request),
         (CloudKind::Trunk, "remove_subports", &Method::PUT) => trunks::remove(state, id, request),
@@ -80,22 +103,40 @@ fn known<'s>(state: &'s CloudState, kind: CloudKind, id: &str) -> Result<&'s Val
 
 fn not_found(kind: CloudKind, id: &str) -> ServiceError {
     let (name, message) = match kind {
-        CloudKind::Network => ("NetworkNotFound", format!("Network {id} could not be found.")),
+        CloudKind::Network => (
+            "NetworkNotFound",
+            format!("Network {id} could not be found."),
+        ),
         CloudKind::Subnet => ("SubnetNotFound", format!("Subnet {id} could not be found.")),
         CloudKind::Port => ("PortNotFound", format!("Port {id} could not be found.")),
         CloudKind::Router => ("RouterNotFound", format!("Router {id} could not be found")),
         CloudKind::Trunk => ("TrunkNotFound", format!("Trunk {id} could not be found.")),
-        CloudKind::SecurityGroup => ("SecurityGroupNotFound", format!("Security group {id} does not exist")),
-        CloudKind::SubnetPool => ("SubnetPoolNotFound", format!("Subnet pool {id} could not be found.")),
-        CloudKind::FloatingIp => ("FloatingIPNotFound", format!("Floating IP {id} could not be found")),
-        CloudKind::LoadBalancer | CloudKind::Server => ("HTTPNotFound", "The resource could not be found.".to_owned()),
+        CloudKind::SecurityGroup => (
+            "SecurityGroupNotFound",
+            format!("Security group {id} does not exist"),
+        ),
+        CloudKind::SubnetPool => (
+            "SubnetPoolNotFound",
+            format!("Subnet pool {id} could not be found."),
+        ),
+        CloudKind::FloatingIp => (
+            "FloatingIPNotFound",
+            format!("Floating IP {id} could not be found"),
+        ),
+        CloudKind::LoadBalancer | CloudKind::Server => (
+            "HTTPNotFound",
+            "The resource could not be found.".to_owned(),
+        ),
     };
     ServiceError::new(404, name, message)
 }
 
 /// Device owners of router interface ports, for all router types.
-const ROUTER_PORTS: [&str; 3] =
-    ["network:router_interface", "network:router_interface_distributed", "network:ha_router_replicated_interface"];
+const ROUTER_PORTS: [&str; 3] = [
+    "network:router_interface",
+    "network:router_interface_distributed",
+    "network:ha_router_replicated_interface",
+];
 /// Device owner of a router's external port.
 const GATEWAY: &str = "network:router_gateway";
 /// Ports created and deleted with their network.
@@ -106,5 +147,9 @@ fn owner_of(port: &Value) -> &str {
 }
 
 fn is_on(port: &Value, subnet: &str) -> bool {
-    port["fixed_ips"].as_array().into_iter().flatten().any(|ip| ip["subnet_id"] == subnet)
+    port["fixed_ips"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .any(|ip| ip["subnet_id"] == subnet)
 }

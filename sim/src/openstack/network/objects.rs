@@ -41,18 +41,45 @@ fn with(common: &Common<'_>, mut object: Value) -> Value {
 pub(crate) fn network(common: &Common<'_>) -> Value {
     with(
         common,
-        json!({ "admin_state_up": true, "status": "ACTIVE", "shared": false, "router:external": false, "mtu": 1450, "subnets": [],
-            "availability_zone_hints": [], "availability_zones": ["nova"], "ipv4_address_scope": null, "ipv6_address_scope": null,
-            "port_security_enabled": true }),
+        json!({
+            "admin_state_up": true,
+            "status": "ACTIVE",
+            "shared": false,
+            "router:external": false,
+            "mtu": 1450,
+            "subnets": [],
+            "availability_zone_hints": [],
+            "availability_zones": ["nova"],
+            "ipv4_address_scope": null,
+            "ipv6_address_scope": null,
+            "port_security_enabled": true,
+        }),
     )
 }
 
-pub(crate) fn subnet(common: &Common<'_>, network: &str, cidr: &str, gateway: &str, pool: Option<&str>) -> Value {
+pub(crate) fn subnet(
+    common: &Common<'_>,
+    network: &str,
+    cidr: &str,
+    gateway: &str,
+    pool: Option<&str>,
+) -> Value {
     with(
         common,
-        json!({ "network_id": network, "cidr": cidr, "gateway_ip": gateway, "ip_version": 4, "enable_dhcp": false,
-            "allocation_pools": [], "dns_nameservers": [], "host_routes": [], "ipv6_address_mode": null, "ipv6_ra_mode": null,
-            "service_types": [], "subnetpool_id": pool }),
+        json!({
+            "network_id": network,
+            "cidr": cidr,
+            "gateway_ip": gateway,
+            "ip_version": 4,
+            "enable_dhcp": false,
+            "allocation_pools": [],
+            "dns_nameservers": [],
+            "host_routes": [],
+            "ipv6_address_mode": null,
+            "ipv6_ra_mode": null,
+            "service_types": [],
+            "subnetpool_id": pool,
+        }),
     )
 }
 
@@ -69,45 +96,85 @@ pub(crate) fn port(
     device: &Device<'_>,
     groups: &[&str],
 ) -> Value {
-    let mac: Vec<String> = blake3::hash(common.id.as_bytes()).as_bytes()[..3].iter().map(|byte| format!("{byte:02x}")).collect();
+    let mac: Vec<String> = blake3::hash(common.id.as_bytes()).as_bytes()[..3]
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect();
     with(
         common,
-        json!({ "network_id": network, "fixed_ips": [{ "subnet_id": subnet, "ip_address": address }], "admin_state_up": true,
-            "status": if device.id.is_empty() { "DOWN" } else { "ACTIVE" }, "device_id": device.id, "device_owner": device.owner,
-            "security_groups": groups, "mac_address": format!("fa:16:3e:{}", mac.join(":")), "binding:vnic_type": "normal",
-            "allowed_address_pairs": [], "extra_dhcp_opts": [], "port_security_enabled": true }),
+        json!({
+            "network_id": network,
+            "fixed_ips": [{ "subnet_id": subnet, "ip_address": address }],
+            "admin_state_up": true,
+            "status": if device.id.is_empty() { "DOWN" } else { "ACTIVE" },
+            "device_id": device.id,
+            "device_owner": device.owner,
+            "security_groups": groups,
+            "mac_address": format!("fa:16:3e:{}", mac.join(":")),
+            "binding:vnic_type": "normal",
+            "allowed_address_pairs": [],
+            "extra_dhcp_opts": [],
+            "port_security_enabled": true,
+        }),
     )
 }
 
 pub(crate) fn router(common: &Common<'_>) -> Value {
     with(
         common,
-        json!({ "admin_state_up": true, "status": "ACTIVE", "external_gateway_info": null, "routes": [],
-            "availability_zone_hints": [], "availability_zones": ["nova"], "flavor_id": null }),
+        json!({
+            "admin_state_up": true,
+            "status": "ACTIVE",
+            "external_gateway_info": null,
+            "routes": [],
+            "availability_zone_hints": [],
+            "availability_zones": ["nova"],
+            "flavor_id": null,
+        }),
     )
 }
 
 pub(crate) fn trunk(common: &Common<'_>, port: &str) -> Value {
-    with(common, json!({ "admin_state_up": true, "status": "ACTIVE", "port_id": port, "sub_ports": [] }))
+    with(
+        common,
+        json!({ "admin_state_up": true, "status": "ACTIVE", "port_id": port, "sub_ports": [] }),
+    )
 }
 
 pub(crate) fn security_group(common: &Common<'_>) -> Value {
-    with(common, json!({ "security_group_rules": [], "stateful": true, "shared": false }))
+    with(
+        common,
+        json!({ "security_group_rules": [], "stateful": true, "shared": false }),
+    )
 }
 
 pub(crate) fn subnet_pool(common: &Common<'_>, prefixes: &[&str], length: u8) -> Value {
     with(
         common,
-        json!({ "prefixes": prefixes, "default_prefixlen": length.to_string(), "min_prefixlen": length.to_string(),
-            "max_prefixlen": "32", "address_scope_id": null, "ip_version": 4, "shared": false, "is_default": false,
-            "default_quota": null }),
+        json!({
+            "prefixes": prefixes,
+            "default_prefixlen": length.to_string(),
+            "min_prefixlen": length.to_string(),
+            "max_prefixlen": "32",
+            "address_scope_id": null,
+            "ip_version": 4,
+            "shared": false,
+            "is_default": false,
+            "default_quota": null,
+        }),
     )
 }
 
 /// An unassociated floating IP. Unlike other objects it has no name.
 pub(crate) fn floating_ip(common: &Common<'_>, address: &str) -> Value {
-    let own = json!({ "floating_ip_address": address, "floating_network_id": EXTERNAL_NETWORK, "status": "DOWN",
-        "port_id": null, "router_id": null, "fixed_ip_address": null });
+    let own = json!({
+        "floating_ip_address": address,
+        "floating_network_id": EXTERNAL_NETWORK,
+        "status": "DOWN",
+        "port_id": null,
+        "router_id": null,
+        "fixed_ip_address": null,
+    });
     let mut object = with(common, own);
     object.as_object_mut().map(|fields| fields.remove("name"));
     object

@@ -31,8 +31,15 @@ impl AddOns {
 
 impl ClusterShape {
     /// The names that [`ClusterShape::with_add_ons`] accepts.
-    pub const ADD_ONS: [&'static str; 7] =
-        ["windows", "image-mode", "virtual-machines", "databases", "node-health-checks", "aro", "multi-arch"];
+    pub const ADD_ONS: [&'static str; 7] = [
+        "windows",
+        "image-mode",
+        "virtual-machines",
+        "databases",
+        "node-health-checks",
+        "aro",
+        "multi-arch",
+    ];
 
     /// Enables a comma-separated list of add-ons.
     pub fn with_add_ons(mut self, text: &str) -> Result<Self, ShapeError> {
@@ -51,7 +58,8 @@ impl ClusterShape {
         Ok(self)
     }
 
-    /// Uses NodeHealthChecks for the workers instead of MachineHealthChecks; each disables itself if the other exists.
+    /// Uses NodeHealthChecks for the workers instead of MachineHealthChecks; each disables itself
+    /// if the other exists.
     #[must_use]
     pub fn with_node_health_checks(mut self, operator: &str) -> Self {
         self.node_health_checks = true;

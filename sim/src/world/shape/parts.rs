@@ -15,7 +15,11 @@ pub struct NodeSize {
 
 impl Default for NodeSize {
     fn default() -> Self {
-        Self { cpus: 8, memory_gib: 31, pods: 250 }
+        Self {
+            cpus: 8,
+            memory_gib: 31,
+            pods: 250,
+        }
     }
 }
 
@@ -30,7 +34,10 @@ pub struct PodRequests {
 
 impl Default for PodRequests {
     fn default() -> Self {
-        Self { cpu_millis: 50, memory_mib: 128 }
+        Self {
+            cpu_millis: 50,
+            memory_mib: 128,
+        }
     }
 }
 
@@ -64,7 +71,8 @@ impl Platform {
         }
     }
 
-    /// The Secret in `kube-system` that holds the cloud's root credentials, where the platform has one.
+    /// The Secret in `kube-system` that holds the cloud's root credentials, where the platform has
+    /// one.
     pub fn root_secret(self) -> Option<&'static str> {
         match self {
             Self::Aws => Some("aws-creds"),
@@ -93,7 +101,8 @@ impl Platform {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Extra {
-    /// The Azure Red Hat OpenShift operator. It is not part of any release; its version is a commit.
+    /// The Azure Red Hat OpenShift operator. It is not part of any release; its version is a
+    /// commit.
     Aro,
     /// The multi-arch payload.
     MultiArch,
@@ -107,15 +116,22 @@ pub struct CredentialsShape {
     pub mode: CcoMode,
     /// Whether the root credentials are still in `kube-system`.
     pub root_secret: bool,
-    /// `spec.serviceAccountIssuer` of the Authentication: set where ccoctl made short-lived credentials.
+    /// `spec.serviceAccountIssuer` of the Authentication: set where ccoctl made short-lived
+    /// credentials.
     pub issuer: String,
-    /// The minor version that the administrator declared as prepared, e.g. `4.17.11`; empty for none.
+    /// The minor version that the administrator declared as prepared, e.g. `4.17.11`; empty for
+    /// none.
     pub upgradeable_to: String,
 }
 
 impl Default for CredentialsShape {
     fn default() -> Self {
-        Self { mode: CcoMode::Default, root_secret: true, issuer: String::new(), upgradeable_to: String::new() }
+        Self {
+            mode: CcoMode::Default,
+            root_secret: true,
+            issuer: String::new(),
+            upgradeable_to: String::new(),
+        }
     }
 }
 

@@ -9,7 +9,8 @@ use super::SnapshotFile;
 use crate::clock::rfc3339;
 use crate::shape::CniPlugin;
 use crate::store::resources::{
-    CLUSTERVERSIONS, DAEMONSETS, DEPLOYMENTS, MACHINECONFIGPOOLS, MACHINES, MACHINESETS, NODES, PDBS, PODS, REPLICASETS,
+    CLUSTERVERSIONS, DAEMONSETS, DEPLOYMENTS, MACHINECONFIGPOOLS, MACHINES, MACHINESETS, NODES,
+    PDBS, PODS, REPLICASETS,
 };
 use crate::store::{ApiError, ResourceType, Store};
 use crate::world::config::{namespace, namespaces};
@@ -29,7 +30,10 @@ impl SnapshotFile {
         all.extend(self.node_drafts(plan));
         all.extend(image_mode::drafts(plan));
         all.extend(self.workload_drafts());
-        all.extend(self.of("PodDisruptionBudget").map(|budget| ObjectDraft::new(PDBS, budget.clone())));
+        all.extend(
+            self.of("PodDisruptionBudget")
+                .map(|budget| ObjectDraft::new(PDBS, budget.clone())),
+        );
         all.extend(self.pod_drafts(plan));
         all
     }
@@ -49,39 +53,69 @@ impl SnapshotFile {
             "VirtualMachineInstance",
             "Cluster",
         ];
-        for object in self.objects.iter().filter(|object| plain.contains(&text(object, "/kind"))) {
+        for object in self
+            .objects
+            .iter()
+            .filter(|object| plain.contains(&text(object, "/kind")))
+        {
             overlays::apply(store, object)?;
         }
-        for operator in self.of("ClusterOperator").filter(|o| OPERATORS.iter().any(|known| known.name == name(o))) {
+        for operator in self
+            .of("ClusterOperator")
+            .filter(|o| OPERATORS.iter().any(|known| known.name == name(o)))
+        {
             overlay_fields(store, operator, &["/status/conditions"])?;
         }
         for pool in self.of("MachineConfigPool") {
             // The simulated operator owns its configuration.
-            let fields = ["/metadata/labels", "/metadata/annotations", "/spec/nodeSelector", "/spec/maxUnavailable"];
+            let fields = [
+                "/metadata/labels",
+                "/metadata/annotations",
+                "/spec/nodeSelector",
+                "/spec/maxUnavailable",
+            ];
             overlay_fields(store, pool, &fields)?;
         }
         let fields = ["/spec/clusterID", "/spec/overrides", "/status/history"];
-        self.of("ClusterVersion").try_for_each(|version| overlay_fields(store, version, &fields))?;
+        self.of("ClusterVersion")
+            .try_for_each(|version| overlay_fields(store, version, &fields))?;
         self.hold_back(store)?;
-        [CLUSTERVERSIONS, MACHINECONFIGPOOLS].iter().try_for_each(|resource| observe(store, resource))
+        [CLUSTERVERSIONS, MACHINECONFIGPOOLS]
+            .iter()
+            .try_for_each(|resource| observe(store, resource))
     }
 
     fn new_namespaces(&self, plugin: CniPlugin) -> Vec<ObjectDraft> {
-        let platform: BTreeSet<String> = namespaces(plugin).iter().map(|draft| name(&draft.object).to_owned()).collect();
-        let used: BTreeSet<&str> = self.objects.iter().map(json::namespace).filter(|ns| !ns.is_empty()).collect();
-        used.into_iter().filter(|ns| !platform.contains(*ns) && *ns != plugin.daemon_set().0).map(namespace).collect()
+        let platform: BTreeSet<String> = namespaces(plugin)
+            .iter()
+            .map(|draft| name(&draft.object).to_owned())
+            .collect();
+        let used: BTreeSet<&str> = self
+            .objects
+            .iter()
+            .map(json::namespace)
+            .filter(|ns| !ns.is_empty())
+            .collect();
+        used.into_iter()
+            .filter(|ns| !platform.contains(*ns) && *ns != plugin.daemon_set().0)
+            .map(namespace)
+            .collect()
     }
 
     fn machine_drafts(&self) -> Vec<ObjectDraft> {
-        let sets = self.of("MachineSet").map(|set| ObjectDraft::new(MACHINESETS, set.clone()));
+        let sets = self
+            .of("MachineSet")
+            .map(|set| ObjectDraft::new(MACHINESETS, set.clone()));
         let machines = self.of("Machine").map(|machine| {
             let mut object = machine.clone();
             object["metadata"]["finalizers"] = json!([MACHINE_FINALIZER]);
             let draft = ObjectDraft::new(MACHINES, object);
             match text(machine, "/metadata/ownerReferences/0/kind") {
-                "MachineSet" => {
-                    draft.owned_by(&MACHINESETS, json::namespace(machine), text(machine, "/metadata/ownerReferences/0/name"))
-                }
+                "MachineSet" => draft.owned_by(
+                    &MACHINESETS,
+                    json::namespace(machine),
+                    text(machine, "/metadata/ownerReferences/0/name"),
+                ),
                 _ => draft,
             }
         });
@@ -90,36 +124,68 @@ impl SnapshotFile {
 
     fn node_drafts(&self, plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
         let mut all = vec![];
-        let by_name: BTreeMap<&str, &Value> = self.of("Node").map(|node| (name(node), node)).collect();
+        let by_name: BTreeMap<&str, &Value> =
+            self.of("Node").map(|node| (name(node), node)).collect();
         for (pool, nodes) in self.nodes_by_pool() {
             let config = pools::initial_rendered(plan, &pool);
             for (index, node) in nodes.iter().enumerate() {
-                let Some(real) = by_name.get(node.as_str()) else { continue };
-                let machine = annotation(real, "machine.openshift.io/machine").rsplit('/').next().unwrap_or_default();
+                let Some(real) = by_name.get(node.as_str()) else {
+                    continue;
+                };
+                let machine = annotation(real, "machine.openshift.io/machine")
+                    .rsplit('/')
+                    .next()
+                    .unwrap_or_default();
                 let release = &plan.release;
                 let now = plan.now;
-                let made = NodePlan { name: node, pool: &pool, index, machine, config: &config, release, now, shape: plan.shape };
+                let made = NodePlan {
+                    name: node,
+                    pool: &pool,
+                    index,
+                    machine,
+                    config: &config,
+                    release,
+                    now,
+                    shape: plan.shape,
+                };
                 let mut object = node_object(&made, &mut plan.rng);
                 resemble(&mut object, real);
                 image_mode::install(plan, &pool, &mut object);
-                let age = time(real, "/metadata/creationTimestamp").map_or(CLUSTER_AGE, |born| self.taken - born);
+                let age = time(real, "/metadata/creationTimestamp")
+                    .map_or(CLUSTER_AGE, |born| self.taken - born);
                 all.push(ObjectDraft::new(NODES, object).aged(age));
             }
         }
         // No pool has them, and no controller here changes them.
-        all.extend(self.of("Node").filter(|node| is_windows(node)).map(|node| ObjectDraft::new(NODES, node.clone())));
+        all.extend(
+            self.of("Node")
+                .filter(|node| is_windows(node))
+                .map(|node| ObjectDraft::new(NODES, node.clone())),
+        );
         all
     }
 
     fn workload_drafts(&self) -> Vec<ObjectDraft> {
-        let deployments = self.of("Deployment").map(|object| ObjectDraft::new(DEPLOYMENTS, runnable(object)));
-        let daemons = self.of("DaemonSet").map(|object| ObjectDraft::new(DAEMONSETS, with_containers(object)));
-        let owners: BTreeSet<(&str, &str)> = self.of("Deployment").map(|owner| (json::namespace(owner), name(owner))).collect();
+        let deployments = self
+            .of("Deployment")
+            .map(|object| ObjectDraft::new(DEPLOYMENTS, runnable(object)));
+        let daemons = self
+            .of("DaemonSet")
+            .map(|object| ObjectDraft::new(DAEMONSETS, with_containers(object)));
+        let owners: BTreeSet<(&str, &str)> = self
+            .of("Deployment")
+            .map(|owner| (json::namespace(owner), name(owner)))
+            .collect();
         let sets = self.of("ReplicaSet").map(|object| {
             let draft = ObjectDraft::new(REPLICASETS, runnable(object));
             // A replica set is named after its deployment, plus a hash.
-            match name(object).rsplit_once('-').filter(|(owner, _)| owners.contains(&(json::namespace(object), owner))) {
-                Some((deployment, _)) => draft.owned_by(&DEPLOYMENTS, json::namespace(object), deployment),
+            match name(object)
+                .rsplit_once('-')
+                .filter(|(owner, _)| owners.contains(&(json::namespace(object), owner)))
+            {
+                Some((deployment, _)) => {
+                    draft.owned_by(&DEPLOYMENTS, json::namespace(object), deployment)
+                }
                 None => draft,
             }
         });
@@ -128,12 +194,18 @@ impl SnapshotFile {
             set["kind"] = json!("ReplicaSet");
             ObjectDraft::new(REPLICASETS, set)
         });
-        deployments.chain(daemons).chain(sets).chain(stateful).collect()
+        deployments
+            .chain(daemons)
+            .chain(sets)
+            .chain(stateful)
+            .collect()
     }
 
     fn pod_drafts(&self, plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
         let nodes: BTreeSet<&str> = self.of("Node").map(name).collect();
-        let running = self.of("Pod").filter(|pod| nodes.contains(text(pod, "/spec/nodeName")));
+        let running = self
+            .of("Pod")
+            .filter(|pod| nodes.contains(text(pod, "/spec/nodeName")));
         running.map(|pod| pod_draft(pod, plan)).collect()
     }
 }
@@ -142,15 +214,26 @@ impl SnapshotFile {
 fn observe(store: &Store, resource: &ResourceType) -> Result<(), ApiError> {
     store.list(resource).iter().try_for_each(|object| {
         let generation = object["metadata"]["generation"].clone();
-        store.modify(resource, None, name(object), |object| object["status"]["observedGeneration"] = generation).map(drop)
+        store
+            .modify(resource, None, name(object), |object| {
+                object["status"]["observedGeneration"] = generation
+            })
+            .map(drop)
     })
 }
 
 /// Overlays these fields, where present, on the generated object of the same name.
 fn overlay_fields(store: &Store, object: &Value, fields: &[&str]) -> Result<(), ApiError> {
-    let mut known = json!({ "apiVersion": object["apiVersion"], "kind": object["kind"], "metadata": { "name": name(object) } });
+    let mut known = json!({
+        "apiVersion": object["apiVersion"],
+        "kind": object["kind"],
+        "metadata": { "name": name(object) },
+    });
     for field in fields {
-        let (part, key) = field.trim_start_matches('/').split_once('/').unwrap_or((field, ""));
+        let (part, key) = field
+            .trim_start_matches('/')
+            .split_once('/')
+            .unwrap_or((field, ""));
         if let Some(value) = object.pointer(field).filter(|value| !value.is_null()) {
             known[part][key] = value.clone();
         }
@@ -204,29 +287,53 @@ fn runnable(object: &Value) -> Value {
     let replicas = object["spec"]["replicas"].as_u64().unwrap_or(1);
     made["spec"]["replicas"] = json!(replicas);
     let ready = object["status"]["replicas"].as_u64().unwrap_or(replicas);
-    made["status"] = json!({ "replicas": ready, "readyReplicas": ready, "availableReplicas": ready, "observedGeneration": 1 });
-    made["metadata"].as_object_mut().map(|metadata| metadata.remove("ownerReferences"));
+    made["status"] = json!({
+        "replicas": ready,
+        "readyReplicas": ready,
+        "availableReplicas": ready,
+        "observedGeneration": 1,
+    });
+    made["metadata"]
+        .as_object_mut()
+        .map(|metadata| metadata.remove("ownerReferences"));
     made
 }
 
 fn pod_draft(pod: &Value, plan: &BuildContext<'_>) -> ObjectDraft {
     let mut made = pod.clone();
-    let owner = (text(pod, "/metadata/ownerReferences/0/kind"), text(pod, "/metadata/ownerReferences/0/name"));
-    made["metadata"].as_object_mut().map(|metadata| metadata.remove("ownerReferences"));
+    let owner = (
+        text(pod, "/metadata/ownerReferences/0/kind"),
+        text(pod, "/metadata/ownerReferences/0/name"),
+    );
+    made["metadata"]
+        .as_object_mut()
+        .map(|metadata| metadata.remove("ownerReferences"));
     if !made["spec"]["containers"].is_array() {
         made["spec"]["containers"] = json!([{ "name": "main" }]);
     }
-    start(&mut made, text(pod, "/spec/nodeName"), &rfc3339(plan.now - CLUSTER_AGE));
+    start(
+        &mut made,
+        text(pod, "/spec/nodeName"),
+        &rfc3339(plan.now - CLUSTER_AGE),
+    );
     if !condition_is(pod, "Ready", "True") {
         crate::world::workloads::mark_ready(&mut made, false, plan.now - TimeDelta::hours(1));
     }
     let ns = json::namespace(pod);
     match owner {
-        ("ReplicaSet" | "StatefulSet", set) => ObjectDraft::new(PODS, made).owned_by(&REPLICASETS, ns, set),
+        ("ReplicaSet" | "StatefulSet", set) => {
+            ObjectDraft::new(PODS, made).owned_by(&REPLICASETS, ns, set)
+        }
         ("DaemonSet", set) => ObjectDraft::new(PODS, made).owned_by(&DAEMONSETS, ns, set),
         ("" | "Node", _) => ObjectDraft::new(PODS, made),
         (kind, owner) => {
-            made["metadata"]["ownerReferences"] = json!([{ "apiVersion": text(pod, "/metadata/ownerReferences/0/apiVersion"), "kind": kind, "name": owner, "uid": "", "controller": true }]);
+            made["metadata"]["ownerReferences"] = json!([{
+                "apiVersion": text(pod, "/metadata/ownerReferences/0/apiVersion"),
+                "kind": kind,
+                "name": owner,
+                "uid": "",
+                "controller": true,
+            }]);
             ObjectDraft::new(PODS, made)
         }
     }

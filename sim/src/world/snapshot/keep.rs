@@ -68,12 +68,24 @@ const POD: [&str; 9] = [
 ];
 
 const SIGNERS: [(&str, &str); 3] = [
-    ("openshift-kube-apiserver-operator", "kube-apiserver-to-kubelet-signer"),
-    ("openshift-kube-apiserver-operator", "loadbalancer-serving-signer"),
-    ("openshift-kube-controller-manager-operator", "csr-signer-signer"),
+    (
+        "openshift-kube-apiserver-operator",
+        "kube-apiserver-to-kubelet-signer",
+    ),
+    (
+        "openshift-kube-apiserver-operator",
+        "loadbalancer-serving-signer",
+    ),
+    (
+        "openshift-kube-controller-manager-operator",
+        "csr-signer-signer",
+    ),
 ];
 
-const GATES: [(&str, &str); 2] = [("openshift-config-managed", "admin-gates"), ("openshift-config", "admin-acks")];
+const GATES: [(&str, &str); 2] = [
+    ("openshift-config-managed", "admin-gates"),
+    ("openshift-config", "admin-acks"),
+];
 
 const fn kept(
     api_version: &'static str,
@@ -81,10 +93,21 @@ const fn kept(
     plural: &'static str,
     fields: &'static [&'static str],
 ) -> CapturedKind {
-    CapturedKind { api_version, kind, plural, scope: CaptureScope::All, fields }
+    CapturedKind {
+        api_version,
+        kind,
+        plural,
+        scope: CaptureScope::All,
+        fields,
+    }
 }
 
-const WORKLOAD: [&str; 4] = ["spec.replicas", "spec.selector", "spec.template.metadata.labels", "status.replicas"];
+const WORKLOAD: [&str; 4] = [
+    "spec.replicas",
+    "spec.selector",
+    "spec.template.metadata.labels",
+    "status.replicas",
+];
 
 /// Every kind, in the order in which they are read.
 pub const KINDS: [CapturedKind; 24] = [
@@ -130,9 +153,17 @@ pub const KINDS: [CapturedKind; 24] = [
         "config.openshift.io/v1",
         "ImageDigestMirrorSet",
         "imagedigestmirrorsets",
-        &["spec.imageDigestMirrors[].source", "spec.imageDigestMirrors[].mirrors"],
+        &[
+            "spec.imageDigestMirrors[].source",
+            "spec.imageDigestMirrors[].mirrors",
+        ],
     ),
-    kept("operator.openshift.io/v1", "CloudCredential", "cloudcredentials", &["spec.credentialsMode"]),
+    kept(
+        "operator.openshift.io/v1",
+        "CloudCredential",
+        "cloudcredentials",
+        &["spec.credentialsMode"],
+    ),
     kept(
         "machineconfiguration.openshift.io/v1",
         "MachineConfigPool",
@@ -167,20 +198,40 @@ pub const KINDS: [CapturedKind; 24] = [
         "machine.openshift.io/v1beta1",
         "Machine",
         "machines",
-        &["status.phase", "status.nodeRef.kind", "status.nodeRef.name", "metadata.ownerReferences"],
+        &[
+            "status.phase",
+            "status.nodeRef.kind",
+            "status.nodeRef.name",
+            "metadata.ownerReferences",
+        ],
     ),
-    kept("machine.openshift.io/v1beta1", "MachineSet", "machinesets", &["spec.replicas", "spec.selector"]),
+    kept(
+        "machine.openshift.io/v1beta1",
+        "MachineSet",
+        "machinesets",
+        &["spec.replicas", "spec.selector"],
+    ),
     kept(
         "machine.openshift.io/v1beta1",
         "MachineHealthCheck",
         "machinehealthchecks",
-        &["spec.selector", "spec.unhealthyConditions", "spec.maxUnhealthy", "spec.nodeStartupTimeout"],
+        &[
+            "spec.selector",
+            "spec.unhealthyConditions",
+            "spec.maxUnhealthy",
+            "spec.nodeStartupTimeout",
+        ],
     ),
     kept(
         "remediation.medik8s.io/v1alpha1",
         "NodeHealthCheck",
         "nodehealthchecks",
-        &["spec.selector", "spec.pauseRequests", "spec.minHealthy", "spec.unhealthyConditions"],
+        &[
+            "spec.selector",
+            "spec.pauseRequests",
+            "spec.minHealthy",
+            "spec.unhealthyConditions",
+        ],
     ),
     kept(
         "policy/v1",
@@ -200,16 +251,36 @@ pub const KINDS: [CapturedKind; 24] = [
     kept("apps/v1", "Deployment", "deployments", &WORKLOAD),
     kept("apps/v1", "ReplicaSet", "replicasets", &WORKLOAD),
     kept("apps/v1", "StatefulSet", "statefulsets", &WORKLOAD),
-    kept("apps/v1", "DaemonSet", "daemonsets", &["spec.selector", "spec.template.metadata.labels"]),
-    kept("v1", "Pod", "pods", &["metadata.ownerReferences", "spec.nodeName", "status.phase"]),
-    kept("machineconfiguration.openshift.io/v1", "MachineOSConfig", "machineosconfigs", &["spec.machineConfigPool.name"]),
+    kept(
+        "apps/v1",
+        "DaemonSet",
+        "daemonsets",
+        &["spec.selector", "spec.template.metadata.labels"],
+    ),
+    kept(
+        "v1",
+        "Pod",
+        "pods",
+        &["metadata.ownerReferences", "spec.nodeName", "status.phase"],
+    ),
+    kept(
+        "machineconfiguration.openshift.io/v1",
+        "MachineOSConfig",
+        "machineosconfigs",
+        &["spec.machineConfigPool.name"],
+    ),
     kept(
         "kubevirt.io/v1",
         "VirtualMachineInstance",
         "virtualmachineinstances",
         &["spec.evictionStrategy", "status.phase", "status.nodeName"],
     ),
-    kept("postgresql.cnpg.io/v1", "Cluster", "clusters", &["spec.instances"]),
+    kept(
+        "postgresql.cnpg.io/v1",
+        "Cluster",
+        "clusters",
+        &["spec.instances"],
+    ),
     CapturedKind {
         scope: CaptureScope::Without("olm.copiedFrom"),
         ..kept(
@@ -232,8 +303,14 @@ pub const KINDS: [CapturedKind; 24] = [
             "status.last24h[].byNode[].byUser[].requestCount",
         ],
     ),
-    CapturedKind { scope: CaptureScope::Named(&GATES), ..kept("v1", "ConfigMap", "configmaps", &["data"]) },
-    CapturedKind { scope: CaptureScope::MetadataOf(&SIGNERS), ..kept("v1", "Secret", "secrets", &[]) },
+    CapturedKind {
+        scope: CaptureScope::Named(&GATES),
+        ..kept("v1", "ConfigMap", "configmaps", &["data"])
+    },
+    CapturedKind {
+        scope: CaptureScope::MetadataOf(&SIGNERS),
+        ..kept("v1", "Secret", "secrets", &[])
+    },
 ];
 
 impl CapturedKind {
@@ -241,7 +318,9 @@ impl CapturedKind {
     pub fn of(object: &Value) -> Option<&'static Self> {
         let version = text(object, "/apiVersion");
         let kind = text(object, "/kind");
-        KINDS.iter().find(|kept| kept.api_version == version && kept.kind == kind)
+        KINDS
+            .iter()
+            .find(|kept| kept.api_version == version && kept.kind == kind)
     }
 
     /// Trims an object to the kept fields; `None` if it can be omitted entirely.
@@ -249,19 +328,31 @@ impl CapturedKind {
         if !self.matters(object) {
             return None;
         }
-        let mut trimmed = json!({ "apiVersion": self.api_version, "kind": self.kind, "metadata": { "name": name(object) } });
+        let mut trimmed = json!({
+            "apiVersion": self.api_version,
+            "kind": self.kind,
+            "metadata": { "name": name(object) },
+        });
         let metadata = &object["metadata"];
         if let Some(namespace) = metadata["namespace"].as_str() {
             trimmed["metadata"]["namespace"] = json!(namespace);
         }
-        for (key, kept) in [("labels", labels(metadata)), ("annotations", annotations(metadata))] {
+        for (key, kept) in [
+            ("labels", labels(metadata)),
+            ("annotations", annotations(metadata)),
+        ] {
             if !kept.is_empty() {
                 trimmed["metadata"][key] = kept.into();
             }
         }
         let conditions = matches!(
             self.kind,
-            "ClusterVersion" | "ClusterOperator" | "MachineConfigPool" | "Node" | "Pod" | "VirtualMachineInstance"
+            "ClusterVersion"
+                | "ClusterOperator"
+                | "MachineConfigPool"
+                | "Node"
+                | "Pod"
+                | "VirtualMachineInstance"
         );
         let conditions = CONDITIONS.iter().filter(|_| conditions).copied();
         for path in self.fields.iter().copied().chain(conditions) {
@@ -270,7 +361,10 @@ impl CapturedKind {
         match self.kind {
             "Pod" => keep_pod(&object["spec"], &mut trimmed["spec"]),
             "Deployment" | "ReplicaSet" | "StatefulSet" => {
-                keep_pod(&object["spec"]["template"]["spec"], &mut trimmed["spec"]["template"]["spec"]);
+                keep_pod(
+                    &object["spec"]["template"]["spec"],
+                    &mut trimmed["spec"]["template"]["spec"],
+                );
             }
             _ => {}
         }
@@ -278,13 +372,15 @@ impl CapturedKind {
         Some(trimmed)
     }
 
-    /// Whether an object is relevant to an update. Finished pods, idle replica sets and unused APIs are not.
+    /// Whether an object is relevant to an update. Finished pods, idle replica sets and unused APIs
+    /// are not.
     fn matters(&self, object: &Value) -> bool {
         match self.kind {
             "Pod" => !matches!(text(object, "/status/phase"), "Succeeded" | "Failed"),
             "ReplicaSet" => object["spec"]["replicas"].as_u64() != Some(0),
             "APIRequestCount" => {
-                !text(object, "/status/removedInRelease").is_empty() && object["status"]["requestCount"].as_u64() > Some(0)
+                !text(object, "/status/removedInRelease").is_empty()
+                    && object["status"]["requestCount"].as_u64() > Some(0)
             }
             "ClusterServiceVersion" => object["metadata"]["labels"]["olm.copiedFrom"].is_null(),
             _ => true,
@@ -300,7 +396,9 @@ fn labels(metadata: &Value) -> Map<String, Value> {
 fn annotations(metadata: &Value) -> Map<String, Value> {
     let known = |key: &str| ANNOTATIONS.iter().any(|known| key.starts_with(known));
     let all = metadata["annotations"].as_object().into_iter().flatten();
-    all.filter(|(key, _)| known(key)).map(|(key, value)| (key.clone(), value.clone())).collect()
+    all.filter(|(key, _)| known(key))
+        .map(|(key, value)| (key.clone(), value.clone()))
+        .collect()
 }
 
 /// Keeps a pod's scheduling fields and only the type of each volume.
@@ -309,10 +407,19 @@ fn keep_pod(spec: &Value, kept: &mut Value) {
         copy(spec, kept, path);
     }
     let kept = kept.get_mut("volumes").and_then(Value::as_array_mut);
-    let (Some(volumes), Some(kept)) = (spec["volumes"].as_array(), kept) else { return };
+    let (Some(volumes), Some(kept)) = (spec["volumes"].as_array(), kept) else {
+        return;
+    };
     for (volume, kept) in volumes.iter().zip(kept) {
-        for (kind, source) in volume.as_object().into_iter().flatten().filter(|(kind, _)| *kind != "name") {
-            let claim = source.get("claimName").map(|claim| json!({ "claimName": claim }));
+        for (kind, source) in volume
+            .as_object()
+            .into_iter()
+            .flatten()
+            .filter(|(kind, _)| *kind != "name")
+        {
+            let claim = source
+                .get("claimName")
+                .map(|claim| json!({ "claimName": claim }));
             kept[kind] = claim.unwrap_or_else(|| json!({}));
         }
     }
@@ -322,29 +429,48 @@ fn keep_pod(spec: &Value, kept: &mut Value) {
 fn slim(object: &mut Value) {
     for at in ["/spec/volumes", "/spec/template/spec/volumes"] {
         if let Some(volumes) = object.pointer_mut(at).and_then(Value::as_array_mut) {
-            volumes.retain(|v| !["projected", "secret", "configMap", "downwardAPI"].iter().any(|kind| v.get(kind).is_some()));
+            volumes.retain(|v| {
+                !["projected", "secret", "configMap", "downwardAPI"]
+                    .iter()
+                    .any(|kind| v.get(kind).is_some())
+            });
         }
     }
     let is_pod = object["kind"] == "Pod";
-    let conditions = object.pointer_mut("/status/conditions").and_then(Value::as_array_mut);
+    let conditions = object
+        .pointer_mut("/status/conditions")
+        .and_then(Value::as_array_mut);
     if let Some(conditions) = conditions.filter(|_| is_pod) {
         conditions.retain(|condition| condition["type"] == "Ready");
         for condition in conditions.iter_mut().filter_map(Value::as_object_mut) {
             condition.remove("message");
         }
     }
-    for owner in object.pointer_mut("/metadata/ownerReferences").and_then(Value::as_array_mut).into_iter().flatten() {
+    for owner in object
+        .pointer_mut("/metadata/ownerReferences")
+        .and_then(Value::as_array_mut)
+        .into_iter()
+        .flatten()
+    {
         if let Some(owner) = owner.as_object_mut() {
-            owner.retain(|key, _| matches!(key.as_str(), "apiVersion" | "kind" | "name" | "controller"));
+            owner.retain(|key, _| {
+                matches!(key.as_str(), "apiVersion" | "kind" | "name" | "controller")
+            });
         }
     }
 }
 
 /// Copies the field at a dotted path; `[]` iterates over a list.
 fn copy(from: &Value, to: &mut Value, path: &str) {
-    let (head, rest) = path.split_once('.').map_or((path, None), |(head, rest)| (head, Some(rest)));
-    let (key, each) = head.strip_suffix("[]").map_or((head, false), |key| (key, true));
-    let Some(source) = from.get(key).filter(|value| !value.is_null()) else { return };
+    let (head, rest) = path
+        .split_once('.')
+        .map_or((path, None), |(head, rest)| (head, Some(rest)));
+    let (key, each) = head
+        .strip_suffix("[]")
+        .map_or((head, false), |key| (key, true));
+    let Some(source) = from.get(key).filter(|value| !value.is_null()) else {
+        return;
+    };
     let Some(rest) = rest else {
         to[key] = source.clone();
         return;
@@ -356,7 +482,9 @@ fn copy(from: &Value, to: &mut Value, path: &str) {
         copy(source, &mut to[key], rest);
         return;
     }
-    let Some(entries) = source.as_array() else { return };
+    let Some(entries) = source.as_array() else {
+        return;
+    };
     if !to[key].is_array() {
         to[key] = Value::Array(vec![json!({}); entries.len()]);
     }
@@ -377,40 +505,110 @@ mod tests {
     #[test]
     fn only_the_fields_on_the_list_are_kept() {
         let pod = json!({
-            "apiVersion": "v1", "kind": "Pod",
-            "metadata": { "name": "web-1", "namespace": "shop", "uid": "u", "labels": { "app": "web" },
-                "annotations": { "kubectl.kubernetes.io/last-applied-configuration": "{\"password\":\"hunter2\"}" },
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {
+                "name": "web-1",
+                "namespace": "shop",
+                "uid": "u",
+                "labels": { "app": "web" },
+                "annotations": {
+                    "kubectl.kubernetes.io/last-applied-configuration":
+                        "{\"password\":\"hunter2\"}",
+                },
                 "managedFields": [{ "manager": "kubectl" }],
-                "ownerReferences": [{ "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "v", "controller": true }] },
-            "spec": { "nodeName": "worker-0",
-                "containers": [{ "name": "web", "image": "registry/web", "env": [{ "name": "TOKEN", "value": "hunter2" }],
-                    "args": ["--password=hunter2"], "resources": { "requests": { "cpu": "1" }, "limits": { "cpu": "2" } } }],
-                "volumes": [{ "name": "token", "secret": { "secretName": "hunter2" } },
-                    { "name": "data", "persistentVolumeClaim": { "claimName": "data-0" } }] },
-            "status": { "phase": "Running", "podIP": "10.1.2.3", "conditions": [
-                { "type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z" },
-                { "type": "PodScheduled", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z" }] },
+                "ownerReferences": [{
+                    "apiVersion": "apps/v1",
+                    "kind": "ReplicaSet",
+                    "name": "web",
+                    "uid": "v",
+                    "controller": true,
+                }],
+            },
+            "spec": {
+                "nodeName": "worker-0",
+                "containers": [{
+                    "name": "web",
+                    "image": "registry/web",
+                    "env": [{ "name": "TOKEN", "value": "hunter2" }],
+                    "args": ["--password=hunter2"],
+                    "resources": { "requests": { "cpu": "1" }, "limits": { "cpu": "2" } },
+                }],
+                "volumes": [
+                    { "name": "token", "secret": { "secretName": "hunter2" } },
+                    { "name": "data", "persistentVolumeClaim": { "claimName": "data-0" } },
+                ],
+            },
+            "status": {
+                "phase": "Running",
+                "podIP": "10.1.2.3",
+                "conditions": [
+                    {
+                        "type": "Ready",
+                        "status": "True",
+                        "lastTransitionTime": "2026-01-01T00:00:00Z",
+                    },
+                    {
+                        "type": "PodScheduled",
+                        "status": "True",
+                        "lastTransitionTime": "2026-01-01T00:00:00Z",
+                    },
+                ],
+            },
         });
         let kept = json!({
-            "apiVersion": "v1", "kind": "Pod",
-            "metadata": { "name": "web-1", "namespace": "shop", "labels": { "app": "web" },
-                "ownerReferences": [{ "apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "controller": true }] },
-            "spec": { "nodeName": "worker-0", "containers": [{ "name": "web", "resources": { "requests": { "cpu": "1" } } }],
-                "volumes": [{ "name": "data", "persistentVolumeClaim": { "claimName": "data-0" } }] },
-            "status": { "phase": "Running", "conditions": [
-                { "type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z" }] },
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {
+                "name": "web-1",
+                "namespace": "shop",
+                "labels": { "app": "web" },
+                "ownerReferences": [{
+                    "apiVersion": "apps/v1",
+                    "kind": "ReplicaSet",
+                    "name": "web",
+                    "controller": true,
+                }],
+            },
+            "spec": {
+                "nodeName": "worker-0",
+                "containers": [{ "name": "web", "resources": { "requests": { "cpu": "1" } } }],
+                "volumes": [{ "name": "data", "persistentVolumeClaim": { "claimName": "data-0" } }],
+            },
+            "status": {
+                "phase": "Running",
+                "conditions": [{
+                    "type": "Ready",
+                    "status": "True",
+                    "lastTransitionTime": "2026-01-01T00:00:00Z",
+                }],
+            },
         });
         check(&pod, Some(&kept));
     }
 
     #[test]
     fn data_irrelevant_to_updates_is_omitted() {
-        let pod =
-            |phase: &str| json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "p" }, "status": { "phase": phase } });
+        let pod = |phase: &str| {
+            json!({
+                "apiVersion": "v1",
+                "kind": "Pod",
+                "metadata": { "name": "p" },
+                "status": { "phase": phase },
+            })
+        };
         check(&pod("Succeeded"), None);
-        let secret =
-            json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "s", "namespace": "n" }, "data": { "k": "v" } });
-        let bare = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "s", "namespace": "n" } });
+        let secret = json!({
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": { "name": "s", "namespace": "n" },
+            "data": { "k": "v" },
+        });
+        let bare = json!({
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": { "name": "s", "namespace": "n" },
+        });
         check(&secret, Some(&bare));
     }
 }

@@ -53,7 +53,8 @@ pub const MAX_BYTES: u64 = 256 * 1024 * 1024;
 const LARGE: usize = 1 << 20;
 /// Limit on objects, both in the file and generated from it.
 const MAX_OBJECTS: usize = 500_000;
-/// Valid snapshot years. Ages are computed from the date, and times 300,000 years away would overflow.
+/// Valid snapshot years. Ages are computed from the date, and times 300,000 years away would
+/// overflow.
 const YEARS: std::ops::RangeInclusive<i32> = 0..=9999;
 /// A file of that size has this many YAML nodes at most.
 const MAX_YAML_NODES: usize = 40_000_000;
@@ -69,10 +70,12 @@ pub enum SnapshotError {
         source: std::io::Error,
     },
     /// The file is too large.
-    #[error("read the snapshot {}: it has more than {MAX_BYTES} bytes; remove the pods of idle namespaces", path.display())]
+    #[error("read the snapshot {}: it has more than {MAX_BYTES} bytes; remove the pods of idle \
+         namespaces", path.display())]
     TooLarge { path: PathBuf },
     /// The file is not YAML, or not a snapshot.
-    #[error("read the snapshot {}: not a snapshot, or edited by hand: {message}; `windlass snapshot > FILE` writes one", path.display())]
+    #[error("read the snapshot {}: not a snapshot, or edited by hand: {message}; `windlass \
+         snapshot > FILE` writes one", path.display())]
     Parse {
         path: PathBuf,
         /// The error and its location.
@@ -92,23 +95,48 @@ impl SnapshotFile {
     pub fn new(build: &str, taken: DateTime<Utc>) -> Self {
         let windlass = MARK.to_owned();
         let build = build.to_owned();
-        Self { windlass, format: FORMAT, build, taken, unread: vec![], graph: None, objects: vec![] }
+        Self {
+            windlass,
+            format: FORMAT,
+            build,
+            taken,
+            unread: vec![],
+            graph: None,
+            objects: vec![],
+        }
     }
 
     /// Reads a snapshot from a file and checks it.
     pub fn load(path: &std::path::Path) -> Result<Self, SnapshotError> {
-        let failed = |source| SnapshotError::Read { path: path.into(), source };
+        let failed = |source| SnapshotError::Read {
+            path: path.into(),
+            source,
+        };
         let mut text = Vec::new();
         // A special file has no known length and may never end.
-        File::open(path).map_err(failed)?.take(MAX_BYTES + 1).read_to_end(&mut text).map_err(failed)?;
+        File::open(path)
+            .map_err(failed)?
+            .take(MAX_BYTES + 1)
+            .read_to_end(&mut text)
+            .map_err(failed)?;
         if text.len() as u64 > MAX_BYTES {
             return Err(SnapshotError::TooLarge { path: path.into() });
         }
         // Also handles UTF-16, which PowerShell uses for redirected output.
         let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&text);
-        let parsed = if is_malformed { Err("it is not UTF-8".to_owned()) } else { Self::parse(&text) };
-        let snapshot = parsed.map_err(|message| SnapshotError::Parse { path: path.into(), message })?;
-        snapshot.check().map_err(|message| SnapshotError::Content { path: path.into(), message })?;
+        let parsed = if is_malformed {
+            Err("it is not UTF-8".to_owned())
+        } else {
+            Self::parse(&text)
+        };
+        let snapshot = parsed.map_err(|message| SnapshotError::Parse {
+            path: path.into(),
+            message,
+        })?;
+        snapshot.check().map_err(|message| SnapshotError::Content {
+            path: path.into(),
+            message,
+        })?;
         Ok(snapshot)
     }
 
@@ -116,7 +144,10 @@ impl SnapshotFile {
         if text.trim_start().starts_with('{') {
             return serde_json::from_str(text).map_err(|e| e.to_string());
         }
-        if let Some(snapshot) = (text.len() > LARGE).then(|| Self::parse_in_halves(text)).flatten() {
+        if let Some(snapshot) = (text.len() > LARGE)
+            .then(|| Self::parse_in_halves(text))
+            .flatten()
+        {
             return Ok(snapshot);
         }
         // The first line has the location; the rest is context.
@@ -124,14 +155,23 @@ impl SnapshotFile {
             .map_err(|e| e.to_string().lines().next().unwrap_or_default().to_owned())
     }
 
-    /// Parses both halves of the object list in parallel. `None` if the file is invalid or not in our layout.
+    /// Parses both halves of the object list in parallel. `None` if the file is invalid or not in
+    /// our layout.
     fn parse_in_halves(text: &str) -> Option<Self> {
-        let (middle, _) = text.match_indices("\n- apiVersion:").find(|(at, _)| *at >= text.len() / 2)?;
+        let (middle, _) = text
+            .match_indices("\n- apiVersion:")
+            .find(|(at, _)| *at >= text.len() / 2)?;
         let (first, second) = text.split_at(middle + 1);
-        first.lines().rfind(|line| !line.starts_with([' ', '-']) && !line.is_empty()).filter(|key| *key == "objects:")?;
+        first
+            .lines()
+            .rfind(|line| !line.starts_with([' ', '-']) && !line.is_empty())
+            .filter(|key| *key == "objects:")?;
         std::thread::scope(|scope| {
-            let rest = scope.spawn(|| serde_saphyr::from_str_with_options::<Vec<Value>>(second, yaml_options()).ok());
-            let mut snapshot: Self = serde_saphyr::from_str_with_options(first, yaml_options()).ok()?;
+            let rest = scope.spawn(|| {
+                serde_saphyr::from_str_with_options::<Vec<Value>>(second, yaml_options()).ok()
+            });
+            let mut snapshot: Self =
+                serde_saphyr::from_str_with_options(first, yaml_options()).ok()?;
             snapshot.objects.extend(rest.join().ok()??);
             Some(snapshot)
         })
@@ -141,33 +181,58 @@ impl SnapshotFile {
     pub fn check(&self) -> Result<(), String> {
         check_header(&self.windlass, u64::from(self.format))?;
         if self.objects.len() > MAX_OBJECTS {
-            return Err(format!("it has {} objects, over the limit of {MAX_OBJECTS}", self.objects.len()));
+            return Err(format!(
+                "it has {} objects, over the limit of {MAX_OBJECTS}",
+                self.objects.len()
+            ));
         }
         if !YEARS.contains(&self.taken.year()) {
-            return Err(format!("it can't have been taken at {}", self.taken.to_rfc3339()));
+            return Err(format!(
+                "it can't have been taken at {}",
+                self.taken.to_rfc3339()
+            ));
         }
         let mut seen = BTreeMap::new();
         for (index, object) in self.objects.iter().enumerate() {
             let key = check_object(index, object)?;
             if let Some(first) = seen.insert(key, index) {
-                return Err(format!("objects[{index}] is a duplicate of objects[{first}]: {}", describe(object)));
+                return Err(format!(
+                    "objects[{index}] is a duplicate of objects[{first}]: {}",
+                    describe(object)
+                ));
             }
         }
-        let replicas = self.objects.iter().filter_map(|object| object["spec"]["replicas"].as_u64());
+        let replicas = self
+            .objects
+            .iter()
+            .filter_map(|object| object["spec"]["replicas"].as_u64());
         let replicas = replicas.fold(0, u64::saturating_add);
         if replicas > MAX_OBJECTS as u64 {
-            return Err(format!("its objects have {replicas} replicas, over the limit of {MAX_OBJECTS}"));
+            return Err(format!(
+                "its objects have {replicas} replicas, over the limit of {MAX_OBJECTS}"
+            ));
         }
-        let version = self.one("ClusterVersion").ok_or("it has no ClusterVersion")?;
+        let version = self
+            .one("ClusterVersion")
+            .ok_or("it has no ClusterVersion")?;
         let at = text(version, "/status/desired/version");
-        super::graph::release(at)
-            .ok_or_else(|| format!("status.desired.version of its ClusterVersion is {at:?}, which is not a release"))?;
+        super::graph::release(at).ok_or_else(|| {
+            format!(
+                "status.desired.version of its ClusterVersion is {at:?}, which is not a release"
+            )
+        })?;
         for pool in ["master", "worker"] {
-            if !self.of("MachineConfigPool").any(|object| name(object) == pool) {
+            if !self
+                .of("MachineConfigPool")
+                .any(|object| name(object) == pool)
+            {
                 return Err(format!("it has no MachineConfigPool {pool}"));
             }
         }
-        let masters = self.nodes_by_pool().into_iter().find(|(pool, _)| pool == "master");
+        let masters = self
+            .nodes_by_pool()
+            .into_iter()
+            .find(|(pool, _)| pool == "master");
         if masters.is_none_or(|(_, nodes)| nodes.is_empty()) {
             return Err("its pool master has no nodes".to_owned());
         }
@@ -176,7 +241,9 @@ impl SnapshotFile {
 
     /// The objects of a kind.
     pub fn of<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Value> {
-        self.objects.iter().filter(move |object| object["kind"] == kind)
+        self.objects
+            .iter()
+            .filter(move |object| object["kind"] == kind)
     }
 
     fn one(&self, kind: &str) -> Option<&Value> {
@@ -190,10 +257,15 @@ impl SnapshotFile {
         let mut nodes: Vec<&Value> = self.of("Node").collect();
         nodes.sort_by_key(|node| (text(node, "/metadata/creationTimestamp"), name(node)));
         let members = |pool: &str| {
-            let inside = nodes.iter().filter(|node| pool_of(&pools, node) == Some(pool));
+            let inside = nodes
+                .iter()
+                .filter(|node| pool_of(&pools, node) == Some(pool));
             inside.map(|node| name(node).to_owned()).collect()
         };
-        pools.iter().map(|pool| (name(pool).to_owned(), members(name(pool)))).collect()
+        pools
+            .iter()
+            .map(|pool| (name(pool).to_owned(), members(name(pool))))
+            .collect()
     }
 }
 
@@ -211,7 +283,10 @@ pub(crate) fn yaml_options() -> serde_saphyr::Options {
 
 /// Rejects a snapshot in a format that this build can't read.
 pub(crate) fn check_format(document: &Value) -> Result<(), String> {
-    check_header(text(document, "/windlass"), document["format"].as_u64().unwrap_or_default())
+    check_header(
+        text(document, "/windlass"),
+        document["format"].as_u64().unwrap_or_default(),
+    )
 }
 
 fn check_header(mark: &str, format: u64) -> Result<(), String> {
@@ -219,12 +294,15 @@ fn check_header(mark: &str, format: u64) -> Result<(), String> {
         return Err(format!("its field windlass is {mark:?}, not {MARK:?}"));
     }
     if format != u64::from(FORMAT) {
-        return Err(format!("it has format {format}, but this windlass supports format {FORMAT}"));
+        return Err(format!(
+            "it has format {format}, but this windlass supports format {FORMAT}"
+        ));
     }
     Ok(())
 }
 
-/// The built-in pools come first and last: a custom pool wins over `worker`, and `master` over everything.
+/// The built-in pools come first and last: a custom pool wins over `worker`, and `master` over
+/// everything.
 fn rank(pool: &str) -> u8 {
     match pool {
         "master" => 0,
@@ -239,32 +317,57 @@ fn pool_of<'a>(pools: &[&'a Value], node: &Value) -> Option<&'a str> {
         return None;
     }
     // `pools` are sorted by rank, and the first match wins.
-    pools.iter().find(|p| selects(&p["spec"]["nodeSelector"], &node["metadata"]["labels"])).map(|p| name(p))
+    pools
+        .iter()
+        .find(|p| selects(&p["spec"]["nodeSelector"], &node["metadata"]["labels"]))
+        .map(|p| name(p))
 }
 
 /// An object's kind and name, for messages.
 fn describe(object: &Value) -> String {
     let kind = text(object, "/kind");
     let ns = namespace(object);
-    if ns.is_empty() { format!("{kind} {}", name(object)) } else { format!("{kind} {ns}/{}", name(object)) }
+    if ns.is_empty() {
+        format!("{kind} {}", name(object))
+    } else {
+        format!("{kind} {ns}/{}", name(object))
+    }
 }
 
 /// Kind, namespace and name of a well-formed object.
 fn check_object(index: usize, object: &Value) -> Result<(String, String, String), String> {
-    let field = |at: &str, path: &str| match object.pointer(at).and_then(Value::as_str).filter(|text| !text.is_empty()) {
+    let field = |at: &str, path: &str| match object
+        .pointer(at)
+        .and_then(Value::as_str)
+        .filter(|text| !text.is_empty())
+    {
         Some(found) => Ok(found.to_owned()),
-        None => Err(format!("objects[{index}] ({}): {path} is missing or not a string", text(object, "/kind"))),
+        None => Err(format!(
+            "objects[{index}] ({}): {path} is missing or not a string",
+            text(object, "/kind")
+        )),
     };
     field("/apiVersion", "apiVersion")?;
     let kind = field("/kind", "kind")?;
     let name = field("/metadata/name", "metadata.name")?;
-    let namespaced = super::overlays::served_as(text(object, "/apiVersion"), &kind).is_some_and(|served| served.namespaced);
-    let namespace = if namespaced { field("/metadata/namespace", "metadata.namespace")? } else { String::new() };
+    let namespaced = super::overlays::served_as(text(object, "/apiVersion"), &kind)
+        .is_some_and(|served| served.namespaced);
+    let namespace = if namespaced {
+        field("/metadata/namespace", "metadata.namespace")?
+    } else {
+        String::new()
+    };
     let listed = |at: &str, path: &str| match object.pointer(at) {
         None | Some(Value::Object(_)) => Ok(()),
-        Some(_) => Err(format!("objects[{index}] ({}): {path} is not a mapping", describe(object))),
+        Some(_) => Err(format!(
+            "objects[{index}] ({}): {path} is not a mapping",
+            describe(object)
+        )),
     };
-    for (at, path) in [("/metadata/labels", "metadata.labels"), ("/metadata/annotations", "metadata.annotations")] {
+    for (at, path) in [
+        ("/metadata/labels", "metadata.labels"),
+        ("/metadata/annotations", "metadata.annotations"),
+    ] {
         listed(at, path)?;
     }
     listed("/spec", "spec")?;
@@ -279,9 +382,14 @@ mod tests {
     #[test]
     fn parsing_in_halves_matches_parsing_the_whole() {
         let mut snapshot = SnapshotFile::new("test", DateTime::UNIX_EPOCH);
-        snapshot.objects.extend((0..9).map(|number| serde_json::json!({"apiVersion": number, "text": "a\n- apiVersion: 1\n"})));
+        snapshot.objects.extend((0..9).map(
+            |number| serde_json::json!({"apiVersion": number, "text": "a\n- apiVersion: 1\n"}),
+        ));
         let text = serde_saphyr::to_string(&snapshot).unwrap();
-        assert_eq!(SnapshotFile::parse_in_halves(&text).unwrap().objects, snapshot.objects);
+        assert_eq!(
+            SnapshotFile::parse_in_halves(&text).unwrap().objects,
+            snapshot.objects
+        );
         assert!(SnapshotFile::parse_in_halves(&format!("{text}unread: [pods]\n")).is_none());
     }
 }

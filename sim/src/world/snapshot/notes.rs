@@ -15,7 +15,10 @@ impl SnapshotFile {
     pub fn notes(&self) -> Vec<String> {
         let mut notes: Vec<String> = self.unread.iter().map(|what| unread(what)).collect();
         if self.graph.is_none() {
-            notes.push("the update graph is not in the snapshot; it is generated from the version".to_owned());
+            notes.push(
+                "the update graph is not in the snapshot; it is generated from the version"
+                    .to_owned(),
+            );
         }
         notes.extend(self.foreign());
         notes.extend(self.version());
@@ -27,13 +30,24 @@ impl SnapshotFile {
     }
 
     fn foreign(&self) -> Option<String> {
-        let foreign: BTreeSet<&str> =
-            self.objects.iter().filter(|o| CapturedKind::of(o).is_none()).map(|o| text(o, "/kind")).collect();
-        (!foreign.is_empty()).then(|| format!("kinds that are not simulated are left out: {}", joined(foreign)))
+        let foreign: BTreeSet<&str> = self
+            .objects
+            .iter()
+            .filter(|o| CapturedKind::of(o).is_none())
+            .map(|o| text(o, "/kind"))
+            .collect();
+        (!foreign.is_empty()).then(|| {
+            format!(
+                "kinds that are not simulated are left out: {}",
+                joined(foreign)
+            )
+        })
     }
 
     fn version(&self) -> Vec<String> {
-        let Some(version) = self.one("ClusterVersion") else { return vec![] };
+        let Some(version) = self.one("ClusterVersion") else {
+            return vec![];
+        };
         let mut notes = vec![];
         if self.is_updating() {
             notes.push(format!(
@@ -42,7 +56,8 @@ impl SnapshotFile {
             ));
         }
         if !text(version, "/spec/upstream").is_empty() {
-            notes.push("the cluster uses its own update service, which is not simulated".to_owned());
+            notes
+                .push("the cluster uses its own update service, which is not simulated".to_owned());
         }
         notes
     }
@@ -54,10 +69,16 @@ impl SnapshotFile {
         let fewer: Vec<&str> = known.difference(&here).copied().collect();
         let mut notes = vec![];
         if !more.is_empty() {
-            notes.push(format!("cluster operators that are not simulated are left out: {}", more.join(", ")));
+            notes.push(format!(
+                "cluster operators that are not simulated are left out: {}",
+                more.join(", ")
+            ));
         }
         if !fewer.is_empty() && !here.is_empty() {
-            notes.push(format!("cluster operators that are simulated, but not in the snapshot: {}", fewer.join(", ")));
+            notes.push(format!(
+                "cluster operators that are simulated, but not in the snapshot: {}",
+                fewer.join(", ")
+            ));
         }
         notes
     }
@@ -69,12 +90,19 @@ impl SnapshotFile {
             let wanted = text(pool, "/spec/configuration/name");
             let has = text(pool, "/status/configuration/name");
             if wanted != has && pool["spec"]["paused"] != true {
-                notes.push(format!("pool {pool_name} was being updated; the rehearsal starts with the pool up to date"));
+                notes.push(format!(
+                    "pool {pool_name} was being updated; the rehearsal starts with the pool up \
+                     to date"
+                ));
             }
             let selector = &pool["spec"]["machineConfigSelector"];
-            if !matches!(pool_name, "master" | "worker") && !selector.is_null() && !is_usual_selector(selector, pool_name) {
+            if !matches!(pool_name, "master" | "worker")
+                && !selector.is_null()
+                && !is_usual_selector(selector, pool_name)
+            {
                 notes.push(format!(
-                    "pool {pool_name} has a custom machineConfigSelector; simulated with the configs of worker and its own"
+                    "pool {pool_name} has a custom machineConfigSelector; simulated with the \
+                     configs of worker and its own"
                 ));
             }
         }
@@ -90,13 +118,23 @@ impl SnapshotFile {
             .map(name)
             .filter(|node| !placed.contains(&(*node).to_owned()))
             .collect();
-        let down: Vec<&str> = self.of("Node").filter(|n| !condition_is(n, "Ready", "True")).map(name).collect();
+        let down: Vec<&str> = self
+            .of("Node")
+            .filter(|n| !condition_is(n, "Ready", "True"))
+            .map(name)
+            .collect();
         let mut notes = vec![];
         if !homeless.is_empty() {
-            notes.push(format!("nodes without a pool are left out: {}", homeless.join(", ")));
+            notes.push(format!(
+                "nodes without a pool are left out: {}",
+                homeless.join(", ")
+            ));
         }
         if !down.is_empty() {
-            notes.push(format!("nodes that were not ready stay not ready until they reboot: {}", down.join(", ")));
+            notes.push(format!(
+                "nodes that were not ready stay not ready until they reboot: {}",
+                down.join(", ")
+            ));
         }
         notes
     }
@@ -106,7 +144,8 @@ impl SnapshotFile {
         let sets = self.of("StatefulSet").count();
         if sets > 0 {
             notes.push(format!(
-                "{sets} stateful sets are simulated as replica sets: their pods are recreated in no particular order"
+                "{sets} stateful sets are simulated as replica sets: their pods are recreated in \
+                 no particular order"
             ));
         }
         let real: BTreeSet<&str> = self.of("Node").map(name).collect();
@@ -118,15 +157,28 @@ impl SnapshotFile {
                 continue;
             }
             let owner = text(pod, "/metadata/ownerReferences/0/kind");
-            if !matches!(owner, "" | "ReplicaSet" | "StatefulSet" | "DaemonSet" | "Node" | "VirtualMachineInstance" | "Cluster") {
+            if !matches!(
+                owner,
+                "" | "ReplicaSet"
+                    | "StatefulSet"
+                    | "DaemonSet"
+                    | "Node"
+                    | "VirtualMachineInstance"
+                    | "Cluster"
+            ) {
                 *strange.entry(owner).or_default() += 1;
             }
         }
         if let Some(first) = lost.first() {
-            notes.push(format!("{} pods without a node are left out, e.g. {first}", lost.len()));
+            notes.push(format!(
+                "{} pods without a node are left out, e.g. {first}",
+                lost.len()
+            ));
         }
         for (owner, pods) in strange {
-            notes.push(format!("{pods} pods of {owner} objects are not recreated after an eviction"));
+            notes.push(format!(
+                "{pods} pods of {owner} objects are not recreated after an eviction"
+            ));
         }
         notes
     }
@@ -136,23 +188,39 @@ impl SnapshotFile {
 const MISSING: [(&str, &str); 4] = [
     (
         "replicasets",
-        "pods of Deployments are not recreated after an eviction, so a budget may block drains that succeed on the real cluster",
+        "pods of Deployments are not recreated after an eviction, so a budget may block drains \
+         that succeed on the real cluster",
     ),
-    ("statefulsets", "pods of StatefulSets are not recreated after an eviction"),
+    (
+        "statefulsets",
+        "pods of StatefulSets are not recreated after an eviction",
+    ),
     ("poddisruptionbudgets", "no drain waits for a budget"),
     ("pods", "nodes drain immediately"),
 ];
 
 fn unread(what: &str) -> String {
     let plural = what.split(' ').next().unwrap_or_default();
-    let effect = MISSING.iter().find(|(kind, _)| *kind == plural).map_or_else(String::new, |(_, effect)| format!(": {effect}"));
-    format!("{what} could not be read for the snapshot{effect}; `windlass rbac snapshot` prints the permissions")
+    let effect = MISSING
+        .iter()
+        .find(|(kind, _)| *kind == plural)
+        .map_or_else(String::new, |(_, effect)| format!(": {effect}"));
+    format!(
+        "{what} could not be read for the snapshot{effect}; `windlass rbac snapshot` prints the \
+         permissions"
+    )
 }
 
 fn is_usual_selector(selector: &Value, pool: &str) -> bool {
-    let values = selector.pointer("/matchExpressions/0/values").and_then(Value::as_array);
-    let usual = values.is_some_and(|v| v.len() == 2 && v.iter().any(|r| r == "worker") && v.iter().any(|r| r == pool));
-    usual && text(selector, "/matchExpressions/0/key") == ROLE && text(selector, "/matchExpressions/0/operator") == "In"
+    let values = selector
+        .pointer("/matchExpressions/0/values")
+        .and_then(Value::as_array);
+    let usual = values.is_some_and(|v| {
+        v.len() == 2 && v.iter().any(|r| r == "worker") && v.iter().any(|r| r == pool)
+    });
+    usual
+        && text(selector, "/matchExpressions/0/key") == ROLE
+        && text(selector, "/matchExpressions/0/operator") == "In"
 }
 
 fn joined(words: BTreeSet<&str>) -> String {

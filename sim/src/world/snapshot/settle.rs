@@ -1,6 +1,7 @@
 //! Fast-forwards a snapshot taken during an update to the end of that update.
 //!
-//! The simulated operators start idle. Paused pools are not part of the update and stay on their nodes' release.
+//! The simulated operators start idle. Paused pools are not part of the update and stay on their
+//! nodes' release.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,14 +12,17 @@ use crate::clock::rfc3339;
 use crate::store::resources::{MACHINECONFIGPOOLS, MACHINECONFIGS, NODES};
 use crate::store::{ApiError, Store};
 use crate::world::graph::SimRelease;
-use crate::world::json::{ConditionValue, annotate, annotation, condition_is, name, set_condition, text};
+use crate::world::json::{
+    ConditionValue, annotate, annotation, condition_is, name, set_condition, text,
+};
 use crate::world::pools::{mco, prepared_for, rendered_object};
 
 impl SnapshotFile {
     /// Whether the version operator was applying a release.
     pub(super) fn is_updating(&self) -> bool {
         let partial = |v: &Value| text(v, "/status/history/0/state") == "Partial";
-        self.one("ClusterVersion").is_some_and(|v| condition_is(v, "Progressing", "True") || partial(v))
+        self.one("ClusterVersion")
+            .is_some_and(|v| condition_is(v, "Progressing", "True") || partial(v))
     }
 
     /// The same cluster with the update completed.
@@ -37,33 +41,57 @@ impl SnapshotFile {
         self
     }
 
-    /// Nodes that the machine-config operator was updating, or would have: those behind the target of a pool that is not paused.
+    /// Nodes that the machine-config operator was updating, or would have: those behind the target
+    /// of a pool that is not paused.
     fn moving_nodes(&self) -> BTreeSet<String> {
         let mut pools: Vec<&Value> = self.of("MachineConfigPool").collect();
         pools.sort_by_key(|pool| (rank(name(pool)), name(pool)));
         let behind = |node: &&Value| {
-            let pool = pools.iter().find(|pool| Some(name(pool)) == pool_of(&pools, node));
-            let target = pool.filter(|pool| pool["spec"]["paused"] != true).map(|pool| text(pool, "/spec/configuration/name"));
+            let pool = pools
+                .iter()
+                .find(|pool| Some(name(pool)) == pool_of(&pools, node));
+            let target = pool
+                .filter(|pool| pool["spec"]["paused"] != true)
+                .map(|pool| text(pool, "/spec/configuration/name"));
             let config = |key: &str| annotation(node, &mco(key));
             !config("currentConfig").is_empty()
                 && (config("currentConfig") != config("desiredConfig")
-                    || target.is_some_and(|target| !target.is_empty() && target != config("currentConfig")))
+                    || target.is_some_and(|target| {
+                        !target.is_empty() && target != config("currentConfig")
+                    }))
         };
-        self.of("Node").filter(behind).map(|node| name(node).to_owned()).collect()
+        self.of("Node")
+            .filter(behind)
+            .map(|node| name(node).to_owned())
+            .collect()
     }
 
     /// Paused pools whose nodes run an older release than the control plane, with that release.
     fn held_back(&self) -> BTreeMap<String, SimRelease> {
         let nodes = self.nodes_by_pool().into_iter().collect::<BTreeMap<_, _>>();
-        let history = self.one("ClusterVersion").and_then(|v| v["status"]["history"].as_array()).into_iter().flatten();
-        let older: Vec<SimRelease> = history.skip(1).map(|entry| SimRelease::unlisted(text(entry, "/version"))).collect();
+        let history = self
+            .one("ClusterVersion")
+            .and_then(|v| v["status"]["history"].as_array())
+            .into_iter()
+            .flatten();
+        let older: Vec<SimRelease> = history
+            .skip(1)
+            .map(|entry| SimRelease::unlisted(text(entry, "/version")))
+            .collect();
         let paused = self.of("MachineConfigPool").filter(|pool| {
-            pool["spec"]["paused"] == true && text(pool, "/spec/configuration/name") != text(pool, "/status/configuration/name")
+            pool["spec"]["paused"] == true
+                && text(pool, "/spec/configuration/name")
+                    != text(pool, "/status/configuration/name")
         });
         let running = |pool: &Value| {
             let first = nodes.get(name(pool))?.first()?;
-            let kubelet = text(self.of("Node").find(|node| name(node) == first)?, "/status/nodeInfo/kubeletVersion");
-            let release = older.iter().find(|release| minor(&release.kubelet()) == minor(kubelet))?;
+            let kubelet = text(
+                self.of("Node").find(|node| name(node) == first)?,
+                "/status/nodeInfo/kubeletVersion",
+            );
+            let release = older
+                .iter()
+                .find(|release| minor(&release.kubelet()) == minor(kubelet))?;
             Some((name(pool).to_owned(), release.clone()))
         };
         paused.filter_map(running).collect()
@@ -73,12 +101,21 @@ impl SnapshotFile {
     pub(super) fn hold_back(&self, store: &Store) -> Result<(), ApiError> {
         let nodes = self.nodes_by_pool().into_iter().collect::<BTreeMap<_, _>>();
         for (pool, release) in self.held_back() {
-            let Some(object) = store.get(&MACHINECONFIGPOOLS, None, &pool) else { continue };
+            let Some(object) = store.get(&MACHINECONFIGPOOLS, None, &pool) else {
+                continue;
+            };
             let configs = store.list(&MACHINECONFIGS);
             let target = text(&object, "/spec/configuration/name");
-            let plugin = configs.iter().find(|config| name(config) == target).and_then(|config| prepared_for(config));
-            let old =
-                rendered_object(&object, configs.iter().map(|config| &**config), &release, plugin.unwrap_or_default().into());
+            let plugin = configs
+                .iter()
+                .find(|config| name(config) == target)
+                .and_then(|config| prepared_for(config));
+            let old = rendered_object(
+                &object,
+                configs.iter().map(|config| &**config),
+                &release,
+                plugin.unwrap_or_default().into(),
+            );
             let config = name(&old).to_owned();
             store.create(&MACHINECONFIGS, old)?;
             for node in nodes.get(&pool).into_iter().flatten() {
@@ -89,9 +126,16 @@ impl SnapshotFile {
                 })?;
             }
             store.modify(&MACHINECONFIGPOOLS, None, &pool, |pool| {
-                let waits = ConditionValue::new("False", "", format!("Pool is paused; will not update to {target}"));
+                let waits = ConditionValue::new(
+                    "False",
+                    "",
+                    format!("Pool is paused; will not update to {target}"),
+                );
                 pool["status"]["configuration"] = json!({ "name": config });
-                (pool["status"]["updatedMachineCount"], pool["status"]["readyMachineCount"]) = (json!(0), json!(0));
+                (
+                    pool["status"]["updatedMachineCount"],
+                    pool["status"]["readyMachineCount"],
+                ) = (json!(0), json!(0));
                 set_condition(pool, "Updated", &ConditionValue::no(), self.taken);
                 set_condition(pool, "Updating", &waits, self.taken);
             })?;
@@ -109,7 +153,10 @@ fn minor(kubelet: &str) -> Option<&str> {
 fn complete(version: &mut Value, now: &str) {
     let desired = version["status"]["desired"].clone();
     let history = version["status"]["history"].as_array_mut();
-    if let Some(newest) = history.and_then(|history| history.first_mut()).filter(|entry| entry["version"] == desired["version"]) {
+    if let Some(newest) = history
+        .and_then(|history| history.first_mut())
+        .filter(|entry| entry["version"] == desired["version"])
+    {
         newest["state"] = json!("Completed");
         newest["completionTime"] = json!(now);
     }
@@ -117,8 +164,13 @@ fn complete(version: &mut Value, now: &str) {
 
 /// Marks an operator as done progressing. Its other conditions may outlast the update.
 fn rest(operator: &mut Value) {
-    let conditions = operator["status"]["conditions"].as_array_mut().into_iter().flatten();
-    for condition in conditions.filter(|condition| condition["type"] == "Progressing" && condition["status"] == "True") {
+    let conditions = operator["status"]["conditions"]
+        .as_array_mut()
+        .into_iter()
+        .flatten();
+    for condition in conditions
+        .filter(|condition| condition["type"] == "Progressing" && condition["status"] == "True")
+    {
         (condition["status"], condition["reason"]) = (json!("False"), json!("AsExpected"));
     }
 }

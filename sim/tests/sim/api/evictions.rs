@@ -14,7 +14,12 @@ fn budget(name: &str, spec: &Value) -> Value {
 }
 
 fn eviction(pod: &str, options: &Value) -> Value {
-    json!({ "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": pod, "namespace": "x" }, "deleteOptions": options })
+    json!({
+        "apiVersion": "policy/v1",
+        "kind": "Eviction",
+        "metadata": { "name": pod, "namespace": "x" },
+        "deleteOptions": options,
+    })
 }
 
 async fn evict(harness: &ApiHarness, pod: &str, options: &Value) -> Result<(u16, Value)> {
@@ -25,7 +30,9 @@ async fn evict(harness: &ApiHarness, pod: &str, options: &Value) -> Result<(u16,
 
 fn pods(harness: &ApiHarness, ready: usize, unready: usize) -> Result<()> {
     for n in 0..ready + unready {
-        harness.store.create(&PODS, pod(&format!("p{n}"), "n", n < ready))?;
+        harness
+            .store
+            .create(&PODS, pod(&format!("p{n}"), "n", n < ready))?;
     }
     Ok(())
 }
@@ -42,7 +49,13 @@ async fn budgets_decide_which_pods_can_be_evicted() -> Result<()> {
         (2, 1, json!({ "maxUnavailable": 1 }), "p0", 429),
         (2, 1, json!({ "maxUnavailable": 1 }), "p2", 201),
         (1, 1, json!({ "minAvailable": 2 }), "p1", 429),
-        (1, 1, json!({ "minAvailable": 2, "unhealthyPodEvictionPolicy": "AlwaysAllow" }), "p1", 201),
+        (
+            1,
+            1,
+            json!({ "minAvailable": 2, "unhealthyPodEvictionPolicy": "AlwaysAllow" }),
+            "p1",
+            201,
+        ),
     ];
     for (ready, unready, spec, name, code) in table {
         let harness = ApiHarness::new()?;
@@ -50,8 +63,14 @@ async fn budgets_decide_which_pods_can_be_evicted() -> Result<()> {
         harness.store.create(&PDBS, budget("b", spec))?;
         let (got, body) = evict(&harness, name, &json!({})).await?;
         ensure!(got == *code, "{ready}+{unready} {spec} {name}: {body}");
-        let marked = harness.store.get(&PODS, Some("x"), name).context("the pod has its grace period")?;
-        ensure!(marked["metadata"]["deletionTimestamp"].is_string() == (*code == 201), "{marked}");
+        let marked = harness
+            .store
+            .get(&PODS, Some("x"), name)
+            .context("the pod has its grace period")?;
+        ensure!(
+            marked["metadata"]["deletionTimestamp"].is_string() == (*code == 201),
+            "{marked}"
+        );
     }
     Ok(())
 }
@@ -60,13 +79,20 @@ async fn budgets_decide_which_pods_can_be_evicted() -> Result<()> {
 async fn a_refusal_names_the_budget() -> Result<()> {
     let harness = ApiHarness::new()?;
     pods(&harness, 2, 0)?;
-    harness.store.create(&PDBS, budget("guard", &json!({ "minAvailable": 2 })))?;
+    harness
+        .store
+        .create(&PDBS, budget("guard", &json!({ "minAvailable": 2 })))?;
     let (code, body) = evict(&harness, "p0", &json!({})).await?;
     ensure!(code == 429 && body["reason"] == "TooManyRequests", "{body}");
     let cause = &body["details"]["causes"][0];
     ensure!(cause["reason"] == "DisruptionBudget", "{body}");
-    ensure!(cause["message"] == "The disruption budget guard needs 2 healthy pods and has 2 currently", "{body}");
-    harness.store.create(&PDBS, budget("second", &json!({ "minAvailable": 0 })))?;
+    ensure!(
+        cause["message"] == "The disruption budget guard needs 2 healthy pods and has 2 currently",
+        "{body}"
+    );
+    harness
+        .store
+        .create(&PDBS, budget("second", &json!({ "minAvailable": 0 })))?;
     let (code, body) = evict(&harness, "p0", &json!({})).await?;
     ensure!(code == 500 && body["reason"] == "InternalError", "{body}");
     Ok(())
@@ -76,15 +102,44 @@ async fn a_refusal_names_the_budget() -> Result<()> {
 async fn an_eviction_spends_the_budget_at_once() -> Result<()> {
     let harness = ApiHarness::new()?;
     pods(&harness, 3, 0)?;
-    harness.store.create(&PDBS, budget("b", &json!({ "minAvailable": 2 })))?;
-    ensure!(evict(&harness, "p0", &json!({ "dryRun": ["All"] })).await?.0 == 201);
-    ensure!(evict(&harness, "p0", &json!({ "preconditions": { "uid": "other" } })).await?.0 == 409);
+    harness
+        .store
+        .create(&PDBS, budget("b", &json!({ "minAvailable": 2 })))?;
+    ensure!(
+        evict(&harness, "p0", &json!({ "dryRun": ["All"] }))
+            .await?
+            .0
+            == 201
+    );
+    ensure!(
+        evict(
+            &harness,
+            "p0",
+            &json!({ "preconditions": { "uid": "other" } })
+        )
+        .await?
+        .0 == 409
+    );
     ensure!(evict(&harness, "p0", &json!({})).await?.0 == 201);
-    ensure!(evict(&harness, "p1", &json!({})).await?.0 == 429, "the first one spent it");
-    ensure!(evict(&harness, "p0", &json!({})).await?.0 == 201, "who is already going costs nothing");
-    ensure!(harness.store.get(&PDBS, Some("x"), "b").context("budget")?["status"]["disruptionsAllowed"] == 0);
+    ensure!(
+        evict(&harness, "p1", &json!({})).await?.0 == 429,
+        "the first one spent it"
+    );
+    ensure!(
+        evict(&harness, "p0", &json!({})).await?.0 == 201,
+        "who is already going costs nothing"
+    );
+    ensure!(
+        harness.store.get(&PDBS, Some("x"), "b").context("budget")?["status"]["disruptionsAllowed"]
+            == 0
+    );
     ensure!(evict(&harness, "gone", &json!({})).await?.0 == 404);
-    let wrong = harness.post("/api/v1/namespaces/x/pods/p1/eviction", &eviction("p2", &json!({}))).await?;
+    let wrong = harness
+        .post(
+            "/api/v1/namespaces/x/pods/p1/eviction",
+            &eviction("p2", &json!({})),
+        )
+        .await?;
     ensure!(wrong.code == 400, "{}", wrong.body);
     Ok(())
 }
@@ -92,14 +147,27 @@ async fn an_eviction_spends_the_budget_at_once() -> Result<()> {
 #[tokio::test(start_paused = true)]
 async fn expected_pod_count_comes_from_the_owner() -> Result<()> {
     let harness = ApiHarness::new()?;
-    harness.store.create(&STATEFULSETS, json!({ "metadata": { "name": "web", "namespace": "x" }, "spec": { "replicas": 5 } }))?;
+    harness.store.create(
+        &STATEFULSETS,
+        json!({ "metadata": { "name": "web", "namespace": "x" }, "spec": { "replicas": 5 } }),
+    )?;
     for n in 0..3 {
         let mut pod = pod(&format!("p{n}"), "n", true);
-        pod["metadata"]["ownerReferences"] = json!([{ "kind": "StatefulSet", "name": "web", "uid": "u", "controller": true }]);
+        pod["metadata"]["ownerReferences"] =
+            json!([{ "kind": "StatefulSet", "name": "web", "uid": "u", "controller": true }]);
         harness.store.create(&PODS, pod)?;
     }
-    let pdb = harness.store.create(&PDBS, budget("b", &json!({ "maxUnavailable": 1 })))?;
-    ensure!(BudgetAllowance::of(&harness.store, &pdb)? == BudgetAllowance { expected: 5, healthy: 3, desired: 4 });
+    let pdb = harness
+        .store
+        .create(&PDBS, budget("b", &json!({ "maxUnavailable": 1 })))?;
+    ensure!(
+        BudgetAllowance::of(&harness.store, &pdb)?
+            == BudgetAllowance {
+                expected: 5,
+                healthy: 3,
+                desired: 4
+            }
+    );
     ensure!(evict(&harness, "p0", &json!({})).await?.0 == 429);
     Ok(())
 }

@@ -11,32 +11,61 @@ const SECRET: &str = "/api/v1/namespaces/mine/secrets";
 
 fn lease(holder: &str) -> Value {
     json!({
-        "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": { "name": "one" },
+        "apiVersion": "coordination.k8s.io/v1",
+        "kind": "Lease",
+        "metadata": { "name": "one" },
         "spec": {
-            "holderIdentity": holder, "leaseDurationSeconds": 60, "leaseTransitions": 1,
-            "acquireTime": "2026-03-02T06:00:00.000000Z", "renewTime": "2026-03-02T06:00:00.000000Z",
+            "holderIdentity": holder,
+            "leaseDurationSeconds": 60,
+            "leaseTransitions": 1,
+            "acquireTime": "2026-03-02T06:00:00.000000Z",
+            "renewTime": "2026-03-02T06:00:00.000000Z",
         },
     })
 }
 
 fn code_and_reason(answer: &ApiResponse) -> (u16, &str) {
-    (answer.code, answer.body["reason"].as_str().unwrap_or_default())
+    (
+        answer.code,
+        answer.body["reason"].as_str().unwrap_or_default(),
+    )
 }
 
 async fn with_namespace() -> Result<ApiHarness> {
     let harness = ApiHarness::new()?;
-    let made = harness.post("/api/v1/namespaces", &json!({ "metadata": { "name": "mine" } })).await?;
-    ensure!(made.code == 201 && made.body["status"]["phase"] == "Active", "{}", made.body);
-    ensure!(made.body["metadata"]["labels"]["kubernetes.io/metadata.name"] == "mine", "{}", made.body);
+    let made = harness
+        .post(
+            "/api/v1/namespaces",
+            &json!({ "metadata": { "name": "mine" } }),
+        )
+        .await?;
+    ensure!(
+        made.code == 201 && made.body["status"]["phase"] == "Active",
+        "{}",
+        made.body
+    );
+    ensure!(
+        made.body["metadata"]["labels"]["kubernetes.io/metadata.name"] == "mine",
+        "{}",
+        made.body
+    );
     Ok(harness)
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_one_of_two_contenders_acquires_a_lease() -> Result<()> {
     let harness = ApiHarness::new()?;
-    ensure!(code_and_reason(&harness.post(LEASE, &lease("a")).await?) == (404, "NotFound"), "there is no namespace yet");
+    ensure!(
+        code_and_reason(&harness.post(LEASE, &lease("a")).await?) == (404, "NotFound"),
+        "there is no namespace yet"
+    );
     let harness = with_namespace().await?;
-    let again = harness.post("/api/v1/namespaces", &json!({ "metadata": { "name": "mine" } })).await?;
+    let again = harness
+        .post(
+            "/api/v1/namespaces",
+            &json!({ "metadata": { "name": "mine" } }),
+        )
+        .await?;
     ensure!(code_and_reason(&again) == (409, "AlreadyExists"));
     ensure!(harness.post(LEASE, &lease("a")).await?.code == 201);
     ensure!(code_and_reason(&harness.post(LEASE, &lease("b")).await?) == (409, "AlreadyExists"));
@@ -49,10 +78,19 @@ async fn only_one_of_two_contenders_acquires_a_lease() -> Result<()> {
     };
     ensure!(harness.patch(MERGE, &path, &taken("b")).await?.code == 200);
     ensure!(code_and_reason(&harness.patch(MERGE, &path, &taken("c")).await?) == (409, "Conflict"));
-    ensure!(code_and_reason(&harness.put(&path, &seen).await?) == (409, "Conflict"), "an update from the old state");
+    ensure!(
+        code_and_reason(&harness.put(&path, &seen).await?) == (409, "Conflict"),
+        "an update from the old state"
+    );
     let listed = harness.get(LEASE).await?.body;
-    ensure!(listed["items"][0]["spec"]["holderIdentity"] == "b" && listed["items"][0]["metadata"]["annotations"]["who"] == "b");
-    ensure!(harness.delete(&path, &json!({})).await?.code == 200 && harness.store.list(&LEASES).is_empty());
+    ensure!(
+        listed["items"][0]["spec"]["holderIdentity"] == "b"
+            && listed["items"][0]["metadata"]["annotations"]["who"] == "b"
+    );
+    ensure!(
+        harness.delete(&path, &json!({})).await?.code == 200
+            && harness.store.list(&LEASES).is_empty()
+    );
     Ok(())
 }
 
@@ -72,7 +110,10 @@ async fn a_lease_is_checked_as_a_real_server_does() -> Result<()> {
         let answer = harness.post(LEASE, &wrong).await?;
         ensure!(answer.code == code, "{field} {value}: {}", answer.body);
     }
-    ensure!(harness.store.revision() == before, "a refused request changed something");
+    ensure!(
+        harness.store.revision() == before,
+        "a refused request changed something"
+    );
     Ok(())
 }
 
@@ -83,10 +124,17 @@ async fn a_secret_holds_encoded_data_up_to_a_limit() -> Result<()> {
     let mut plain = secret("a", json!({ "old": "b2xk" }));
     plain["stringData"] = json!({ "text": "windlass" });
     let made = harness.post(SECRET, &plain).await?.body;
-    ensure!(made["data"] == json!({ "old": "b2xk", "text": "d2luZGxhc3M=" }) && made["type"] == "Opaque", "{made}");
+    ensure!(
+        made["data"] == json!({ "old": "b2xk", "text": "d2luZGxhc3M=" })
+            && made["type"] == "Opaque",
+        "{made}"
+    );
     ensure!(made.get("stringData").is_none(), "{made}");
     let stale = json!({ "metadata": { "resourceVersion": "1" }, "data": { "old": null } });
-    ensure!(code_and_reason(&harness.patch(MERGE, &format!("{SECRET}/a"), &stale).await?) == (409, "Conflict"));
+    ensure!(
+        code_and_reason(&harness.patch(MERGE, &format!("{SECRET}/a"), &stale).await?)
+            == (409, "Conflict")
+    );
     for (data, code) in [
         (json!({ "k": "not base64" }), 400),
         (json!({ "k": 1 }), 400),
@@ -97,6 +145,9 @@ async fn a_secret_holds_encoded_data_up_to_a_limit() -> Result<()> {
         let answer = harness.post(SECRET, &secret("b", data)).await?;
         ensure!(answer.code == code, "{code}: {}", answer.body["message"]);
     }
-    ensure!(harness.store.list(&SECRETS).len() == 2 && harness.store.get(&NAMESPACES, None, "mine").is_some());
+    ensure!(
+        harness.store.list(&SECRETS).len() == 2
+            && harness.store.get(&NAMESPACES, None, "mine").is_some()
+    );
     Ok(())
 }

@@ -25,7 +25,8 @@ async fn nodes(kubeconfig: &Path, token: Option<&str>) -> Result<Api<Node>> {
     if let (Some(token), Some(auth)) = (token, kubeconfig.auth_infos[0].auth_info.as_mut()) {
         auth.token = Some(token.to_owned().into());
     }
-    let mut config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
+    let mut config =
+        Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
     config.default_retry = false;
     Ok(Api::all(Client::try_from(config)?))
 }
@@ -45,8 +46,13 @@ async fn code(nodes: &Api<Node>) -> Result<u16> {
 
 fn fault(harness: &ApiHarness, effect: &str) -> Result<()> {
     harness.service.faults().clear();
-    let script = json!({ "api": [{ "on": { "verbs": ["list"] }, "when": { "times": 3 }, "effect": effect }] });
-    harness.service.faults().add(serde_json::from_value(script)?);
+    let script = json!({
+        "api": [{ "on": { "verbs": ["list"] }, "when": { "times": 3 }, "effect": effect }],
+    });
+    harness
+        .service
+        .faults()
+        .add(serde_json::from_value(script)?);
     Ok(())
 }
 
@@ -63,7 +69,10 @@ async fn token_authenticates_until_it_expires() -> Result<()> {
     ensure!(code(&ours).await? == 401, "the login has ended");
     std::fs::write(dir.path().join("token"), "fresh\n")?;
     ensure!(code(&ours).await? == 401, "the old token stays dead");
-    ensure!(code(&nodes(server.kubeconfig(), Some("fresh")).await?).await? == 200, "a new login works");
+    ensure!(
+        code(&nodes(server.kubeconfig(), Some("fresh")).await?).await? == 200,
+        "a new login works"
+    );
     Ok(())
 }
 
@@ -92,14 +101,23 @@ async fn updates(url: &str, trusted: &str) -> Result<String> {
     for certificate in CertificateDer::pem_slice_iter(trusted.as_bytes()) {
         roots.add(certificate?)?;
     }
-    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .with_safe_default_protocol_versions()?
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    let (host, path) = url.trim_start_matches("https://").split_once('/').context("an address with a path")?;
+    let config =
+        ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(roots)
+            .with_no_client_auth();
+    let (host, path) = url
+        .trim_start_matches("https://")
+        .split_once('/')
+        .context("an address with a path")?;
     let stream = TcpStream::connect(host).await?;
-    let mut stream = TlsConnector::from(Arc::new(config)).connect(ServerName::try_from("127.0.0.1")?, stream).await?;
-    let request = format!("GET /{path}?channel=stable-4.16&arch=amd64 HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n");
+    let mut stream = TlsConnector::from(Arc::new(config))
+        .connect(ServerName::try_from("127.0.0.1")?, stream)
+        .await?;
+    let request = format!(
+        "GET /{path}?channel=stable-4.16&arch=amd64 HTTP/1.1\r\nhost: {host}\r\nconnection: \
+         close\r\n\r\n"
+    );
     stream.write_all(request.as_bytes()).await?;
     let mut reply = String::new();
     stream.read_to_string(&mut reply).await?;
@@ -109,17 +127,41 @@ async fn updates(url: &str, trusted: &str) -> Result<String> {
 /// upstream: update-service-trust
 #[tokio::test]
 async fn in_cluster_update_service_is_trusted_through_configmaps() -> Result<()> {
-    let sim = Sim::start(ClusterShape::default(), Scenario::calm(), SimClock::new(chrono::Utc::now(), 1.0))?;
+    let sim = Sim::start(
+        ClusterShape::default(),
+        Scenario::calm(),
+        SimClock::new(chrono::Utc::now(), 1.0),
+    )?;
     let dir = tempfile::tempdir()?;
     let server = sim.serve(dir.path(), 0).await?;
-    let url = server.update_service().context("it has a host of its own")?;
-    let version = sim.store().get(&CLUSTERVERSIONS, None, "version").context("there is one")?;
-    ensure!(version["spec"]["upstream"] == url.as_str() && !url.contains(&server.address().to_string()));
-    ensure!(updates(&url, "").await.is_err(), "the certificate is not trusted");
+    let url = server
+        .update_service()
+        .context("it has a host of its own")?;
+    let version = sim
+        .store()
+        .get(&CLUSTERVERSIONS, None, "version")
+        .context("there is one")?;
+    ensure!(
+        version["spec"]["upstream"] == url.as_str() && !url.contains(&server.address().to_string())
+    );
+    ensure!(
+        updates(&url, "").await.is_err(),
+        "the certificate is not trusted"
+    );
     for map in ["default-ingress-cert", "trusted-ca-bundle"] {
-        let map = sim.store().get(&CONFIGMAPS, Some("openshift-config-managed"), map).context("it is published")?;
-        let reply = updates(&url, map["data"]["ca-bundle.crt"].as_str().unwrap_or_default()).await?;
-        ensure!(reply.starts_with("HTTP/1.1 200") && reply.contains("4.16.25"), "{reply}");
+        let map = sim
+            .store()
+            .get(&CONFIGMAPS, Some("openshift-config-managed"), map)
+            .context("it is published")?;
+        let reply = updates(
+            &url,
+            map["data"]["ca-bundle.crt"].as_str().unwrap_or_default(),
+        )
+        .await?;
+        ensure!(
+            reply.starts_with("HTTP/1.1 200") && reply.contains("4.16.25"),
+            "{reply}"
+        );
     }
     Ok(())
 }

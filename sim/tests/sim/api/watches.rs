@@ -11,7 +11,10 @@ use crate::api::harness::{ApiHarness, config_map, node, pod};
 
 /// The resourceVersion of an event's object.
 fn version(event: &Value) -> u64 {
-    event["object"]["metadata"]["resourceVersion"].as_str().and_then(|v| v.parse().ok()).unwrap_or_default()
+    event["object"]["metadata"]["resourceVersion"]
+        .as_str()
+        .and_then(|v| v.parse().ok())
+        .unwrap_or_default()
 }
 
 #[tokio::test(start_paused = true)]
@@ -20,18 +23,28 @@ async fn a_watch_resumes_from_its_version() -> Result<()> {
     harness.store.create(&NODES, node("a"))?;
     let from = harness.store.revision();
     harness.store.create(&NODES, node("b"))?;
-    let mut watch = harness.watch(&format!("/api/v1/nodes?watch=true&resourceVersion={from}")).await?;
+    let mut watch = harness
+        .watch(&format!("/api/v1/nodes?watch=true&resourceVersion={from}"))
+        .await?;
     ensure!(watch.brief().await? == "ADDED b");
-    harness.store.modify(&NODES, None, "a", |n| n["spec"]["unschedulable"] = json!(true))?;
-    harness.store.create(&CONFIGMAPS, config_map("elsewhere", &json!({})))?;
-    harness.store.delete(&NODES, None, "b", &Preconditions::default())?;
+    harness.store.modify(&NODES, None, "a", |n| {
+        n["spec"]["unschedulable"] = json!(true)
+    })?;
+    harness
+        .store
+        .create(&CONFIGMAPS, config_map("elsewhere", &json!({})))?;
+    harness
+        .store
+        .delete(&NODES, None, "b", &Preconditions::default())?;
     ensure!(watch.brief().await? == "MODIFIED a");
     let deleted = watch.next().await?.unwrap_or_default();
     ensure!(deleted["type"] == "DELETED" && version(&deleted) == harness.store.revision());
     ensure!(watch.is_quiet().await);
     ensure!(harness.service.audit().open_watches() == 1);
     drop(watch);
-    ensure!(harness.service.audit().open_watches() == 0 && harness.service.audit().most_watches() == 1);
+    ensure!(
+        harness.service.audit().open_watches() == 0 && harness.service.audit().most_watches() == 1
+    );
     Ok(())
 }
 
@@ -40,7 +53,9 @@ async fn a_watch_without_a_version_starts_with_existing_objects() -> Result<()> 
     let harness = ApiHarness::new()?;
     harness.store.create(&NODES, node("a"))?;
     for version in ["", "&resourceVersion=0"] {
-        let mut watch = harness.watch(&format!("/api/v1/nodes?watch=1{version}")).await?;
+        let mut watch = harness
+            .watch(&format!("/api/v1/nodes?watch=1{version}"))
+            .await?;
         ensure!(watch.brief().await? == "ADDED a");
         ensure!(watch.is_quiet().await);
     }
@@ -49,11 +64,18 @@ async fn a_watch_without_a_version_starts_with_existing_objects() -> Result<()> 
     ensure!(watch.brief().await? == "ADDED a");
     let end = watch.next().await?.unwrap_or_default();
     ensure!(
-        end["type"] == "BOOKMARK" && end["object"]["metadata"]["annotations"]["k8s.io/initial-events-end"] == "true",
+        end["type"] == "BOOKMARK"
+            && end["object"]["metadata"]["annotations"]["k8s.io/initial-events-end"] == "true",
         "{end}"
     );
     ensure!(version(&end) == harness.store.revision(), "{end}");
-    ensure!(harness.get("/api/v1/nodes?watch=1&sendInitialEvents=true").await?.code == 422);
+    ensure!(
+        harness
+            .get("/api/v1/nodes?watch=1&sendInitialEvents=true")
+            .await?
+            .code
+            == 422
+    );
     Ok(())
 }
 
@@ -61,11 +83,20 @@ async fn a_watch_without_a_version_starts_with_existing_objects() -> Result<()> 
 async fn bookmarks_keep_a_quiet_watch_fresh() -> Result<()> {
     let harness = ApiHarness::new()?;
     let from = harness.store.revision();
-    let mut watch = harness.watch(&format!("/api/v1/nodes?watch=1&allowWatchBookmarks=true&resourceVersion={from}")).await?;
-    harness.store.create(&CONFIGMAPS, config_map("elsewhere", &json!({})))?;
+    let mut watch = harness
+        .watch(&format!(
+            "/api/v1/nodes?watch=1&allowWatchBookmarks=true&resourceVersion={from}"
+        ))
+        .await?;
+    harness
+        .store
+        .create(&CONFIGMAPS, config_map("elsewhere", &json!({})))?;
     let started = harness.store.clock().now();
     let bookmark = watch.next().await?.unwrap_or_default();
-    ensure!(bookmark["type"] == "BOOKMARK" && bookmark["object"]["kind"] == "Node", "{bookmark}");
+    ensure!(
+        bookmark["type"] == "BOOKMARK" && bookmark["object"]["kind"] == "Node",
+        "{bookmark}"
+    );
     ensure!(version(&bookmark) == harness.store.revision());
     ensure!((59..=61).contains(&(harness.store.clock().now() - started).num_seconds()));
     Ok(())
@@ -75,17 +106,25 @@ async fn bookmarks_keep_a_quiet_watch_fresh() -> Result<()> {
 async fn an_object_that_leaves_the_selection_is_deleted_from_it() -> Result<()> {
     let harness = ApiHarness::new()?;
     let from = harness.store.revision();
-    let path = format!("/api/v1/namespaces/x/pods?watch=1&labelSelector=app%3Dweb&resourceVersion={from}");
+    let path =
+        format!("/api/v1/namespaces/x/pods?watch=1&labelSelector=app%3Dweb&resourceVersion={from}");
     let mut watch = harness.watch(&path).await?;
     let mut elsewhere = pod("other", "n", true);
     elsewhere["metadata"]["namespace"] = json!("y");
     harness.store.create(&PODS, elsewhere)?;
     harness.store.create(&PODS, pod("p", "n", true))?;
-    let relabel = |to: &str| harness.store.modify(&PODS, Some("x"), "p", |p| p["metadata"]["labels"]["app"] = json!(to));
+    let relabel = |to: &str| {
+        harness.store.modify(&PODS, Some("x"), "p", |p| {
+            p["metadata"]["labels"]["app"] = json!(to)
+        })
+    };
     ensure!(watch.brief().await? == "ADDED p");
     relabel("api")?;
     let left = watch.next().await?.unwrap_or_default();
-    ensure!(left["type"] == "DELETED" && left["object"]["metadata"]["labels"]["app"] == "web", "{left}");
+    ensure!(
+        left["type"] == "DELETED" && left["object"]["metadata"]["labels"]["app"] == "web",
+        "{left}"
+    );
     ensure!(version(&left) == harness.store.revision(), "{left}");
     relabel("web")?;
     ensure!(watch.brief().await? == "ADDED p");
@@ -114,15 +153,31 @@ async fn a_watch_ends_at_its_timeout_or_when_the_server_goes_away() -> Result<()
     let harness = ApiHarness::new()?;
     let from = harness.store.revision();
     let started = tokio::time::Instant::now();
-    let mut watch = harness.watch(&format!("/api/v1/nodes?watch=1&timeoutSeconds=300&resourceVersion={from}")).await?;
+    let mut watch = harness
+        .watch(&format!(
+            "/api/v1/nodes?watch=1&timeoutSeconds=300&resourceVersion={from}"
+        ))
+        .await?;
     ensure!(watch.brief().await? == "END");
-    ensure!(started.elapsed() == Duration::from_secs(300), "{:?}", started.elapsed());
-    let mut watch = harness.watch(&format!("/api/v1/nodes?watch=1&resourceVersion={from}")).await?;
+    ensure!(
+        started.elapsed() == Duration::from_secs(300),
+        "{:?}",
+        started.elapsed()
+    );
+    let mut watch = harness
+        .watch(&format!("/api/v1/nodes?watch=1&resourceVersion={from}"))
+        .await?;
     harness.service.set_reachable(false);
     ensure!(watch.brief().await.is_err(), "the connection breaks");
-    ensure!(harness.get("/api/v1/nodes").await.is_err(), "the server is down");
+    ensure!(
+        harness.get("/api/v1/nodes").await.is_err(),
+        "the server is down"
+    );
     harness.service.set_reachable(true);
-    ensure!(harness.get("/api/v1/nodes").await?.code == 403, "it has not read its roles yet");
+    ensure!(
+        harness.get("/api/v1/nodes").await?.code == 403,
+        "it has not read its roles yet"
+    );
     Ok(())
 }
 
@@ -130,12 +185,25 @@ async fn a_watch_ends_at_its_timeout_or_when_the_server_goes_away() -> Result<()
 async fn tables_are_watched_too() -> Result<()> {
     let harness = ApiHarness::new()?;
     harness.store.create(&NODES, node("a"))?;
-    let mut watch = harness.watch("/api/v1/nodes?watch=1 as application/json;as=Table;v=v1;g=meta.k8s.io").await?;
+    let mut watch = harness
+        .watch("/api/v1/nodes?watch=1 as application/json;as=Table;v=v1;g=meta.k8s.io")
+        .await?;
     let first = watch.next().await?.unwrap_or_default();
-    ensure!(first["object"]["kind"] == "Table" && first["object"]["columnDefinitions"].is_array(), "{first}");
-    harness.store.modify(&NODES, None, "a", |n| n["spec"]["unschedulable"] = json!(true))?;
+    ensure!(
+        first["object"]["kind"] == "Table" && first["object"]["columnDefinitions"].is_array(),
+        "{first}"
+    );
+    harness.store.modify(&NODES, None, "a", |n| {
+        n["spec"]["unschedulable"] = json!(true)
+    })?;
     let second = watch.next().await?.unwrap_or_default();
-    ensure!(second["object"]["rows"][0]["cells"][1] == "Ready,SchedulingDisabled", "{second}");
-    ensure!(second["object"].get("columnDefinitions").is_none(), "the columns come once");
+    ensure!(
+        second["object"]["rows"][0]["cells"][1] == "Ready,SchedulingDisabled",
+        "{second}"
+    );
+    ensure!(
+        second["object"].get("columnDefinitions").is_none(),
+        "the columns come once"
+    );
     Ok(())
 }

@@ -12,7 +12,14 @@ use crate::world_support::{get, start};
 
 /// A cluster with Kuryr.
 pub fn kuryr() -> Sim {
-    start(ClusterShape { network: CniPlugin::Kuryr, health_check_minutes: None, ..ClusterShape::default() }, vec![])
+    start(
+        ClusterShape {
+            network: CniPlugin::Kuryr,
+            health_check_minutes: None,
+            ..ClusterShape::default()
+        },
+        vec![],
+    )
 }
 
 /// The body of a password token request.
@@ -34,12 +41,17 @@ pub struct CloudResponse {
 impl CloudResponse {
     /// A Neutron error's type.
     pub fn kind(&self) -> &str {
-        self.body["NeutronError"]["type"].as_str().unwrap_or_default()
+        self.body["NeutronError"]["type"]
+            .as_str()
+            .unwrap_or_default()
     }
 
     pub fn message(&self) -> &str {
         let at = |at: &str| self.body.pointer(at).and_then(Value::as_str);
-        at("/NeutronError/message").or(at("/faultstring")).or(at("/error/message")).unwrap_or_default()
+        at("/NeutronError/message")
+            .or(at("/faultstring"))
+            .or(at("/error/message"))
+            .unwrap_or_default()
     }
 }
 
@@ -53,16 +65,28 @@ pub struct CloudClient {
 impl CloudClient {
     /// A client without a token.
     pub fn anonymous(sim: &Sim) -> Self {
-        let infra =
-            get(sim, &INFRASTRUCTURES, None, "cluster")["status"]["infrastructureName"].as_str().unwrap_or_default().to_owned();
-        Self { service: sim.service(), token: String::new(), tag: format!("openshiftClusterID={infra}") }
+        let infra = get(sim, &INFRASTRUCTURES, None, "cluster")["status"]["infrastructureName"]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned();
+        Self {
+            service: sim.service(),
+            token: String::new(),
+            tag: format!("openshiftClusterID={infra}"),
+        }
     }
 
     /// A client logged in by password.
     pub async fn of(sim: &Sim) -> Self {
         let mut cloud = Self::anonymous(sim);
         let account = sim.openstack().expect("a cloud").account();
-        let given = cloud.ask(Method::POST, "/identity/v3/auth/tokens", by_password(&account, &account.password)).await;
+        let given = cloud
+            .ask(
+                Method::POST,
+                "/identity/v3/auth/tokens",
+                by_password(&account, &account.password),
+            )
+            .await;
         cloud.token = given.token;
         cloud
     }
@@ -84,12 +108,23 @@ impl CloudClient {
     }
 
     pub async fn ask(&self, method: Method, path: &str, body: Value) -> CloudResponse {
-        self.try_request(method, path, body).await.expect("an answer")
+        self.try_request(method, path, body)
+            .await
+            .expect("an answer")
     }
 
     /// The response, or `None` if the connection broke.
-    pub async fn try_request(&self, method: Method, path: &str, body: Value) -> Option<CloudResponse> {
-        let body = if body.is_null() { String::new() } else { body.to_string() };
+    pub async fn try_request(
+        &self,
+        method: Method,
+        path: &str,
+        body: Value,
+    ) -> Option<CloudResponse> {
+        let body = if body.is_null() {
+            String::new()
+        } else {
+            body.to_string()
+        };
         let request = Request::builder()
             .method(method)
             .uri(path)
@@ -98,11 +133,28 @@ impl CloudClient {
             .body(Full::from(body))
             .expect("a request");
         let reply = self.service.handle(request).await.ok()?;
-        let header = |name: &str| reply.headers().get(name).and_then(|v| v.to_str().ok()).unwrap_or_default().to_owned();
+        let header = |name: &str| {
+            reply
+                .headers()
+                .get(name)
+                .and_then(|v| v.to_str().ok())
+                .unwrap_or_default()
+                .to_owned()
+        };
         let code = reply.status().as_u16();
         let token = header("x-subject-token");
         let request_id = header("x-openstack-request-id");
-        let bytes = reply.into_body().collect().await.expect("a body").to_bytes();
-        Some(CloudResponse { code, body: serde_json::from_slice(&bytes).unwrap_or(Value::Null), token, request_id })
+        let bytes = reply
+            .into_body()
+            .collect()
+            .await
+            .expect("a body")
+            .to_bytes();
+        Some(CloudResponse {
+            code,
+            body: serde_json::from_slice(&bytes).unwrap_or(Value::Null),
+            token,
+            request_id,
+        })
     }
 }

@@ -28,14 +28,37 @@ pub(crate) struct Harness {
 impl Harness {
     pub(crate) async fn new() -> Self {
         let epoch = DateTime::from_timestamp(1_772_431_200, 0).expect("a time");
-        let sim = Sim::start(ClusterShape::default(), Scenario::calm(), SimClock::new(epoch, 1.0)).expect("a shape");
+        let sim = Sim::start(
+            ClusterShape::default(),
+            Scenario::calm(),
+            SimClock::new(epoch, 1.0),
+        )
+        .expect("a shape");
         let client = kube::Client::new(sim.service(), "default");
         let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(epoch.into()));
-        let cluster = Arc::new(Cluster::from_client(client, Settings::simulated(clock)).await.expect("the cluster is there"));
-        let holder = Holder { home: "laptop-1.1".to_owned(), journal: JOURNAL.to_owned(), start: "s1".to_owned() };
-        let claim = Claim { holder, who: "ana@laptop-1".to_owned(), pid: 4242 };
-        let held = lease::take(&cluster, &claim, &AcquireMode::IfFree, &[], &|_| ()).await.expect("it is free");
-        Self { sim, cluster, _held: held }
+        let cluster = Arc::new(
+            Cluster::from_client(client, Settings::simulated(clock))
+                .await
+                .expect("the cluster is there"),
+        );
+        let holder = Holder {
+            home: "laptop-1.1".to_owned(),
+            journal: JOURNAL.to_owned(),
+            start: "s1".to_owned(),
+        };
+        let claim = Claim {
+            holder,
+            who: "ana@laptop-1".to_owned(),
+            pid: 4242,
+        };
+        let held = lease::take(&cluster, &claim, &AcquireMode::IfFree, &[], &|_| ())
+            .await
+            .expect("it is free");
+        Self {
+            sim,
+            cluster,
+            _held: held,
+        }
     }
 
     pub(crate) fn mirror(&self) -> ClusterReplica {
@@ -57,25 +80,58 @@ impl Harness {
 
     /// The replica Secrets, by name.
     pub(crate) fn secrets(&self) -> BTreeMap<String, Value> {
-        let ours = self.sim.store().list(&SECRETS).into_iter().filter(|secret| secret["metadata"]["namespace"] == "windlass");
-        ours.map(|secret| (secret["metadata"]["name"].as_str().unwrap_or_default().to_owned(), (*secret).clone())).collect()
+        let ours = self
+            .sim
+            .store()
+            .list(&SECRETS)
+            .into_iter()
+            .filter(|secret| secret["metadata"]["namespace"] == "windlass");
+        ours.map(|secret| {
+            (
+                secret["metadata"]["name"]
+                    .as_str()
+                    .unwrap_or_default()
+                    .to_owned(),
+                (*secret).clone(),
+            )
+        })
+        .collect()
     }
 
     pub(crate) fn edit(&self, name: &str, edit: impl FnOnce(&mut Value)) {
-        self.sim.store().modify(&SECRETS, Some("windlass"), name, edit).expect("it is there");
+        self.sim
+            .store()
+            .modify(&SECRETS, Some("windlass"), name, edit)
+            .expect("it is there");
     }
 
     pub(crate) fn delete(&self, name: &str) {
         let any = windlass_sim::store::Preconditions::default();
-        self.sim.store().delete(&SECRETS, Some("windlass"), name, &any).expect("it is there");
+        self.sim
+            .store()
+            .delete(&SECRETS, Some("windlass"), name, &any)
+            .expect("it is there");
     }
 
     /// Injects a fault into the next matching Secret request.
     pub(crate) fn fault(&self, verb: Verb, name: Option<&str>, effect: FaultEffect) {
-        let on =
-            Match { verbs: vec![verb], resource: Some("secrets".to_owned()), name: name.map(str::to_owned), ..Match::default() };
-        let once = FaultTrigger { times: Some(1), ..FaultTrigger::default() };
-        self.sim.faults().add(FaultScript { api: vec![ApiFault { on, when: once, effect }] });
+        let on = Match {
+            verbs: vec![verb],
+            resource: Some("secrets".to_owned()),
+            name: name.map(str::to_owned),
+            ..Match::default()
+        };
+        let once = FaultTrigger {
+            times: Some(1),
+            ..FaultTrigger::default()
+        };
+        self.sim.faults().add(FaultScript {
+            api: vec![ApiFault {
+                on,
+                when: once,
+                effect,
+            }],
+        });
     }
 }
 
@@ -98,18 +154,42 @@ pub(crate) fn new(run_number: u8, seq: u64, bytes: usize) -> NewEvent {
             cluster: None,
             by: "ana".to_owned(),
         },
-        _ => Event::NoteAdded { text: "x".repeat(bytes), by: "ana".to_owned() },
+        _ => Event::NoteAdded {
+            text: "x".repeat(bytes),
+            by: "ana".to_owned(),
+        },
     };
-    NewEvent { run: run(run_number), seq, at: Timestamp::from_micros(7), event }
+    NewEvent {
+        run: run(run_number),
+        seq,
+        at: Timestamp::from_micros(7),
+        event,
+    }
 }
 
 pub(crate) fn record(run: u8, seq: u64, bytes: usize) -> Record {
-    let NewEvent { run, seq, at, event } = new(run, seq, bytes);
-    Record { global: 0, run, seq, at, event }
+    let NewEvent {
+        run,
+        seq,
+        at,
+        event,
+    } = new(run, seq, bytes);
+    Record {
+        global: 0,
+        run,
+        seq,
+        at,
+        event,
+    }
 }
 
 pub(crate) fn ended(run: u8, seq: u64) -> Record {
-    Record { event: Event::RunCompleted { output: Json::null() }, ..record(run, seq, 0) }
+    Record {
+        event: Event::RunCompleted {
+            output: Json::null(),
+        },
+        ..record(run, seq, 0)
+    }
 }
 
 pub(crate) fn numbered(run: u8, seqs: std::ops::RangeInclusive<u64>, bytes: usize) -> Vec<Record> {

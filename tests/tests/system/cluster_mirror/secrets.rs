@@ -11,7 +11,9 @@ use windlass_sim::api::Verb;
 use windlass_sim::faults::FaultEffect;
 use windlass_sim::store::resources::{LEASES, SECRETS};
 
-use crate::cluster_mirror::harness::{ABOUT, Harness, JOURNAL, chunk, ended, numbered, record, refused, run};
+use crate::cluster_mirror::harness::{
+    ABOUT, Harness, JOURNAL, chunk, ended, numbered, record, refused, run,
+};
 
 /// Catches: a full chunk is rewritten.
 #[tokio::test(start_paused = true)]
@@ -21,7 +23,9 @@ async fn records_go_into_small_secrets_and_come_back() {
     let mut all = Vec::new();
     let mut closed: BTreeMap<String, Value> = BTreeMap::new();
     // Includes records larger than the Secret size limit.
-    for bytes in [10, 20_000, 20_000, 30_000, 64_000, 100, 3_000_000, 100, 65_000, 40_000] {
+    for bytes in [
+        10, 20_000, 20_000, 30_000, 64_000, 100, 3_000_000, 100, 65_000, 40_000,
+    ] {
         let next = record(1, all.len() as u64 + 1, bytes);
         mirror.put(vec![next.clone()]).await.expect("it takes it");
         all.push(next);
@@ -31,14 +35,23 @@ async fn records_go_into_small_secrets_and_come_back() {
             assert_eq!(secret, &now[name], "{name} is full and never written again");
         }
         let newest = now.keys().filter(|name| **name != ABOUT).count();
-        let full = now.into_iter().filter(|(name, _)| *name != ABOUT && *name != chunk(1, u32::try_from(newest).expect("few")));
+        let full = now.into_iter().filter(|(name, _)| {
+            *name != ABOUT && *name != chunk(1, u32::try_from(newest).expect("few"))
+        });
         closed = full.collect();
     }
     for (name, secret) in harness.secrets() {
         assert_eq!(secret["type"], "windlass.dev/mirror");
-        assert_eq!(secret["metadata"]["labels"]["app.kubernetes.io/managed-by"], "windlass", "{name}");
+        assert_eq!(
+            secret["metadata"]["labels"]["app.kubernetes.io/managed-by"], "windlass",
+            "{name}"
+        );
         let data = secret["data"]["records"].as_str().unwrap_or_default();
-        assert!(data.len() / 4 * 3 <= CHUNK_BYTES + 2, "{name}: {}", data.len());
+        assert!(
+            data.len() / 4 * 3 <= CHUNK_BYTES + 2,
+            "{name}: {}",
+            data.len()
+        );
     }
     let held = harness.mirror().open(true).await.expect("it opens");
     assert_eq!(held.last_seq(run(1)), all.len() as u64);
@@ -54,16 +67,29 @@ async fn records_go_into_small_secrets_and_come_back() {
 async fn manually_changed_secret_is_named_in_the_error() {
     type Change = fn(&Harness);
     let changes: [(Change, String); 8] = [
-        (|harness| harness.edit(&chunk(1, 2), |s| s["data"]["records"] = json!("e30K")), chunk(1, 2)),
-        (|harness| harness.edit(&chunk(1, 3), |s| s["data"]["records"] = json!("no base64")), chunk(1, 3)),
         (
-            |harness| harness.edit(&chunk(1, 3), |s| s["metadata"]["annotations"]["windlass.dev/digest"] = json!("00")),
+            |harness| harness.edit(&chunk(1, 2), |s| s["data"]["records"] = json!("e30K")),
+            chunk(1, 2),
+        ),
+        (
+            |harness| harness.edit(&chunk(1, 3), |s| s["data"]["records"] = json!("no base64")),
+            chunk(1, 3),
+        ),
+        (
+            |harness| {
+                harness.edit(&chunk(1, 3), |s| {
+                    s["metadata"]["annotations"]["windlass.dev/digest"] = json!("00")
+                })
+            },
             chunk(1, 3),
         ),
         (|harness| harness.delete(&chunk(1, 2)), chunk(1, 2)),
         (|harness| harness.delete(&chunk(1, 3)), chunk(1, 3)),
         (|harness| harness.delete(ABOUT), ABOUT.to_owned()),
-        (|harness| harness.edit(ABOUT, |s| s["data"]["about"] = json!("e30K")), ABOUT.to_owned()),
+        (
+            |harness| harness.edit(ABOUT, |s| s["data"]["about"] = json!("e30K")),
+            ABOUT.to_owned(),
+        ),
         (
             |harness| {
                 let one = harness.secrets()[&chunk(1, 1)].clone();
@@ -81,14 +107,23 @@ async fn manually_changed_secret_is_named_in_the_error() {
     for (number, (change, expect)) in changes.into_iter().enumerate() {
         let harness = Harness::new().await;
         let mut mirror = harness.opened().await;
-        mirror.put(numbered(1, 1..=5, 30_000)).await.expect("it takes them");
+        mirror
+            .put(numbered(1, 1..=5, 30_000))
+            .await
+            .expect("it takes them");
         assert_eq!(harness.secrets().len(), 4, "three chunks and what there is");
         change(&harness);
         let before = harness.secrets();
         let expect = format!("secret {expect} ");
-        let error = harness.mirror().open(true).await.expect_err("it is not as it was");
+        let error = harness
+            .mirror()
+            .open(true)
+            .await
+            .expect_err("it is not as it was");
         assert!(refused(&error).starts_with(&expect), "{number}: {error}");
-        let error = read_cluster(&harness.cluster).await.expect_err("it is not as it was");
+        let error = read_cluster(&harness.cluster)
+            .await
+            .expect_err("it is not as it was");
         assert!(refused(&error).starts_with(&expect), "{number}: {error}");
         assert_eq!(harness.secrets(), before, "{number}: it is left as it is");
     }
@@ -99,18 +134,36 @@ async fn manually_changed_secret_is_named_in_the_error() {
 async fn ended_run_keeps_only_an_end_marker() {
     let harness = Harness::new().await;
     let mut mirror = harness.opened().await;
-    mirror.put([numbered(1, 1..=4, 30_000), numbered(2, 1..=2, 10)].concat()).await.expect("it takes them");
-    mirror.put(vec![ended(1, 5), record(2, 3, 10)]).await.expect("it takes them");
+    mirror
+        .put([numbered(1, 1..=4, 30_000), numbered(2, 1..=2, 10)].concat())
+        .await
+        .expect("it takes them");
+    mirror
+        .put(vec![ended(1, 5), record(2, 3, 10)])
+        .await
+        .expect("it takes them");
     let names = |harness: &Harness| harness.secrets().into_keys().collect::<Vec<_>>();
     assert_eq!(names(&harness), [ABOUT.to_owned(), chunk(2, 1)]);
     let copy = harness.copy().await;
-    assert_eq!((copy.ended, copy.open.len(), copy.open[&run(2)].len()), (BTreeSet::from([run(1)]), 1, 3));
+    assert_eq!(
+        (copy.ended, copy.open.len(), copy.open[&run(2)].len()),
+        (BTreeSet::from([run(1)]), 1, 3)
+    );
     let held = mirror.open(true).await.expect("it opens");
-    assert_eq!((held.let_go, held.runs.len()), (BTreeSet::from([run(1)]), 1));
-    mirror.put(vec![record(1, 6, 10)]).await.expect("it is of no concern");
+    assert_eq!(
+        (held.let_go, held.runs.len()),
+        (BTreeSet::from([run(1)]), 1)
+    );
+    mirror
+        .put(vec![record(1, 6, 10)])
+        .await
+        .expect("it is of no concern");
     assert_eq!(names(&harness), [ABOUT.to_owned(), chunk(2, 1)]);
     // Ended before the replica was attached, so only the journal has it.
-    let gone = mirror.release_ended(BTreeSet::from([run(2), run(3)])).await.expect("it lets them go");
+    let gone = mirror
+        .release_ended(BTreeSet::from([run(2), run(3)]))
+        .await
+        .expect("it lets them go");
     assert_eq!((gone.len(), names(&harness)), (2, vec![ABOUT.to_owned()]));
     assert_eq!(harness.copy().await.ended.len(), 3);
 }
@@ -122,13 +175,34 @@ async fn replica_reports_full_until_a_run_ends() {
     let mut mirror = harness.opened().await;
     // One event per chunk.
     let most = u64::from(MOST_CHUNKS);
-    mirror.put([numbered(1, 1..=most - 1, 60_000), numbered(2, 1..=1, 60_000)].concat()).await.expect("it takes them");
-    let error = mirror.put(vec![record(1, most, 60_000)]).await.expect_err("it is full");
-    assert_eq!(error.to_string(), "it is full: 128 secrets of 64 KiB, all of them used by open runs");
+    mirror
+        .put(
+            [
+                numbered(1, 1..=most - 1, 60_000),
+                numbered(2, 1..=1, 60_000),
+            ]
+            .concat(),
+        )
+        .await
+        .expect("it takes them");
+    let error = mirror
+        .put(vec![record(1, most, 60_000)])
+        .await
+        .expect_err("it is full");
+    assert_eq!(
+        error.to_string(),
+        "it is full: 128 secrets of 64 KiB, all of them used by open runs"
+    );
     assert!(matches!(error, ReplicaError::Trouble(_)));
     mirror.open(true).await.expect("it opens");
-    mirror.put(vec![ended(2, 2)]).await.expect("what ends is not kept");
-    mirror.put(vec![record(1, most, 60_000)]).await.expect("there is room again");
+    mirror
+        .put(vec![ended(2, 2)])
+        .await
+        .expect("what ends is not kept");
+    mirror
+        .put(vec![record(1, most, 60_000)])
+        .await
+        .expect("there is room again");
     assert_eq!(harness.copy().await.open[&run(1)].len() as u64, most);
 }
 
@@ -138,40 +212,88 @@ async fn concurrent_writer_is_refused_and_rereads() {
     let harness = Harness::new().await;
     let mut one = harness.opened().await;
     let mut other = harness.mirror();
-    one.put(numbered(1, 1..=2, 10)).await.expect("it takes them");
+    one.put(numbered(1, 1..=2, 10))
+        .await
+        .expect("it takes them");
     let mut same = harness.opened().await;
     other.open(true).await.expect("it opens");
-    other.put(vec![record(1, 3, 10), record(2, 1, 10)]).await.expect("it takes them");
+    other
+        .put(vec![record(1, 3, 10), record(2, 1, 10)])
+        .await
+        .expect("it takes them");
     for stale in [&mut one, &mut same] {
-        let error = stale.put(vec![record(1, 3, 99)]).await.expect_err("another worker wrote");
+        let error = stale
+            .put(vec![record(1, 3, 99)])
+            .await
+            .expect_err("another worker wrote");
         assert!(matches!(error, ReplicaError::Trouble(_)), "{error}");
-        assert_eq!(stale.open(true).await.expect("it opens").last_seq(run(1)), 3);
+        assert_eq!(
+            stale.open(true).await.expect("it opens").last_seq(run(1)),
+            3
+        );
     }
-    let error = { harness.mirror() }.put(vec![record(1, 4, 10)]).await.expect_err("it is not open");
+    let error = { harness.mirror() }
+        .put(vec![record(1, 4, 10)])
+        .await
+        .expect_err("it is not open");
     assert_eq!(error.to_string(), "it is not open");
     assert_eq!(harness.copy().await.open[&run(1)], numbered(1, 1..=3, 10));
 }
 
-/// The laptop died between creating a chunk and committing it. Catches: the chunk is read, or left in the way.
+/// The laptop died between creating a chunk and committing it. Catches: the chunk is read, or left
+/// in the way.
 #[tokio::test(start_paused = true)]
 async fn uncommitted_chunk_is_ignored_and_deleted() {
-    for effect in [FaultEffect::ResetBefore, FaultEffect::Status { code: 503, retry_after_seconds: None, applied: false }] {
+    for effect in [
+        FaultEffect::ResetBefore,
+        FaultEffect::Status {
+            code: 503,
+            retry_after_seconds: None,
+            applied: false,
+        },
+    ] {
         let harness = Harness::new().await;
         let mut mirror = harness.opened().await;
-        mirror.put(vec![record(1, 1, 10)]).await.expect("it takes it");
+        mirror
+            .put(vec![record(1, 1, 10)])
+            .await
+            .expect("it takes it");
         harness.fault(Verb::Patch, Some(ABOUT), effect);
-        mirror.put(numbered(1, 2..=3, 60_000)).await.expect_err("it can't be counted");
+        mirror
+            .put(numbered(1, 2..=3, 60_000))
+            .await
+            .expect_err("it can't be counted");
         assert!(harness.secrets().contains_key(&chunk(1, 2)));
         let count = harness.copy().await.open[&run(1)].len();
         assert!(count < 3, "{count}");
         // A foreign Secret with our label is kept.
-        let copy = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "a-copy", "namespace": "windlass",
-            "labels": {"windlass.dev/journal": JOURNAL, "app.kubernetes.io/managed-by": "windlass"}}});
-        harness.sim.store().create(&SECRETS, copy).expect("it can be made");
+        let copy = json!({
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": {
+                "name": "a-copy",
+                "namespace": "windlass",
+                "labels": {
+                    "windlass.dev/journal": JOURNAL,
+                    "app.kubernetes.io/managed-by": "windlass",
+                },
+            },
+        });
+        harness
+            .sim
+            .store()
+            .create(&SECRETS, copy)
+            .expect("it can be made");
         let held = mirror.open(true).await.expect("it opens");
-        mirror.put(numbered(1, held.last_seq(run(1)) + 1..=4, 60_000)).await.expect("it takes them");
+        mirror
+            .put(numbered(1, held.last_seq(run(1)) + 1..=4, 60_000))
+            .await
+            .expect("it takes them");
         let open = harness.copy().await.open;
-        assert_eq!(open[&run(1)], [numbered(1, 1..=1, 10), numbered(1, 2..=4, 60_000)].concat());
+        assert_eq!(
+            open[&run(1)],
+            [numbered(1, 1..=1, 10), numbered(1, 2..=4, 60_000)].concat()
+        );
         assert!(harness.secrets().contains_key("a-copy"));
     }
 }
@@ -181,21 +303,41 @@ async fn uncommitted_chunk_is_ignored_and_deleted() {
 async fn losing_the_lease_stops_replica_writes() {
     let harness = Harness::new().await;
     let mut mirror = harness.opened().await;
-    mirror.put(numbered(1, 1..=2, 10)).await.expect("it takes them");
+    mirror
+        .put(numbered(1, 1..=2, 10))
+        .await
+        .expect("it takes them");
     let seize = |lease: &mut Value| {
         lease["spec"]["holderIdentity"] = json!("laptop-2.1/journal-of-bo/s1");
         lease["spec"]["leaseTransitions"] = json!(2);
         lease["metadata"]["annotations"]["windlass.dev/who"] = json!("bo@laptop-2");
     };
-    harness.sim.store().modify(&LEASES, Some("windlass"), "windlass", seize).expect("the lease is there");
+    harness
+        .sim
+        .store()
+        .modify(&LEASES, Some("windlass"), "windlass", seize)
+        .expect("the lease is there");
     let before = harness.secrets();
-    let error = mirror.put(vec![record(1, 3, 10)]).await.expect_err("it is bo's");
-    assert!(refused(&error).contains("is now driven by bo@laptop-2"), "{error}");
+    let error = mirror
+        .put(vec![record(1, 3, 10)])
+        .await
+        .expect_err("it is bo's");
+    assert!(
+        refused(&error).contains("is now driven by bo@laptop-2"),
+        "{error}"
+    );
     let error = harness.mirror().open(false).await.map(|_| ());
     assert_eq!(error, Ok(()), "a look is no write");
     let mut mirror = harness.mirror();
     mirror.open(true).await.expect("a look is no write");
-    assert!(mirror.vouch().await.is_err() && harness.mirror().release_ended(BTreeSet::new()).await.is_err());
+    assert!(
+        mirror.vouch().await.is_err()
+            && harness
+                .mirror()
+                .release_ended(BTreeSet::new())
+                .await
+                .is_err()
+    );
     assert_eq!(harness.secrets(), before);
 }
 
@@ -208,7 +350,10 @@ async fn replica_is_written_once_per_second_unless_required() {
         mirror.open(required).await.expect("it opens");
         let began = Instant::now();
         for seq in 1..=5 {
-            mirror.put(vec![record(1, seq, 10)]).await.expect("it takes it");
+            mirror
+                .put(vec![record(1, seq, 10)])
+                .await
+                .expect("it takes it");
         }
         assert_eq!(began.elapsed().as_secs(), seconds, "required: {required}");
     }
@@ -222,10 +367,14 @@ async fn missing_permission_is_reported_with_the_command_to_fix_it() {
         harness.fault(verb, None, FaultEffect::Forbidden);
         let error = harness.mirror().open(true).await.expect_err("it may not");
         let expect = format!(
-            "permission missing: {expect} secrets in namespace windlass; `windlass rbac WORKFLOW --mirror cluster` prints "
+            "permission missing: {expect} secrets in namespace windlass; `windlass rbac WORKFLOW \
+             --mirror cluster` prints "
         );
         assert!(error.to_string().starts_with(&expect), "{error}");
-        assert!(matches!(error, ReplicaError::Trouble(_)), "it may be granted while the run goes on");
+        assert!(
+            matches!(error, ReplicaError::Trouble(_)),
+            "it may be granted while the run goes on"
+        );
     }
 }
 
@@ -234,15 +383,39 @@ async fn missing_permission_is_reported_with_the_command_to_fix_it() {
 async fn printed_permissions_match_replica_requests() {
     let harness = Harness::new().await;
     let mut mirror = harness.opened().await;
-    mirror.put(numbered(1, 1..=3, 50_000)).await.expect("it takes them");
-    mirror.put(vec![record(1, 4, 10)]).await.expect("it takes it");
+    mirror
+        .put(numbered(1, 1..=3, 50_000))
+        .await
+        .expect("it takes them");
+    mirror
+        .put(vec![record(1, 4, 10)])
+        .await
+        .expect("it takes it");
     mirror.put(vec![ended(1, 5)]).await.expect("it takes it");
     let audit = harness.sim.audit();
-    let mut asked: BTreeSet<String> = audit.reads().into_keys().map(|read| format!("{} {}", read.verb, read.resource)).collect();
-    let writes = audit.records().into_iter().filter(|write| write.path.contains("/secrets"));
+    let mut asked: BTreeSet<String> = audit
+        .reads()
+        .into_keys()
+        .map(|read| format!("{} {}", read.verb, read.resource))
+        .collect();
+    let writes = audit
+        .records()
+        .into_iter()
+        .filter(|write| write.path.contains("/secrets"));
     asked.extend(writes.map(|write| format!("{} secrets", write.verb)));
-    let asked: BTreeSet<String> = asked.into_iter().filter(|one| one.ends_with(" secrets")).collect();
-    let granted: BTreeSet<String> = MIRROR.iter().map(|one| format!("{} {}", one.verb, one.resource)).collect();
+    let asked: BTreeSet<String> = asked
+        .into_iter()
+        .filter(|one| one.ends_with(" secrets"))
+        .collect();
+    let granted: BTreeSet<String> = MIRROR
+        .iter()
+        .map(|one| format!("{} {}", one.verb, one.resource))
+        .collect();
     assert_eq!(asked, granted);
-    assert!(MIRROR.iter().chain(&LEASE).all(|one| one.namespace == Some("windlass")));
+    assert!(
+        MIRROR
+            .iter()
+            .chain(&LEASE)
+            .all(|one| one.namespace == Some("windlass"))
+    );
 }

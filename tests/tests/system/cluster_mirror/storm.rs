@@ -13,7 +13,8 @@ use windlass_tests::seeds;
 
 use crate::cluster_mirror::harness::{Harness, new, run};
 
-/// No fault may duplicate, lose or prematurely acknowledge a record. Catches: put errors are swallowed; uncommitted chunks are left in the way.
+/// No fault may duplicate, lose or prematurely acknowledge a record. Catches: put errors are
+/// swallowed; uncommitted chunks are left in the way.
 #[tokio::test(start_paused = true)]
 async fn conflicts_and_lost_answers_neither_double_nor_lose_a_record() {
     for seed in seeds(4) {
@@ -25,24 +26,53 @@ async fn storm(seed: u64) {
     let harness = Harness::new().await;
     let dir = tempfile::tempdir().expect("a folder");
     let mut rng = Rng::new(seed);
-    let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from_micros(1_800_000_000_000_000)));
-    let mut journal = DiskJournal::open(dir.path(), &clock, JournalOptions::default()).expect("it opens");
+    let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from_micros(
+        1_800_000_000_000_000,
+    )));
+    let mut journal =
+        DiskJournal::open(dir.path(), &clock, JournalOptions::default()).expect("it opens");
     let effects = [
         FaultEffect::ResetBefore,
         FaultEffect::ResetAfter,
-        FaultEffect::Status { code: 409, retry_after_seconds: None, applied: false },
-        FaultEffect::Status { code: 504, retry_after_seconds: None, applied: true },
-        FaultEffect::Status { code: 429, retry_after_seconds: Some(1), applied: false },
+        FaultEffect::Status {
+            code: 409,
+            retry_after_seconds: None,
+            applied: false,
+        },
+        FaultEffect::Status {
+            code: 504,
+            retry_after_seconds: None,
+            applied: true,
+        },
+        FaultEffect::Status {
+            code: 429,
+            retry_after_seconds: Some(1),
+            applied: false,
+        },
     ];
     let faults = effects.map(|effect| ApiFault {
-        on: Match { resource: Some("secrets".to_owned()), ..Match::default() },
-        when: FaultTrigger { probability: Some(0.06), ..FaultTrigger::default() },
+        on: Match {
+            resource: Some("secrets".to_owned()),
+            ..Match::default()
+        },
+        when: FaultTrigger {
+            probability: Some(0.06),
+            ..FaultTrigger::default()
+        },
         effect,
     });
-    harness.sim.faults().add(FaultScript { api: faults.to_vec() });
+    harness.sim.faults().add(FaultScript {
+        api: faults.to_vec(),
+    });
     let ours = Selection::OfCluster(harness.cluster.id().to_string());
-    let follower =
-        Follower::new(journal.tail(), Box::new(harness.mirror()), ours, &ReplicaState::default(), clock).required(true);
+    let follower = Follower::new(
+        journal.tail(),
+        Box::new(harness.mirror()),
+        ours,
+        &ReplicaState::default(),
+        clock,
+    )
+    .required(true);
     let mut watch = follower.watch();
     let following = tokio::spawn(follower.run());
     let mut seqs = [0_u64; 3];
@@ -52,36 +82,76 @@ async fn storm(seed: u64) {
         for _ in 0..count {
             let index = usize::try_from(rng.range(0..3)).expect("small");
             seqs[index] += 1;
-            let bytes = [10, 3_000, 40_000, 90_000][usize::try_from(rng.range(0..4)).expect("small")];
-            batch.push(new(u8::try_from(index + 1).expect("small"), seqs[index], bytes));
+            let bytes =
+                [10, 3_000, 40_000, 90_000][usize::try_from(rng.range(0..4)).expect("small")];
+            batch.push(new(
+                u8::try_from(index + 1).expect("small"),
+                seqs[index],
+                bytes,
+            ));
         }
         journal.append(&batch).expect("it takes them");
         tokio::time::sleep(Duration::from_millis(rng.range(0..3_000))).await;
         assert!(!watch.state().refused, "seed {seed}: {:?}", watch.state());
         let runs = (1..).zip(seqs).map(|(number, last)| (run(number), last));
         // Anything acknowledged now must be readable later.
-        let claims: Vec<(RunId, u64, u64)> =
-            runs.map(|(run, last)| (run, last, (0..=last).rev().find(|seq| watch.holds(run, *seq)).unwrap_or(0))).collect();
+        let claims: Vec<(RunId, u64, u64)> = runs
+            .map(|(run, last)| {
+                (
+                    run,
+                    last,
+                    (0..=last)
+                        .rev()
+                        .find(|seq| watch.holds(run, *seq))
+                        .unwrap_or(0),
+                )
+            })
+            .collect();
         harness.sim.faults().clear();
-        let there = read_cluster(&harness.cluster).await.expect("it is readable at every moment");
-        let there = there.first().map(|copy| copy.open.clone()).unwrap_or_default();
-        harness.sim.faults().add(FaultScript { api: faults.to_vec() });
+        let there = read_cluster(&harness.cluster)
+            .await
+            .expect("it is readable at every moment");
+        let there = there
+            .first()
+            .map(|copy| copy.open.clone())
+            .unwrap_or_default();
+        harness.sim.faults().add(FaultScript {
+            api: faults.to_vec(),
+        });
         for (run, last, claimed) in claims {
             let held = there.get(&run).map_or(0, Vec::len) as u64;
-            assert!(claimed <= held && held <= last, "seed {seed}: {claimed} claimed, {held} there of {last}");
+            assert!(
+                claimed <= held && held <= last,
+                "seed {seed}: {claimed} claimed, {held} there of {last}"
+            );
         }
     }
     harness.sim.faults().clear();
     let last: u64 = seqs.iter().sum();
     let all = tokio::time::timeout(Duration::from_secs(3_600), async {
         while watch.state().held_to < last {
-            assert!(watch.changed().await, "seed {seed}: the follower has ended: {:?}", watch.state());
+            assert!(
+                watch.changed().await,
+                "seed {seed}: the follower has ended: {:?}",
+                watch.state()
+            );
         }
     });
     all.await.expect("it has everything in the end");
     Box::new(journal).close().expect("it closes");
-    tokio::time::timeout(Duration::from_secs(3_600), following).await.expect("it ends").expect("no panic");
+    tokio::time::timeout(Duration::from_secs(3_600), following)
+        .await
+        .expect("it ends")
+        .expect("no panic");
     let copy = harness.copy().await;
-    let lengths: Vec<u64> = copy.open.values().map(|records| records.len() as u64).collect();
-    assert_eq!((lengths, copy.required), (seqs.into_iter().filter(|last| *last > 0).collect(), true), "seed {seed}");
+    let lengths: Vec<u64> = copy
+        .open
+        .values()
+        .map(|records| records.len() as u64)
+        .collect();
+    assert_eq!(
+        (lengths, copy.required),
+        (seqs.into_iter().filter(|last| *last > 0).collect(), true),
+        "seed {seed}"
+    );
 }

@@ -46,13 +46,15 @@ pub(crate) struct MemberFault {
 /// The expected outcome. All phrases must appear in one message.
 #[derive(Clone, Copy)]
 pub(crate) enum Expected {
-    /// The plan lists it as a blocker. A run started anyway reports it and ends before its first change.
+    /// The plan lists it as a blocker. A run started anyway reports it and ends before its first
+    /// change.
     Refused(&'static [&'static str]),
     /// The run stops before its first change, on a check that the plan does not make.
     Stopped(&'static [&'static str]),
     /// A wait reports it, then the run succeeds.
     Waits(&'static [&'static str]),
-    /// This gate opens with this text after this many kicks. The run succeeds once the cause is fixed.
+    /// This gate opens with this text after this many kicks. The run succeeds once the cause is
+    /// fixed.
     Asks(&'static str, &'static [&'static str], usize),
     /// This gate opens with this text, and the run can't continue. No server was kicked.
     Ends(&'static str, &'static [&'static str]),
@@ -71,15 +73,27 @@ const SECOND: &[&str] = &["control-plane-1"];
 const LAST: &[&str] = &["control-plane-2"];
 
 fn cut(nodes: &'static [&'static str], minutes: Option<u64>) -> MemberFault {
-    MemberFault { nodes, what: |ovn, node, on| ovn.cut(node, on), minutes }
+    MemberFault {
+        nodes,
+        what: |ovn, node, on| ovn.cut(node, on),
+        minutes,
+    }
 }
 
 fn stands_still(nodes: &'static [&'static str], minutes: Option<u64>) -> MemberFault {
-    MemberFault { nodes, what: |ovn, node, on| ovn.suspend(node, on), minutes }
+    MemberFault {
+        nodes,
+        what: |ovn, node, on| ovn.suspend(node, on),
+        minutes,
+    }
 }
 
 fn hangs(nodes: &'static [&'static str], minutes: Option<u64>) -> MemberFault {
-    MemberFault { nodes, what: |ovn, node, on| ovn.hang(node, on), minutes }
+    MemberFault {
+        nodes,
+        what: |ovn, node, on| ovn.hang(node, on),
+        minutes,
+    }
 }
 
 /// Another actor removed and rejoined the member.
@@ -89,20 +103,32 @@ fn rejoins(nodes: &'static [&'static str]) -> MemberFault {
             ovn.rejoin(node);
         }
     };
-    MemberFault { nodes, what, minutes: None }
+    MemberFault {
+        nodes,
+        what,
+        minutes: None,
+    }
 }
 
 const DELETES: &[&str] = &[
-    "Kube-OVN 1.15.9 deletes the databases of its members after one was removed (kube-ovn#6363); update to 1.15.11, 1.16.2 or \
-     later first",
+    "Kube-OVN 1.15.9 deletes the databases of its members after one was removed (kube-ovn#6363); \
+     update to 1.15.11, 1.16.2 or later first",
 ];
 
 pub(crate) fn cases() -> Vec<Case> {
-    from_the_start().into_iter().chain(in_the_middle()).collect()
+    from_the_start()
+        .into_iter()
+        .chain(in_the_middle())
+        .collect()
 }
 
 fn case(hazard: u8, change: Change, shows: Onset, comes: Expected) -> Case {
-    Case { hazard, change, shows, comes }
+    Case {
+        hazard,
+        change,
+        shows,
+        comes,
+    }
 }
 
 /// Hazards that predate the run or come from their own scenario.
@@ -112,36 +138,100 @@ fn from_the_start() -> Vec<Case> {
         case(50, Replace, settled(), Refused(DELETES)),
         case(50, Remove, settled(), Refused(DELETES)),
         case(50, Add, settled(), Refused(DELETES)),
-        case(51, Replace, settled(), Refused(&["not safe to remove 172.18.0.5", "172.18.0.4", "no route to host"])),
-        case(51, Remove, settled(), Refused(&["not safe to remove 172.18.0.5", "172.18.0.4", "no route to host"])),
-        case(51, Add, settled(), Refused(&["not safe to restart the members", "172.18.0.4", "no route to host"])),
+        case(
+            51,
+            Replace,
+            settled(),
+            Refused(&[
+                "not safe to remove 172.18.0.5",
+                "172.18.0.4",
+                "no route to host",
+            ]),
+        ),
+        case(
+            51,
+            Remove,
+            settled(),
+            Refused(&[
+                "not safe to remove 172.18.0.5",
+                "172.18.0.4",
+                "no route to host",
+            ]),
+        ),
+        case(
+            51,
+            Add,
+            settled(),
+            Refused(&[
+                "not safe to restart the members",
+                "172.18.0.4",
+                "no route to host",
+            ]),
+        ),
         case(
             52,
             Replace,
             AfterMinutes(5),
-            Ends("retry-kick-northbound-control-plane-2", &["the server at 172.18.0.5 was", "and is", "plan again"]),
+            Ends(
+                "retry-kick-northbound-control-plane-2",
+                &["the server at 172.18.0.5 was", "and is", "plan again"],
+            ),
         ),
         case(
             53,
             Replace,
             settled(),
-            Stopped(&["worker-0 has databases of an earlier membership", "ovnnb_db.db", "--move-stale", "Nothing was changed"]),
+            Stopped(&[
+                "worker-0 has databases of an earlier membership",
+                "ovnnb_db.db",
+                "--move-stale",
+                "Nothing was changed",
+            ]),
         ),
-        case(53, Add, settled(), Stopped(&["worker-0 has databases of an earlier membership", "--move-stale"])),
+        case(
+            53,
+            Add,
+            settled(),
+            Stopped(&[
+                "worker-0 has databases of an earlier membership",
+                "--move-stale",
+            ]),
+        ),
         case(53, ReplaceMovingStale, settled(), Passes),
-        case(54, Replace, AfterMinutes(1), Refused(&["the members of the northbound database are unknown", "no route to host"])),
+        case(
+            54,
+            Replace,
+            AfterMinutes(1),
+            Refused(&[
+                "the members of the northbound database are unknown",
+                "no route to host",
+            ]),
+        ),
         case(54, Replace, AfterMinutes(10), Passes),
         case(
             55,
             Replace,
             AfterMinutes(1),
-            Refused(&["no server leads with a majority", "there is no leader (172.18.0.4 in term"]),
+            Refused(&[
+                "no server leads with a majority",
+                "there is no leader (172.18.0.4 in term",
+            ]),
         ),
         case(56, Replace, settled(), Passes),
-        case(57, Replace, settled(), Refused(&["172.18.255.250", "ovn-central-remove --node 172.18.255.250"])),
+        case(
+            57,
+            Replace,
+            settled(),
+            Refused(&["172.18.255.250", "ovn-central-remove --node 172.18.255.250"]),
+        ),
         case(57, RemoveAt("172.18.255.250"), settled(), Passes),
         case(58, Replace, settled(), Passes),
-        case(61, Replace, settled(), Refused(&["172.18.0.4", "no answer within 10 s"])),
+        case(
+            61,
+            Replace,
+            settled(),
+            Refused(&["172.18.0.4", "no answer within 10 s"]),
+        ),
     ]
 }
 
@@ -152,21 +242,38 @@ fn in_the_middle() -> Vec<Case> {
             51,
             Replace,
             Right("kick-ovn-server", 2, stands_still(SECOND, Some(3))),
-            Waits(&["it is not safe to remove 172.18.0.5 (southbound database)", "no answer within 10 s"]),
+            Waits(&[
+                "it is not safe to remove 172.18.0.5 (southbound database)",
+                "no answer within 10 s",
+            ]),
         ),
         case(
             51,
             Replace,
             Right("kick-ovn-server", 2, stands_still(SECOND, None)),
             // The two remaining northbound members are one too few, which kills both containers.
-            Parks(&["it is not safe to remove 172.18.0.5 (southbound database)", "its members are unknown"], 1),
+            Parks(
+                &[
+                    "it is not safe to remove 172.18.0.5 (southbound database)",
+                    "its members are unknown",
+                ],
+                1,
+            ),
         ),
-        case(51, Replace, Right("check-ovn-central", 1, stands_still(LAST, None)), Passes),
+        case(
+            51,
+            Replace,
+            Right("check-ovn-central", 1, stands_still(LAST, None)),
+            Passes,
+        ),
         case(
             52,
             Remove,
             Right("kick-ovn-server", 1, rejoins(LAST)),
-            Ends("retry-kick-northbound-control-plane-2", &["the server at 172.18.0.5 was", "and is", "plan again"]),
+            Ends(
+                "retry-kick-northbound-control-plane-2",
+                &["the server at 172.18.0.5 was", "and is", "plan again"],
+            ),
         ),
         case(
             54,
@@ -192,9 +299,17 @@ fn in_the_middle() -> Vec<Case> {
             61,
             Replace,
             Right("kick-ovn-server", 2, hangs(SECOND, Some(3))),
-            Waits(&["it is not safe to remove 172.18.0.5 (southbound database)", "no answer within 10 s"]),
+            Waits(&[
+                "it is not safe to remove 172.18.0.5 (southbound database)",
+                "no answer within 10 s",
+            ]),
         ),
-        case(61, Remove, Right("check-ovn-central", 1, hangs(LAST, None)), Passes),
+        case(
+            61,
+            Remove,
+            Right("check-ovn-central", 1, hangs(LAST, None)),
+            Passes,
+        ),
     ]
 }
 
@@ -210,7 +325,13 @@ impl Change {
     pub(crate) fn input(self) -> Value {
         match self {
             Replace => json!({"node": "control-plane-2", "with": "worker-0"}),
-            ReplaceMovingStale => json!({"node": "control-plane-2", "with": "worker-0", "terms": {"move_stale": true}}),
+            ReplaceMovingStale => {
+                json!({
+                    "node": "control-plane-2",
+                    "with": "worker-0",
+                    "terms": {"move_stale": true},
+                })
+            }
             Remove => json!({"node": "control-plane-2"}),
             RemoveAt(address) => json!({"node": address}),
             Add => json!({"node": "worker-0"}),
@@ -219,6 +340,9 @@ impl Change {
 
     /// Preapproves the kick gate.
     pub(crate) fn approvals(self) -> Vec<String> {
-        vec![format!("kick-{}", self.input()["node"].as_str().unwrap_or_default())]
+        vec![format!(
+            "kick-{}",
+            self.input()["node"].as_str().unwrap_or_default()
+        )]
     }
 }

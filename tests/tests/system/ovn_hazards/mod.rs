@@ -1,4 +1,5 @@
-//! Every simulated ovn-central hazard against the membership change it threatens. Each is refused up front, stopped by a guard, or reported and waited out. The run itself must never cause harm.
+//! Every simulated ovn-central hazard against the membership change it threatens. Each is refused
+//! up front, stopped by a guard, or reported and waited out. The run itself must never cause harm.
 
 mod cases;
 mod installations;
@@ -34,7 +35,11 @@ impl AttemptHook for InjectFault {
         if info.activity != self.activity || self.left.fetch_sub(1, Ordering::Relaxed) != 1 {
             return Before::Proceed;
         }
-        let MemberFault { nodes, what, minutes } = self.trouble;
+        let MemberFault {
+            nodes,
+            what,
+            minutes,
+        } = self.trouble;
         for node in nodes {
             what(&self.ovn, node, true);
         }
@@ -63,13 +68,23 @@ struct Harness<'a> {
 
 impl<'a> Harness<'a> {
     fn set(case: &'a Case) -> Self {
-        let mut shape = ClusterShape::default().with_nodes("3+2").expect("node counts");
+        let mut shape = ClusterShape::default()
+            .with_nodes("3+2")
+            .expect("node counts");
         let hazard = hazards::numbered(case.hazard).expect("a hazard of that number");
         let of_its_own = matches!(case.shows, AfterMinutes(_));
         (hazard.apply)(&mut shape);
-        let scenario =
-            if of_its_own { (hazard.scenario)().resolved(&shape).expect("nodes of this cluster") } else { Scenario::calm() };
-        Self { case, cluster: TestCluster::new(case.change.workflow(), shape, scenario) }
+        let scenario = if of_its_own {
+            (hazard.scenario)()
+                .resolved(&shape)
+                .expect("nodes of this cluster")
+        } else {
+            Scenario::calm()
+        };
+        Self {
+            case,
+            cluster: TestCluster::new(case.change.workflow(), shape, scenario),
+        }
     }
 
     fn ovn(&self) -> &KubeOvn {
@@ -77,7 +92,11 @@ impl<'a> Harness<'a> {
     }
 
     async fn advance_minutes(&self, minutes: u64) {
-        self.cluster.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
+        self.cluster
+            .sim
+            .clock()
+            .sleep(Duration::from_secs(60 * minutes))
+            .await;
     }
 
     /// Starts the run and drives it as far as it goes.
@@ -87,19 +106,34 @@ impl<'a> Harness<'a> {
             Right(activity, nth, trouble) => {
                 let ovn = self.ovn().clone();
                 let clock = self.cluster.sim.clock().clone();
-                let upset = InjectFault { activity, left: AtomicUsize::new(nth), trouble, ovn, clock };
+                let upset = InjectFault {
+                    activity,
+                    left: AtomicUsize::new(nth),
+                    trouble,
+                    ovn,
+                    clock,
+                };
                 Some(Arc::new(upset) as Arc<dyn AttemptHook>)
             }
         };
         if self.case.hazard == 52 && hook.is_none() {
             // Approve the gate only after the other actor has acted.
-            self.cluster.start(&self.case.change.input(), &[], None, None).await.expect("the stage works");
+            self.cluster
+                .start(&self.case.change.input(), &[], None, None)
+                .await
+                .expect("the stage works");
             self.advance_minutes(1).await;
-            self.cluster.approve(&self.case.change.approvals()[0]).await.expect("an open gate");
+            self.cluster
+                .approve(&self.case.change.approvals()[0])
+                .await
+                .expect("an open gate");
         } else {
             let input = self.case.change.input();
             let approvals = self.case.change.approvals();
-            self.cluster.start(&input, &approvals, None, hook).await.expect("the stage works");
+            self.cluster
+                .start(&input, &approvals, None, hook)
+                .await
+                .expect("the stage works");
         }
         self.cluster.ending()
     }
@@ -113,11 +147,20 @@ impl<'a> Harness<'a> {
     /// Deviations from the expected outcome.
     async fn deviations(&self) -> Vec<String> {
         let mut wrong = Vec::new();
-        self.advance_minutes(if let AfterMinutes(minutes) = self.case.shows { minutes } else { 5 }).await;
+        self.advance_minutes(if let AfterMinutes(minutes) = self.case.shows {
+            minutes
+        } else {
+            5
+        })
+        .await;
         if let Refused(parts) = self.case.comes {
             wrong.extend(missing_text(
                 "the plan",
-                &self.cluster.blockers(&self.case.change.input()).await.expect("a plan"),
+                &self
+                    .cluster
+                    .blockers(&self.case.change.input())
+                    .await
+                    .expect("a plan"),
                 parts,
             ));
         }
@@ -126,7 +169,12 @@ impl<'a> Harness<'a> {
         match self.case.comes {
             Refused(parts) | Stopped(parts) => {
                 wrong.extend(missing_text("the run", &[final_message(&ending)], parts));
-                wrong.extend(self.cluster.changes().into_iter().map(|write| format!("it wrote {write}")));
+                wrong.extend(
+                    self.cluster
+                        .changes()
+                        .into_iter()
+                        .map(|write| format!("it wrote {write}")),
+                );
                 wrong.extend(self.kicked(0));
             }
             Waits(parts) => {
@@ -142,21 +190,41 @@ impl<'a> Harness<'a> {
             }
             Ends(gate, parts) => {
                 wrong.extend(self.missing_gate(&ending, gate, parts));
-                wrong.extend(self.cluster.changes().into_iter().map(|write| format!("it wrote {write}")));
+                wrong.extend(
+                    self.cluster
+                        .changes()
+                        .into_iter()
+                        .map(|write| format!("it wrote {write}")),
+                );
                 wrong.extend(self.kicked(0));
             }
             Parks(parts, kicks) => {
                 let failure = self.cluster.last_failure();
-                wrong.extend((!matches!(ending, RunOutcome::Parked(_))).then(|| format!("it does not park: {ending:?}")));
+                wrong.extend(
+                    (!matches!(ending, RunOutcome::Parked(_)))
+                        .then(|| format!("it does not park: {ending:?}")),
+                );
                 wrong.extend(missing_text("what it parks at", &[failure], parts));
                 wrong.extend(self.kicked(kicks));
             }
             Passes => wrong.extend(self.completion_errors(&ending).await),
         }
         let most = most_without_ovs.load(Ordering::Relaxed);
-        wrong.extend((self.case.hazard == 58 && most > 1).then(|| format!("{most} nodes were without ovs-ovn at a time")));
-        let misled = self.ovn().kicks().into_iter().find(|kick| self.case.hazard == 56 && kick.node != "control-plane-0");
-        wrong.extend(misled.map(|kick| format!("the one that leads is control-plane-0, and told was {}", kick.node)));
+        wrong.extend(
+            (self.case.hazard == 58 && most > 1)
+                .then(|| format!("{most} nodes were without ovs-ovn at a time")),
+        );
+        let misled = self
+            .ovn()
+            .kicks()
+            .into_iter()
+            .find(|kick| self.case.hazard == 56 && kick.node != "control-plane-0");
+        wrong.extend(misled.map(|kick| {
+            format!(
+                "the one that leads is control-plane-0, and told was {}",
+                kick.node
+            )
+        }));
         wrong
     }
 
@@ -168,15 +236,22 @@ impl<'a> Harness<'a> {
         let clock = sim.clock().clone();
         let seen = Arc::clone(&most);
         let serves = |pod: &Value| {
-            let ready = |condition: &Value| condition["type"] == "Ready" && condition["status"] == "True";
+            let ready =
+                |condition: &Value| condition["type"] == "Ready" && condition["status"] == "True";
             pod["metadata"]["labels"]["app"] == "ovs"
                 && pod["metadata"]["deletionTimestamp"].is_null()
-                && pod["status"]["conditions"].as_array().is_some_and(|all| all.iter().any(ready))
+                && pod["status"]["conditions"]
+                    .as_array()
+                    .is_some_and(|all| all.iter().any(ready))
         };
         tokio::spawn(async move {
             loop {
-                let nodes: BTreeSet<String> =
-                    store.list(&PODS).iter().filter(|pod| serves(pod)).map(|pod| pod["spec"]["nodeName"].to_string()).collect();
+                let nodes: BTreeSet<String> = store
+                    .list(&PODS)
+                    .iter()
+                    .filter(|pod| serves(pod))
+                    .map(|pod| pod["spec"]["nodeName"].to_string())
+                    .collect();
                 seen.fetch_max(NODES - nodes.len().min(NODES), Ordering::Relaxed);
                 clock.sleep(Duration::from_secs(1)).await;
             }
@@ -185,38 +260,67 @@ impl<'a> Harness<'a> {
     }
 
     fn missing_gate(&self, ending: &RunOutcome, gate: &str, parts: &[&str]) -> Vec<String> {
-        let waits =
-            (*ending != RunOutcome::AtGates(vec![gate.to_owned()])).then(|| format!("it does not ask at {gate}: {ending:?}"));
-        waits.into_iter().chain(missing_text("the question", &[self.cluster.gate_text(gate)], parts)).collect()
+        let waits = (*ending != RunOutcome::AtGates(vec![gate.to_owned()]))
+            .then(|| format!("it does not ask at {gate}: {ending:?}"));
+        waits
+            .into_iter()
+            .chain(missing_text(
+                "the question",
+                &[self.cluster.gate_text(gate)],
+                parts,
+            ))
+            .collect()
     }
 
-    /// Checks that the run completed with nothing pending, both databases are healthy, and each leaving server was kicked once.
+    /// Checks that the run completed with nothing pending, both databases are healthy, and each
+    /// leaving server was kicked once.
     async fn completion_errors(&self, ending: &RunOutcome) -> Vec<String> {
         if *ending != RunOutcome::Completed {
-            return vec![format!("it does not end well: {ending:?}; {}", self.cluster.last_failure())];
+            return vec![format!(
+                "it does not end well: {ending:?}; {}",
+                self.cluster.last_failure()
+            )];
         }
         // Let the newest pods become ready.
         self.advance_minutes(5).await;
         let mut wrong = self.ovn().violations().await;
-        let held = self.cluster.state().map(|state| state.held).unwrap_or_default();
+        let held = self
+            .cluster
+            .state()
+            .map(|state| state.held)
+            .unwrap_or_default();
         wrong.extend(held.into_keys().map(|key| format!("{key} is still out")));
-        wrong.extend(self.kicked(if matches!(self.case.change, Add) { 0 } else { 2 }));
+        wrong.extend(self.kicked(if matches!(self.case.change, Add) {
+            0
+        } else {
+            2
+        }));
         wrong
     }
 }
 
 /// A finished run's message.
 fn final_message(ending: &RunOutcome) -> String {
-    let RunOutcome::Failed(output) = ending else { return format!("(no failure, but {ending:?})") };
+    let RunOutcome::Failed(output) = ending else {
+        return format!("(no failure, but {ending:?})");
+    };
     output.clone()
 }
 
 fn missing_text(who: &str, texts: &[String], parts: &[&str]) -> Option<String> {
-    let expected = texts.iter().any(|text| parts.iter().all(|part| text.contains(part)));
-    (!expected).then(|| format!("{who} does not say {parts:?}, but:\n  {}", texts.join("\n  ")))
+    let expected = texts
+        .iter()
+        .any(|text| parts.iter().all(|part| text.contains(part)));
+    (!expected).then(|| {
+        format!(
+            "{who} does not say {parts:?}, but:\n  {}",
+            texts.join("\n  ")
+        )
+    })
 }
 
-/// Catches: a kick skips the guard or hits an unplanned server; ovs-ovn pods are not awaited; a pod is left behind.
+/// Catches: a kick skips the guard or hits an unplanned server; ovs-ovn pods are not awaited; a pod
+/// is left behind.
 #[test]
 fn every_hazard_is_stopped_or_reported() {
     let mut wrong = Vec::new();
@@ -224,7 +328,11 @@ fn every_hazard_is_stopped_or_reported() {
         on_paused_time(async {
             let harness = Harness::set(&case);
             let found = harness.deviations().await;
-            wrong.extend(found.into_iter().map(|line| format!("F{} and {:?}: {line}", case.hazard, case.change)));
+            wrong.extend(
+                found
+                    .into_iter()
+                    .map(|line| format!("F{} and {:?}: {line}", case.hazard, case.change)),
+            );
         });
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));

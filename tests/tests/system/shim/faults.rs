@@ -10,28 +10,86 @@ use windlass_tests::shim::{Change, Fault, FaultKind, Shim, trace};
 use crate::shim::update::{AT_ONCE, SPEED, assert_on_record, run_with_fault};
 
 const CASES: [(&str, Fault); 7] = [
-    ("the disk fills up", Fault { on: "write", files: "/log/", nth: 9, what: FaultKind::FillUp }),
-    ("the disk is full for a new segment", Fault { on: "create", files: "/log/", nth: 1, what: FaultKind::Fail(Errno::NOSPC) }),
-    ("a write fails", Fault { on: "write", files: "/log/", nth: 9, what: FaultKind::Fail(Errno::IO) }),
-    ("a sync fails", Fault { on: "sync", files: "/log/", nth: 9, what: FaultKind::FailOnce(Errno::IO) }),
+    (
+        "the disk fills up",
+        Fault {
+            on: "write",
+            files: "/log/",
+            nth: 9,
+            what: FaultKind::FillUp,
+        },
+    ),
+    (
+        "the disk is full for a new segment",
+        Fault {
+            on: "create",
+            files: "/log/",
+            nth: 1,
+            what: FaultKind::Fail(Errno::NOSPC),
+        },
+    ),
+    (
+        "a write fails",
+        Fault {
+            on: "write",
+            files: "/log/",
+            nth: 9,
+            what: FaultKind::Fail(Errno::IO),
+        },
+    ),
+    (
+        "a sync fails",
+        Fault {
+            on: "sync",
+            files: "/log/",
+            nth: 9,
+            what: FaultKind::FailOnce(Errno::IO),
+        },
+    ),
     (
         "the file system turns read-only",
-        Fault { on: "write truncate sync", files: "/log/", nth: 9, what: FaultKind::Fail(Errno::ROFS) },
+        Fault {
+            on: "write truncate sync",
+            files: "/log/",
+            nth: 9,
+            what: FaultKind::Fail(Errno::ROFS),
+        },
     ),
-    ("the file system is read-only", Fault { on: "create mkdir", files: "", nth: 1, what: FaultKind::Fail(Errno::ROFS) }),
-    ("too many files are open", Fault { on: "open create", files: "/log/", nth: 1, what: FaultKind::Fail(Errno::MFILE) }),
+    (
+        "the file system is read-only",
+        Fault {
+            on: "create mkdir",
+            files: "",
+            nth: 1,
+            what: FaultKind::Fail(Errno::ROFS),
+        },
+    ),
+    (
+        "too many files are open",
+        Fault {
+            on: "open create",
+            files: "/log/",
+            nth: 1,
+            what: FaultKind::Fail(Errno::MFILE),
+        },
+    ),
 ];
 
 /// Catches: a failed sync is retried or ignored.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disk_error_is_reported_and_the_update_resumes_later() {
-    let reported: Vec<String> = stream::iter(CASES).map(|(name, fault)| refused(name, fault)).buffered(AT_ONCE).collect().await;
+    let reported: Vec<String> = stream::iter(CASES)
+        .map(|(name, fault)| refused(name, fault))
+        .buffered(AT_ONCE)
+        .collect()
+        .await;
     insta::assert_snapshot!(reported.concat());
 }
 
 async fn refused(name: &str, fault: Fault) -> String {
     let harness = CliHarness::new(7, SPEED).await;
-    let (status, output) = run_with_fault(&harness, &Shim::build(&harness.beside("")), &fault).await;
+    let (status, output) =
+        run_with_fault(&harness, &Shim::build(&harness.beside("")), &fault).await;
     let known = harness.records();
     assert_on_record(name, &output, &known);
     assert_no_sync_after_a_failed_one(name, &harness);
@@ -41,15 +99,27 @@ async fn refused(name: &str, fault: Fault) -> String {
     let lines: Vec<&str> = output.lines().collect();
     for line in &lines[lines.len().saturating_sub(2)..] {
         let disk = harness.disk();
-        writeln!(reported, "  {}", line.replace(&*disk.to_string_lossy(), "…")).unwrap();
+        writeln!(
+            reported,
+            "  {}",
+            line.replace(&*disk.to_string_lossy(), "…")
+        )
+        .unwrap();
     }
     reported
 }
 
 fn assert_no_sync_after_a_failed_one(name: &str, harness: &CliHarness) {
     let mut failed = Vec::new();
-    for call in trace(&harness.beside("trace")).into_iter().filter(|call| call.change == Change::Sync) {
-        assert!(!failed.contains(&call.path), "{name}: {} is synced again after a sync of it failed", call.path.display());
+    for call in trace(&harness.beside("trace"))
+        .into_iter()
+        .filter(|call| call.change == Change::Sync)
+    {
+        assert!(
+            !failed.contains(&call.path),
+            "{name}: {} is synced again after a sync of it failed",
+            call.path.display()
+        );
         if call.error != 0 {
             failed.push(call.path);
         }

@@ -1,6 +1,7 @@
 //! Real processes on a traced, faulty disk: kills at syscalls, I/O errors and power cuts.
 //!
-//! `WINDLASS_SOAK=N` multiplies the seeded cases by N and enables full sweeps; `WINDLASS_SEED=N` repeats one case.
+//! `WINDLASS_SOAK=N` multiplies the seeded cases by N and enables full sweeps; `WINDLASS_SEED=N`
+//! repeats one case.
 
 mod faults;
 mod power;
@@ -18,7 +19,8 @@ use windlass_engine::journal::{JournalReader, verify};
 use windlass_engine::{Event, Record};
 use windlass_tests::shim::{Call, Fault, Shim, trace};
 
-/// The `storm` program with its disk and external state. Its concurrent runs append each line to a file once.
+/// The `storm` program with its disk and external state. Its concurrent runs append each line to a
+/// file once.
 struct StormHarness {
     scratch: tempfile::TempDir,
     shim: Shim,
@@ -32,7 +34,12 @@ impl StormHarness {
         fs::create_dir(scratch.path().join("disk")).unwrap();
         fs::create_dir(scratch.path().join("world")).unwrap();
         let shim = Shim::build(scratch.path());
-        Self { scratch, shim, runs, steps }
+        Self {
+            scratch,
+            shim,
+            runs,
+            steps,
+        }
     }
 
     /// The folder that holds the journal and nothing else.
@@ -51,11 +58,22 @@ impl StormHarness {
 
     /// The program; its output is appended to earlier output.
     fn command(&self) -> Command {
-        let output = |file| OpenOptions::new().append(true).create(true).open(self.world(file)).unwrap();
+        let output = |file| {
+            OpenOptions::new()
+                .append(true)
+                .create(true)
+                .open(self.world(file))
+                .unwrap()
+        };
         let mut command = Command::new(env!("CARGO_BIN_EXE_storm"));
-        command.arg(self.journal()).arg(self.scratch.path().join("world"));
+        command
+            .arg(self.journal())
+            .arg(self.scratch.path().join("world"));
         command.args([self.runs.to_string(), self.steps.to_string()]);
-        command.stdin(Stdio::null()).stdout(output("acknowledged")).stderr(output("complaints"));
+        command
+            .stdin(Stdio::null())
+            .stdout(output("acknowledged"))
+            .stderr(output("complaints"));
         command
     }
 
@@ -65,7 +83,9 @@ impl StormHarness {
         let _ = fs::remove_file(&traced);
         let mut command = self.command();
         match fault {
-            Some(fault) => self.shim.strike(&mut command, self.scratch.path(), &traced, fault),
+            Some(fault) => self
+                .shim
+                .strike(&mut command, self.scratch.path(), &traced, fault),
             None => self.shim.watch(&mut command, self.scratch.path(), &traced),
         }
         let status = command.status().unwrap();
@@ -75,39 +95,68 @@ impl StormHarness {
     /// Runs it without faults and checks the result.
     fn finish(&self, what: &str) {
         let status = self.command().status().unwrap();
-        assert!(status.success(), "{what}: {status}: {}", text(&self.world("complaints")));
+        assert!(
+            status.success(),
+            "{what}: {status}: {}",
+            text(&self.world("complaints"))
+        );
         self.verify(what);
     }
 
     /// Checks the final invariants, regardless of faults.
     fn verify(&self, what: &str) {
         for run in 0..self.runs {
-            let wanted: Vec<String> = (0..self.steps).map(|step| format!("{run} {step}")).collect();
+            let wanted: Vec<String> = (0..self.steps)
+                .map(|step| format!("{run} {step}"))
+                .collect();
             let of_run = format!("{run} ");
             let effects = text(&self.world("effects"));
-            let made: Vec<&str> = effects.lines().filter(|line| line.starts_with(&of_run)).collect();
-            assert_eq!(made, wanted, "{what}: every effect of run {run} once, in order");
+            let made: Vec<&str> = effects
+                .lines()
+                .filter(|line| line.starts_with(&of_run))
+                .collect();
+            assert_eq!(
+                made, wanted,
+                "{what}: every effect of run {run} once, in order"
+            );
         }
         let report = verify(&self.journal()).unwrap();
         assert!(report.damage.is_none(), "{what}: {:?}", report.damage);
         let records = records(&self.journal());
         assert_nothing_lost(what, &records, &text(&self.world("acknowledged")));
-        let ended = records.iter().filter(|record| matches!(record.event, Event::RunCompleted { .. })).count();
+        let ended = records
+            .iter()
+            .filter(|record| matches!(record.event, Event::RunCompleted { .. }))
+            .count();
         assert_eq!(ended as u64, self.runs, "{what}: every run is complete");
     }
 }
 
 /// Asserts that every event printed as acknowledged is recorded. Ignores lines cut off by a kill.
 fn assert_nothing_lost(what: &str, records: &[Record], acknowledged: &str) {
-    let known: BTreeSet<String> = records.iter().map(|record| format!("{} {}", record.run, record.seq)).collect();
-    for event in acknowledged.split_inclusive('\n').filter(|line| line.ends_with('\n')) {
-        assert!(known.contains(event.trim_end()), "{what}: event {event:?} was acknowledged and is lost");
+    let known: BTreeSet<String> = records
+        .iter()
+        .map(|record| format!("{} {}", record.run, record.seq))
+        .collect();
+    for event in acknowledged
+        .split_inclusive('\n')
+        .filter(|line| line.ends_with('\n'))
+    {
+        assert!(
+            known.contains(event.trim_end()),
+            "{what}: event {event:?} was acknowledged and is lost"
+        );
     }
 }
 
 fn records(journal: &Path) -> Vec<Record> {
-    let Ok(reader) = JournalReader::open(journal) else { return Vec::new() };
-    reader.records().map(|record| record.expect("the journal is readable to its end")).collect()
+    let Ok(reader) = JournalReader::open(journal) else {
+        return Vec::new();
+    };
+    reader
+        .records()
+        .map(|record| record.expect("the journal is readable to its end"))
+        .collect()
 }
 
 /// Reads a file that may be missing.

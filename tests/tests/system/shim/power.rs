@@ -19,7 +19,8 @@ const CALLS: u64 = 60;
 
 /// Cuts power after each call, losing all unsynced data or keeping seeded parts of it.
 ///
-/// Catches: a commit or the log's directory is not synced; an acknowledgement or effect precedes the commit.
+/// Catches: a commit or the log's directory is not synced; an acknowledgement or effect precedes
+/// the commit.
 #[test]
 fn a_power_cut_after_any_call_loses_nothing_acknowledged() {
     for seed in seeds(2) {
@@ -32,8 +33,15 @@ fn a_power_cut_after_any_call_loses_nothing_acknowledged() {
         for (at, call) in calls.iter().enumerate() {
             disk.apply(std::slice::from_ref(call));
             world.apply(call);
-            let what = format!("WINDLASS_SEED={seed}, the power is cut after call {at} of {}", calls.len());
-            check(&disk.cut(Unsynced::Lost), &world, &format!("{what}, nothing unsynced is kept"));
+            let what = format!(
+                "WINDLASS_SEED={seed}, the power is cut after call {at} of {}",
+                calls.len()
+            );
+            check(
+                &disk.cut(Unsynced::Lost),
+                &world,
+                &format!("{what}, nothing unsynced is kept"),
+            );
             let cut = disk.cut(Unsynced::Some(rng.fork(&at.to_string())));
             check(&cut, &world, &format!("{what}, some unsynced is kept"));
             // A process for each would take too long, so sample them.
@@ -53,7 +61,9 @@ struct ExternalEffects {
 
 impl ExternalEffects {
     fn apply(&mut self, call: &Call) {
-        let Change::Write { bytes, .. } = &call.change else { return };
+        let Change::Write { bytes, .. } = &call.change else {
+            return;
+        };
         let line = String::from_utf8_lossy(bytes);
         match call.path.file_name().and_then(|name| name.to_str()) {
             Some("effects") => self.effects.push_str(&line),
@@ -72,9 +82,11 @@ fn check(disk: &Disk, world: &ExternalEffects, what: &str) {
     assert_nothing_lost(what, &found, &world.acknowledged);
     for effect in world.effects.lines() {
         let line = format!("\"{effect}\"");
-        let intended =
-            |r: &Record| matches!(&r.event, Event::ActivityScheduled { input, .. } if input.to_string().contains(&line));
-        assert!(found.iter().any(intended), "{what}: the intent of {effect:?} is lost, and its effect is there");
+        let intended = |r: &Record| matches!(&r.event, Event::ActivityScheduled { input, .. } if input.to_string().contains(&line));
+        assert!(
+            found.iter().any(intended),
+            "{what}: the intent of {effect:?} is lost, and its effect is there"
+        );
     }
 }
 
@@ -97,7 +109,8 @@ fn assert_resumes(disk: &Disk, world: &ExternalEffects, what: &str) {
     assert_eq!(text(&storm.world("effects")).lines().count(), 12, "{what}");
 }
 
-/// Repeated kills at random calls, some with a power cut. Unsynced data stays unsynced across restarts.
+/// Repeated kills at random calls, some with a power cut. Unsynced data stays unsynced across
+/// restarts.
 ///
 /// Catches, with seed 8: an existing log is opened without syncing its directory.
 #[test]
@@ -108,8 +121,17 @@ fn crashes_in_a_row_lose_nothing_acknowledged() {
         let mut disk = Disk::load(&storm.disk());
         let mut what = format!("WINDLASS_SEED={seed}");
         for crash in 0..=rng.range(0..MAX_CRASHES) {
-            let kill = if rng.chance(0.5) { FaultKind::KillBefore } else { FaultKind::KillAfter };
-            let fault = Fault { on: "", files: "/disk/", nth: 1 + rng.range(0..CALLS), what: kill };
+            let kill = if rng.chance(0.5) {
+                FaultKind::KillBefore
+            } else {
+                FaultKind::KillAfter
+            };
+            let fault = Fault {
+                on: "",
+                files: "/disk/",
+                nth: 1 + rng.range(0..CALLS),
+                what: kill,
+            };
             let (_, calls) = storm.watch(Some(&fault));
             disk.apply(&calls);
             what = format!("{what}, {kill:?} at call {}", fault.nth);
@@ -118,7 +140,11 @@ fn crashes_in_a_row_lose_nothing_acknowledged() {
                 disk.store(&storm.disk());
                 what = format!("{what} with the power");
             }
-            assert_nothing_lost(&what, &records(&storm.journal()), &text(&storm.world("acknowledged")));
+            assert_nothing_lost(
+                &what,
+                &records(&storm.journal()),
+                &text(&storm.world("acknowledged")),
+            );
         }
         storm.finish(&what);
     }
@@ -132,7 +158,12 @@ fn restart_syncs_files_left_by_a_killed_start() {
     for nth in 1.. {
         let storm = StormHarness::new(1, 1);
         let mut disk = Disk::load(&storm.disk());
-        let (killed, first) = storm.watch(Some(&Fault { on: "", files: "/disk/", nth, what: FaultKind::KillAfter }));
+        let (killed, first) = storm.watch(Some(&Fault {
+            on: "",
+            files: "/disk/",
+            nth,
+            what: FaultKind::KillAfter,
+        }));
         let (status, second) = storm.watch(None);
         assert!(status.success());
         let mut world = ExternalEffects::default();
@@ -140,7 +171,11 @@ fn restart_syncs_files_left_by_a_killed_start() {
             disk.apply(std::slice::from_ref(call));
             world.apply(call);
         }
-        check(&disk.cut(Unsynced::Lost), &world, &format!("killed after call {nth}, then the power is cut"));
+        check(
+            &disk.cut(Unsynced::Lost),
+            &world,
+            &format!("killed after call {nth}, then the power is cut"),
+        );
         if killed.success() {
             break;
         }

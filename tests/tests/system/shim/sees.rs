@@ -10,7 +10,8 @@ use windlass_tests::shim::{Call, Change, Disk, Shim, trace};
 use crate::shim::StormHarness;
 use crate::shim::update::SPEED;
 
-/// The trace reproduces the real directory byte for byte, including the store's files, so no call is missed.
+/// The trace reproduces the real directory byte for byte, including the store's files, so no call
+/// is missed.
 #[test]
 fn every_change_of_many_runs_is_seen() {
     let storm = StormHarness::new(5, 6);
@@ -21,7 +22,12 @@ fn every_change_of_many_runs_is_seen() {
     disk.apply(&calls);
     assert_same(&disk.contents(), &storm.disk());
     let written: usize = calls.iter().map(written_to_log).sum();
-    assert_eq!(written as u64, fs::metadata(storm.journal().join("log/00000001.seg")).unwrap().len());
+    assert_eq!(
+        written as u64,
+        fs::metadata(storm.journal().join("log/00000001.seg"))
+            .unwrap()
+            .len()
+    );
 }
 
 /// The same for the real CLI.
@@ -31,9 +37,17 @@ async fn every_change_of_an_update_is_seen() {
     let shim = Shim::build(&harness.beside(""));
     let mut disk = Disk::load(&harness.disk());
     let mut command = harness.command();
-    shim.watch(command.as_std_mut(), &harness.disk(), &harness.beside("trace"));
+    shim.watch(
+        command.as_std_mut(),
+        &harness.disk(),
+        &harness.beside("trace"),
+    );
     let output = command.output().await.unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     disk.apply(&trace(&harness.beside("trace")));
     assert_same(&disk.contents(), &harness.disk());
 }
@@ -47,13 +61,20 @@ fn a_step_costs_one_sync() {
         let storm = StormHarness::new(1, steps);
         let (status, calls) = storm.watch(None);
         assert!(status.success());
-        calls.iter().filter(|call| call.change == Change::Sync && is_log(call)).count()
+        calls
+            .iter()
+            .filter(|call| call.change == Change::Sync && is_log(call))
+            .count()
     };
     assert_eq!(syncs(40) - syncs(10), 30);
 }
 
 fn written_to_log(call: &Call) -> usize {
-    if let (Change::Write { bytes, .. }, true) = (&call.change, is_log(call)) { bytes.len() } else { 0 }
+    if let (Change::Write { bytes, .. }, true) = (&call.change, is_log(call)) {
+        bytes.len()
+    } else {
+        0
+    }
 }
 
 fn is_log(call: &Call) -> bool {
@@ -62,8 +83,18 @@ fn is_log(call: &Call) -> bool {
 
 fn assert_same(reported: &BTreeMap<PathBuf, Vec<u8>>, folder: &Path) {
     let real = Disk::load(folder).contents();
-    assert_eq!(reported.keys().collect::<Vec<_>>(), real.keys().collect::<Vec<_>>(), "the files");
+    assert_eq!(
+        reported.keys().collect::<Vec<_>>(),
+        real.keys().collect::<Vec<_>>(),
+        "the files"
+    );
     for (path, content) in &real {
-        assert!(reported[path] == *content, "{}: {} bytes, told of {}", path.display(), content.len(), reported[path].len());
+        assert!(
+            reported[path] == *content,
+            "{}: {} bytes, told of {}",
+            path.display(),
+            content.len(),
+            reported[path].len()
+        );
     }
 }

@@ -12,11 +12,17 @@ use crate::shim::StormHarness;
 /// Catches: an effect in doubt gets no outcome check; an effect precedes its commit.
 #[test]
 fn worker_killed_at_any_call_resumes_with_the_same_effects() {
-    // The store thread's calls interleave unpredictably. Outside soak runs, they are left to chance.
+    // The store thread's calls interleave unpredictably. Outside soak runs, they are left to
+    // chance.
     let files = if soaking() { "" } else { "/log/" };
     for what in [FaultKind::KillBefore, FaultKind::KillAfter] {
         let mut nth = 1;
-        while strike(&Fault { on: "", files, nth, what }) {
+        while strike(&Fault {
+            on: "",
+            files,
+            nth,
+            what,
+        }) {
             nth += 1;
         }
         assert!(nth > 10, "the program makes more than {nth} calls");

@@ -1,4 +1,5 @@
-//! The real command in an EUS update: killed at system calls of its journal, with and without a power cut.
+//! The real command in an EUS update: killed at system calls of its journal, with and without a
+//! power cut.
 
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
@@ -29,7 +30,9 @@ const LOG_CALLS: u64 = 90;
 /// Catches: the trace omits syncs of the journal's directory, which is then lost with its contents.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_update_survives_power_cuts_and_kills_at_any_call() {
-    stream::iter(seeds(6)).for_each_concurrent(AT_ONCE, crash_in_a_row).await;
+    stream::iter(seeds(6))
+        .for_each_concurrent(AT_ONCE, crash_in_a_row)
+        .await;
 }
 
 async fn crash_in_a_row(seed: u64) {
@@ -39,8 +42,17 @@ async fn crash_in_a_row(seed: u64) {
     let mut disk = Disk::load(&harness.disk());
     let mut what = format!("WINDLASS_SEED={seed}");
     for _ in 0..=rng.range(0..MAX_CRASHES) {
-        let kill = if rng.chance(0.5) { FaultKind::KillBefore } else { FaultKind::KillAfter };
-        let fault = Fault { on: "", files: "/journal/", nth: 1 + rng.range(0..CALLS), what: kill };
+        let kill = if rng.chance(0.5) {
+            FaultKind::KillBefore
+        } else {
+            FaultKind::KillAfter
+        };
+        let fault = Fault {
+            on: "",
+            files: "/journal/",
+            nth: 1 + rng.range(0..CALLS),
+            what: kill,
+        };
         let (_, reported) = run_with_fault(&harness, &shim, &fault).await;
         disk.apply(&trace(&harness.beside("trace")));
         what = format!("{what}, {kill:?} at call {}", fault.nth);
@@ -59,16 +71,33 @@ async fn crash_in_a_row(seed: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_update_survives_a_kill_at_every_call_on_its_log() {
     let some = seeds(4).map(|seed| 1 + Rng::new(seed).range(0..LOG_CALLS));
-    let calls: Vec<u64> = if soaking() { (1..=LOG_CALLS).collect() } else { some.collect() };
-    let cases = calls.iter().flat_map(|nth| [FaultKind::KillBefore, FaultKind::KillAfter].map(|what| (*nth, what)));
-    stream::iter(cases).for_each_concurrent(AT_ONCE, |(nth, what)| kill_at(nth, what)).await;
+    let calls: Vec<u64> = if soaking() {
+        (1..=LOG_CALLS).collect()
+    } else {
+        some.collect()
+    };
+    let cases = calls
+        .iter()
+        .flat_map(|nth| [FaultKind::KillBefore, FaultKind::KillAfter].map(|what| (*nth, what)));
+    stream::iter(cases)
+        .for_each_concurrent(AT_ONCE, |(nth, what)| kill_at(nth, what))
+        .await;
 }
 
 async fn kill_at(nth: u64, what: FaultKind) {
     let harness = CliHarness::new(nth, SPEED).await;
-    let fault = Fault { on: "", files: "/log/", nth, what };
-    let (status, reported) = run_with_fault(&harness, &Shim::build(&harness.beside("")), &fault).await;
-    assert!(status.success() || status.signal() == Some(9), "{fault:?}: {status}: {reported}");
+    let fault = Fault {
+        on: "",
+        files: "/log/",
+        nth,
+        what,
+    };
+    let (status, reported) =
+        run_with_fault(&harness, &Shim::build(&harness.beside("")), &fault).await;
+    assert!(
+        status.success() || status.signal() == Some(9),
+        "{fault:?}: {status}: {reported}"
+    );
     let known = harness.records();
     assert_on_record(&format!("{fault:?}"), &reported, &known);
     if !status.success() {
@@ -78,27 +107,58 @@ async fn kill_at(nth: u64, what: FaultKind) {
 }
 
 /// Runs the command with a fault until it dies or exits; returns its status and output.
-pub(crate) async fn run_with_fault(harness: &CliHarness, shim: &Shim, fault: &Fault) -> (ExitStatus, String) {
+pub(crate) async fn run_with_fault(
+    harness: &CliHarness,
+    shim: &Shim,
+    fault: &Fault,
+) -> (ExitStatus, String) {
     let mut command = harness.command();
     let _ = std::fs::remove_file(harness.beside("trace"));
-    shim.strike(command.as_std_mut(), &harness.disk(), &harness.beside("trace"), fault);
+    shim.strike(
+        command.as_std_mut(),
+        &harness.disk(),
+        &harness.beside("trace"),
+        fault,
+    );
     let output = tokio::time::timeout(TIMEOUT, command.output()).await;
-    let output = output.unwrap_or_else(|_| panic!("{fault:?}: the command hangs")).unwrap();
-    (output.status, String::from_utf8_lossy(&output.stderr).into_owned())
+    let output = output
+        .unwrap_or_else(|_| panic!("{fault:?}: the command hangs"))
+        .unwrap();
+    (
+        output.status,
+        String::from_utf8_lossy(&output.stderr).into_owned(),
+    )
 }
 
 /// Asserts that each step logged as started or done is recorded as such.
 pub(crate) fn assert_on_record(what: &str, reported: &str, records: &[Record]) {
     let steps = |word: &str| {
-        let numbers = reported.lines().filter_map(|line| line.split_once(word)?.1.split_whitespace().next()?.parse::<u32>().ok());
+        let numbers = reported.lines().filter_map(|line| {
+            line.split_once(word)?
+                .1
+                .split_whitespace()
+                .next()?
+                .parse::<u32>()
+                .ok()
+        });
         numbers.collect::<Vec<_>>()
     };
     for step in steps("begin: #") {
-        let started = records.iter().any(|r| matches!(&r.event, Event::ActivityScheduled { command, .. } if command.0 == step));
-        assert!(started, "{what}: step {step} was said to have begun and is not on record");
+        let started = records.iter().any(
+            |r| matches!(&r.event, Event::ActivityScheduled { command, .. } if command.0 == step),
+        );
+        assert!(
+            started,
+            "{what}: step {step} was said to have begun and is not on record"
+        );
     }
     for step in steps("done: #") {
-        let done = records.iter().any(|r| matches!(&r.event, Event::ActivityCompleted { command, .. } if command.0 == step));
-        assert!(done, "{what}: step {step} was said to be done and is not on record");
+        let done = records.iter().any(
+            |r| matches!(&r.event, Event::ActivityCompleted { command, .. } if command.0 == step),
+        );
+        assert!(
+            done,
+            "{what}: step {step} was said to be done and is not on record"
+        );
     }
 }

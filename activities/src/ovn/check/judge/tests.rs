@@ -5,7 +5,11 @@ use super::super::super::observe::version_of;
 use super::super::super::{CentralNode, CentralPod, OvnNamespace};
 use super::*;
 
-const WHOLE: [MemberFixture; 3] = [MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following];
+const WHOLE: [MemberFixture; 3] = [
+    MemberFixture::Leading,
+    MemberFixture::Following,
+    MemberFixture::Following,
+];
 
 /// Three members and the non-member `node-4`, with both databases in the same state.
 fn scene(states: &[MemberFixture]) -> CentralObservation {
@@ -26,7 +30,12 @@ fn scene(states: &[MemberFixture]) -> CentralObservation {
         replicas: u32::from(members),
         node_ips: (1..=members).map(address).collect(),
         nodes: (1..=members)
-            .map(|member| CentralNode { name: name(member), address: address(member), labelled: true, ready: true })
+            .map(|member| CentralNode {
+                name: name(member),
+                address: address(member),
+                labelled: true,
+                ready: true,
+            })
             .collect(),
         pods: (1..=members)
             .map(|member| CentralPod {
@@ -40,14 +49,17 @@ fn scene(states: &[MemberFixture]) -> CentralObservation {
             .collect(),
         databases: Database::BOTH.map(raft).to_vec(),
     };
-    let deployment = json!({"spec": {"template": {"spec": {"nodeSelector": {"kube-ovn/role": "master"}}}}});
+    let deployment =
+        json!({"spec": {"template": {"spec": {"nodeSelector": {"kube-ovn/role": "master"}}}}});
     let namespace = OvnNamespace::default();
     let deployment = serde_json::from_value(deployment).unwrap();
     CentralObservation {
         central,
         namespace,
         deployment,
-        nodes: (1..=members + 1).map(|member| node(member, member <= members)).collect(),
+        nodes: (1..=members + 1)
+            .map(|member| node(member, member <= members))
+            .collect(),
     }
 }
 
@@ -56,7 +68,11 @@ fn judge(check: &CheckCentral, look: &CentralObservation) -> CentralReport {
 }
 
 fn node(member: u8, labelled: bool) -> Node {
-    let labels = if labelled { json!({"kube-ovn/role": "master"}) } else { json!({}) };
+    let labels = if labelled {
+        json!({"kube-ovn/role": "master"})
+    } else {
+        json!({})
+    };
     serde_json::from_value(json!({
         "metadata": {"name": format!("node-{member}"), "labels": labels},
         "status": {
@@ -68,15 +84,27 @@ fn node(member: u8, labelled: bool) -> Node {
 }
 
 fn remove(node: &str) -> CheckCentral {
-    CheckCentral { remove: Some(node.into()), add: None, add_first: false }
+    CheckCentral {
+        remove: Some(node.into()),
+        add: None,
+        add_first: false,
+    }
 }
 
 fn replace(node: &str, with: &str) -> CheckCentral {
-    CheckCentral { remove: Some(node.into()), add: Some(with.into()), add_first: false }
+    CheckCentral {
+        remove: Some(node.into()),
+        add: Some(with.into()),
+        add_first: false,
+    }
 }
 
 fn add(node: &str) -> CheckCentral {
-    CheckCentral { remove: None, add: Some(node.into()), add_first: false }
+    CheckCentral {
+        remove: None,
+        add: Some(node.into()),
+        add_first: false,
+    }
 }
 
 fn lines(lines: &[String], parts: &[&str]) {
@@ -91,13 +119,26 @@ fn healthy_cluster_may_be_changed() {
     let report = judge(&remove("node-3"), &scene(&WHOLE));
     lines(&report.blockers, &[]);
     let outage = |database: &str| {
-        format!("2 members of the {database} database will be left: each time one of them restarts, nothing can")
+        format!(
+            "2 members of the {database} database will be left: each time one of them restarts, \
+             nothing can"
+        )
     };
-    lines(&report.warnings, &[&outage("northbound"), &outage("southbound")]);
+    lines(
+        &report.warnings,
+        &[&outage("northbound"), &outage("southbound")],
+    );
     let leaving = report.leaving.unwrap();
-    assert_eq!((leaving.address, leaving.pod.map(|pod| pod.name)), (address(3), Some("ovn-central-3".to_owned())));
     assert_eq!(
-        leaving.servers.iter().map(|server| (server.database, server.leads)).collect::<Vec<_>>(),
+        (leaving.address, leaving.pod.map(|pod| pod.name)),
+        (address(3), Some("ovn-central-3".to_owned()))
+    );
+    assert_eq!(
+        leaving
+            .servers
+            .iter()
+            .map(|server| (server.database, server.leads))
+            .collect::<Vec<_>>(),
         [(Database::Northbound, false), (Database::Southbound, false)]
     );
 
@@ -105,10 +146,18 @@ fn healthy_cluster_may_be_changed() {
     lines(&report.blockers, &[]);
     assert_eq!(report.joining, Some(address(4)));
     let first = "172.18.0.3 is the first in NODE_IPS";
-    assert!(report.warnings.iter().any(|line| line.starts_with(first)), "{:?}", report.warnings);
-    let leads = "172.18.0.3 leads the southbound database: once it is removed, nothing can be written until a new leader is \
-                 elected, up to 10000 ms";
-    assert!(report.warnings.iter().any(|line| line == leads), "{:?}", report.warnings);
+    assert!(
+        report.warnings.iter().any(|line| line.starts_with(first)),
+        "{:?}",
+        report.warnings
+    );
+    let leads = "172.18.0.3 leads the southbound database: once it is removed, nothing can be \
+         written until a new leader is elected, up to 10000 ms";
+    assert!(
+        report.warnings.iter().any(|line| line == leads),
+        "{:?}",
+        report.warnings
+    );
 
     let report = judge(&replace("node-3", "node-3"), &scene(&WHOLE));
     lines(&report.blockers, &[]);
@@ -116,30 +165,67 @@ fn healthy_cluster_may_be_changed() {
 
     let report = judge(&add("node-4"), &scene(&WHOLE));
     lines(&report.blockers, &[]);
-    lines(&report.warnings, &["4 members, an even number, survive no more failures than 3"]);
-    let report = judge(&CheckCentral { add_first: true, ..replace("node-3", "node-4") }, &scene(&WHOLE));
+    lines(
+        &report.warnings,
+        &["4 members, an even number, survive no more failures than 3"],
+    );
+    let report = judge(
+        &CheckCentral {
+            add_first: true,
+            ..replace("node-3", "node-4")
+        },
+        &scene(&WHOLE),
+    );
     lines(&report.blockers, &[]);
-    assert!(report.warnings.iter().any(|line| line.contains("not the order that the vendor documents")), "{:?}", report.warnings);
+    assert!(
+        report
+            .warnings
+            .iter()
+            .any(|line| line.contains("not the order that the vendor documents")),
+        "{:?}",
+        report.warnings
+    );
 }
 
 #[test]
 fn dead_member_may_be_removed_if_the_others_are_healthy() {
-    for dead in [MemberFixture::Silent, MemberFixture::Cut, MemberFixture::Seeking, MemberFixture::Foreign] {
-        let report = judge(&replace("node-3", "node-4"), &scene(&[MemberFixture::Leading, MemberFixture::Following, dead]));
+    for dead in [
+        MemberFixture::Silent,
+        MemberFixture::Cut,
+        MemberFixture::Seeking,
+        MemberFixture::Foreign,
+    ] {
+        let report = judge(
+            &replace("node-3", "node-4"),
+            &scene(&[MemberFixture::Leading, MemberFixture::Following, dead]),
+        );
         lines(&report.blockers, &[]);
         assert!(report.leaving.is_some());
     }
-    let report = judge(&remove("node-3"), &scene(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent]));
-    let by = "172.18.0.5 (3333) in the northbound database does not answer: pod ovn-central-3: no answer within 10 s; it is \
-              removed by its raft address tcp:[172.18.0.5]:6643";
-    assert!(report.warnings.iter().any(|line| line == by), "{:?}", report.warnings);
+    let report = judge(
+        &remove("node-3"),
+        &scene(&[
+            MemberFixture::Leading,
+            MemberFixture::Following,
+            MemberFixture::Silent,
+        ]),
+    );
+    let by = "172.18.0.5 (3333) in the northbound database does not answer: pod ovn-central-3: no \
+         answer within 10 s; it is removed by its raft address tcp:[172.18.0.5]:6643";
+    assert!(
+        report.warnings.iter().any(|line| line == by),
+        "{:?}",
+        report.warnings
+    );
     assert_eq!(report.leaving.unwrap().servers[0].id, None);
 }
 
 /// Catches: any one check is omitted.
 #[test]
 fn everything_that_forbids_a_change_is_named() {
-    let check = |check: &CheckCentral, look: &CentralObservation, parts: &[&str]| lines(&judge(check, look).blockers, parts);
+    let check = |check: &CheckCentral, look: &CentralObservation, parts: &[&str]| {
+        lines(&judge(check, look).blockers, parts)
+    };
     let edited = |edit: &dyn Fn(&mut CentralObservation)| {
         let mut look = scene(&WHOLE);
         edit(&mut look);
@@ -152,15 +238,40 @@ fn everything_that_forbids_a_change_is_named() {
     check(
         &remove("node-4"),
         &whole,
-        &["node-4 (172.18.0.6) is not a member of the northbound and southbound databases:\n  NODE_IPS"],
+        &[
+            "node-4 (172.18.0.6) is not a member of the northbound and southbound databases:\n  \
+             NODE_IPS",
+        ],
     );
-    check(&remove("node-9"), &whole, &["node node-9 does not exist:\n  NODE_IPS"]);
-    check(&remove("172.18.0.5"), &whole, &["172.18.0.5 is the address of node node-3: use the node's name (--node node-3)"]);
-    check(&remove("172.18.0.9"), &whole, &["172.18.0.9 is not a member of the northbound and southbound databases:\n  NODE_IPS"]);
+    check(
+        &remove("node-9"),
+        &whole,
+        &["node node-9 does not exist:\n  NODE_IPS"],
+    );
+    check(
+        &remove("172.18.0.5"),
+        &whole,
+        &["172.18.0.5 is the address of node node-3: use the node's name (--node node-3)"],
+    );
+    check(
+        &remove("172.18.0.9"),
+        &whole,
+        &["172.18.0.9 is not a member of the northbound and southbound databases:\n  NODE_IPS"],
+    );
     let only_one = edited(&|look| {
-        look.central.databases[1] = scene(&[MemberFixture::Leading, MemberFixture::Following]).central.databases.remove(1)
+        look.central.databases[1] = scene(&[MemberFixture::Leading, MemberFixture::Following])
+            .central
+            .databases
+            .remove(1)
     });
-    check(&remove_3, &only_one, &[sets, "node-3 (172.18.0.5) is not a member of the southbound database"]);
+    check(
+        &remove_3,
+        &only_one,
+        &[
+            sets,
+            "node-3 (172.18.0.5) is not a member of the southbound database",
+        ],
+    );
     assert!(judge(&remove_3, &only_one).leaving.is_none());
     let unlabelled = edited(&|look| look.central.nodes[1].labelled = false);
     check(
@@ -175,26 +286,59 @@ fn everything_that_forbids_a_change_is_named() {
     check(
         &remove_3,
         &edited(&|look| look.central.node_ips.truncate(2)),
-        &["NODE_IPS            172.18.0.3  172.18.0.4  -\n  labelled", "3 replicas but 2 addresses"],
+        &[
+            "NODE_IPS            172.18.0.3  172.18.0.4  -\n  labelled",
+            "3 replicas but 2 addresses",
+        ],
     );
-    check(&remove_3, &edited(&|look| look.central.replicas = 2), &["2 replicas but 3 addresses"]);
-    check(&remove_3, &edited(&|look| look.central.version = version_of("x:v1.16.1")), &["Kube-OVN 1.16.1 deletes the databases"]);
+    check(
+        &remove_3,
+        &edited(&|look| look.central.replicas = 2),
+        &["2 replicas but 3 addresses"],
+    );
+    check(
+        &remove_3,
+        &edited(&|look| look.central.version = version_of("x:v1.16.1")),
+        &["Kube-OVN 1.16.1 deletes the databases"],
+    );
     let nameless = edited(&|look| look.central.version = None);
     check(&remove_3, &nameless, &[]);
-    check(&CheckCentral { add_first: true, ..replace("node-3", "node-4") }, &nameless, &["only allowed with a known version"]);
+    check(
+        &CheckCentral {
+            add_first: true,
+            ..replace("node-3", "node-4")
+        },
+        &nameless,
+        &["only allowed with a known version"],
+    );
 
-    let short = |state: MemberFixture| scene(&[MemberFixture::Leading, state, MemberFixture::Following]);
+    let short =
+        |state: MemberFixture| scene(&[MemberFixture::Leading, state, MemberFixture::Following]);
     for state in [MemberFixture::Silent, MemberFixture::Lagging(5000)] {
-        let parts = ["not safe to remove 172.18.0.5 (northbound", "not safe to remove 172.18.0.5 (southbound"];
+        let parts = [
+            "not safe to remove 172.18.0.5 (northbound",
+            "not safe to remove 172.18.0.5 (southbound",
+        ];
         check(&remove_3, &short(state), &parts);
         check(&replace("node-3", "node-4"), &short(state), &parts);
     }
     let only = ["it is the only member", "it is the only member"];
     check(&remove("node-1"), &scene(&[MemberFixture::Leading]), &only);
-    let restart = ["not safe to restart the members one after the other (northbound", "one after the other (southbound"];
+    let restart = [
+        "not safe to restart the members one after the other (northbound",
+        "one after the other (southbound",
+    ];
     check(&add_4, &short(MemberFixture::Silent), &restart);
-    check(&CheckCentral { add_first: true, ..replace("node-2", "node-4") }, &short(MemberFixture::Silent), &restart);
-    // The guard allows removing one of five, but with another dead, the rest could not be restarted.
+    check(
+        &CheckCentral {
+            add_first: true,
+            ..replace("node-2", "node-4")
+        },
+        &short(MemberFixture::Silent),
+        &restart,
+    );
+    // The guard allows removing one of five, but with another dead, the rest could not be
+    // restarted.
     let five = [
         MemberFixture::Leading,
         MemberFixture::Following,
@@ -202,7 +346,14 @@ fn everything_that_forbids_a_change_is_named() {
         MemberFixture::Following,
         MemberFixture::Silent,
     ];
-    check(&remove("node-4"), &scene(&five), &["not safe to remove 172.18.0.6", "not safe to remove 172.18.0.6"]);
+    check(
+        &remove("node-4"),
+        &scene(&five),
+        &[
+            "not safe to remove 172.18.0.6",
+            "not safe to remove 172.18.0.6",
+        ],
+    );
 }
 
 #[test]
@@ -210,28 +361,46 @@ fn joining_node_must_be_eligible_and_new() {
     let check = |edit: &dyn Fn(&mut Node), part: &str| {
         let mut look = scene(&WHOLE);
         edit(look.nodes.last_mut().unwrap());
-        lines(&judge(&replace("node-3", "node-4"), &look).blockers, &[part]);
+        lines(
+            &judge(&replace("node-3", "node-4"), &look).blockers,
+            &[part],
+        );
     };
     check(
         &|node| node.status.conditions[0].status = Status::Unknown,
         "node node-4, which should join, is not ready: no reason given",
     );
-    check(&|node| node.status.conditions.clear(), "node node-4, which should join, is not ready: its kubelet reports nothing");
-    check(&|node| node.status.addresses.clear(), "node node-4, which should join, has no address");
+    check(
+        &|node| node.status.conditions.clear(),
+        "node node-4, which should join, is not ready: its kubelet reports nothing",
+    );
+    check(
+        &|node| node.status.addresses.clear(),
+        "node node-4, which should join, has no address",
+    );
     check(
         &|node| node.status.addresses[0].address = "fd00::4".to_owned(),
         "has fd00::4, which is not of the same IP family as 172.18.0.3",
     );
-    let labels = |node: &mut Node| node.metadata.labels = Some([("kube-ovn/role".to_owned(), "master".to_owned())].into());
-    check(&labels, "node-4, which should join, already has the label kube-ovn/role=master");
-    lines(&judge(&add("node-9"), &scene(&WHOLE)).blockers, &["node node-9, which should join, does not exist"]);
+    let labels = |node: &mut Node| {
+        node.metadata.labels = Some([("kube-ovn/role".to_owned(), "master".to_owned())].into())
+    };
+    check(
+        &labels,
+        "node-4, which should join, already has the label kube-ovn/role=master",
+    );
+    lines(
+        &judge(&add("node-9"), &scene(&WHOLE)).blockers,
+        &["node node-9, which should join, does not exist"],
+    );
     lines(
         &judge(&replace("node-3", "node-2"), &scene(&WHOLE)).blockers,
         &[
-            "node-2 (172.18.0.4), which should join, is already a member in the northbound database, 172.18.0.4 (2222) follows: \
-             remove it first",
+            "node-2 (172.18.0.4), which should join, is already a member in the northbound \
+             database, 172.18.0.4 (2222) follows: remove it first",
             "is already a member in the southbound database",
-            "node-2 (172.18.0.4), which should join, is already in NODE_IPS (172.18.0.3,172.18.0.4,172.18.0.5)",
+            "node-2 (172.18.0.4), which should join, is already in NODE_IPS \
+             (172.18.0.3,172.18.0.4,172.18.0.5)",
             "node-2, which should join, already has the label kube-ovn/role=master",
         ],
     );
@@ -244,9 +413,15 @@ fn warns_about_write_outages() {
     let report = judge(&add("node-3"), &scene(&two));
     lines(&report.blockers, &[]);
     let outage = |database: &str| {
-        format!("the {database} database has 2 members: each time one of them restarts, nothing can be written to it")
+        format!(
+            "the {database} database has 2 members: each time one of them restarts, nothing can \
+             be written to it"
+        )
     };
-    lines(&report.warnings, &[&outage("northbound"), &outage("southbound")]);
+    lines(
+        &report.warnings,
+        &[&outage("northbound"), &outage("southbound")],
+    );
     let report = judge(&remove("node-2"), &scene(&two));
     lines(&report.blockers, &[]);
     assert!(
@@ -259,10 +434,17 @@ fn warns_about_write_outages() {
 /// A member without a node is identified by address, and mismatches about it are ignored.
 #[test]
 fn member_without_a_node_is_removed_by_address() {
-    let mut look = scene(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent]);
+    let mut look = scene(&[
+        MemberFixture::Leading,
+        MemberFixture::Following,
+        MemberFixture::Silent,
+    ]);
     look.nodes.retain(|node| node.name() != "node-3");
-    look.central.nodes.retain(|node| node.name.as_str() != "node-3");
-    let help = "172.18.0.5 has no node any more: `windlass start ovn-central-remove --node 172.18.0.5` removes such a member";
+    look.central
+        .nodes
+        .retain(|node| node.name.as_str() != "node-3");
+    let help = "172.18.0.5 has no node any more: `windlass start ovn-central-remove --node \
+         172.18.0.5` removes such a member";
     let report = judge(&remove("node-3"), &look);
     lines(&report.blockers, &[help, "node node-3 does not exist"]);
     for node_ips in [3, 2] {
@@ -272,10 +454,16 @@ fn member_without_a_node_is_removed_by_address() {
         lines(&report.blockers, &[]);
         let leaving = report.leaving.unwrap();
         assert!(leaving.gone && leaving.address == address(3), "{leaving:?}");
-        assert_eq!(leaving.pod.map(|pod| pod.name), Some("ovn-central-3".to_owned()));
+        assert_eq!(
+            leaving.pod.map(|pod| pod.name),
+            Some("ovn-central-3".to_owned())
+        );
         assert_eq!(leaving.servers.len(), 2);
         assert!(
-            report.warnings.iter().any(|line| line.starts_with("no node has the address 172.18.0.5")),
+            report
+                .warnings
+                .iter()
+                .any(|line| line.starts_with("no node has the address 172.18.0.5")),
             "{:?}",
             report.warnings
         );

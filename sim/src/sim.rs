@@ -84,14 +84,7 @@ impl Sim {
         let store = Store::new(clock, shape.seed);
         let graph = shape.update_graph();
         populate(&store, &shape, &graph)?;
-        if store.get(&CLUSTERVERSIONS, None, "version").is_some() {
-            // An established cluster has already retrieved its available updates.
-            let disconnected = shape.disconnected;
-            let now = store.clock().now();
-            store.modify(&CLUSTERVERSIONS, None, "version", |v| {
-                retrieve(v, &graph, disconnected, now)
-            })?;
-        }
+        retrieve_updates(&store, &shape, &graph)?;
         let cluster_id = cluster_id(&store);
         let service =
             ApiService::with_faults(store.clone(), FaultScript { api: scenario.api }, shape.seed);
@@ -103,36 +96,15 @@ impl Sim {
         if let Some(openstack) = &openstack {
             service.serve_openstack(openstack.clone());
         }
-        let installed = shape
-            .kube_ovn
-            .as_ref()
-            .map(|kube_ovn| kube_ovn::install(&store, &shape, kube_ovn, backend));
-        let kube_ovn = installed.transpose()?.map(|(containers, handle)| {
-            service.run_containers(containers);
-            handle
-        });
-        if kube_ovn.is_none() {
-            service.run_containers(Arc::new(MachineDaemons::new(
-                store.clone(),
-                Arc::clone(&units),
-            )));
-        }
+        let kube_ovn = run_containers(&service, &store, &shape, backend, &units)?;
         let release = graph.release(&shape.version).map(SimRelease::kubelet);
         if let Some(version) = kube_ovn.as_ref().map(|_| KUBELET.to_owned()).or(release) {
             service.set_version(&version);
         }
         let ledger = Arc::new(Mutex::new(Ledger::default()));
         let graph = Arc::new(Mutex::new(graph));
-        let served = Arc::clone(&graph);
-        let seen = store.clone();
         let disconnected = shape.disconnected;
-        let updates_apart = Arc::<AtomicBool>::default();
-        let elsewhere = Arc::clone(&updates_apart);
-        service.serve_updates(move |channel, architecture| {
-            let reachable = !disconnected || has_upstream(&seen);
-            (reachable && !elsewhere.load(Ordering::Acquire))
-                .then(|| document(&served, channel, architecture))
-        });
+        let updates_apart = serve_updates(&service, &store, &graph, disconnected);
         service.serve_monitoring(monitoring(&store, &shape, &graph));
         let laid_over = shape.clone();
         let (faults, more_faults) = mpsc::unbounded_channel();
@@ -331,6 +303,62 @@ impl Drop for Sim {
             task.abort();
         }
     }
+}
+
+/// An established cluster has already retrieved its available updates.
+fn retrieve_updates(store: &Store, shape: &ClusterShape, graph: &SimGraph) -> Result<(), ApiError> {
+    if store.get(&CLUSTERVERSIONS, None, "version").is_some() {
+        let disconnected = shape.disconnected;
+        let now = store.clock().now();
+        store.modify(&CLUSTERVERSIONS, None, "version", |v| {
+            retrieve(v, graph, disconnected, now)
+        })?;
+    }
+    Ok(())
+}
+
+/// Backs `exec` with Kube-OVN if the shape has it, otherwise with the machine config daemons.
+fn run_containers(
+    service: &ApiService,
+    store: &Store,
+    shape: &ClusterShape,
+    backend: Option<Arc<dyn Backend>>,
+    units: &Arc<Units>,
+) -> Result<Option<KubeOvn>, ApiError> {
+    let installed = shape
+        .kube_ovn
+        .as_ref()
+        .map(|kube_ovn| kube_ovn::install(store, shape, kube_ovn, backend));
+    let kube_ovn = installed.transpose()?.map(|(containers, handle)| {
+        service.run_containers(containers);
+        handle
+    });
+    if kube_ovn.is_none() {
+        service.run_containers(Arc::new(MachineDaemons::new(
+            store.clone(),
+            Arc::clone(units),
+        )));
+    }
+    Ok(kube_ovn)
+}
+
+/// Serves the update graph from the API server until the returned flag is set.
+fn serve_updates(
+    service: &ApiService,
+    store: &Store,
+    graph: &Arc<Mutex<SimGraph>>,
+    disconnected: bool,
+) -> Arc<AtomicBool> {
+    let served = Arc::clone(graph);
+    let seen = store.clone();
+    let updates_apart = Arc::<AtomicBool>::default();
+    let elsewhere = Arc::clone(&updates_apart);
+    service.serve_updates(move |channel, architecture| {
+        let reachable = !disconnected || has_upstream(&seen);
+        (reachable && !elsewhere.load(Ordering::Acquire))
+            .then(|| document(&served, channel, architecture))
+    });
+    updates_apart
 }
 
 /// The update service's response for a channel and architecture.

@@ -55,6 +55,21 @@ pub(super) fn words(parts: &Parts) -> Vec<String> {
         .collect()
 }
 
+/// Fails if the node is not ready.
+fn dial_kubelet(store: &Store, node: &str) -> Result<(), ApiError> {
+    if let Some(silent) = store
+        .get(&NODES, None, node)
+        .filter(|node| !node_ready(node))
+    {
+        let dialled = format!(
+            "error dialing backend: dial tcp {}:10250: connect: no route to host",
+            address_of(&silent)
+        );
+        return Err(ApiError::new(500, "InternalError", dialled));
+    }
+    Ok(())
+}
+
 impl ExecSession {
     /// Parses the request, rejecting what a kubelet would.
     pub(super) fn parse(
@@ -113,17 +128,7 @@ impl ExecSession {
                 format!("unable to upgrade connection: container not found (\"{container}\")"),
             ));
         }
-        let node = text(&pod, "/spec/nodeName");
-        if let Some(silent) = store
-            .get(&NODES, None, node)
-            .filter(|node| !node_ready(node))
-        {
-            let dialled = format!(
-                "error dialing backend: dial tcp {}:10250: connect: no route to host",
-                address_of(&silent)
-            );
-            return Err(ApiError::new(500, "InternalError", dialled));
-        }
+        dial_kubelet(store, text(&pod, "/spec/nodeName"))?;
         let accept_key =
             derive_accept_key(header_text(&parts.headers, header::SEC_WEBSOCKET_KEY).as_bytes());
         Ok(Self {

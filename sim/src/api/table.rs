@@ -261,6 +261,10 @@ mod tests {
             "Name=version Version=4.16.3 Available=True Progressing=True Since=60m Status=Working \
              towards 4.17.0",
         );
+    }
+
+    #[test]
+    fn kubernetes_tables_have_the_standard_columns() {
         check(
             &resources::NODES,
             json!({

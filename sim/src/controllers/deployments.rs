@@ -118,20 +118,7 @@ impl Deployments {
         }
         let late = !done && cx.now - since >= TimeDelta::seconds(DEADLINE_SECONDS);
         let progressing = progressing(rollout, done, late);
-        let enough = ready + rollout.unavailable >= rollout.wanted;
-        let available = if enough {
-            ConditionValue::new(
-                "True",
-                "MinimumReplicasAvailable",
-                "Deployment has minimum availability.",
-            )
-        } else {
-            ConditionValue::new(
-                "False",
-                "MinimumReplicasUnavailable",
-                "Deployment does not have minimum availability.",
-            )
-        };
+        let available = availability(ready + rollout.unavailable >= rollout.wanted);
         let asked: usize = rollout.sets().map(|set| spec_replicas(set)).sum();
         cx.modify(&DEPLOYMENTS, Some(&key.0), &key.1, |d| {
             let counted = [
@@ -157,6 +144,23 @@ impl Deployments {
             set_condition(d, "Available", &available, cx.now);
             set_condition(d, "Progressing", &progressing, cx.now);
         });
+    }
+}
+
+/// The `Available` condition, given whether enough replicas are ready.
+fn availability(enough: bool) -> ConditionValue {
+    if enough {
+        ConditionValue::new(
+            "True",
+            "MinimumReplicasAvailable",
+            "Deployment has minimum availability.",
+        )
+    } else {
+        ConditionValue::new(
+            "False",
+            "MinimumReplicasUnavailable",
+            "Deployment does not have minimum availability.",
+        )
     }
 }
 

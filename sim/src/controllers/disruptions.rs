@@ -138,20 +138,7 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
                 p["spec"]["paused"] = json!(true)
             });
         }
-        WorldFault::SignerEnds { days, .. } => {
-            let Some((ns, secret)) = SIGNERS[TO_KUBELET].secret else {
-                return;
-            };
-            let ends = cx.now + TimeDelta::days(*days);
-            cx.modify(&SECRETS, Some(ns), secret, |s| {
-                annotate(
-                    s,
-                    "auth.openshift.io/certificate-not-before",
-                    &rfc3339(ends - TimeDelta::days(365)),
-                );
-                annotate(s, "auth.openshift.io/certificate-not-after", &rfc3339(ends));
-            });
-        }
+        WorldFault::SignerEnds { days, .. } => expire_signer(cx, *days),
         WorldFault::NodeOff { .. }
         | WorldFault::NodePressure { .. }
         | WorldFault::SigningRequestPending { .. }
@@ -174,6 +161,22 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         | WorldFault::UpdateRefused { .. }
         | WorldFault::EtcdSlow { .. } => {}
     }
+}
+
+/// Makes the kubelet client signer expire in `days`.
+fn expire_signer(cx: &ReconcileContext<'_>, days: i64) {
+    let Some((ns, secret)) = SIGNERS[TO_KUBELET].secret else {
+        return;
+    };
+    let ends = cx.now + TimeDelta::days(days);
+    cx.modify(&SECRETS, Some(ns), secret, |s| {
+        annotate(
+            s,
+            "auth.openshift.io/certificate-not-before",
+            &rfc3339(ends - TimeDelta::days(365)),
+        );
+        annotate(s, "auth.openshift.io/certificate-not-after", &rfc3339(ends));
+    });
 }
 
 fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {

@@ -305,16 +305,7 @@ impl Kubelets {
         let fresh = cx.modify(&NODES, None, node, |n| {
             n["status"]["nodeInfo"]["bootID"] = json!(boot_id);
             install(n, release);
-            let waiting = "container runtime network not ready: NetworkReady=false \
-                 reason:NetworkPluginNotReady";
-            kubelet_conditions(n, now);
-            set_condition(
-                n,
-                "Ready",
-                &ConditionValue::new("False", "KubeletNotReady", waiting),
-                now,
-            );
-            beat(n, now);
+            show_network_not_ready(n, now);
         });
         if let Some(fresh) = &fresh {
             let config = annotation(fresh, &mco("desiredConfig")).to_owned();
@@ -377,6 +368,20 @@ impl Kubelets {
             ready_at: cx.in_seconds(self.rng.range(20..50)),
         }
     }
+}
+
+/// Reports a kubelet that is up and waiting for its network plugin.
+fn show_network_not_ready(node: &mut Value, now: DateTime<Utc>) {
+    let waiting = "container runtime network not ready: NetworkReady=false \
+         reason:NetworkPluginNotReady";
+    kubelet_conditions(node, now);
+    set_condition(
+        node,
+        "Ready",
+        &ConditionValue::new("False", "KubeletNotReady", waiting),
+        now,
+    );
+    beat(node, now);
 }
 
 /// Whether a node network policy configures the host's default-route interface, which prevents

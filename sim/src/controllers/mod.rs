@@ -265,6 +265,25 @@ struct ControllerSlot {
     due: Option<DateTime<Utc>>,
 }
 
+/// The controllers that this kind of cluster runs.
+fn for_cluster(
+    rng: &Rng,
+    kube_ovn: Option<&KubeOvn>,
+    openstack: Option<&OpenStack>,
+) -> Vec<Box<dyn Controller>> {
+    let mut all = match kube_ovn {
+        None => openshift(rng),
+        Some(kube_ovn) => plain(rng, kube_ovn),
+    };
+    if let Some(openstack) = openstack {
+        all.push(Box::new(kuryr::Kuryr::new(openstack.clone())));
+        all.push(Box::new(cloud_controller::CloudController::new(
+            openstack.clone(),
+        )));
+    }
+    all
+}
+
 impl Controllers {
     /// Creates the controllers for an already populated store.
     pub(crate) fn new(
@@ -283,18 +302,8 @@ impl Controllers {
             .clone();
         let started = store.clock().now();
         let rng = Rng::new(shape.seed).fork("controllers");
-        let mut all = match kube_ovn {
-            None => openshift(&rng),
-            Some(kube_ovn) => plain(&rng, kube_ovn),
-        };
-        if let Some(openstack) = openstack {
-            all.push(Box::new(kuryr::Kuryr::new(openstack.clone())));
-            all.push(Box::new(cloud_controller::CloudController::new(
-                openstack.clone(),
-            )));
-        }
         // Every controller runs once at startup.
-        let slots = all
+        let slots = for_cluster(&rng, kube_ovn, openstack)
             .into_iter()
             .map(|controller| ControllerSlot {
                 controller,

@@ -68,14 +68,7 @@ impl ComponentSpec {
 pub(crate) fn drafts(plan: &mut BuildContext<'_>, kube_ovn: &KubeOvnShape) -> Vec<ObjectDraft> {
     let nodes = kube_ovn.nodes(plan.shape);
     let members = kube_ovn.member_nodes(plan.shape);
-    let namespaces = BTreeSet::from([
-        "default",
-        "kube-node-lease",
-        "kube-public",
-        "kube-system",
-        &kube_ovn.namespace,
-    ]);
-    let mut all: Vec<ObjectDraft> = namespaces.into_iter().map(namespace).collect();
+    let mut all = namespaces(kube_ovn);
     for (index, (node, address)) in nodes.iter().enumerate() {
         let joined = i64::try_from(index).unwrap_or(0) * 7;
         let mut object = node_object(plan, node, *address);
@@ -137,6 +130,17 @@ pub(crate) fn drafts(plan: &mut BuildContext<'_>, kube_ovn: &KubeOvnShape) -> Ve
         json!({ "type": "RollingUpdate", "rollingUpdate": { "maxSurge": 0, "maxUnavailable": 1 } });
     all.extend(daemons(plan, &agent(kube_ovn), &cni, &nodes));
     all
+}
+
+fn namespaces(kube_ovn: &KubeOvnShape) -> Vec<ObjectDraft> {
+    let names = BTreeSet::from([
+        "default",
+        "kube-node-lease",
+        "kube-public",
+        "kube-system",
+        &kube_ovn.namespace,
+    ]);
+    names.into_iter().map(namespace).collect()
 }
 
 fn strategy(kube_ovn: &KubeOvnShape) -> Value {

@@ -198,37 +198,47 @@ impl KuryrInstaller<'_> {
             self.create(&KURYRPORTS, objects::port(&of, &network))?;
             self.keep(&PODS, ns, name(pod), POD_FINALIZER)?;
         }
-        // Ports are preallocated for future pods.
+        self.spare_port(base, &network, pods);
+        if is_application {
+            self.application(base, ns, index)?;
+        }
+        Ok(())
+    }
+
+    /// Preallocates a port for future pods.
+    fn spare_port(&mut self, base: &Base, network: &cloud::NamespaceNetwork, pods: &[Arc<Value>]) {
         if let Some(trunk) = pods
             .first()
             .and_then(|pod| self.machine_network.trunks.get(text(pod, "/spec/nodeName")))
         {
-            let spare = ("kuryr-pool-port", cloud::address(&network, 200));
+            let spare = ("kuryr-pool-port", cloud::address(network, 200));
             cloud::pod_port(
                 &mut self.tenant,
-                &network,
+                network,
                 (spare.0, &spare.1),
                 trunk,
                 &[&base.group],
             );
         }
-        if is_application {
-            let exposure = if self.applications.is_multiple_of(3) {
-                Exposure::Allocated
-            } else {
-                Exposure::Internal
-            };
-            self.service(
-                base,
-                (ns, "web"),
-                &format!("172.30.{}.{}", 10 + index / 250, 1 + index % 250),
-                exposure,
-            )?;
-            if self.applications == 0 && self.shape.kuryr.fixed_address {
-                self.service(base, (ns, "fixed"), "172.30.9.1", Exposure::Fixed)?;
-            }
-            self.applications += 1;
+    }
+
+    /// Creates the services of an application namespace.
+    fn application(&mut self, base: &Base, ns: &str, index: usize) -> Result<(), ApiError> {
+        let exposure = if self.applications.is_multiple_of(3) {
+            Exposure::Allocated
+        } else {
+            Exposure::Internal
+        };
+        self.service(
+            base,
+            (ns, "web"),
+            &format!("172.30.{}.{}", 10 + index / 250, 1 + index % 250),
+            exposure,
+        )?;
+        if self.applications == 0 && self.shape.kuryr.fixed_address {
+            self.service(base, (ns, "fixed"), "172.30.9.1", Exposure::Fixed)?;
         }
+        self.applications += 1;
         Ok(())
     }
 
@@ -430,6 +440,11 @@ fn neighbours(state: &mut CloudState, at: DateTime<Utc>) {
         );
         tenant.floating_ip("kuryr_lb", &port);
     }
+    user_resources(state, at);
+}
+
+/// Creates resources that belong to no cluster.
+fn user_resources(state: &mut CloudState, at: DateTime<Utc>) {
     let mut person = Tenant {
         state,
         infra: String::new(),

@@ -278,104 +278,79 @@ impl WorldFault {
 
     /// Its duration; `None` if it doesn't end by itself.
     pub fn minutes(&self) -> Option<f64> {
-        self.terms().minutes
+        match self {
+            Self::DrainBlocked { minutes, .. }
+            | Self::NodeStuck { minutes, .. }
+            | Self::NodeCordoned { minutes, .. }
+            | Self::NodeSilent { minutes, .. }
+            | Self::NodeOff { minutes, .. }
+            | Self::NodePressure { minutes, .. }
+            | Self::SigningRequestPending { minutes, .. }
+            | Self::PodStuck { minutes, .. }
+            | Self::RaftCut { minutes, .. }
+            | Self::RaftHangs { minutes, .. }
+            | Self::OperatorDegraded { minutes, .. }
+            | Self::UpdateRefused { minutes, .. }
+            | Self::PoolDegraded { minutes, .. }
+            | Self::PoolPaused { minutes, .. }
+            | Self::EtcdSlow { minutes, .. } => *minutes,
+            Self::ApiAway { minutes, .. } => Some(*minutes),
+            Self::NodeRebootsTwice { .. }
+            | Self::MachineDeleted { .. }
+            | Self::NodeUncordoned { .. }
+            | Self::RaftCrashes { .. }
+            | Self::RaftRejoins { .. }
+            | Self::PodsStranded { .. }
+            | Self::OperatorSlow { .. }
+            | Self::MachineConfigAdded { .. }
+            | Self::EdgeWithdrawn { .. }
+            | Self::RiskChanged { .. }
+            | Self::SignerEnds { .. }
+            | Self::ClockJump { .. }
+            | Self::MigrationTakenBack { .. } => None,
+        }
     }
 
     /// Its start, duration and targets.
     pub fn terms(&self) -> FaultParameters<'_> {
+        let minutes = self.minutes();
         match self {
-            Self::DrainBlocked {
-                when,
-                node,
-                minutes,
-            }
-            | Self::NodeStuck {
-                when,
-                node,
-                minutes,
-            }
-            | Self::NodeCordoned {
-                when,
-                node,
-                minutes,
-            }
-            | Self::NodeSilent {
-                when,
-                node,
-                minutes,
-            }
-            | Self::NodeOff {
-                when,
-                node,
-                minutes,
-            }
-            | Self::NodePressure {
-                when,
-                node,
-                minutes,
-                ..
-            }
-            | Self::SigningRequestPending {
-                when,
-                node,
-                minutes,
-            }
-            | Self::PodStuck {
-                when,
-                node,
-                minutes,
-            }
-            | Self::RaftCut {
-                when,
-                node,
-                minutes,
-            }
-            | Self::RaftHangs {
-                when,
-                node,
-                minutes,
-            } => FaultParameters::of(*when, *minutes).node(node),
-            Self::NodeRebootsTwice { when, node }
+            Self::DrainBlocked { when, node, .. }
+            | Self::NodeStuck { when, node, .. }
+            | Self::NodeCordoned { when, node, .. }
+            | Self::NodeSilent { when, node, .. }
+            | Self::NodeOff { when, node, .. }
+            | Self::NodePressure { when, node, .. }
+            | Self::SigningRequestPending { when, node, .. }
+            | Self::PodStuck { when, node, .. }
+            | Self::RaftCut { when, node, .. }
+            | Self::RaftHangs { when, node, .. }
+            | Self::NodeRebootsTwice { when, node }
             | Self::MachineDeleted { when, node }
             | Self::NodeUncordoned { when, node }
             | Self::RaftCrashes { when, node }
             | Self::RaftRejoins { when, node }
-            | Self::PodsStranded { when, node } => FaultParameters::of(*when, None).node(node),
-            Self::OperatorDegraded {
-                when,
-                operator,
-                minutes,
-                ..
-            } => FaultParameters::of(*when, *minutes).operator(operator),
-            Self::OperatorSlow { when, operator, .. } => {
-                FaultParameters::of(*when, None).operator(operator)
+            | Self::PodsStranded { when, node } => FaultParameters::of(*when, minutes).node(node),
+            Self::OperatorDegraded { when, operator, .. }
+            | Self::OperatorSlow { when, operator, .. } => {
+                FaultParameters::of(*when, minutes).operator(operator)
             }
-            Self::UpdateRefused {
-                when,
-                version,
-                minutes,
-                ..
-            } => FaultParameters::of(*when, *minutes).releases(version.as_deref(), None),
-            Self::PoolDegraded {
-                when,
-                pool,
-                minutes,
-                ..
+            Self::UpdateRefused { when, version, .. } => {
+                FaultParameters::of(*when, minutes).releases(version.as_deref(), None)
             }
-            | Self::PoolPaused {
-                when,
-                pool,
-                minutes,
-            } => FaultParameters::of(*when, *minutes).pool(pool),
-            Self::MachineConfigAdded { when, pool } => FaultParameters::of(*when, None).pool(pool),
+            Self::PoolDegraded { when, pool, .. }
+            | Self::PoolPaused { when, pool, .. }
+            | Self::MachineConfigAdded { when, pool } => {
+                FaultParameters::of(*when, minutes).pool(pool)
+            }
             Self::EdgeWithdrawn { when, from, to } | Self::RiskChanged { when, from, to, .. } => {
-                FaultParameters::of(*when, None).releases(Some(from), Some(to))
+                FaultParameters::of(*when, minutes).releases(Some(from), Some(to))
             }
-            Self::EtcdSlow { when, minutes, .. } => FaultParameters::of(*when, *minutes),
-            Self::ApiAway { when, minutes } => FaultParameters::of(*when, Some(*minutes)),
-            Self::SignerEnds { when, .. }
+            Self::EtcdSlow { when, .. }
+            | Self::ApiAway { when, .. }
+            | Self::SignerEnds { when, .. }
             | Self::ClockJump { when, .. }
-            | Self::MigrationTakenBack { when } => FaultParameters::of(*when, None),
+            | Self::MigrationTakenBack { when } => FaultParameters::of(*when, minutes),
         }
     }
 

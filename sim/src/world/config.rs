@@ -101,6 +101,13 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
             }),
         )
     }));
+    all.extend(installed_operators(plan));
+    all
+}
+
+/// The namespace and ClusterServiceVersion of each operator installed by OLM.
+fn installed_operators(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
+    let mut all = vec![];
     for op in &plan.shape.installed_operators {
         let limit: Vec<Value> = op
             .max_openshift

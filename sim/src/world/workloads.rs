@@ -73,28 +73,52 @@ pub(super) fn workloads(plan: &BuildContext<'_>) -> Vec<SimWorkload> {
     } else {
         plan.shape.workers()
     };
-    let has_infra = plan
-        .shape
-        .pools
-        .iter()
-        .any(|p| p.name == "infra" && p.nodes > 1);
-    let infra = if has_infra { "infra" } else { "worker" };
-    let two = workers.min(2);
-    let platform =
-        |ns: &str, name: &str, replicas: usize, role: &str, grace: u64, budget: Option<Value>| {
-            SimWorkload {
-                namespace: ns.into(),
-                name: name.into(),
-                replicas,
-                role: role.into(),
-                grace,
-                requests: PodRequests::default(),
-                budget: budget.filter(|_| replicas > 1),
-            }
+    let mut all = control_plane_workloads(plan.shape.control_plane);
+    all.extend(infra_workloads(plan, workers));
+    // Add applications of four replicas, two of them with a budget, up to the shape's pod count.
+    let pods = plan.shape.workloads_per_node * workers;
+    for i in 0..pods.div_ceil(APP_REPLICAS) {
+        let budget = match i % 4 {
+            0 => Some(json!({ "minAvailable": 3 })),
+            1 => Some(json!({ "maxUnavailable": "25%" })),
+            _ => None,
         };
+        all.push(SimWorkload {
+            namespace: format!("shop-{}", i / 4),
+            name: ["web", "api", "cart", "search"][i % 4].into(),
+            replicas: APP_REPLICAS.min(pods - i * APP_REPLICAS),
+            role: "worker".into(),
+            grace: 10 + (i as u64 % 3) * 10,
+            requests: plan.shape.pod_requests,
+            budget,
+        });
+    }
+    all.retain(|w| w.replicas > 0);
+    all
+}
+
+fn platform(
+    ns: &str,
+    name: &str,
+    replicas: usize,
+    role: &str,
+    grace: u64,
+    budget: Option<Value>,
+) -> SimWorkload {
+    SimWorkload {
+        namespace: ns.into(),
+        name: name.into(),
+        replicas,
+        role: role.into(),
+        grace,
+        requests: PodRequests::default(),
+        budget: budget.filter(|_| replicas > 1),
+    }
+}
+
+fn control_plane_workloads(masters: usize) -> Vec<SimWorkload> {
     let one_away = || Some(json!({ "maxUnavailable": 1 }));
-    let masters = plan.shape.control_plane;
-    let mut all = vec![
+    vec![
         platform(
             "openshift-console",
             "console",
@@ -119,6 +143,19 @@ pub(super) fn workloads(plan: &BuildContext<'_>) -> Vec<SimWorkload> {
             30,
             one_away(),
         ),
+    ]
+}
+
+/// Platform workloads that run on infra nodes, or on workers if there are too few.
+fn infra_workloads(plan: &BuildContext<'_>, workers: usize) -> Vec<SimWorkload> {
+    let has_infra = plan
+        .shape
+        .pools
+        .iter()
+        .any(|p| p.name == "infra" && p.nodes > 1);
+    let infra = if has_infra { "infra" } else { "worker" };
+    let two = workers.min(2);
+    vec![
         platform(
             "openshift-ingress",
             "router-default",
@@ -141,7 +178,7 @@ pub(super) fn workloads(plan: &BuildContext<'_>) -> Vec<SimWorkload> {
             two,
             infra,
             20,
-            one_away(),
+            Some(json!({ "maxUnavailable": 1 })),
         ),
         platform(
             "openshift-monitoring",
@@ -151,27 +188,7 @@ pub(super) fn workloads(plan: &BuildContext<'_>) -> Vec<SimWorkload> {
             10,
             Some(json!({ "minAvailable": 1 })),
         ),
-    ];
-    // Add applications of four replicas, two of them with a budget, up to the shape's pod count.
-    let pods = plan.shape.workloads_per_node * workers;
-    for i in 0..pods.div_ceil(APP_REPLICAS) {
-        let budget = match i % 4 {
-            0 => Some(json!({ "minAvailable": 3 })),
-            1 => Some(json!({ "maxUnavailable": "25%" })),
-            _ => None,
-        };
-        all.push(SimWorkload {
-            namespace: format!("shop-{}", i / 4),
-            name: ["web", "api", "cart", "search"][i % 4].into(),
-            replicas: APP_REPLICAS.min(pods - i * APP_REPLICAS),
-            role: "worker".into(),
-            grace: 10 + (i as u64 % 3) * 10,
-            requests: plan.shape.pod_requests,
-            budget,
-        });
-    }
-    all.retain(|w| w.replicas > 0);
-    all
+    ]
 }
 
 const APP_REPLICAS: usize = 4;

@@ -76,28 +76,15 @@ async fn a_host_pod_sees_its_own_node_and_moves_its_directory() {
     );
 
     central(&sim).kill(NODES[1]);
+    let directory = "/host/origin/ovn";
     assert_eq!(
-        run(&[
-            "mv",
-            "-T",
-            "-n",
-            "/host/origin/ovn",
-            "/host/origin/ovn.aside"
-        ])
-        .await,
+        run(&["mv", "-T", "-n", directory, "/host/origin/ovn.aside"]).await,
         (0, String::new())
     );
     assert!(!central(&sim).directory(NODES[1]).expect("a disk").exists());
     let reported = "mv: cannot stat '/host/origin/ovn': No such file or directory\n";
     assert_eq!(
-        run(&[
-            "mv",
-            "-T",
-            "-n",
-            "/host/origin/ovn",
-            "/host/origin/ovn.other"
-        ])
-        .await,
+        run(&["mv", "-T", "-n", directory, "/host/origin/ovn.other"]).await,
         (1, reported.into())
     );
     assert_eq!(

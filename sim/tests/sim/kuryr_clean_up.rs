@@ -128,6 +128,100 @@ async fn take_networks(cloud: &CloudClient, router: &str) {
     }
 }
 
+async fn take_policy_groups(cloud: &CloudClient) {
+    for group in ids(cloud, "security-groups", &tagged(cloud)).await {
+        let path = format!("{NETWORK}/security-groups/{group}");
+        let found = cloud.get(&path).await.body["security_group"]["description"].clone();
+        if found
+            .as_str()
+            .is_some_and(|words| words.starts_with("Kuryr-Kubernetes Network Policy"))
+        {
+            gone(cloud, &path).await;
+        }
+    }
+}
+
+/// A namespace has one subnet from the pool, and its SNAT port, if any, cannot be deleted.
+async fn assert_namespace_network(sim: &Sim, cloud: &CloudClient, kuryr: KuryrShape, pool: &str) {
+    let uid = get(sim, &NAMESPACES, None, "shop-0")["metadata"]["uid"]
+        .as_str()
+        .expect("a uid")
+        .to_owned();
+    let name = if kuryr.old_names {
+        "ns/shop-0-net".to_owned()
+    } else {
+        format!("{uid}/shop-0")
+    };
+    let network = ids(cloud, "networks", &format!("name={name}"))
+        .await
+        .remove(0);
+    assert_eq!(
+        ids(
+            cloud,
+            "subnets",
+            &format!("network_id={network}&subnetpool_id={pool}")
+        )
+        .await
+        .len(),
+        1
+    );
+    let snat = ids(
+        cloud,
+        "ports",
+        &format!("network_id={network}&device_owner=network:router_centralized_snat"),
+    )
+    .await;
+    assert_eq!(snat.len(), usize::from(kuryr.distributed_router));
+    for port in snat {
+        assert_eq!(
+            cloud
+                .delete(&format!("{NETWORK}/ports/{port}"))
+                .await
+                .kind(),
+            "ServicePortInUse"
+        );
+    }
+}
+
+async fn assert_service_interface_in_use(cloud: &CloudClient, router: &str) {
+    let services = ids(
+        cloud,
+        "subnets",
+        &format!("{}&cidr=172.30.0.0/15", tagged(cloud)),
+    )
+    .await
+    .remove(0);
+    let early = cloud
+        .put(
+            &format!("{NETWORK}/routers/{router}/remove_router_interface"),
+            json!({ "subnet_id": services }),
+        )
+        .await;
+    assert_eq!(early.kind(), "RouterInterfaceInUseByFloatingIP");
+}
+
+async fn assert_shared_resources_remain(cloud: &CloudClient, router: &str) {
+    let last = cloud.delete(&format!("{NETWORK}/routers/{router}")).await;
+    assert_eq!(last.code, 409, "the router serves the machines");
+    assert!(
+        !ids(
+            cloud,
+            "floatingips",
+            &format!("{}&description=kuryr_lb&status=DOWN", tagged(cloud))
+        )
+        .await
+        .is_empty()
+    );
+    let groups = cloud
+        .get(&format!("{NETWORK}/security-groups?{}", tagged(cloud)))
+        .await
+        .body;
+    assert!(
+        groups.to_string().contains("10.128.0.0/14"),
+        "the rules for pods stay"
+    );
+}
+
 async fn assert_clean_up_succeeds(kuryr: KuryrShape) {
     let sim = start(
         ClusterShape {
@@ -157,58 +251,8 @@ async fn assert_clean_up_succeeds(kuryr: KuryrShape) {
     )
     .await
     .remove(0);
-    let uid = get(&sim, &NAMESPACES, None, "shop-0")["metadata"]["uid"]
-        .as_str()
-        .expect("a uid")
-        .to_owned();
-    let name = if kuryr.old_names {
-        "ns/shop-0-net".to_owned()
-    } else {
-        format!("{uid}/shop-0")
-    };
-    let network = ids(&cloud, "networks", &format!("name={name}"))
-        .await
-        .remove(0);
-    assert_eq!(
-        ids(
-            &cloud,
-            "subnets",
-            &format!("network_id={network}&subnetpool_id={pool}")
-        )
-        .await
-        .len(),
-        1
-    );
-    let snat = ids(
-        &cloud,
-        "ports",
-        &format!("network_id={network}&device_owner=network:router_centralized_snat"),
-    )
-    .await;
-    assert_eq!(snat.len(), usize::from(kuryr.distributed_router));
-    for port in snat {
-        assert_eq!(
-            cloud
-                .delete(&format!("{NETWORK}/ports/{port}"))
-                .await
-                .kind(),
-            "ServicePortInUse"
-        );
-    }
-    let services = ids(
-        &cloud,
-        "subnets",
-        &format!("{}&cidr=172.30.0.0/15", tagged(&cloud)),
-    )
-    .await
-    .remove(0);
-    let early = cloud
-        .put(
-            &format!("{NETWORK}/routers/{router}/remove_router_interface"),
-            json!({ "subnet_id": services }),
-        )
-        .await;
-    assert_eq!(early.kind(), "RouterInterfaceInUseByFloatingIP");
+    assert_namespace_network(&sim, &cloud, kuryr, &pool).await;
+    assert_service_interface_in_use(&cloud, &router).await;
     take_balancers(&sim, &cloud).await;
     take_sub_ports(&cloud).await;
     let held = [
@@ -227,35 +271,8 @@ async fn assert_clean_up_succeeds(kuryr: KuryrShape) {
     for (kind, id, _) in held.into_iter().skip(1) {
         gone(&cloud, &format!("{NETWORK}/{kind}/{id}")).await;
     }
-    for group in ids(&cloud, "security-groups", &tagged(&cloud)).await {
-        let path = format!("{NETWORK}/security-groups/{group}");
-        let found = cloud.get(&path).await.body["security_group"]["description"].clone();
-        if found
-            .as_str()
-            .is_some_and(|words| words.starts_with("Kuryr-Kubernetes Network Policy"))
-        {
-            gone(&cloud, &path).await;
-        }
-    }
-    let last = cloud.delete(&format!("{NETWORK}/routers/{router}")).await;
-    assert_eq!(last.code, 409, "the router serves the machines");
-    assert!(
-        !ids(
-            &cloud,
-            "floatingips",
-            &format!("{}&description=kuryr_lb&status=DOWN", tagged(&cloud))
-        )
-        .await
-        .is_empty()
-    );
-    let groups = cloud
-        .get(&format!("{NETWORK}/security-groups?{}", tagged(&cloud)))
-        .await
-        .body;
-    assert!(
-        groups.to_string().contains("10.128.0.0/14"),
-        "the rules for pods stay"
-    );
+    take_policy_groups(&cloud).await;
+    assert_shared_resources_remain(&cloud, &router).await;
     let left = CloudBaseline::left_of_kuryr(&openstack);
     assert!(left.is_empty(), "{}", left.join("\n"));
     let others: Vec<String> = before

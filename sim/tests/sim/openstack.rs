@@ -64,18 +64,7 @@ async fn tokens_need_the_right_secret_and_expire_after_an_hour() {
             given.body["token"]["project"]["id"],
             account.project_id.as_str()
         );
-        let catalog = given.body["token"]["catalog"]
-            .as_array()
-            .expect("a catalog")
-            .clone();
-        let network = catalog
-            .iter()
-            .find(|entry| entry["type"] == "network")
-            .expect("Neutron");
-        assert_eq!(
-            network["endpoints"][0]["url"],
-            "http://openstack.sim/network"
-        );
+        assert_catalog_lists_neutron(&given.body["token"]);
         cloud.token = given.token.clone();
         assert_eq!(cloud.get("/network/v2.0/networks").await.code, 200);
     }
@@ -85,6 +74,18 @@ async fn tokens_need_the_right_secret_and_expire_after_an_hour() {
     let late = cloud.get("/network/v2.0/networks").await;
     assert_eq!(late.code, 401, "tokens end");
     assert!(late.request_id.starts_with("req-"));
+}
+
+fn assert_catalog_lists_neutron(token: &Value) {
+    let catalog = token["catalog"].as_array().expect("a catalog");
+    let network = catalog
+        .iter()
+        .find(|entry| entry["type"] == "network")
+        .expect("Neutron");
+    assert_eq!(
+        network["endpoints"][0]["url"],
+        "http://openstack.sim/network"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -345,10 +346,8 @@ async fn scripted_lost_replies_and_outages_apply_and_are_audited() {
     );
 }
 
-#[tokio::test(start_paused = true)]
-async fn server_reboots_its_node_once_and_records_the_action() {
-    let sim = kuryr();
-    let cloud = CloudClient::of(&sim).await;
+/// The server of this cluster's `worker-0`.
+async fn own_worker(cloud: &CloudClient) -> Value {
     let servers = cloud
         .get("/compute/v2.1/servers/detail?name=%5Eworker-0%24")
         .await
@@ -361,11 +360,36 @@ async fn server_reboots_its_node_once_and_records_the_action() {
         Some(2),
         "another cluster has a worker-0, too"
     );
-    let server = servers
+    servers
         .as_array()
         .and_then(|all| all.iter().find(own))
         .expect("ours")
-        .clone();
+        .clone()
+}
+
+async fn assert_one_reboot_action(cloud: &CloudClient, path: &str, request_id: &str) {
+    let actions =
+        cloud.get(&format!("{path}/os-instance-actions")).await.body["instanceActions"].clone();
+    assert_eq!(
+        actions.as_array().map(Vec::len),
+        Some(1),
+        "what was refused is no action"
+    );
+    assert_eq!(
+        (&actions[0]["action"], &actions[0]["request_id"]),
+        (&json!("reboot"), &json!(request_id))
+    );
+    let one = cloud
+        .get(&format!("{path}/os-instance-actions/{request_id}"))
+        .await;
+    assert_eq!(one.body["instanceAction"]["action"], "reboot");
+}
+
+#[tokio::test(start_paused = true)]
+async fn server_reboots_its_node_once_and_records_the_action() {
+    let sim = kuryr();
+    let cloud = CloudClient::of(&sim).await;
+    let server = own_worker(&cloud).await;
     let id = server["id"].as_str().expect("an id");
     assert_eq!(
         get(&sim, &NODES, None, "worker-0")["spec"]["providerID"],
@@ -401,24 +425,7 @@ async fn server_reboots_its_node_once_and_records_the_action() {
         cloud.get(&path).await.body["server"]["OS-EXT-STS:task_state"],
         Value::Null
     );
-    let actions =
-        cloud.get(&format!("{path}/os-instance-actions")).await.body["instanceActions"].clone();
-    assert_eq!(
-        actions.as_array().map(Vec::len),
-        Some(1),
-        "what was refused is no action"
-    );
-    assert_eq!(
-        (&actions[0]["action"], &actions[0]["request_id"]),
-        (&json!("reboot"), &json!(reported.request_id))
-    );
-    let one = cloud
-        .get(&format!(
-            "{path}/os-instance-actions/{}",
-            reported.request_id
-        ))
-        .await;
-    assert_eq!(one.body["instanceAction"]["action"], "reboot");
+    assert_one_reboot_action(&cloud, &path, &reported.request_id).await;
     assert_eq!(
         cloud
             .post(&format!("{path}/action"), reboot("HARD"))

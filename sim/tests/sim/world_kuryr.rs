@@ -198,20 +198,24 @@ async fn kuryr_migrates_only_to_ovn_kubernetes() {
     );
 }
 
-#[tokio::test(start_paused = true)]
-async fn services_get_new_addresses_and_a_fixed_one_waits_for_kuryrs_balancer() {
+fn kuryr_with_fixed_address() -> Sim {
     let kuryr = KuryrShape {
         fixed_address: true,
         ..KuryrShape::default()
     };
-    let sim = start(
+    start(
         ClusterShape {
             network: CniPlugin::Kuryr,
             kuryr,
             ..ClusterShape::default()
         },
         vec![],
-    );
+    )
+}
+
+#[tokio::test(start_paused = true)]
+async fn services_get_new_addresses_and_a_fixed_one_waits_for_kuryrs_balancer() {
+    let sim = kuryr_with_fixed_address();
     let openstack = sim.openstack().expect("a cloud");
     let before = CloudBaseline::of(openstack);
     let text = |value: &Value| value.as_str().expect("text").to_owned();

@@ -71,7 +71,7 @@ async fn a_blocked_drain_degrades_the_pool_after_an_hour_and_resolves_with_the_b
     );
     assert_eq!(pool(&sim, "worker")["status"]["degradedMachineCount"], 1);
     advance_minutes(&sim, 24 * 60).await;
-    assert_eq!(sim.reboot_counts()["worker-0"], 0, "it waits for ever");
+    assert_eq!(sim.reboot_counts()["worker-0"], 0, "it waits indefinitely");
     sim.store()
         .delete(
             &PDBS,

@@ -203,30 +203,7 @@ pub(super) fn conditions(
 /// Progress of the steps; `None` when the migration is complete.
 fn progress(cx: &ReconcileContext<'_>, config: &Value, spec: &Spec) -> Option<Conditions> {
     let pools = cx.store.list(&MACHINECONFIGPOOLS);
-    let first = |kind| {
-        pools
-            .iter()
-            .find(|pool| condition_is(pool, kind, "True"))
-            .map(|pool| name(pool))
-    };
-    let degraded = |pool| {
-        ConditionValue::new(
-            "False",
-            POOL_DEGRADED,
-            format!("MachineConfig Pool {pool} is degraded"),
-        )
-    };
-    let updating = |pool| {
-        ConditionValue::new(
-            "False",
-            POOLS_UPDATING,
-            format!("MachineConfigPools {pool} is updating"),
-        )
-    };
-    if let Some(unstable) = first("Degraded")
-        .map(degraded)
-        .or_else(|| first("Updating").map(updating))
-    {
+    if let Some(unstable) = unstable_pool(&pools) {
         return Some(vec![(IN_USE, unstable.clone()), (MTU_READY, unstable)]);
     }
     // A paused pool is not updating, and no condition names it.
@@ -271,16 +248,7 @@ fn progress(cx: &ReconcileContext<'_>, config: &Value, spec: &Spec) -> Option<Co
             format!("{} is deployed", target.name()),
         )
     };
-    let purged = absent(&sets, original).map_or_else(
-        || {
-            ConditionValue::new(
-                "False",
-                "OriginalCNINotPurged",
-                "The original CNI plugin is running in the cluster",
-            )
-        },
-        |message| ConditionValue::new("True", "OriginalCNIPurged", message),
-    );
+    let purged = purge_condition(&sets, original);
     let steps = vec![
         (
             IN_USE,
@@ -301,6 +269,47 @@ fn progress(cx: &ReconcileContext<'_>, config: &Value, spec: &Spec) -> Option<Co
         .iter()
         .any(|(kind, step)| *kind != MTU_READY && step.status != "True")
         .then_some(steps)
+}
+
+/// The condition for the first degraded pool, or else the first updating one.
+fn unstable_pool(pools: &[Arc<Value>]) -> Option<ConditionValue> {
+    let first = |kind| {
+        pools
+            .iter()
+            .find(|pool| condition_is(pool, kind, "True"))
+            .map(|pool| name(pool))
+    };
+    let degraded = |pool| {
+        ConditionValue::new(
+            "False",
+            POOL_DEGRADED,
+            format!("MachineConfig Pool {pool} is degraded"),
+        )
+    };
+    let updating = |pool| {
+        ConditionValue::new(
+            "False",
+            POOLS_UPDATING,
+            format!("MachineConfigPools {pool} is updating"),
+        )
+    };
+    first("Degraded")
+        .map(degraded)
+        .or_else(|| first("Updating").map(updating))
+}
+
+/// Whether the original plugin has been removed.
+fn purge_condition(sets: &[Arc<Value>], original: CniPlugin) -> ConditionValue {
+    absent(sets, original).map_or_else(
+        || {
+            ConditionValue::new(
+                "False",
+                "OriginalCNINotPurged",
+                "The original CNI plugin is running in the cluster",
+            )
+        },
+        |message| ConditionValue::new("True", "OriginalCNIPurged", message),
+    )
 }
 
 /// The message for a plugin whose namespace has no DaemonSet; an administrator's own counts, too.

@@ -17,12 +17,8 @@ pub(crate) fn retrieve(
     now: DateTime<Utc>,
 ) {
     if let Err((reason, message)) = reach(text(version, "/spec/upstream"), disconnected) {
-        forget(
-            version,
-            reason,
-            &format!("Unable to retrieve available updates: {message}"),
-            now,
-        );
+        let message = format!("Unable to retrieve available updates: {message}");
+        forget(version, reason, &message, now);
         return;
     }
     let channel = text(version, "/spec/channel").to_owned();
@@ -78,13 +74,18 @@ pub(crate) fn retrieve(
         status["conditionalUpdates"] = json!(conditional);
     }
     if let Some(known) = graph.release(&current) {
-        let image = status["desired"]["image"].clone();
-        status["desired"] = known.reported_by(running);
-        if image.is_string() {
-            status["desired"]["image"] = image;
-        }
+        set_desired(status, known.reported_by(running));
     }
     set_condition(version, "RetrievedUpdates", &ConditionValue::yes(), now);
+}
+
+/// Replaces `status.desired` but keeps its image.
+fn set_desired(status: &mut Value, release: Value) {
+    let image = status["desired"]["image"].clone();
+    status["desired"] = release;
+    if image.is_string() {
+        status["desired"]["image"] = image;
+    }
 }
 
 /// A release that the update service offers, and the edge that leads to it.

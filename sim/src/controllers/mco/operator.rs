@@ -80,20 +80,7 @@ pub(super) fn report(
         .any(|o| o.operator == MACHINE_CONFIG);
     cx.modify(&CLUSTEROPERATORS, None, MACHINE_CONFIG, |o| {
         if complete {
-            let [available, progressing, _] = operator.healthy(&release.version, 0, 0);
-            o["status"]["versions"] = operator.versions(&release.version, &release.kubelet());
-            set_condition(
-                o,
-                "Available",
-                &ConditionValue::new("True", "AsExpected", available),
-                cx.now,
-            );
-            set_condition(
-                o,
-                "Progressing",
-                &ConditionValue::new("False", "", progressing),
-                cx.now,
-            );
+            show_complete(o, operator, release, cx.now);
         }
         let reported = pools
             .iter()
@@ -113,6 +100,29 @@ pub(super) fn report(
         }
     });
     overdue.filter(|at| *at > cx.now)
+}
+
+/// Reports that the operator has reached `release`.
+fn show_complete(
+    object: &mut Value,
+    operator: &PayloadOperator,
+    release: &SimRelease,
+    now: DateTime<Utc>,
+) {
+    let [available, progressing, _] = operator.healthy(&release.version, 0, 0);
+    object["status"]["versions"] = operator.versions(&release.version, &release.kubelet());
+    set_condition(
+        object,
+        "Available",
+        &ConditionValue::new("True", "AsExpected", available),
+        now,
+    );
+    set_condition(
+        object,
+        "Progressing",
+        &ConditionValue::new("False", "", progressing),
+        now,
+    );
 }
 
 /// A required pool that is paused with a config pending degrades the operator outside of updates,

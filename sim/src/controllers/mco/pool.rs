@@ -115,7 +115,38 @@ pub(super) fn write_status(
     if settled {
         status["configuration"] = json!({ "name": target });
     }
-    let (is_updated, is_updating) = match (settled, paused) {
+    let (is_updated, is_updating) = update_conditions(&target, settled, paused);
+    let reports: Vec<String> = failing
+        .iter()
+        .map(|(node, why)| format!("Node {node} is reporting: \"{why}\""))
+        .collect();
+    let node_degraded = if failing.is_empty() {
+        ConditionValue::no()
+    } else {
+        let reason = format!(
+            "{} nodes are reporting degraded status on sync",
+            failing.len()
+        );
+        ConditionValue::new("True", reason, reports.join(", "))
+    };
+    for (kind, reported) in [
+        ("Updated", is_updated),
+        ("Updating", is_updating),
+        ("NodeDegraded", node_degraded),
+    ] {
+        set_condition(pool, kind, &reported, now);
+    }
+    show_degraded(pool, now);
+    spell_out_conditions(pool);
+}
+
+/// A pool's `Updated` and `Updating` conditions.
+fn update_conditions(
+    target: &str,
+    settled: bool,
+    paused: bool,
+) -> (ConditionValue, ConditionValue) {
+    match (settled, paused) {
         (true, _) => (
             ConditionValue::new(
                 "True",
@@ -140,29 +171,7 @@ pub(super) fn write_status(
                 format!("All nodes are updating to MachineConfig {target}"),
             ),
         ),
-    };
-    let reports: Vec<String> = failing
-        .iter()
-        .map(|(node, why)| format!("Node {node} is reporting: \"{why}\""))
-        .collect();
-    let node_degraded = if failing.is_empty() {
-        ConditionValue::no()
-    } else {
-        let reason = format!(
-            "{} nodes are reporting degraded status on sync",
-            failing.len()
-        );
-        ConditionValue::new("True", reason, reports.join(", "))
-    };
-    for (kind, reported) in [
-        ("Updated", is_updated),
-        ("Updating", is_updating),
-        ("NodeDegraded", node_degraded),
-    ] {
-        set_condition(pool, kind, &reported, now);
     }
-    show_degraded(pool, now);
-    spell_out_conditions(pool);
 }
 
 /// Writes the condition that sums up why a pool is degraded.

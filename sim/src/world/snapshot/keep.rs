@@ -502,9 +502,8 @@ mod tests {
         assert_eq!(kept.trim(object).as_ref(), expect, "{object}");
     }
 
-    #[test]
-    fn only_the_fields_on_the_list_are_kept() {
-        let pod = json!({
+    fn pod_with_secrets() -> Value {
+        json!({
             "apiVersion": "v1",
             "kind": "Pod",
             "metadata": {
@@ -555,7 +554,12 @@ mod tests {
                     },
                 ],
             },
-        });
+        })
+    }
+
+    #[test]
+    fn only_the_fields_on_the_list_are_kept() {
+        let pod = pod_with_secrets();
         let kept = json!({
             "apiVersion": "v1",
             "kind": "Pod",

@@ -15,6 +15,19 @@ const POOLS: &str = "/apis/machineconfiguration.openshift.io/v1/machineconfigpoo
 type Refusal = (&'static str, &'static str, Value, u16, &'static str);
 
 fn refused_patches() -> Vec<Refusal> {
+    let mut all = refused_core_patches();
+    all.extend(refused_custom_resource_patches());
+    all.push((
+        "PATCH /api/v1/namespaces/x/configmaps/a?dryRun=Some",
+        MERGE,
+        json!({}),
+        400,
+        "BadRequest",
+    ));
+    all
+}
+
+fn refused_core_patches() -> Vec<Refusal> {
     vec![
         (
             "PATCH /api/v1/namespaces/x/configmaps/b",
@@ -65,6 +78,11 @@ fn refused_patches() -> Vec<Refusal> {
             422,
             "Invalid",
         ),
+    ]
+}
+
+fn refused_custom_resource_patches() -> Vec<Refusal> {
+    vec![
         (
             "PATCH /apis/machineconfiguration.openshift.io/v1/machineconfigpools/worker",
             STRATEGIC,
@@ -93,25 +111,11 @@ fn refused_patches() -> Vec<Refusal> {
             422,
             "Invalid",
         ),
-        (
-            "PATCH /api/v1/namespaces/x/configmaps/a?dryRun=Some",
-            MERGE,
-            json!({}),
-            400,
-            "BadRequest",
-        ),
     ]
 }
 
-fn other_refusals() -> Vec<Refusal> {
+fn refused_creates() -> Vec<Refusal> {
     vec![
-        (
-            "GET /api/v1/namespaces/x/configmaps/b",
-            "",
-            Value::Null,
-            404,
-            "NotFound",
-        ),
         (
             "POST /api/v1/namespaces/x/configmaps",
             "application/json",
@@ -161,6 +165,19 @@ fn other_refusals() -> Vec<Refusal> {
             400,
             "BadRequest",
         ),
+    ]
+}
+
+fn other_refusals() -> Vec<Refusal> {
+    let mut all = vec![(
+        "GET /api/v1/namespaces/x/configmaps/b",
+        "",
+        Value::Null,
+        404,
+        "NotFound",
+    )];
+    all.extend(refused_creates());
+    all.extend([
         (
             "PUT /apis/machineconfiguration.openshift.io/v1/machineconfigpools/worker",
             "application/json",
@@ -203,7 +220,8 @@ fn other_refusals() -> Vec<Refusal> {
             501,
             "NotImplemented",
         ),
-    ]
+    ]);
+    all
 }
 
 #[tokio::test(start_paused = true)]
@@ -419,15 +437,7 @@ async fn a_dry_run_changes_nothing() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(start_paused = true)]
-async fn finalizers_and_grace_periods_delay_deletion() -> Result<()> {
-    let harness = ApiHarness::new()?;
-    let ending = harness.store.clone();
-    tokio::spawn(async move {
-        ending
-            .end_pods(|_, pod| pod["spec"]["nodeName"] == "dead")
-            .await
-    });
+async fn check_finalizer_delays_deletion(harness: &ApiHarness) -> Result<()> {
     let mut held = config_map("a", &json!({}));
     held["metadata"]["finalizers"] = json!(["windlass/held"]);
     harness.store.create(&CONFIGMAPS, held)?;
@@ -446,6 +456,19 @@ async fn finalizers_and_grace_periods_delay_deletion() -> Result<()> {
         )
         .await?;
     ensure!(harness.get(&format!("{MAPS}/a")).await?.code == 404);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn finalizers_and_grace_periods_delay_deletion() -> Result<()> {
+    let harness = ApiHarness::new()?;
+    let ending = harness.store.clone();
+    tokio::spawn(async move {
+        ending
+            .end_pods(|_, pod| pod["spec"]["nodeName"] == "dead")
+            .await
+    });
+    check_finalizer_delays_deletion(&harness).await?;
 
     for (name, on) in [("p", "n"), ("q", "dead")] {
         harness.store.create(&PODS, pod(name, on, true))?;

@@ -216,6 +216,27 @@ async fn arm_boot(
     on_host(sim, node_name, &words).await
 }
 
+fn assert_ovn_replaced_sdn(sim: &Sim, nodes: usize) {
+    assert!(
+        sim.store()
+            .get(&DAEMONSETS, Some("openshift-sdn"), "sdn")
+            .is_none()
+    );
+    assert!(
+        sim.store()
+            .get(&NAMESPACES, None, "openshift-sdn")
+            .is_some(),
+        "the namespace is left to the administrator"
+    );
+    let ovn = get(
+        sim,
+        &DAEMONSETS,
+        Some("openshift-ovn-kubernetes"),
+        "ovnkube-node",
+    );
+    assert_eq!(ovn["status"]["numberReady"], nodes);
+}
+
 #[tokio::test(start_paused = true)]
 async fn all_nodes_take_the_new_plugin_with_one_reboot_each() {
     let sim = sdn();
@@ -275,24 +296,7 @@ async fn all_nodes_take_the_new_plugin_with_one_reboot_each() {
                 .iter()
                 .all(|name| condition_status(&node(&sim, name), "Ready") == "True")
     );
-    assert!(
-        sim.store()
-            .get(&DAEMONSETS, Some("openshift-sdn"), "sdn")
-            .is_none()
-    );
-    assert!(
-        sim.store()
-            .get(&NAMESPACES, None, "openshift-sdn")
-            .is_some(),
-        "the namespace is left to the administrator"
-    );
-    let ovn = get(
-        &sim,
-        &DAEMONSETS,
-        Some("openshift-ovn-kubernetes"),
-        "ovnkube-node",
-    );
-    assert_eq!(ovn["status"]["numberReady"], nodes.len());
+    assert_ovn_replaced_sdn(&sim, nodes.len());
     advance_minutes(&sim, 24 * 60).await;
     assert!(
         sim.reboot_counts().values().all(|times| *times == 2),

@@ -1,4 +1,4 @@
-//! What every command is given.
+//! The context passed to every command.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

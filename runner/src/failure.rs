@@ -167,102 +167,82 @@ impl From<JournalError> for Failure {
 
 impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Self {
-        let (kind, next) = match &refusal {
-            Refusal::NoSuchRun { .. } => (
-                FailureClass::NotFound,
-                "`windlass list` shows the runs".to_owned(),
-            ),
-            Refusal::RunExists { .. } => (
-                FailureClass::Usage,
-                "`windlass list` shows the runs".to_owned(),
-            ),
-            Refusal::RunEnded { run } => (
-                FailureClass::Usage,
-                format!("`windlass history {run:#}` shows how it ended"),
-            ),
-            Refusal::GateNotOpen { run, open, .. } => match open.first() {
-                Some(gate) => (
-                    FailureClass::NotFound,
-                    format!("windlass approve {run:#} {}", quote(gate)),
-                ),
-                None => (
-                    FailureClass::NotFound,
-                    format!("`windlass explain {run:#}` says what it is waiting for"),
-                ),
-            },
-            Refusal::NotParked { run } | Refusal::NotPaused { run } => (
-                FailureClass::Usage,
-                format!("`windlass status {run:#}` shows its state"),
-            ),
-            Refusal::AlreadyCancelling { run } => (
-                FailureClass::Usage,
-                format!("`windlass status {run:#}` shows what is still to be reverted"),
-            ),
-            Refusal::OtherText {
-                run, gate, asked, ..
-            } => (
-                FailureClass::Usage,
-                format!(
-                    "read it with `windlass status {run:#}`, then `windlass approve {run:#} \
-                     {gate} --digest {asked}`"
-                ),
-            ),
-            Refusal::AlreadyPaused { run, .. } => (
-                FailureClass::Usage,
-                format!("`windlass unpause {run:#}` lifts the pause"),
-            ),
-            Refusal::NoSuchStep { run, .. } => (
-                FailureClass::NotFound,
-                format!("`windlass status {run:#}` shows the open steps and their numbers"),
-            ),
-            Refusal::AmbiguousStep { .. } => (
-                FailureClass::Usage,
-                "name the step by its number".to_owned(),
-            ),
-            Refusal::WrongKind { run, .. } => (
-                FailureClass::Usage,
-                format!("`windlass explain {run:#}` shows what you can do"),
-            ),
-            Refusal::UnderWay { run, .. } => (
-                FailureClass::Usage,
-                format!(
-                    "wait until it ends (`windlass history {run:#} --follow`), or stop the \
-                     worker, then retry"
-                ),
-            ),
-            Refusal::NothingToRetry { run, .. } => {
-                (FailureClass::Usage, format!("windlass resume {run:#}"))
-            }
-            Refusal::NeedsOutput { run, command, .. } => (
-                FailureClass::Usage,
-                format!(
-                    "windlass mark-done {run:#} {} --evidence '…' --result '{{…}}' --reason '…'",
-                    command.0
-                ),
-            ),
-            Refusal::BadOutput { .. } => (
-                FailureClass::Usage,
-                "correct the JSON of --result, then retry".to_owned(),
-            ),
-            Refusal::Blank { what } => (
-                FailureClass::Usage,
-                format!("give the {what} in a few words"),
-            ),
-            Refusal::TooLong { .. } => (
-                FailureClass::Usage,
-                "put the long part into a file and refer to it".to_owned(),
-            ),
-            Refusal::BadTimeout { .. } => (
-                FailureClass::Usage,
-                "use a duration such as 90m or 2h".to_owned(),
-            ),
-            Refusal::NoSuchWorkflow { .. } | Refusal::NoSuchActivity { .. } => (
-                FailureClass::Usage,
-                "the worker runs another version: stop it, then `windlass resume` with this one"
-                    .to_owned(),
-            ),
+        let kind = match &refusal {
+            Refusal::NoSuchRun { .. }
+            | Refusal::GateNotOpen { .. }
+            | Refusal::NoSuchStep { .. } => FailureClass::NotFound,
+            Refusal::RunExists { .. }
+            | Refusal::RunEnded { .. }
+            | Refusal::NotParked { .. }
+            | Refusal::NotPaused { .. }
+            | Refusal::AlreadyCancelling { .. }
+            | Refusal::OtherText { .. }
+            | Refusal::AlreadyPaused { .. }
+            | Refusal::AmbiguousStep { .. }
+            | Refusal::WrongKind { .. }
+            | Refusal::UnderWay { .. }
+            | Refusal::NothingToRetry { .. }
+            | Refusal::NeedsOutput { .. }
+            | Refusal::BadOutput { .. }
+            | Refusal::Blank { .. }
+            | Refusal::TooLong { .. }
+            | Refusal::BadTimeout { .. }
+            | Refusal::NoSuchWorkflow { .. }
+            | Refusal::NoSuchActivity { .. } => FailureClass::Usage,
         };
-        Self::new(kind, refusal.to_string(), next)
+        Self::new(kind, refusal.to_string(), advice_for(&refusal))
+    }
+}
+
+fn advice_for(refusal: &Refusal) -> String {
+    match refusal {
+        Refusal::NoSuchRun { .. } | Refusal::RunExists { .. } => {
+            "`windlass list` shows the runs".to_owned()
+        }
+        Refusal::RunEnded { run } => format!("`windlass history {run:#}` shows how it ended"),
+        Refusal::GateNotOpen { run, open, .. } => match open.first() {
+            Some(gate) => format!("windlass approve {run:#} {}", quote(gate)),
+            None => format!("`windlass explain {run:#}` says what it is waiting for"),
+        },
+        Refusal::NotParked { run } | Refusal::NotPaused { run } => {
+            format!("`windlass status {run:#}` shows its state")
+        }
+        Refusal::AlreadyCancelling { run } => {
+            format!("`windlass status {run:#}` shows what is still to be reverted")
+        }
+        Refusal::OtherText {
+            run, gate, asked, ..
+        } => format!(
+            "read it with `windlass status {run:#}`, then `windlass approve {run:#} \
+             {gate} --digest {asked}`"
+        ),
+        Refusal::AlreadyPaused { run, .. } => format!("`windlass unpause {run:#}` lifts the pause"),
+        Refusal::NoSuchStep { run, .. } => {
+            format!("`windlass status {run:#}` shows the open steps and their numbers")
+        }
+        Refusal::AmbiguousStep { .. } => "name the step by its number".to_owned(),
+        Refusal::WrongKind { run, .. } => {
+            format!("`windlass explain {run:#}` shows what you can do")
+        }
+        Refusal::UnderWay { run, .. } => format!(
+            "wait until it ends (`windlass history {run:#} --follow`), or stop the \
+             worker, then retry"
+        ),
+        Refusal::NothingToRetry { run, .. } => {
+            format!("windlass resume {run:#}")
+        }
+        Refusal::NeedsOutput { run, command, .. } => format!(
+            "windlass mark-done {run:#} {} --evidence '…' --result '{{…}}' --reason '…'",
+            command.0
+        ),
+        Refusal::BadOutput { .. } => "correct the JSON of --result, then retry".to_owned(),
+        Refusal::Blank { what } => format!("give the {what} in a few words"),
+        Refusal::TooLong { .. } => "put the long part into a file and refer to it".to_owned(),
+        Refusal::BadTimeout { .. } => "use a duration such as 90m or 2h".to_owned(),
+        Refusal::NoSuchWorkflow { .. } | Refusal::NoSuchActivity { .. } => {
+            "the worker runs another version: stop it, then `windlass resume` with this one"
+                .to_owned()
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The user, host and build that records name.
+//! The user, host and build stored in records.
 
 pub const BUILD: &str = env!("CARGO_PKG_VERSION");
 

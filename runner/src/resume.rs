@@ -195,7 +195,7 @@ impl Resumption<'_> {
         Ok(runs)
     }
 
-    /// Reports why a run is not.
+    /// Reports the reason if the run is not runnable.
     fn is_runnable(&self, run: &OpenRun) -> bool {
         if let Some(failure) = paused(run) {
             self.runner.report(RunnerEvent::RunSkipped(&failure));

@@ -27,7 +27,7 @@ pub struct Session {
     pub(crate) excluded: BTreeSet<RunId>,
 }
 
-/// What must be released after the journal is closed.
+/// Resources to release after the journal is closed.
 pub(crate) struct SessionResources {
     pub(crate) runner: Runner,
     pub(crate) ownership: Option<Ownership>,

@@ -64,6 +64,65 @@ pub async fn cluster_update(
     input: ClusterUpdate,
 ) -> WorkflowResult<ClusterReport> {
     ctx.status("checking the cluster before anything is changed");
+    let target = resolve_target(&ctx, &input).await?;
+    // Assume that a digest-only release is in the current minor until the cluster reports
+    // otherwise.
+    let known = if target.release.is_named() {
+        &target.release
+    } else {
+        &target.from
+    };
+    let minor = Minor::of(&known.version);
+    // The control plane is already updated if an earlier run ended with pools still paused.
+    let is_there = target.release == target.from;
+    let preflight = input.terms.preflight(minor, input.pause_days, ctx.now());
+    let longest_step = preflight.longest_step.clone().filter(|_| !is_there);
+    let report = ctx
+        .run(Preflight {
+            hops: vec![minor],
+            releases: vec![target.release.clone()],
+            longest_step,
+            ..preflight
+        })
+        .await?;
+    report
+        .refuse_blocked()
+        .map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))?;
+    if target.disconnected {
+        check_disconnected(&ctx, &target).await?;
+    }
+    // A digest-only release is not in any update list.
+    let offered = target.release.is_named() && !target.disconnected;
+    let hop = Hop {
+        minor,
+        release: Some(target.release.clone()),
+    };
+    let update = UpdateRun {
+        new_channel: input.channel.as_ref(),
+        channel: target.channel.as_ref().filter(|_| offered),
+        from: &target.from,
+        hops: if is_there {
+            &[]
+        } else {
+            std::slice::from_ref(&hop)
+        },
+        terms: &input.terms,
+        continue_command: continue_command(&target.release),
+    };
+    let done = execute(&ctx, &update).await?;
+    Ok(ClusterReport {
+        from: target.from.clone(),
+        through: done.through,
+        pools: done.pools,
+        evidence: done.evidence,
+    })
+}
+
+/// Fails if the release differs from the planned one.
+async fn resolve_target(
+    ctx: &WorkflowContext,
+    input: &ClusterUpdate,
+) -> WorkflowResult<UpdateTarget> {
     let found = ctx
         .run(ResolveTarget {
             channel: input.channel.clone(),
@@ -95,72 +154,27 @@ pub async fn cluster_update(
             target.release.title()
         )));
     }
-    // Assume that a digest-only release is in the current minor until the cluster reports
-    // otherwise.
-    let known = if target.release.is_named() {
-        &target.release
-    } else {
-        &target.from
-    };
-    let minor = Minor::of(&known.version);
-    // The control plane is already updated if an earlier run ended with pools still paused.
-    let is_there = target.release == target.from;
-    let preflight = input.terms.preflight(minor, input.pause_days, ctx.now());
-    let longest_step = preflight.longest_step.clone().filter(|_| !is_there);
-    let report = ctx
-        .run(Preflight {
-            hops: vec![minor],
-            releases: vec![target.release.clone()],
-            longest_step,
-            ..preflight
+    Ok(target)
+}
+
+async fn check_disconnected(ctx: &WorkflowContext, target: &UpdateTarget) -> WorkflowResult<()> {
+    let there = ctx
+        .run(CheckDisconnected {
+            release: target.release.clone(),
         })
         .await?;
-    report
-        .refuse_blocked()
-        .map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))?;
-    if target.disconnected {
-        let there = ctx
-            .run(CheckDisconnected {
-                release: target.release.clone(),
-            })
-            .await?;
-        if !there.findings.is_empty() {
-            let lacks: Vec<String> = there
-                .findings
-                .iter()
-                .map(|finding| format!("{}: {}", finding.what, finding.remedy))
-                .collect();
-            return Err(WorkflowError::Failed(format!(
-                "the cluster can't verify or fetch the release yet: {}",
-                lacks.join("; ")
-            )));
-        }
+    if !there.findings.is_empty() {
+        let lacks: Vec<String> = there
+            .findings
+            .iter()
+            .map(|finding| format!("{}: {}", finding.what, finding.remedy))
+            .collect();
+        return Err(WorkflowError::Failed(format!(
+            "the cluster can't verify or fetch the release yet: {}",
+            lacks.join("; ")
+        )));
     }
-    // A digest-only release is not in any update list.
-    let offered = target.release.is_named() && !target.disconnected;
-    let hop = Hop {
-        minor,
-        release: Some(target.release.clone()),
-    };
-    let update = UpdateRun {
-        new_channel: input.channel.as_ref(),
-        channel: target.channel.as_ref().filter(|_| offered),
-        from: &target.from,
-        hops: if is_there {
-            &[]
-        } else {
-            std::slice::from_ref(&hop)
-        },
-        terms: &input.terms,
-        continue_command: continue_command(&target.release),
-    };
-    let done = execute(&ctx, &update).await?;
-    Ok(ClusterReport {
-        from: target.from.clone(),
-        through: done.through,
-        pools: done.pools,
-        evidence: done.evidence,
-    })
+    Ok(())
 }
 
 /// The command that continues an update of this kind.

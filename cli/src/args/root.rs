@@ -1,4 +1,4 @@
-//! The top of the command line.
+//! The top-level command.
 
 use clap::Parser;
 

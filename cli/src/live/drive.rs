@@ -1,4 +1,4 @@
-//! Showing runs while a worker drives them, and how they stand afterwards.
+//! Showing runs while a worker drives them, and their final status.
 
 use std::path::Path;
 
@@ -199,22 +199,25 @@ fn conclusion(run: &OpenRun, ending: WatchEnd) -> (String, Vec<String>, Exit) {
                 Exit::NeedsPerson,
             )
         }
-        RunStatus::Running | RunStatus::Waiting => {
-            let gates: Vec<String> = run.open_gates().map(str::to_owned).collect();
-            let mut next: Vec<String> = gates
-                .iter()
-                .map(quote)
-                .map(|gate| format!("windlass approve {id:#} {gate} --reason '…'"))
-                .collect();
-            next.push(format!("windlass resume {id:#}"));
-            (
-                format!(
-                    "run {id:#} is waiting for approval at gate {}",
-                    gates.join(", ")
-                ),
-                next,
-                Exit::NeedsPerson,
-            )
-        }
+        RunStatus::Running | RunStatus::Waiting => awaiting_approval(run),
     }
+}
+
+fn awaiting_approval(run: &OpenRun) -> (String, Vec<String>, Exit) {
+    let id = run.run;
+    let gates: Vec<String> = run.open_gates().map(str::to_owned).collect();
+    let mut next: Vec<String> = gates
+        .iter()
+        .map(quote)
+        .map(|gate| format!("windlass approve {id:#} {gate} --reason '…'"))
+        .collect();
+    next.push(format!("windlass resume {id:#}"));
+    (
+        format!(
+            "run {id:#} is waiting for approval at gate {}",
+            gates.join(", ")
+        ),
+        next,
+        Exit::NeedsPerson,
+    )
 }

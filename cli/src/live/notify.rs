@@ -228,15 +228,7 @@ fn needs(board: &WatchedRun, now: Timestamp) -> Vec<Need> {
         ));
     }
     if let Some((step, why)) = board.at(now).trouble() {
-        // The text after the second colon varies over time.
-        let subject = why
-            .split('(')
-            .next()
-            .unwrap_or(&why)
-            .splitn(3, ':')
-            .take(2)
-            .collect::<Vec<_>>()
-            .join(":");
+        let subject = stuck_subject(&why);
         let key = format!("{}{}", stuck_key(&run, step.command), subject.trim());
         needs.push(need(
             "stuck",
@@ -247,6 +239,17 @@ fn needs(board: &WatchedRun, now: Timestamp) -> Vec<Need> {
         ));
     }
     needs
+}
+
+/// The stable part of a reason. The text after the second colon varies over time.
+fn stuck_subject(why: &str) -> String {
+    why.split('(')
+        .next()
+        .unwrap_or(why)
+        .splitn(3, ':')
+        .take(2)
+        .collect::<Vec<_>>()
+        .join(":")
 }
 
 /// Notifications may reach people who can't read the journal.

@@ -436,7 +436,7 @@ mod tests {
         args: FromKuryrArgs,
     }
 
-    /// Seen to fail with: the name of the other argument not taken.
+    /// Catches: the name of the other argument is not used.
     #[test]
     fn a_cloud_that_reboots_hosts_is_the_one_under_the_cluster_unless_it_is_named() {
         let check = |text: &str, expect: Option<RebootMethod>| {

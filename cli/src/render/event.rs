@@ -3,7 +3,7 @@
 use windlass_cluster::shell::quote;
 use windlass_engine::journal::RecoveryNote;
 use windlass_engine::replica::Adoptable;
-use windlass_engine::{OpenRun, Timestamp};
+use windlass_engine::{OpenRun, RunId, Timestamp};
 use windlass_runner::{RunnerEvent, local_time};
 
 use crate::output::format;
@@ -64,12 +64,7 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             run,
             bound_to,
             connected_to,
-        } => {
-            format!(
-                "run {run:#} skipped: it belongs to cluster {bound_to}, not to this one, \
-                 {connected_to}"
-            )
-        }
+        } => other_cluster(run, bound_to, connected_to),
         RunnerEvent::RunStaysParked(run) => {
             format!("run {run:#} stays parked; `windlass resume {run:#}` continues it")
         }
@@ -89,17 +84,25 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             run,
             events,
             journal,
-        } => {
-            format!(
-                "run {run:#} adopted: {} from journal {journal}",
-                format::count(events, "event")
-            )
-        }
+        } => adopted(run, events, journal),
         RunnerEvent::RunAlreadyAdopted(run) => {
             format!("run {run:#} was already adopted into this journal")
         }
     };
     vec![line]
+}
+
+fn other_cluster(run: RunId, bound_to: &str, connected_to: &str) -> String {
+    format!(
+        "run {run:#} skipped: it belongs to cluster {bound_to}, not to this one, {connected_to}"
+    )
+}
+
+fn adopted(run: RunId, events: usize, journal: &str) -> String {
+    format!(
+        "run {run:#} adopted: {} from journal {journal}",
+        format::count(events, "event")
+    )
 }
 
 const SERVER_UNVERIFIED: &str =

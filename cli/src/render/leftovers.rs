@@ -20,7 +20,7 @@ pub(crate) struct Leftover {
     prior: serde_json::Value,
     since: String,
     #[serde(skip)]
-    since_in_words: String,
+    since_local: String,
     /// The change, and how to revert it by hand once the run has ended.
     #[serde(skip)]
     lines: Vec<String>,
@@ -38,7 +38,7 @@ impl Leftover {
             text: held.text.clone(),
             prior: held.prior.to_value(),
             since: format::rfc3339(held.since),
-            since_in_words: local_time::moment(held.since),
+            since_local: local_time::moment(held.since),
             lines: if run.ended.is_some() {
                 change::with_revert_command(held)
             } else {
@@ -81,7 +81,7 @@ pub(crate) fn text(leftovers: &[Leftover]) -> String {
         }
         for (number, line) in leftover.lines.iter().enumerate() {
             let since = if number == 0 {
-                format!(", since {}", leftover.since_in_words)
+                format!(", since {}", leftover.since_local)
             } else {
                 String::new()
             };

@@ -7,8 +7,8 @@ use console::Style;
 use windlass_activities::condition::HELD_UP;
 use windlass_activities::update::deadline::ReadDeadlines;
 use windlass_engine::{
-    Activity as _, CommandId, Effect, Event, Json, OpenRun, OutcomeVerdict, ParkReason,
-    PendingRevert, Record, Timestamp,
+    Activity as _, ActivityError, CommandId, Effect, Event, Json, OpenRun, OutcomeVerdict,
+    ParkReason, PendingRevert, Record, Timestamp,
 };
 use windlass_runner::{local_time, plan_in};
 use windlass_workflows::{Override, WINDOW_SIGNAL};
@@ -205,7 +205,7 @@ impl Logbook {
 
     #[expect(
         clippy::wildcard_enum_match_arm,
-        reason = "`say` has sorted the events"
+        reason = "`describe` routes the events"
     )]
     fn of_run(&mut self, event: &Event) -> (Tone, String) {
         match event {
@@ -218,15 +218,8 @@ impl Logbook {
                 input,
                 ..
             } => {
-                let cluster = cluster
-                    .as_ref()
-                    .map(|id| format!(" on cluster {id}"))
-                    .unwrap_or_default();
-                let accepted = procedure::accepted_in(input).into_iter();
-                let accepted = accepted
-                    .map(|one| format!("\ncheck {} {one}", one.check))
-                    .collect::<Vec<_>>()
-                    .concat();
+                let cluster = on_cluster(cluster.as_deref());
+                let accepted = accepted_checks(input);
                 let version = self.detail(|| format!(" (revision {revision}, windlass {build})"));
                 (
                     Tone::Person,
@@ -240,17 +233,12 @@ impl Logbook {
                 pid,
                 epoch,
             } => {
-                let what = if std::mem::take(&mut self.fresh) {
-                    "running"
-                } else {
-                    "resumed"
-                };
                 let epoch = epoch
                     .map(|epoch| format!(", lease epoch {epoch}"))
                     .unwrap_or_default();
                 let worker =
                     self.detail(|| format!(" (worker {incarnation}, windlass {build}{epoch})"));
-                (Tone::Dim, format!("{what} on {host}, pid {pid}{worker}"))
+                self.of_resumption(&format!("{host}, pid {pid}{worker}"))
             }
             Event::RunAdopted {
                 from,
@@ -289,9 +277,18 @@ impl Logbook {
         }
     }
 
+    fn of_resumption(&mut self, worker: &str) -> (Tone, String) {
+        let what = if std::mem::take(&mut self.fresh) {
+            "running"
+        } else {
+            "resumed"
+        };
+        (Tone::Dim, format!("{what} on {worker}"))
+    }
+
     #[expect(
         clippy::wildcard_enum_match_arm,
-        reason = "`say` has sorted the events"
+        reason = "`describe` routes the events"
     )]
     fn of_attempt(&mut self, record: &Record) -> Option<(Tone, String)> {
         Some(match &record.event {
@@ -308,15 +305,7 @@ impl Logbook {
                 if activity == ReadDeadlines::NAME.as_str() {
                     self.suppress(*command)?;
                 }
-                let approval = approval
-                    .as_ref()
-                    .map(|gate| format!(", approved at gate {gate}"))
-                    .unwrap_or_default();
-                let effect = if *class == Effect::Observe {
-                    String::new()
-                } else {
-                    format!(" [{}{approval}]", format::effect(*class))
-                };
+                let effect = effect_label(*class, approval.as_deref());
                 (Tone::Plain, format!("started: {summary}{effect}"))
             }
             Event::ActivityStarted { command, attempt } => (
@@ -328,54 +317,18 @@ impl Logbook {
                 attempt,
                 output,
                 evidence,
-            } => {
-                let (summary, took) = self.close_succeeded(command.0, record.at)?;
-                let attempts = if *attempt > 1 {
-                    format!(", attempt {attempt}")
-                } else {
-                    String::new()
-                };
-                let found = evidence
-                    .as_ref()
-                    .map(|seen| format!("\nconfirmed by the cluster: {seen}"))
-                    .unwrap_or_default();
-                let troubles = held_up(output)
-                    .iter()
-                    .flat_map(|line| ["\n", line])
-                    .collect::<String>();
-                (
-                    Tone::Good,
-                    format!("done: {summary} ({took}{attempts}){found}{troubles}"),
-                )
-            }
+            } => self.of_completion(*command, *attempt, output, evidence.as_deref(), record.at)?,
             Event::ActivityRetryScheduled {
                 command,
                 attempt,
                 error,
                 due_at,
-            } => {
-                let wait = format::duration(due_at.since(record.at));
-                let due = local_time::moment_near(*due_at, record.at);
-                let summary = self.summary(command.0);
-                (
-                    Tone::Bad,
-                    format!(
-                        "attempt {attempt} failed: {summary}: {error}\nnext attempt at {due} (in \
-                         {wait})"
-                    ),
-                )
-            }
+            } => self.of_retry(*command, *attempt, error, *due_at, record.at),
             Event::ActivityFailed {
                 command,
                 attempt,
                 error,
-            } => {
-                let (summary, took) = self.close(command.0, record.at);
-                (
-                    Tone::Bad,
-                    format!("failed permanently: {summary} ({took}, attempt {attempt}): {error}"),
-                )
-            }
+            } => self.of_failure(*command, *attempt, error, record.at),
             Event::ActivityInDoubt {
                 command,
                 attempt,
@@ -397,21 +350,77 @@ impl Logbook {
                     OutcomeVerdict::DidNotHappen => "it did not take effect",
                     OutcomeVerdict::CannotTell => "its outcome is still unknown",
                 };
-                (
-                    Tone::Plain,
-                    format!(
-                        "checked {}: {verdict} ({evidence})",
-                        self.summary(command.0)
-                    ),
-                )
+                let summary = self.summary(command.0);
+                let text = format!("checked {summary}: {verdict} ({evidence})");
+                (Tone::Plain, text)
             }
             _ => return None,
         })
     }
 
+    fn of_completion(
+        &mut self,
+        command: CommandId,
+        attempt: u32,
+        output: &Json,
+        evidence: Option<&str>,
+        at: Timestamp,
+    ) -> Option<(Tone, String)> {
+        let (summary, took) = self.close_succeeded(command.0, at)?;
+        let attempts = if attempt > 1 {
+            format!(", attempt {attempt}")
+        } else {
+            String::new()
+        };
+        let found = evidence
+            .map(|seen| format!("\nconfirmed by the cluster: {seen}"))
+            .unwrap_or_default();
+        let troubles = held_up(output)
+            .iter()
+            .flat_map(|line| ["\n", line])
+            .collect::<String>();
+        Some((
+            Tone::Good,
+            format!("done: {summary} ({took}{attempts}){found}{troubles}"),
+        ))
+    }
+
+    fn of_retry(
+        &self,
+        command: CommandId,
+        attempt: u32,
+        error: &ActivityError,
+        due_at: Timestamp,
+        at: Timestamp,
+    ) -> (Tone, String) {
+        let wait = format::duration(due_at.since(at));
+        let due = local_time::moment_near(due_at, at);
+        let summary = self.summary(command.0);
+        (
+            Tone::Bad,
+            format!(
+                "attempt {attempt} failed: {summary}: {error}\nnext attempt at {due} (in {wait})"
+            ),
+        )
+    }
+
+    fn of_failure(
+        &mut self,
+        command: CommandId,
+        attempt: u32,
+        error: &ActivityError,
+        at: Timestamp,
+    ) -> (Tone, String) {
+        let (summary, took) = self.close(command.0, at);
+        (
+            Tone::Bad,
+            format!("failed permanently: {summary} ({took}, attempt {attempt}): {error}"),
+        )
+    }
+
     #[expect(
         clippy::wildcard_enum_match_arm,
-        reason = "`say` has sorted the events"
+        reason = "`describe` routes the events"
     )]
     fn of_override(&mut self, record: &Record) -> (Tone, String) {
         let said = match &record.event {
@@ -463,7 +472,7 @@ impl Logbook {
 
     #[expect(
         clippy::wildcard_enum_match_arm,
-        reason = "`say` has sorted the events"
+        reason = "`describe` routes the events"
     )]
     fn of_workflow(&mut self, record: &Record) -> Option<(Tone, String)> {
         Some(match &record.event {
@@ -524,7 +533,7 @@ impl Logbook {
 
     #[expect(
         clippy::wildcard_enum_match_arm,
-        reason = "`say` has sorted the events"
+        reason = "`describe` routes the events"
     )]
     fn of_person(&mut self, record: &Record) -> (Tone, String) {
         match &record.event {
@@ -564,20 +573,7 @@ impl Logbook {
                 signal,
                 payload,
                 by,
-            } => match plan_in(&record.event) {
-                Some(plan) => (
-                    Tone::Person,
-                    format!(
-                        "{by} approved plan {}: {}",
-                        plan.digest,
-                        format::count(plan.steps.len(), "step")
-                    ),
-                ),
-                None => (
-                    Tone::Person,
-                    format!("{by} sent signal {signal}: {payload}"),
-                ),
-            },
+            } => (Tone::Person, signal_sent(record, signal, payload, by)),
             Event::GateOpened { gate, text, .. } => (Tone::Person, format!("gate {gate}: {text}")),
             Event::GateApproved {
                 gate,
@@ -661,6 +657,42 @@ impl Logbook {
 
 fn because(reason: Option<&String>) -> String {
     reason.map(|why| format!(": {why}")).unwrap_or_default()
+}
+
+fn on_cluster(cluster: Option<&str>) -> String {
+    cluster
+        .map(|id| format!(" on cluster {id}"))
+        .unwrap_or_default()
+}
+
+fn accepted_checks(input: &Json) -> String {
+    procedure::accepted_in(input)
+        .into_iter()
+        .map(|one| format!("\ncheck {} {one}", one.check))
+        .collect::<Vec<_>>()
+        .concat()
+}
+
+fn effect_label(class: Effect, approval: Option<&str>) -> String {
+    let approval = approval
+        .map(|gate| format!(", approved at gate {gate}"))
+        .unwrap_or_default();
+    if class == Effect::Observe {
+        String::new()
+    } else {
+        format!(" [{}{approval}]", format::effect(class))
+    }
+}
+
+fn signal_sent(record: &Record, signal: &str, payload: &Json, by: &str) -> String {
+    match plan_in(&record.event) {
+        Some(plan) => format!(
+            "{by} approved plan {}: {}",
+            plan.digest,
+            format::count(plan.steps.len(), "step")
+        ),
+        None => format!("{by} sent signal {signal}: {payload}"),
+    }
 }
 
 /// An approval's scope: ` (text 0123456789abcdef, plan …)`.

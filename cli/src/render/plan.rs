@@ -67,24 +67,7 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
         text.push_str(&calendar::text(calendar, begins, 1, &placed(plan)));
     }
     if !plan.restores.is_empty() {
-        text.push_str("\ntemporary changes, reverted at the end\n");
-        for change in &plan.restores {
-            text.line(format!(
-                "  {}",
-                if layout.in_full {
-                    change
-                } else {
-                    without_command(change)
-                }
-            ));
-        }
-        if plan
-            .restores
-            .iter()
-            .any(|change| change.starts_with("pool "))
-        {
-            text.line("  If the run ends early, pools whose nodes would reboot stay paused.");
-        }
+        draw_temporary_changes(&mut text, plan, layout);
     }
     if !plan.local.is_empty() {
         text.push_str("\non this machine\n");
@@ -100,6 +83,33 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
     if notes > 0 {
         text.push('\n');
     }
+    draw_warnings(&mut text, plan, layout, width);
+    draw_blockers(&mut text, plan, layout, width);
+    text
+}
+
+fn draw_temporary_changes(text: &mut String, plan: &Plan, layout: Layout) {
+    text.push_str("\ntemporary changes, reverted at the end\n");
+    for change in &plan.restores {
+        text.line(format!(
+            "  {}",
+            if layout.in_full {
+                change
+            } else {
+                without_command(change)
+            }
+        ));
+    }
+    if plan
+        .restores
+        .iter()
+        .any(|change| change.starts_with("pool "))
+    {
+        text.line("  If the run ends early, pools whose nodes would reboot stay paused.");
+    }
+}
+
+fn draw_warnings(text: &mut String, plan: &Plan, layout: Layout, width: usize) {
     // Another worker's lock comes first, since it explains most of the rest. The open run's own
     // changes need no advice.
     let is_lock = |warning: &&String| warning.starts_with("lock: ");
@@ -114,13 +124,11 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
         .filter(|warning| !is_of_run(warning))
         .partition(is_lock);
     for warning in locks.into_iter().chain(others) {
-        add_wrapped(
-            &mut text,
-            "warning: ",
-            &local_time::local_times(warning),
-            width,
-        );
+        add_wrapped(text, "warning: ", &local_time::local_times(warning), width);
     }
+}
+
+fn draw_blockers(text: &mut String, plan: &Plan, layout: Layout, width: usize) {
     match layout.open_run {
         Some(run) if !plan.blockers.is_empty() => {
             let fail = if plan.blockers.len() == 1 {
@@ -129,20 +137,14 @@ pub(crate) fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
                 format!("{} checks fail", plan.blockers.len())
             };
             let note = format!("{fail} while run {run:#} is open; plan again when it has ended");
-            add_wrapped(&mut text, "blocks: ", &note, width);
+            add_wrapped(text, "blocks: ", &note, width);
         }
         Some(_) | None => {
             plan.blockers.iter().for_each(|blocker| {
-                add_wrapped(
-                    &mut text,
-                    "blocks: ",
-                    &local_time::local_times(blocker),
-                    width,
-                )
+                add_wrapped(text, "blocks: ", &local_time::local_times(blocker), width);
             });
         }
     }
-    text
 }
 
 /// The plan and outline as JSON, with times in both microseconds and RFC 3339.
@@ -405,14 +407,30 @@ mod tests {
         }
     }
 
+    fn at(text: &str) -> Timestamp {
+        Timestamp::from(
+            chrono::DateTime::parse_from_rfc3339(text)
+                .expect("a time")
+                .to_utc(),
+        )
+    }
+
+    fn nodes() -> [(String, Vec<String>); 2] {
+        [
+            (
+                "master".to_owned(),
+                ["master-0", "master-1", "master-2"]
+                    .map(str::to_owned)
+                    .to_vec(),
+            ),
+            (
+                "worker".to_owned(),
+                (0..59).map(|number| format!("worker-{number}")).collect(),
+            ),
+        ]
+    }
+
     fn plan() -> Plan {
-        let at = |text: &str| {
-            Timestamp::from(
-                chrono::DateTime::parse_from_rfc3339(text)
-                    .expect("a time")
-                    .to_utc(),
-            )
-        };
         let calendar = Calendar::parse(
             "{zone: Europe/Berlin, slots: [{days: [sat], from: '22:00', until: '06:00'}]}",
         )
@@ -441,19 +459,7 @@ mod tests {
                 "from 4.16.21 (sha256:23)".to_owned(),
                 "to 4.17.11 (sha256:59)".to_owned(),
             ],
-            nodes: [
-                (
-                    "master".to_owned(),
-                    ["master-0", "master-1", "master-2"]
-                        .map(str::to_owned)
-                        .to_vec(),
-                ),
-                (
-                    "worker".to_owned(),
-                    (0..59).map(|number| format!("worker-{number}")).collect(),
-                ),
-            ]
-            .into(),
+            nodes: nodes().into(),
             steps: vec![
                 first,
                 step(

@@ -148,7 +148,6 @@ fn wrapped(paragraph: &str, indent: usize, mark: &str, width: usize) -> String {
     text
 }
 
-/// One row per pod that hinders a drain; `!` marks those that need manual action.
 fn add_drains(text: &mut String, drains: &[PredictedDrain], width: usize) {
     if drains.is_empty() {
         return;
@@ -165,9 +164,13 @@ fn add_drains(text: &mut String, drains: &[PredictedDrain], width: usize) {
         format::count(drains.len(), "node"),
         format::duration(longest)
     ));
-    if troubled.is_empty() {
-        return;
+    if !troubled.is_empty() {
+        add_drain_blockers(text, &troubled, width);
     }
+}
+
+/// One row per pod that hinders a drain; `!` marks those that need manual action.
+fn add_drain_blockers(text: &mut String, troubled: &[&PredictedDrain], width: usize) {
     let rows = || {
         troubled.iter().flat_map(|drain| {
             drain

@@ -225,25 +225,7 @@ impl Rehearsal {
         }
         text.push_str(&self.planned.text(columns));
         if self.is_update || self.reboots_all {
-            text.push_str("\nreboots\n");
-            for (times, nodes) in self.nodes_by_reboots() {
-                let more = nodes.len().saturating_sub(NAMED);
-                let more = if more > 0 {
-                    format!(" and {more} more")
-                } else {
-                    String::new()
-                };
-                let named = nodes
-                    .iter()
-                    .take(NAMED)
-                    .copied()
-                    .collect::<Vec<_>>()
-                    .join(", ");
-                text.line(format!(
-                    "  {} each: {named}{more}",
-                    format::count(times, "reboot")
-                ));
-            }
+            self.add_reboots(&mut text);
         }
         text.push_str("\nwrites to the cluster\n");
         for (write, times) in &self.writes {
@@ -270,6 +252,28 @@ impl Rehearsal {
         ));
         text.line(format!("  windlass --journal {dir} history"));
         text
+    }
+
+    fn add_reboots(&self, text: &mut String) {
+        text.push_str("\nreboots\n");
+        for (times, nodes) in self.nodes_by_reboots() {
+            let more = nodes.len().saturating_sub(NAMED);
+            let more = if more > 0 {
+                format!(" and {more} more")
+            } else {
+                String::new()
+            };
+            let named = nodes
+                .iter()
+                .take(NAMED)
+                .copied()
+                .collect::<Vec<_>>()
+                .join(", ");
+            text.line(format!(
+                "  {} each: {named}{more}",
+                format::count(times, "reboot")
+            ));
+        }
     }
 
     fn verdict(&self) -> String {

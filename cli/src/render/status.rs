@@ -230,21 +230,7 @@ impl RunDetails<'_> {
         if let Some(mirror) = self.replica {
             rows.push(("mirror", replica::text(mirror, self.now)));
         }
-        let done = self.view.steps_done();
-        let open = self.situation().steps().len();
-        let time_remaining = match self.situation().time_remaining() {
-            // Time without a worker does not count as delay.
-            TimeRemaining::Left(_) | TimeRemaining::Overdue(_) if self.worker.is_none() => {
-                String::new()
-            }
-            TimeRemaining::Unknown => String::new(),
-            TimeRemaining::Left(left) => format!("; about {} left", rough(left)),
-            TimeRemaining::Overdue(late) => format!("; overdue by {}", rough(late)),
-        };
-        rows.push((
-            "steps",
-            format!("{done} done, {open} in progress{time_remaining}"),
-        ));
+        rows.push(("steps", self.step_progress()));
         if let Some(end) = &state.ended {
             match end {
                 RunEnd::Completed(output) => {
@@ -261,6 +247,21 @@ impl RunDetails<'_> {
             text.line(format!("{name:<HEAD$}{value}"));
         }
         text
+    }
+
+    fn step_progress(&self) -> String {
+        let done = self.view.steps_done();
+        let open = self.situation().steps().len();
+        let time_remaining = match self.situation().time_remaining() {
+            // Time without a worker does not count as delay.
+            TimeRemaining::Left(_) | TimeRemaining::Overdue(_) if self.worker.is_none() => {
+                String::new()
+            }
+            TimeRemaining::Unknown => String::new(),
+            TimeRemaining::Left(left) => format!("; about {} left", rough(left)),
+            TimeRemaining::Overdue(late) => format!("; overdue by {}", rough(late)),
+        };
+        format!("{done} done, {open} in progress{time_remaining}")
     }
 
     fn describe_state(&self, status: RunStatus) -> String {

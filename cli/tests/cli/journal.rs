@@ -226,9 +226,8 @@ fn all_times_are_in_one_zone_that_is_named() {
     );
 }
 
-#[test]
-fn a_run_need_not_be_named_where_one_is_open() {
-    let cli = CliHarness::new();
+/// Records run 1 with an open step 7 and an open gate.
+fn append_waiting_run(cli: &CliHarness) {
     let wait = crate::support::scheduled(
         7,
         "await-pool",
@@ -247,6 +246,12 @@ fn a_run_need_not_be_named_where_one_is_open() {
         1,
         vec![(0, started()), (1, wait), (2, gate(8))],
     );
+}
+
+#[test]
+fn a_run_need_not_be_named_where_one_is_open() {
+    let cli = CliHarness::new();
+    append_waiting_run(&cli);
     let check = |args: &[&str], code: i32, expect: &str| {
         let reported = cli.windlass(args);
         assert_eq!(

@@ -15,3 +15,4 @@ mod served;
 mod streams;
 mod support;
 mod usage;
+mod workers;

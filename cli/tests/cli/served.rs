@@ -8,13 +8,13 @@ use std::time::Duration;
 use crate::support::{CliHarness, append, id, open, started};
 
 /// A served simulated cluster, stopped when dropped.
-struct Served {
+pub(crate) struct Served {
     child: Child,
-    dir: PathBuf,
+    pub(crate) dir: PathBuf,
 }
 
 impl Served {
-    fn start(cli: &CliHarness, args: &[&str]) -> Self {
+    pub(crate) fn start(cli: &CliHarness, args: &[&str]) -> Self {
         let dir = cli.path("sim");
         let name = dir.display().to_string();
         let mut command = cli.command(&[&["sim", "--dir", &name, "--speed", "100"], args].concat());
@@ -34,7 +34,7 @@ impl Served {
         Self { child, dir }
     }
 
-    fn kubeconfig(&self) -> String {
+    pub(crate) fn kubeconfig(&self) -> String {
         self.dir.join("kubeconfig").display().to_string()
     }
 
@@ -322,6 +322,23 @@ fn invalid_windows_and_waves_are_refused() {
     assert!(!cli.journal().join("log").exists(), "no run may be created");
 }
 
+/// Writes a changed, an unsigned and a malformed plan file.
+fn write_invalid_plans(cli: &CliHarness, good: &str) {
+    let changed = good.replace("pause pool worker", "pause pool master");
+    let mut unsigned: serde_json::Value = serde_json::from_str(good).expect("a plan is JSON");
+    unsigned
+        .as_object_mut()
+        .expect("an object")
+        .remove("signature");
+    for (name, text) in [
+        ("changed.json", changed),
+        ("unsigned.json", unsigned.to_string()),
+        ("odd.json", "{}".to_owned()),
+    ] {
+        std::fs::write(cli.path(name), text).expect("it can be written");
+    }
+}
+
 #[test]
 fn a_plan_file_is_carried_out_only_as_it_was_signed() {
     let cli = CliHarness::new();
@@ -354,19 +371,7 @@ fn a_plan_file_is_carried_out_only_as_it_was_signed() {
     let digest = plan("good.json", "7d");
     plan("old.json", "1s");
     let good = std::fs::read_to_string(cli.path("good.json")).expect("the plan is there");
-    let changed = good.replace("pause pool worker", "pause pool master");
-    let mut unsigned: serde_json::Value = serde_json::from_str(&good).expect("a plan is JSON");
-    unsigned
-        .as_object_mut()
-        .expect("an object")
-        .remove("signature");
-    for (name, text) in [
-        ("changed.json", changed),
-        ("unsigned.json", unsigned.to_string()),
-        ("odd.json", "{}".to_owned()),
-    ] {
-        std::fs::write(cli.path(name), text).expect("it can be written");
-    }
+    write_invalid_plans(&cli, &good);
     let start = |name: &str, args: &[&str]| {
         assert_refused(
             &cli,
@@ -521,201 +526,6 @@ fn a_run_of_another_cluster_is_left_alone() {
     assert_refused(&cli, &sim, &["resume"], 2);
 }
 
-/// A background command whose output goes to a file.
-struct Running {
-    child: Child,
-    words: PathBuf,
-}
-
-impl Running {
-    fn start(cli: &CliHarness, name: &str, args: &[&str]) -> Self {
-        let words = cli.path(name);
-        let file = std::fs::File::create(&words).expect("it can be made");
-        let child = cli
-            .command(args)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(file)
-            .spawn();
-        Self {
-            child: child.expect("the binary runs"),
-            words,
-        }
-    }
-
-    /// Returns its exit code and output.
-    fn wait(mut self) -> (Option<i32>, String) {
-        let status = self.child.wait().expect("it ends");
-        (
-            status.code(),
-            std::fs::read_to_string(&self.words).unwrap_or_default(),
-        )
-    }
-
-    /// Signals it to stop, as a shutdown would.
-    fn terminate(self) -> (Option<i32>, String) {
-        let pid = self.child.id().to_string();
-        let sent = std::process::Command::new("sh")
-            .args(["-c", &format!("kill -TERM {pid}")])
-            .status();
-        assert!(
-            sent.is_ok_and(|status| status.success()),
-            "the signal is sent"
-        );
-        self.wait()
-    }
-}
-
-/// Polls the list until it has `count` runs, all driven by a worker.
-fn has_runs(cli: &CliHarness, count: usize) -> bool {
-    for _ in 0..100 {
-        let list: serde_json::Value =
-            serde_json::from_str(&cli.windlass(&["list", "-o", "json"]).out).unwrap_or_default();
-        if list.as_array().map(Vec::len) == Some(count)
-            && !cli.windlass(&["list"]).out.contains("interrupted")
-        {
-            return true;
-        }
-        std::thread::sleep(Duration::from_millis(100));
-    }
-    false
-}
-
-#[test]
-fn one_worker_drives_a_journal_and_a_signal_leaves_its_run_resumable() {
-    let cli = CliHarness::new();
-    let sim = Served::start(&cli, &["--seed", "1"]);
-    let kubeconfig = sim.kubeconfig();
-    let first = Running::start(&cli, "first", &["rehearse", "eus-update", "--speed", "20"]);
-    assert!(
-        has_runs(&cli, 1),
-        "{}",
-        cli.windlass(&["list"]).transcript()
-    );
-    let owner = format!("pid {}", first.child.id());
-    let resume = cli.windlass(&["--kubeconfig", &kubeconfig, "resume"]);
-    assert_eq!(resume.code, 5, "{}", resume.transcript());
-    assert!(resume.err.contains(&owner), "{}", resume.err);
-    let (code, output) = first.terminate();
-    let last = output.lines().last().unwrap_or_default();
-    assert!(
-        code == Some(3) && last.starts_with("next: windlass resume "),
-        "{code:?}: {output}"
-    );
-    assert!(cli.windlass(&["list"]).out.contains("interrupted"));
-    assert_eq!(cli.windlass(&["verify"]).code, 0);
-}
-
-/// Catches: repeating an interrupted `start` advises unpausing the pools that its own run paused.
-#[test]
-fn an_open_run_comes_before_every_check() {
-    let cli = CliHarness::new();
-    let sim = Served::start(&cli, &[]);
-    let kubeconfig = sim.kubeconfig();
-    let update = |command: &str, more: &[&str]| {
-        cli.windlass(
-            &[
-                &[
-                    "--kubeconfig",
-                    &kubeconfig,
-                    command,
-                    "eus-update",
-                    "--to",
-                    "4.18",
-                ],
-                more,
-            ]
-            .concat(),
-        )
-    };
-    let start = [
-        "--kubeconfig",
-        &kubeconfig,
-        "start",
-        "eus-update",
-        "--to",
-        "4.18",
-        "--yes",
-    ];
-    let first = Running::start(&cli, "first", &start);
-    let is_paused = || {
-        std::fs::read_to_string(sim.dir.join("audit.jsonl"))
-            .is_ok_and(|writes| writes.contains("machineconfigpools/worker"))
-    };
-    let paused = (0..300).any(|_| {
-        std::thread::sleep(Duration::from_millis(100));
-        is_paused()
-    });
-    assert!(paused, "{:?}", first.wait());
-    let runs: serde_json::Value =
-        serde_json::from_str(&cli.windlass(&["list", "-o", "json"]).out).expect("it is JSON");
-    let id = runs[0]["run"]
-        .as_str()
-        .expect("there is a run")
-        .replace('-', "")[24..]
-        .to_owned();
-    let last = |text: &str| text.lines().last().unwrap_or_default().to_owned();
-
-    let output = update("start", &[]);
-    assert_eq!(
-        (output.code, last(&output.err)),
-        (5, format!("next: windlass status {id} --watch")),
-        "{}",
-        output.transcript()
-    );
-    assert!(output.err.contains(&format!(
-        "run {id} (eus-update to 4.18) is running on this cluster: pid {}",
-        first.child.id()
-    )));
-    first.terminate();
-    let output = update("start", &["--yes"]);
-    assert_eq!(
-        (output.code, last(&output.err)),
-        (3, format!("next: windlass resume {id}")),
-        "{}",
-        output.transcript()
-    );
-    assert!(
-        output.err.starts_with(&format!(
-            "error: run {id} (eus-update to 4.18) is open on this cluster"
-        )),
-        "{}",
-        output.err
-    );
-    for command in ["plan", "preflight"] {
-        let output = update(command, &[]);
-        assert!(
-            output.err.starts_with(&format!(
-                "run {id} (eus-update to 4.18) is open on this cluster"
-            )),
-            "{}",
-            output.transcript()
-        );
-        assert!(
-            output
-                .err
-                .contains(&format!("next: windlass resume {id}\n")),
-            "{}",
-            output.err
-        );
-        assert!(
-            !output.transcript().contains("unpause them"),
-            "{command} must not undo what the run did: {}",
-            output.transcript()
-        );
-    }
-    drop(sim);
-    let output = update("plan", &[]);
-    assert!(
-        output.code == 1
-            && output
-                .err
-                .contains(&format!("to continue it: windlass resume {id}")),
-        "{}",
-        output.transcript()
-    );
-}
-
 #[test]
 fn a_frozen_cluster_has_the_objects_of_its_file_alone() {
     let cli = CliHarness::new();
@@ -786,25 +596,5 @@ fn a_plan_names_the_canary_and_has_classes_on_request() {
             && output.out.contains("at most once"),
         "{}",
         output.transcript()
-    );
-}
-
-#[test]
-fn a_run_is_interrupted_while_the_worker_drives_another() {
-    let cli = CliHarness::new();
-    let mut journal = open(&cli.journal());
-    append(&mut journal, id(1), 1, vec![(-400 * 86_400, started())]);
-    drop(journal);
-    let other = Running::start(&cli, "other", &["rehearse", "eus-update", "--speed", "20"]);
-    let listed = (0..2000)
-        .map(|_| cli.windlass(&["list"]))
-        .find(|output| output.err.contains("worker: pid"));
-    other.terminate();
-    let listed = listed.expect("the worker answers").out;
-    assert!(
-        listed
-            .lines()
-            .any(|line| line.starts_with("11111111") && line.contains("interrupted")),
-        "{listed}"
     );
 }

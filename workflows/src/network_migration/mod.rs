@@ -46,7 +46,7 @@ use crate::temporary_changes::{HEALTH_CHECK_ACTIVITIES, TemporaryChanges};
 
 pub(crate) use adopt::AdoptionOutcome;
 
-/// What every migration and its plan run.
+/// Activities used by every migration and its plan.
 pub(crate) const ACTIVITIES: &[Activities] = &[
     Activities::Always(cards![
         AwaitEgress,

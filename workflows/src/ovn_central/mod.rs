@@ -47,7 +47,7 @@ use crate::limits::WAIT_RETRIES;
 use crate::retry_or_ask::retry_or_ask;
 use crate::window::in_window;
 
-/// What the three workflows run.
+/// Activities used by the three workflows.
 const ACTIVITIES: &[Activities] = &[Activities::Always(cards![
     AwaitCentralRollout,
     AwaitClient,

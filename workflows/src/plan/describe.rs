@@ -20,30 +20,38 @@ use crate::local::LocalUse;
 
 /// Builds a plan. Pure.
 pub fn plan(sources: &PlanSources<'_>) -> Plan {
+    let mut plan = Plan {
+        workflow: sources.workflow.to_owned(),
+        cluster: sources.cluster.to_owned(),
+        facts: facts(sources),
+        nodes: sources.inventory.nodes.clone(),
+        steps: steps(sources),
+        calendar: sources.calendar.cloned(),
+        placements: placements(sources),
+        restores: restores(sources),
+        local: LocalUse::of(sources.workflow, sources.input).lines(),
+        blockers: blockers(sources),
+        warnings: warnings(sources),
+        reckoned_from: reckoned_from(sources),
+        input_digest: blake3::hash(sources.input.to_string().as_bytes()).to_hex()[..16].to_owned(),
+        digest: String::new(),
+    };
+    plan.digest = plan.digest_of_content();
+    plan
+}
+
+fn blockers(sources: &PlanSources<'_>) -> Vec<String> {
     let preflight = sources.draft.preflight.as_ref();
     let mut blockers: Vec<String> = preflight
         .iter()
         .flat_map(|report| report.blockers())
         .map(ToString::to_string)
         .collect();
-    let mut warnings: Vec<String> = preflight
-        .iter()
-        .flat_map(|report| report.warnings())
-        .map(ToString::to_string)
-        .collect();
     if let Some(central) = &sources.draft.central {
         blockers.extend(central.blockers.iter().cloned());
-        warnings.extend(central.warnings.iter().cloned());
-        warnings.extend(
-            central
-                .upgrade_advice()
-                .filter(|_| central.blockers.is_empty())
-                .map(|it| format!("afterwards {it}")),
-        );
     }
     if let Some(migration) = &sources.draft.migration {
         blockers.extend(migration.blockers.iter().cloned());
-        warnings.extend(migration.warnings.iter().cloned());
     }
     blockers.extend(
         sources
@@ -52,24 +60,6 @@ pub fn plan(sources: &PlanSources<'_>) -> Plan {
             .iter()
             .flat_map(|adoption| adoption.refusals.iter().cloned()),
     );
-    warnings.extend(
-        sources
-            .draft
-            .kuryr
-            .iter()
-            .flat_map(crate::kuryr_to_ovn::report::warnings),
-    );
-    warnings.extend(sources.notes.iter().cloned());
-    warnings.extend(from_results::<ResolvePath, _>(
-        sources,
-        |path: UpdatePath| path.notes,
-    ));
-    warnings.extend(from_results::<ResolveTarget, _>(
-        sources,
-        |target: UpdateTarget| target.notes,
-    ));
-    warnings.extend(near_deadlines(sources));
-    warnings.extend(long_pause(&sources.draft.dry_run.deeds));
     // The run can't continue if a check found no members or no step, but its blockers already
     // report that.
     let is_reported = sources
@@ -95,24 +85,47 @@ pub fn plan(sources: &PlanSources<'_>) -> Plan {
     {
         blockers.extend(never_fits(sources));
     }
-    let mut plan = Plan {
-        workflow: sources.workflow.to_owned(),
-        cluster: sources.cluster.to_owned(),
-        facts: facts(sources),
-        nodes: sources.inventory.nodes.clone(),
-        steps: steps(sources),
-        calendar: sources.calendar.cloned(),
-        placements: placements(sources),
-        restores: restores(sources),
-        local: LocalUse::of(sources.workflow, sources.input).lines(),
-        blockers,
-        warnings,
-        reckoned_from: reckoned_from(sources),
-        input_digest: blake3::hash(sources.input.to_string().as_bytes()).to_hex()[..16].to_owned(),
-        digest: String::new(),
-    };
-    plan.digest = plan.digest_of_content();
-    plan
+    blockers
+}
+
+fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
+    let preflight = sources.draft.preflight.as_ref();
+    let mut warnings: Vec<String> = preflight
+        .iter()
+        .flat_map(|report| report.warnings())
+        .map(ToString::to_string)
+        .collect();
+    if let Some(central) = &sources.draft.central {
+        warnings.extend(central.warnings.iter().cloned());
+        warnings.extend(
+            central
+                .upgrade_advice()
+                .filter(|_| central.blockers.is_empty())
+                .map(|it| format!("afterwards {it}")),
+        );
+    }
+    if let Some(migration) = &sources.draft.migration {
+        warnings.extend(migration.warnings.iter().cloned());
+    }
+    warnings.extend(
+        sources
+            .draft
+            .kuryr
+            .iter()
+            .flat_map(crate::kuryr_to_ovn::report::warnings),
+    );
+    warnings.extend(sources.notes.iter().cloned());
+    warnings.extend(from_results::<ResolvePath, _>(
+        sources,
+        |path: UpdatePath| path.notes,
+    ));
+    warnings.extend(from_results::<ResolveTarget, _>(
+        sources,
+        |target: UpdateTarget| target.notes,
+    ));
+    warnings.extend(near_deadlines(sources));
+    warnings.extend(long_pause(&sources.draft.dry_run.deeds));
+    warnings
 }
 
 /// The estimate sources relevant to this workflow. Membership changes have their own estimates;
@@ -187,20 +200,7 @@ fn near_deadlines(sources: &PlanSources<'_>) -> Vec<String> {
 /// The resolved values. Don't change the wording: approvals and plan files depend on it. Users read
 /// the outline instead.
 fn facts(sources: &PlanSources<'_>) -> Vec<String> {
-    let mut facts = from_results::<ResolvePath, _>(sources, |path: UpdatePath| {
-        let mut lines = vec![format!(
-            "from {} ({})",
-            path.from.version,
-            path.from.digest()
-        )];
-        lines.extend(path.hops.iter().map(|hop| match &hop.release {
-            Some(release) => format!("to {} ({})", release.version, release.digest()),
-            None => format!("to {} (pinned right before its hop)", hop.minor),
-        }));
-        // If only pools remain, no edges were looked up.
-        lines.extend((!path.hops.is_empty()).then(|| format!("edges read from {}", path.source)));
-        lines
-    });
+    let mut facts = from_results::<ResolvePath, _>(sources, |path: UpdatePath| of_path(&path));
     facts.extend(from_results::<ResolveTarget, _>(
         sources,
         |target: UpdateTarget| {
@@ -256,6 +256,22 @@ fn facts(sources: &PlanSources<'_>) -> Vec<String> {
             .map(|update| format!("offered with risks: {update}")),
     );
     facts
+}
+
+/// Part of [`facts`], so its wording must not change either.
+fn of_path(path: &UpdatePath) -> Vec<String> {
+    let mut lines = vec![format!(
+        "from {} ({})",
+        path.from.version,
+        path.from.digest()
+    )];
+    lines.extend(path.hops.iter().map(|hop| match &hop.release {
+        Some(release) => format!("to {} ({})", release.version, release.digest()),
+        None => format!("to {} (pinned right before its hop)", hop.minor),
+    }));
+    // If only pools remain, no edges were looked up.
+    lines.extend((!path.hops.is_empty()).then(|| format!("edges read from {}", path.source)));
+    lines
 }
 
 /// An adopted migration's progress, with the evidence.

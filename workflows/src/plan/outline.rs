@@ -175,35 +175,7 @@ fn facts(
     path: Option<&UpdatePath>,
     target: Option<&UpdateTarget>,
 ) -> Vec<(&'static str, String)> {
-    let mut facts = Vec::new();
-    if let Some(path) = path {
-        let hops = path.hops.iter().map(|hop| match &hop.release {
-            Some(release) => release.title(),
-            None => format!("{} (release chosen right before the update)", hop.minor),
-        });
-        let releases: Vec<String> = std::iter::once(path.from.title()).chain(hops).collect();
-        facts.push(("releases", releases.join(", then ")));
-        facts.push(("update graph", path.source.clone()));
-    }
-    if let Some(target) = target {
-        facts.push((
-            "releases",
-            format!("{}, then {}", target.from.title(), target.release.title()),
-        ));
-        facts.push(("update graph", target.source.clone()));
-        let accepted = |accepted: bool| if accepted { "accepted" } else { "not accepted" };
-        facts.extend(target.risks.iter().map(|risk| {
-            (
-                "risk",
-                format!(
-                    "{}, {}: {}",
-                    risk.name,
-                    accepted(risk.accepted),
-                    risk.message
-                ),
-            )
-        }));
-    }
+    let mut facts = release_facts(path, target);
     facts.extend(
         sources
             .draft
@@ -256,6 +228,42 @@ fn facts(
             .filter(|_| moves)
             .map(|objection| ("not upgradeable", objection.clone())),
     );
+    facts
+}
+
+fn release_facts(
+    path: Option<&UpdatePath>,
+    target: Option<&UpdateTarget>,
+) -> Vec<(&'static str, String)> {
+    let mut facts = Vec::new();
+    if let Some(path) = path {
+        let hops = path.hops.iter().map(|hop| match &hop.release {
+            Some(release) => release.title(),
+            None => format!("{} (release chosen right before the update)", hop.minor),
+        });
+        let releases: Vec<String> = std::iter::once(path.from.title()).chain(hops).collect();
+        facts.push(("releases", releases.join(", then ")));
+        facts.push(("update graph", path.source.clone()));
+    }
+    if let Some(target) = target {
+        facts.push((
+            "releases",
+            format!("{}, then {}", target.from.title(), target.release.title()),
+        ));
+        facts.push(("update graph", target.source.clone()));
+        let accepted = |accepted: bool| if accepted { "accepted" } else { "not accepted" };
+        facts.extend(target.risks.iter().map(|risk| {
+            (
+                "risk",
+                format!(
+                    "{}, {}: {}",
+                    risk.name,
+                    accepted(risk.accepted),
+                    risk.message
+                ),
+            )
+        }));
+    }
     facts
 }
 

@@ -1,4 +1,4 @@
-//! What a plan is made of, and queries on it.
+//! The inputs of a plan, and queries on them.
 
 use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::network::switch::SwitchPlugin;

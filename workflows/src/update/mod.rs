@@ -39,7 +39,7 @@ use crate::temporary_changes::TemporaryChanges;
 use crate::terms::Terms;
 use hop::FirstHopApproval;
 
-/// What both updates and their plans run.
+/// Activities used by both updates and their plans.
 pub(crate) const ACTIVITIES: &[Activities] = &[
     Activities::Always(cards![
         AcknowledgeGate,

@@ -134,19 +134,8 @@ fn every_object_field_is_escaped_and_stored_without_secrets() {
     );
 }
 
-#[test]
-fn every_event_field_is_escaped_and_json_stays_exact() {
-    let clean = CliHarness::new();
-    let cli = CliHarness::new();
-    crafted(&clean.journal());
-    for command in [
-        "note 2222 x",
-        "pause 7777 --reason x",
-        "cancel 4444 --reason x",
-        "set-timeout 3333 1 2h --reason x",
-    ] {
-        expect(&run(&clean, command), 0, "");
-    }
+/// Copies the journal of `clean` to `cli`, with hostile text in its events.
+fn copy_poisoned(clean: &CliHarness, cli: &CliHarness) {
     let mut journal = open(&cli.journal());
     for record in JournalReader::open(&clean.journal())
         .unwrap()
@@ -171,6 +160,22 @@ fn every_event_field_is_escaped_and_json_stays_exact() {
         );
     }
     Box::new(journal).close().unwrap();
+}
+
+#[test]
+fn every_event_field_is_escaped_and_json_stays_exact() {
+    let clean = CliHarness::new();
+    let cli = CliHarness::new();
+    crafted(&clean.journal());
+    for command in [
+        "note 2222 x",
+        "pause 7777 --reason x",
+        "cancel 4444 --reason x",
+        "set-timeout 3333 1 2h --reason x",
+    ] {
+        expect(&run(&clean, command), 0, "");
+    }
+    copy_poisoned(&clean, &cli);
     let check = |command: &str| assert_escaped(command, &run(&cli, command));
     assert!(
         [

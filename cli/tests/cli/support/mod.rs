@@ -287,38 +287,15 @@ fn conflict() -> ActivityError {
     ActivityError::transient("conflict", "machineconfigpool worker changed meanwhile")
 }
 
-/// Run 1 has seen everything and completed.
-fn eventful() -> Vec<(i64, Event)> {
-    let approved = Event::GateApproved {
-        gate: "release-pool-worker".to_owned(),
-        by: "bo@bastion".to_owned(),
-        reason: Some("graphs are quiet".to_owned()),
-        in_advance: false,
-        seen: None,
-        plan: None,
-    };
+/// A step that succeeds on its second attempt.
+fn retried_pause() -> Vec<(i64, Event)> {
     let retry = Event::ActivityRetryScheduled {
         command: CommandId(1),
         attempt: 1,
         error: conflict(),
         due_at: at(12),
     };
-    let doubt = Event::ActivityInDoubt {
-        command: CommandId(2),
-        attempt: 1,
-        reason: "the worker stopped during the attempt".to_owned(),
-    };
-    let probed = Event::ActivityProbed {
-        command: CommandId(2),
-        attempt: 1,
-        verdict: OutcomeVerdict::DidNotHappen,
-        evidence: "spec.desiredUpdate names nothing".to_owned(),
-    };
-    let update = "ask the cluster to update to 4.17.11";
     vec![
-        (0, started()),
-        (0, resumed(1)),
-        (1, held(0)),
         (
             1,
             scheduled(1, "pause-pool", Effect::Declare, "pause pool worker"),
@@ -332,6 +309,24 @@ fn eventful() -> Vec<(i64, Event)> {
             },
         ),
         (13, done(1, 2, None)),
+    ]
+}
+
+/// A step whose outcome is unknown after a crash, and is checked before the retry.
+fn interrupted_update() -> Vec<(i64, Event)> {
+    let doubt = Event::ActivityInDoubt {
+        command: CommandId(2),
+        attempt: 1,
+        reason: "the worker stopped during the attempt".to_owned(),
+    };
+    let probed = Event::ActivityProbed {
+        command: CommandId(2),
+        attempt: 1,
+        verdict: OutcomeVerdict::DidNotHappen,
+        evidence: "spec.desiredUpdate names nothing".to_owned(),
+    };
+    let update = "ask the cluster to update to 4.17.11";
+    vec![
         (13, scheduled(2, "request-update", Effect::Once, update)),
         (7200, resumed(2)),
         (7200, doubt),
@@ -344,6 +339,23 @@ fn eventful() -> Vec<(i64, Event)> {
             },
         ),
         (7202, done(2, 2, Some("spec.desiredUpdate names it"))),
+    ]
+}
+
+/// Run 1 has seen everything and completed.
+fn eventful() -> Vec<(i64, Event)> {
+    let approved = Event::GateApproved {
+        gate: "release-pool-worker".to_owned(),
+        by: "bo@bastion".to_owned(),
+        reason: Some("graphs are quiet".to_owned()),
+        in_advance: false,
+        seen: None,
+        plan: None,
+    };
+    let mut events = vec![(0, started()), (0, resumed(1)), (1, held(0))];
+    events.extend(retried_pause());
+    events.extend(interrupted_update());
+    events.extend([
         (
             7202,
             Event::TimerStarted {
@@ -374,7 +386,8 @@ fn eventful() -> Vec<(i64, Event)> {
                 output: Json::of("4.18.5").expect("it is JSON"),
             },
         ),
-    ]
+    ]);
+    events
 }
 
 /// A journal with one run in each state.
@@ -410,22 +423,7 @@ pub(crate) fn crafted(dir: &Path) {
             (21_400, Event::RunParked { why: exhausted }),
         ],
     );
-    let in_doubt = ParkReason::InDoubt {
-        command: CommandId(1),
-        summary: "kick server d64b".to_owned(),
-        evidence: "the leader is unknown since 3 min".to_owned(),
-    };
-    let kick = scheduled(1, "kick-server", Effect::Once, "kick server d64b");
-    append(
-        &mut journal,
-        id(4),
-        1,
-        vec![
-            (22_000, started()),
-            (22_001, kick),
-            (22_300, Event::RunParked { why: in_doubt }),
-        ],
-    );
+    append(&mut journal, id(4), 1, parked_in_doubt());
     let failed = Event::RunFailed {
         error: "the update graph has moved since the plan".to_owned(),
     };
@@ -461,4 +459,18 @@ pub(crate) fn crafted(dir: &Path) {
         vec![(25_000, started()), (25_001, wait)],
     );
     Box::new(journal).close().expect("the journal closes");
+}
+
+fn parked_in_doubt() -> Vec<(i64, Event)> {
+    let in_doubt = ParkReason::InDoubt {
+        command: CommandId(1),
+        summary: "kick server d64b".to_owned(),
+        evidence: "the leader is unknown since 3 min".to_owned(),
+    };
+    let kick = scheduled(1, "kick-server", Effect::Once, "kick server d64b");
+    vec![
+        (22_000, started()),
+        (22_001, kick),
+        (22_300, Event::RunParked { why: in_doubt }),
+    ]
 }

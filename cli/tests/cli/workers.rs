@@ -1,0 +1,214 @@
+//! Commands beside a running or interrupted worker.
+
+use std::path::PathBuf;
+use std::process::{Child, Stdio};
+use std::time::Duration;
+
+use crate::served::Served;
+use crate::support::{CliHarness, CommandOutput, append, id, open, started};
+
+/// A background command whose output goes to a file.
+struct Running {
+    child: Child,
+    words: PathBuf,
+}
+
+impl Running {
+    fn start(cli: &CliHarness, name: &str, args: &[&str]) -> Self {
+        let words = cli.path(name);
+        let file = std::fs::File::create(&words).expect("it can be made");
+        let child = cli
+            .command(args)
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(file)
+            .spawn();
+        Self {
+            child: child.expect("the binary runs"),
+            words,
+        }
+    }
+
+    /// Returns its exit code and output.
+    fn wait(mut self) -> (Option<i32>, String) {
+        let status = self.child.wait().expect("it ends");
+        (
+            status.code(),
+            std::fs::read_to_string(&self.words).unwrap_or_default(),
+        )
+    }
+
+    /// Signals it to stop, as a shutdown would.
+    fn terminate(self) -> (Option<i32>, String) {
+        let pid = self.child.id().to_string();
+        let sent = std::process::Command::new("sh")
+            .args(["-c", &format!("kill -TERM {pid}")])
+            .status();
+        assert!(
+            sent.is_ok_and(|status| status.success()),
+            "the signal is sent"
+        );
+        self.wait()
+    }
+}
+
+/// Polls the list until it has `count` runs, all driven by a worker.
+fn has_runs(cli: &CliHarness, count: usize) -> bool {
+    for _ in 0..100 {
+        let list: serde_json::Value =
+            serde_json::from_str(&cli.windlass(&["list", "-o", "json"]).out).unwrap_or_default();
+        if list.as_array().map(Vec::len) == Some(count)
+            && !cli.windlass(&["list"]).out.contains("interrupted")
+        {
+            return true;
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    false
+}
+
+#[test]
+fn one_worker_drives_a_journal_and_a_signal_leaves_its_run_resumable() {
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &["--seed", "1"]);
+    let kubeconfig = sim.kubeconfig();
+    let first = Running::start(&cli, "first", &["rehearse", "eus-update", "--speed", "20"]);
+    assert!(
+        has_runs(&cli, 1),
+        "{}",
+        cli.windlass(&["list"]).transcript()
+    );
+    let owner = format!("pid {}", first.child.id());
+    let resume = cli.windlass(&["--kubeconfig", &kubeconfig, "resume"]);
+    assert_eq!(resume.code, 5, "{}", resume.transcript());
+    assert!(resume.err.contains(&owner), "{}", resume.err);
+    let (code, output) = first.terminate();
+    let last = output.lines().last().unwrap_or_default();
+    assert!(
+        code == Some(3) && last.starts_with("next: windlass resume "),
+        "{code:?}: {output}"
+    );
+    assert!(cli.windlass(&["list"]).out.contains("interrupted"));
+    assert_eq!(cli.windlass(&["verify"]).code, 0);
+}
+
+/// Polls the audit log until the run has paused pool worker.
+fn pauses_worker_pool(sim: &Served) -> bool {
+    let is_paused = || {
+        std::fs::read_to_string(sim.dir.join("audit.jsonl"))
+            .is_ok_and(|writes| writes.contains("machineconfigpools/worker"))
+    };
+    (0..300).any(|_| {
+        std::thread::sleep(Duration::from_millis(100));
+        is_paused()
+    })
+}
+
+fn first_run_id(cli: &CliHarness) -> String {
+    let runs: serde_json::Value =
+        serde_json::from_str(&cli.windlass(&["list", "-o", "json"]).out).expect("it is JSON");
+    runs[0]["run"]
+        .as_str()
+        .expect("there is a run")
+        .replace('-', "")[24..]
+        .to_owned()
+}
+
+fn assert_advises_resuming(command: &str, output: &CommandOutput, id: &str) {
+    assert!(
+        output.err.starts_with(&format!(
+            "run {id} (eus-update to 4.18) is open on this cluster"
+        )),
+        "{}",
+        output.transcript()
+    );
+    assert!(
+        output
+            .err
+            .contains(&format!("next: windlass resume {id}\n")),
+        "{}",
+        output.err
+    );
+    assert!(
+        !output.transcript().contains("unpause them"),
+        "{command} must not undo what the run did: {}",
+        output.transcript()
+    );
+}
+
+/// Catches: repeating an interrupted `start` advises unpausing the pools that its own run paused.
+#[test]
+fn an_open_run_comes_before_every_check() {
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &[]);
+    let kubeconfig = sim.kubeconfig();
+    let words = |command: &'static str, more: &[&'static str]| {
+        let cluster = ["--kubeconfig", kubeconfig.as_str()];
+        [&cluster[..], &[command, "eus-update", "--to", "4.18"], more].concat()
+    };
+    let update = |command, more: &[&'static str]| cli.windlass(&words(command, more));
+    let first = Running::start(&cli, "first", &words("start", &["--yes"]));
+    assert!(pauses_worker_pool(&sim), "{:?}", first.wait());
+    let id = first_run_id(&cli);
+    let last = |text: &str| text.lines().last().unwrap_or_default().to_owned();
+
+    let output = update("start", &[]);
+    assert_eq!(
+        (output.code, last(&output.err)),
+        (5, format!("next: windlass status {id} --watch")),
+        "{}",
+        output.transcript()
+    );
+    assert!(output.err.contains(&format!(
+        "run {id} (eus-update to 4.18) is running on this cluster: pid {}",
+        first.child.id()
+    )));
+    first.terminate();
+    let output = update("start", &["--yes"]);
+    assert_eq!(
+        (output.code, last(&output.err)),
+        (3, format!("next: windlass resume {id}")),
+        "{}",
+        output.transcript()
+    );
+    assert!(
+        output.err.starts_with(&format!(
+            "error: run {id} (eus-update to 4.18) is open on this cluster"
+        )),
+        "{}",
+        output.err
+    );
+    for command in ["plan", "preflight"] {
+        assert_advises_resuming(command, &update(command, &[]), &id);
+    }
+    drop(sim);
+    let output = update("plan", &[]);
+    assert!(
+        output.code == 1
+            && output
+                .err
+                .contains(&format!("to continue it: windlass resume {id}")),
+        "{}",
+        output.transcript()
+    );
+}
+
+#[test]
+fn a_run_is_interrupted_while_the_worker_drives_another() {
+    let cli = CliHarness::new();
+    let mut journal = open(&cli.journal());
+    append(&mut journal, id(1), 1, vec![(-400 * 86_400, started())]);
+    drop(journal);
+    let other = Running::start(&cli, "other", &["rehearse", "eus-update", "--speed", "20"]);
+    let listed = (0..2000)
+        .map(|_| cli.windlass(&["list"]))
+        .find(|output| output.err.contains("worker: pid"));
+    other.terminate();
+    let listed = listed.expect("the worker answers").out;
+    assert!(
+        listed
+            .lines()
+            .any(|line| line.starts_with("11111111") && line.contains("interrupted")),
+        "{listed}"
+    );
+}

@@ -1,7 +1,6 @@
 //! Kill it while it sleeps, and run it again: it says goodbye, and no second hello.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use windlass_engine::{
     Effect, Engine, Registry, StepDef, WorkflowContext, WorkflowDef, WorkflowResult,
@@ -19,19 +18,15 @@ async fn greet(ctx: WorkflowContext, name: String) -> WorkflowResult<usize> {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let registry = Registry::new().define(&GREET, greet);
     // A step acts. Pass your clients and pools in place of `()`.
-    let registry =
-        Registry::new()
-            .define(&GREET, greet)
-            .step(&SAY, &Arc::new(()), async |_, text| {
-                println!("{text}");
-                Ok(text.len())
-            });
+    let registry = registry.step(&SAY, &Arc::new(()), async |_, text| {
+        println!("{text}");
+        Ok(text.len())
+    });
     let engine = Engine::open("hello.journal", registry).await?;
     // The same key is the same run, also after a restart.
-    let run = engine
-        .start(&GREET, "customer-7", "world".to_owned())
-        .await?;
+    let run = engine.start(&GREET, "customer-7", "world".into()).await?;
     println!("{} characters", run.result().await?);
     Ok(())
 }

@@ -75,7 +75,7 @@ async fn order(ctx: WorkflowContext, order: Order) -> WorkflowResult<String> {
     shipped
 }
 
-/// A run is cancelled at most once, and that must not end its undoing.
+/// A run is cancelled at most once, and that must not stop its rollback.
 async fn despite_cancel<F: Future<Output = WorkflowResult<()>>>(
     undo: impl Fn() -> F,
 ) -> WorkflowResult<()> {

@@ -1,4 +1,4 @@
-//! Puts the engine beside its peers: sequential steps, many workflows at once, and the resume of a
+//! Benchmarks against other engines: sequential steps, many workflows at once, and the resume of a
 //! long run.
 //!
 //! `steps MODE DIR A B` with the modes `seq`, `fan`, `fill`, `resume`; each prints `RESULT {json}`.
@@ -269,7 +269,7 @@ fn result(bodies: &Bodies, steps: u64, secs: f64, t0: f64, t1: f64) {
 
 fn say(line: &str) {
     let mut out = std::io::stdout().lock();
-    // Whoever measures has gone; there is nobody left to tell.
+    // A write error means that the benchmark driver has exited.
     let _ = writeln!(out, "{line}").and_then(|()| out.flush());
 }
 

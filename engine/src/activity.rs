@@ -133,7 +133,7 @@ impl fmt::Display for ActivityError {
 
 impl std::error::Error for ActivityError {}
 
-/// Turns any error into an [`ActivityError`], with one word that says what is known of the effect.
+/// Turns any error into an [`ActivityError`], classified by its failure kind.
 ///
 /// ```
 /// # use windlass_engine::*;

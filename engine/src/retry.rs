@@ -10,7 +10,7 @@ use backoff::exponential::ExponentialBackoff;
 
 use crate::activity::Attempt;
 
-/// How often and at what distance a transient failure is tried again.
+/// The attempt limit and backoff for transient failures.
 ///
 /// The default is 10 attempts, 2 s apart at first, then twice as long each time up to 5 min.
 ///

@@ -112,7 +112,7 @@ fn journal_works_without_a_writable_store() {
     assert_eq!(replayed(&mut journal).unwrap(), 120);
     assert!(
         !journal.recovery().is_empty(),
-        "the store was made anew, and the operator is told"
+        "the store was rebuilt, and the operator is notified"
     );
 }
 

@@ -1,4 +1,4 @@
-//! Histories outside of their journal: in one file that proves itself, and into another journal.
+//! Exports histories to a verifiable file, and imports them into another journal.
 //! Format: docs/journal-copies.md, "Export".
 
 mod error;

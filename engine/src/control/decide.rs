@@ -27,9 +27,7 @@ pub fn decide(
     grounds: &DecisionContext<'_>,
 ) -> Result<Vec<Event>, Refusal> {
     let run = request.run;
-    let by = request.by.clone();
-    let reason = request.reason.clone();
-    if let Some(reason) = &reason {
+    if let Some(reason) = &request.reason {
         overrides::fits("reason", reason)?;
     }
     if let Some(events) = start(request) {
@@ -43,6 +41,20 @@ pub fn decide(
     if state.ended.is_some() {
         return Err(Refusal::RunEnded { run });
     }
+    Ok(vec![event_for(state, request, grounds)?])
+}
+
+/// The event that records a request to an open run.
+fn event_for(
+    state: &OpenRun,
+    request: &Request,
+    grounds: &DecisionContext<'_>,
+) -> Result<Event, Refusal> {
+    let run = request.run;
+    let by = request.by.clone();
+    let reason = request.reason.clone();
+    let named = |step| OverriddenStep::named(state, step);
+    let author = || Attribution::of(request);
     let event = match &request.what {
         Action::Start { .. } => return Err(Refusal::RunExists { run }),
         Action::Signal { signal, payload } => Event::SignalReceived {
@@ -60,16 +72,13 @@ pub fn decide(
             if !in_advance || seen.is_some() {
                 same_text(open.clone()?, state, gate, seen.as_deref())?;
             }
-            let in_advance = open.is_err();
-            let seen = seen.clone();
-            let plan = plan.clone();
             Event::GateApproved {
                 gate: gate.clone(),
                 by,
                 reason,
-                in_advance,
-                seen,
-                plan,
+                in_advance: open.is_err(),
+                seen: seen.clone(),
+                plan: plan.clone(),
             }
         }
         Action::Reject { gate } => {
@@ -86,38 +95,23 @@ pub fn decide(
         Action::Unpark => Event::RunUnparked { by, reason },
         Action::Unpause if state.paused.is_none() => return Err(Refusal::NotPaused { run }),
         Action::Unpause => Event::RunUnpaused { by, reason },
-        Action::Pause => overrides::pause(state, Attribution::of(request)?)?,
-        Action::Retry { step } => overrides::retry(
-            &OverriddenStep::named(state, step)?,
-            Attribution::of(request)?,
-            grounds,
-        )?,
-        Action::Skip { step } => overrides::skip(
-            &OverriddenStep::named(state, step)?,
-            Attribution::of(request)?,
-            grounds,
-        )?,
+        Action::Pause => overrides::pause(state, author()?)?,
+        Action::Retry { step } => overrides::retry(&named(step)?, author()?, grounds)?,
+        Action::Skip { step } => overrides::skip(&named(step)?, author()?, grounds)?,
         Action::MarkDone {
             step,
             evidence,
             output,
         } => {
             let attested = (evidence.as_str(), output.as_ref());
-            overrides::mark_done(
-                &OverriddenStep::named(state, step)?,
-                attested,
-                Attribution::of(request)?,
-                grounds,
-            )?
+            overrides::mark_done(&named(step)?, attested, author()?, grounds)?
         }
-        Action::SetTimeout { step, seconds } => overrides::set_timeout(
-            &OverriddenStep::named(state, step)?,
-            *seconds,
-            Attribution::of(request)?,
-        )?,
+        Action::SetTimeout { step, seconds } => {
+            overrides::set_timeout(&named(step)?, *seconds, author()?)?
+        }
         Action::Note { text } => overrides::note(by, text)?,
     };
-    Ok(vec![event])
+    Ok(event)
 }
 
 /// The events that create a run, if this is a start request.

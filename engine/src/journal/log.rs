@@ -78,20 +78,7 @@ impl Log {
         seen: Option<Tail>,
     ) -> Result<OpenedLog, JournalError> {
         let segments = segment::list(&log_dir)?;
-        if let Some((gap, _)) = (1..).zip(&segments).find(|(want, have)| want != *have) {
-            return Err(JournalError::Corrupt {
-                record: scan::record_number_at(
-                    &log_dir,
-                    Position {
-                        segment: gap,
-                        offset: 0,
-                    },
-                ),
-                segment: segment::name(gap),
-                offset: 0,
-                detail: "the segment is missing".to_owned(),
-            });
-        }
+        check_contiguous(&log_dir, &segments)?;
         let Some(&last) = segments.last() else {
             return Self::create(log_dir, media, segment_bytes);
         };
@@ -133,8 +120,19 @@ impl Log {
                 return Err(tail.scan.damage_after_last(torn.detail.clone()));
             }
         }
+        Self::reopen(&log_dir, media, segment_bytes, tail, cut)
+    }
+
+    /// Opens the last segment for appending, truncates any torn tail, and syncs the rest.
+    fn reopen(
+        log_dir: &Path,
+        media: Arc<dyn Media>,
+        segment_bytes: u64,
+        tail: Tail,
+        mut cut: Option<RecoveryNote>,
+    ) -> Result<OpenedLog, JournalError> {
         let end = tail.scan.position();
-        let path = segment::path(&log_dir, end.segment);
+        let path = segment::path(log_dir, end.segment);
         let mut file = media
             .open(&path)
             .map_err(|e| JournalError::io("opening", &path, e))?;
@@ -149,11 +147,11 @@ impl Log {
             .map_err(|e| JournalError::refused("writing", &path, e))?;
         file.sync_data()
             .map_err(|source| JournalError::SyncFailed {
-                path: log_dir.clone(),
+                path: log_dir.to_owned(),
                 source,
             })?;
         let log = Self {
-            dir: log_dir.clone(),
+            dir: log_dir.to_owned(),
             media,
             segment_bytes,
             incarnation: 0,
@@ -165,7 +163,7 @@ impl Log {
             offsets: Vec::new(),
             poison: None,
         };
-        let incarnation = last_incarnation(&log_dir, &tail)?;
+        let incarnation = last_incarnation(log_dir, &tail)?;
         Ok(OpenedLog {
             log,
             heads: tail.heads,
@@ -494,6 +492,25 @@ impl Tail {
             last_good: self.scan.expected().0.map_or(0, |next| next - 1),
         })
     }
+}
+
+/// Fails if a segment is missing.
+fn check_contiguous(log_dir: &Path, segments: &[u64]) -> Result<(), JournalError> {
+    if let Some((gap, _)) = (1..).zip(segments).find(|(want, have)| want != *have) {
+        return Err(JournalError::Corrupt {
+            record: scan::record_number_at(
+                log_dir,
+                Position {
+                    segment: gap,
+                    offset: 0,
+                },
+            ),
+            segment: segment::name(gap),
+            offset: 0,
+            detail: "the segment is missing".to_owned(),
+        });
+    }
+    Ok(())
 }
 
 /// The incarnation of the last record. The last segment may be empty, as may an older-format one

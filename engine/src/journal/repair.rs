@@ -1,4 +1,4 @@
-//! Gives a damaged journal its good part back and keeps the rest, on demand only:
+//! Restores the intact part of a damaged log and saves the rest, on demand only:
 //! docs/journal-maintenance.md, "Repair".
 
 use std::collections::BTreeMap;

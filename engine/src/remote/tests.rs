@@ -124,6 +124,18 @@ async fn requests_are_applied_or_refused_over_the_socket() {
     assert_eq!(remote.progress().await.expect("it answers"), Vec::new());
 }
 
+fn assert_ends_right_after_unpause(received: &[Event]) {
+    let kinds: Vec<bool> = received
+        .iter()
+        .map(|event| matches!(event, Event::RunUnpaused { .. }))
+        .collect();
+    assert_eq!(
+        kinds.iter().rposition(|unpaused| *unpaused),
+        Some(received.len() - 2),
+        "{received:?}"
+    );
+}
+
 #[tokio::test]
 async fn overrides_go_through_the_socket_and_come_back_refused_in_full() {
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -137,7 +149,7 @@ async fn overrides_go_through_the_socket_and_come_back_refused_in_full() {
     let mut remote = Remote::connect(dir.path())
         .await
         .expect("the worker listens");
-    let mut tell = async |what: Action| {
+    let mut send = async |what: Action| {
         let signed = Request {
             reason: Some("because".to_owned()),
             ..request(what)
@@ -145,17 +157,12 @@ async fn overrides_go_through_the_socket_and_come_back_refused_in_full() {
         remote.send(signed).await.expect("it answers")
     };
     let run = request(Action::Cancel).run;
-    assert_eq!(tell(start(None)).await, Ok(()));
+    assert_eq!(send(start(None)).await, Ok(()));
+    let text = "hm".to_owned();
+    assert_eq!(send(Action::Note { text }).await, Ok(()));
+    assert_eq!(send(Action::Pause).await, Ok(()));
     assert_eq!(
-        tell(Action::Note {
-            text: "hm".to_owned()
-        })
-        .await,
-        Ok(())
-    );
-    assert_eq!(tell(Action::Pause).await, Ok(()));
-    assert_eq!(
-        tell(Action::Pause).await,
+        send(Action::Pause).await,
         Err(Refusal::AlreadyPaused {
             run,
             by: "ana".to_owned()
@@ -164,7 +171,7 @@ async fn overrides_go_through_the_socket_and_come_back_refused_in_full() {
     let open = vec!["#0 (gate go)".to_owned()];
     let step = || "await-pool".to_owned();
     assert_eq!(
-        tell(Action::Skip { step: step() }).await,
+        send(Action::Skip { step: step() }).await,
         Err(Refusal::NoSuchStep {
             run,
             step: step(),
@@ -185,23 +192,15 @@ async fn overrides_go_through_the_socket_and_come_back_refused_in_full() {
         seen: "0".repeat(16),
         asked: asked.clone(),
     };
-    assert_eq!(tell(approve(&"0".repeat(16))).await, Err(other));
+    assert_eq!(send(approve(&"0".repeat(16))).await, Err(other));
     // The approval answers the gate, but the run ends only when it is unpaused.
-    assert_eq!(tell(approve(&asked)).await, Ok(()));
-    assert_eq!(tell(Action::Unpause).await, Ok(()));
+    assert_eq!(send(approve(&asked)).await, Ok(()));
+    assert_eq!(send(Action::Unpause).await, Ok(()));
     let mut received = Vec::new();
     while !received.last().is_some_and(Event::ends_run) {
         received.push(next_event(&mut watch).await);
     }
-    let kinds: Vec<bool> = received
-        .iter()
-        .map(|event| matches!(event, Event::RunUnpaused { .. }))
-        .collect();
-    assert_eq!(
-        kinds.iter().rposition(|unpaused| *unpaused),
-        Some(received.len() - 2),
-        "{received:?}"
-    );
+    assert_ends_right_after_unpause(&received);
     handle.stop();
 }
 

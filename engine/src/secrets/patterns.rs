@@ -118,13 +118,14 @@ pub(crate) fn is_secret_field(name: &str) -> bool {
 mod tests {
     use super::*;
 
+    fn check(text: &str, expect: &[&str]) {
+        let mut found: Vec<&str> = find(text).into_iter().map(|range| &text[range]).collect();
+        found.dedup();
+        assert_eq!(found, expect, "{text}");
+    }
+
     #[test]
     fn matches_secrets_without_surrounding_text() {
-        let check = |text: &str, expect: &[&str]| {
-            let mut found: Vec<&str> = find(text).into_iter().map(|range| &text[range]).collect();
-            found.dedup();
-            assert_eq!(found, expect, "{text}");
-        };
         check(
             "Authorization: Bearer abcdefghijklmnop0123",
             &["abcdefghijklmnop0123"],
@@ -182,6 +183,10 @@ mod tests {
         check("curl -u ana:hunter2 https://example.com", &["hunter2"]);
         check("mysqladmin -h db -phunter2 ping", &["hunter2"]);
         check("Set-Cookie: id=1; session=2", &["id=1; session=2"]);
+    }
+
+    #[test]
+    fn ignores_text_without_secrets() {
         for innocent in [
             "TOKEN=$(cat file) check --token $TOKEN --token-file /etc/token password=REDACTED",
             "oc patch mcp/worker -p '{}'; podman run -u 1000:1000; check -u \

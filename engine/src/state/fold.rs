@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::activity::Effect;
-use crate::event::{Event, ParkReason, Record};
+use crate::activity::{ActivityError, Effect};
+use crate::event::{Event, OutcomeVerdict, ParkReason, Record};
 use crate::ids::CommandId;
 use crate::state::{OpenActivity, OpenCommand, OpenRun, Pause, PendingRevert, Phase, RunEnd};
 use crate::time::Timestamp;
@@ -75,14 +75,7 @@ impl OpenRun {
                 attempt,
                 error,
                 due_at,
-            } => self.with_activity(*command, |a| {
-                a.attempt = *attempt;
-                a.failures += 1;
-                a.phase = Phase::RetryDue {
-                    due_at: *due_at,
-                    error: error.clone(),
-                };
-            }),
+            } => self.retry_scheduled(*command, *attempt, error, *due_at),
             Event::ActivityInDoubt {
                 command, attempt, ..
             } => self.with_activity(*command, |a| {
@@ -91,11 +84,7 @@ impl OpenRun {
             }),
             Event::ActivityProbed {
                 command, verdict, ..
-            } => self.with_activity(*command, |a| {
-                if *verdict == crate::event::OutcomeVerdict::DidNotHappen {
-                    a.phase = Phase::Cleared;
-                }
-            }),
+            } => self.outcome_checked(*command, *verdict),
             Event::ActivityCompleted { command, .. }
             | Event::ActivityFailed { command, .. }
             | Event::TimerFired { command } => {
@@ -110,13 +99,7 @@ impl OpenRun {
             Event::CancelRequested { .. } => self.cancel(),
             Event::RunParked { why } => self.park(why, record.at),
             Event::RunUnparked { .. } => self.unpark(),
-            Event::RunPaused { by, reason } => {
-                self.paused = Some(Pause {
-                    by: by.clone(),
-                    reason: reason.clone(),
-                    since: record.at,
-                });
-            }
+            Event::RunPaused { by, reason } => self.pause(by, reason, record.at),
             Event::RunUnpaused { .. } => self.paused = None,
             Event::RetryRequested { command, .. } => self.retry(*command, record.at),
             Event::StepSkipped { command, .. } | Event::StepMarkedDone { command, .. } => {
@@ -127,7 +110,7 @@ impl OpenRun {
                 command, seconds, ..
             } => {
                 self.with_activity(*command, |a| {
-                    a.timeout = Some(Duration::from_secs(*seconds))
+                    a.timeout = Some(Duration::from_secs(*seconds));
                 });
             }
             Event::RunCompleted { output } => self.end(RunEnd::Completed(output.clone())),
@@ -196,17 +179,7 @@ impl OpenRun {
             }
             Event::SignalAwaited {
                 command, signal, ..
-            } => match self.early_signals.get_mut(signal) {
-                Some(count) if *count > 0 => *count -= 1,
-                Some(_) | None => {
-                    self.open.insert(
-                        *command,
-                        OpenCommand::Signal {
-                            signal: signal.clone(),
-                        },
-                    );
-                }
-            },
+            } => self.await_signal(*command, signal),
             Event::GateOpened {
                 command,
                 gate,
@@ -246,6 +219,53 @@ impl OpenRun {
     fn with_activity(&mut self, command: CommandId, change: impl FnOnce(&mut OpenActivity)) {
         if let Some(OpenCommand::Activity(activity)) = self.open.get_mut(&command) {
             change(activity);
+        }
+    }
+
+    fn retry_scheduled(
+        &mut self,
+        command: CommandId,
+        attempt: u32,
+        error: &ActivityError,
+        due_at: Timestamp,
+    ) {
+        self.with_activity(command, |a| {
+            a.attempt = attempt;
+            a.failures += 1;
+            a.phase = Phase::RetryDue {
+                due_at,
+                error: error.clone(),
+            };
+        });
+    }
+
+    fn outcome_checked(&mut self, command: CommandId, verdict: OutcomeVerdict) {
+        self.with_activity(command, |a| {
+            if verdict == OutcomeVerdict::DidNotHappen {
+                a.phase = Phase::Cleared;
+            }
+        });
+    }
+
+    fn pause(&mut self, by: &str, reason: &str, since: Timestamp) {
+        self.paused = Some(Pause {
+            by: by.to_owned(),
+            reason: reason.to_owned(),
+            since,
+        });
+    }
+
+    fn await_signal(&mut self, command: CommandId, signal: &str) {
+        match self.early_signals.get_mut(signal) {
+            Some(count) if *count > 0 => *count -= 1,
+            Some(_) | None => {
+                self.open.insert(
+                    command,
+                    OpenCommand::Signal {
+                        signal: signal.to_owned(),
+                    },
+                );
+            }
         }
     }
 

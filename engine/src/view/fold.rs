@@ -53,7 +53,7 @@ impl RunView {
             | Event::ActivityProbed { .. } => self.attempted(record),
             Event::TimerFired { command } => self.close(*command, StepState::Done, record.at),
             Event::CommandCancelled { target, .. } => {
-                self.close(*target, StepState::GivenUp, record.at)
+                self.close(*target, StepState::GivenUp, record.at);
             }
             Event::SignalReceived { .. } => self.close_answered(StepState::Done, record.at),
             Event::GateApproved {
@@ -75,7 +75,7 @@ impl RunView {
                 );
             }
             Event::GateRejected { gate, by, reason } => {
-                self.decided(gate, decision(false, by, reason.as_ref(), record.at))
+                self.decided(gate, decision(false, by, reason.as_ref(), record.at));
             }
             Event::RetryRequested { .. }
             | Event::StepSkipped { .. }
@@ -88,24 +88,7 @@ impl RunView {
             }
             Event::RunParked { why } => self.parked(why, record.at),
             Event::RunUnparked { .. } => self.parked_at = None,
-            Event::RunResumed {
-                incarnation,
-                build,
-                host,
-                pid,
-                ..
-            } => {
-                let incarnation = *incarnation;
-                let pid = *pid;
-                let at = record.at;
-                self.resumes.push(ResumeView {
-                    incarnation,
-                    build: build.clone(),
-                    host: host.clone(),
-                    pid,
-                    at,
-                });
-            }
+            Event::RunResumed { .. } => self.resumes.extend(resume_of(record)),
             Event::RunCompleted { .. } | Event::RunFailed { .. } | Event::RunCancelled { .. } => {
                 self.ended_at = Some(record.at);
                 self.parked_at = None;
@@ -182,6 +165,10 @@ impl RunView {
             }
             _ => return,
         };
+        self.add_step(command, kind, summary, record.at);
+    }
+
+    fn add_step(&mut self, command: CommandId, kind: StepKind, summary: String, at: Timestamp) {
         // An early signal or decision resolves it at once; the shared fold tracks that.
         let open = self.state.open.contains_key(&command);
         let running = matches!(kind, StepKind::Activity { .. });
@@ -201,8 +188,8 @@ impl RunView {
                 (true, false) => StepState::Waiting,
                 (false, _) => StepState::Done,
             },
-            started_at: record.at,
-            ended_at: (!open).then_some(record.at),
+            started_at: at,
+            ended_at: (!open).then_some(at),
             error: None,
             evidence: None,
             decided: None,
@@ -231,7 +218,7 @@ impl RunView {
                 step.state = StepState::RetryDue { due_at: *due_at };
             }),
             Event::ActivityInDoubt { command, .. } => {
-                self.change(*command, |step| step.state = StepState::InDoubt)
+                self.change(*command, |step| step.state = StepState::InDoubt);
             }
             Event::ActivityProbed {
                 command,
@@ -348,7 +335,7 @@ impl RunView {
                 step.state = StepState::RetryDue { due_at: at };
             }),
             ParkReason::InDoubt { command, .. } => {
-                self.change(*command, |step| step.state = StepState::InDoubt)
+                self.change(*command, |step| step.state = StepState::InDoubt);
             }
             ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. } => {}
         }
@@ -402,6 +389,26 @@ impl RunView {
             self.close(command, state, at);
         }
     }
+}
+
+fn resume_of(record: &Record) -> Option<ResumeView> {
+    let Event::RunResumed {
+        incarnation,
+        build,
+        host,
+        pid,
+        ..
+    } = &record.event
+    else {
+        return None;
+    };
+    Some(ResumeView {
+        incarnation: *incarnation,
+        build: build.clone(),
+        host: host.clone(),
+        pid: *pid,
+        at: record.at,
+    })
 }
 
 fn decision(approved: bool, by: &str, reason: Option<&String>, at: Timestamp) -> Decision {

@@ -118,36 +118,42 @@ fn parked(command: u32) -> Event {
     E::RunParked { why }
 }
 
+fn doubt() -> Event {
+    E::ActivityInDoubt {
+        command: CommandId(0),
+        attempt: 1,
+        reason: "the worker is gone".to_owned(),
+    }
+}
+
+fn check_status(events: Vec<Event>, expect: &str, current: usize, done: usize) {
+    let view = fold(events);
+    let seen = (
+        view.status().as_str(),
+        view.current().count(),
+        view.steps_done(),
+    );
+    assert_eq!(seen, (expect, current, done), "{:?}", view.steps);
+    assert_eq!(view.status().is_end(), view.ended_at.is_some());
+}
+
 #[test]
 fn status_summarizes_the_run_in_one_word() {
-    let check = |events: Vec<Event>, expect: &str, current: usize, done: usize| {
-        let view = fold(events);
-        let seen = (
-            view.status().as_str(),
-            view.current().count(),
-            view.steps_done(),
-        );
-        assert_eq!(seen, (expect, current, done), "{:?}", view.steps);
-        assert_eq!(view.status().is_end(), view.ended_at.is_some());
-    };
-    let output = || E::RunCompleted {
-        output: Json::null(),
-    };
-    check(vec![], "running", 0, 0);
-    check(vec![scheduled(0, Effect::Declare)], "running", 1, 0);
-    check(
+    check_status(vec![], "running", 0, 0);
+    check_status(vec![scheduled(0, Effect::Declare)], "running", 1, 0);
+    check_status(
         vec![scheduled(0, Effect::Declare), completed(0), gate(1)],
         "waiting",
         1,
         1,
     );
-    check(
+    check_status(
         vec![timer(0), scheduled(1, Effect::Observe)],
         "running",
         2,
         0,
     );
-    check(
+    check_status(
         vec![
             timer(0),
             E::TimerFired {
@@ -159,24 +165,31 @@ fn status_summarizes_the_run_in_one_word() {
         1,
         1,
     );
-    check(vec![gate(0), approved(false)], "running", 0, 1);
-    check(vec![approved(true), gate(0)], "running", 0, 1);
-    check(vec![gate(0), rejected()], "running", 0, 1);
-    check(vec![gate(0), cancel()], "running", 0, 1);
-    check(
+    check_status(vec![gate(0), approved(false)], "running", 0, 1);
+    check_status(vec![approved(true), gate(0)], "running", 0, 1);
+    check_status(vec![gate(0), rejected()], "running", 0, 1);
+    check_status(vec![gate(0), cancel()], "running", 0, 1);
+    check_status(
         vec![scheduled(0, Effect::Declare), retry(0), parked(0)],
         "parked",
         1,
         0,
     );
-    check(
+    check_status(
         vec![scheduled(0, Effect::Declare), retry(0), cancel()],
         "running",
         0,
         1,
     );
-    check(vec![gate(0), output()], "completed", 0, 1);
-    check(
+}
+
+#[test]
+fn status_reports_how_the_run_ended() {
+    let output = || E::RunCompleted {
+        output: Json::null(),
+    };
+    check_status(vec![gate(0), output()], "completed", 0, 1);
+    check_status(
         vec![E::RunFailed {
             error: "no".to_owned(),
         }],
@@ -184,7 +197,7 @@ fn status_summarizes_the_run_in_one_word() {
         0,
         0,
     );
-    check(
+    check_status(
         vec![
             cancel(),
             E::RunCancelled {
@@ -197,20 +210,16 @@ fn status_summarizes_the_run_in_one_word() {
     );
 }
 
+fn check_step(events: Vec<Event>, expect: StepState, attempts: u32) {
+    let view = fold(events);
+    let step = view.step(CommandId(0)).expect("the step is known");
+    assert_eq!((&step.state, step.attempts), (&expect, attempts));
+    assert_eq!(step.state.is_over(), step.ended_at.is_some());
+}
+
 #[test]
 fn step_state_tracks_its_progress() {
-    let check = |events: Vec<Event>, expect: StepState, attempts: u32| {
-        let view = fold(events);
-        let step = view.step(CommandId(0)).expect("the step is known");
-        assert_eq!((&step.state, step.attempts), (&expect, attempts));
-        assert_eq!(step.state.is_over(), step.ended_at.is_some());
-    };
     let asked = || scheduled(0, Effect::Once);
-    let doubt = || E::ActivityInDoubt {
-        command: CommandId(0),
-        attempt: 1,
-        reason: "the worker is gone".to_owned(),
-    };
     let checked = |verdict| E::ActivityProbed {
         command: CommandId(0),
         attempt: 1,
@@ -230,17 +239,17 @@ fn step_state_tracks_its_progress() {
         command: CommandId(1),
         target: CommandId(0),
     };
-    check(vec![asked()], StepState::Running, 1);
-    check(vec![asked(), completed(0)], StepState::Done, 1);
-    check(vec![asked(), failed()], StepState::Failed, 1);
-    check(vec![asked(), dropped()], StepState::GivenUp, 1);
-    check(vec![asked(), doubt()], StepState::InDoubt, 1);
-    check(
+    check_step(vec![asked()], StepState::Running, 1);
+    check_step(vec![asked(), completed(0)], StepState::Done, 1);
+    check_step(vec![asked(), failed()], StepState::Failed, 1);
+    check_step(vec![asked(), dropped()], StepState::GivenUp, 1);
+    check_step(vec![asked(), doubt()], StepState::InDoubt, 1);
+    check_step(
         vec![asked(), doubt(), checked(OutcomeVerdict::CannotTell)],
         StepState::InDoubt,
         1,
     );
-    check(
+    check_step(
         vec![
             asked(),
             doubt(),
@@ -250,18 +259,23 @@ fn step_state_tracks_its_progress() {
         StepState::Running,
         2,
     );
-    check(
+    check_step(
         vec![asked(), retry(0)],
         StepState::RetryDue {
             due_at: Timestamp::from_micros(5),
         },
         1,
     );
-    check(
+    check_step(
         vec![asked(), retry(0), next(), completed(0)],
         StepState::Done,
         2,
     );
+}
+
+#[test]
+fn step_state_tracks_overrides() {
+    let asked = || scheduled(0, Effect::Once);
     let by = || "bo".to_owned();
     let reason = || "why".to_owned();
     let again = || E::RetryRequested {
@@ -269,28 +283,28 @@ fn step_state_tracks_its_progress() {
         by: by(),
         reason: reason(),
     };
-    check(
+    check_step(
         vec![asked(), retry(0), again()],
         StepState::RetryDue {
             due_at: Timestamp::from_micros(4_000_000),
         },
         1,
     );
-    check(
+    check_step(
         vec![asked(), parked(0), again()],
         StepState::RetryDue {
             due_at: Timestamp::from_micros(4_000_000),
         },
         1,
     );
-    check(vec![asked(), doubt(), again()], StepState::InDoubt, 1);
+    check_step(vec![asked(), doubt(), again()], StepState::InDoubt, 1);
     let skipped = || E::StepSkipped {
         command: CommandId(0),
         output: Json::null(),
         by: by(),
         reason: reason(),
     };
-    check(vec![asked(), parked(0), skipped()], StepState::Skipped, 1);
+    check_step(vec![asked(), parked(0), skipped()], StepState::Skipped, 1);
     let evidence = "seen".to_owned();
     let attested = E::StepMarkedDone {
         command: CommandId(0),
@@ -299,7 +313,7 @@ fn step_state_tracks_its_progress() {
         by: by(),
         reason: reason(),
     };
-    check(vec![asked(), doubt(), attested], StepState::Done, 1);
+    check_step(vec![asked(), doubt(), attested], StepState::Done, 1);
 }
 
 #[test]

@@ -11,193 +11,106 @@ pub(super) enum CodedField<'a> {
     Value(&'a mut Json),
 }
 
-/// The fields to encode. No pattern uses `..`, so a new field does not compile until it is
-/// classified.
+/// Adds the `encode` fields of a variant to `$found`, in order. The match is exhaustive and has no
+/// `..`, so a new variant or field does not compile until it is classified.
+macro_rules! classify {
+    (
+        $value:ident: $kind:ident => $found:expr;
+        $($variant:ident: encode [$($coded:ident),*] clear [$($clear:ident),*];)*
+    ) => {
+        match $value {
+            $($kind::$variant { $($coded,)* $($clear: _,)* } => { $($coded.add_to($found);)* })*
+        }
+    };
+}
+
+/// The fields to encode.
 pub(super) fn fields(event: &mut Event) -> Vec<CodedField<'_>> {
-    match event {
-        Event::RunStarted {
-            input: value,
-            by: text,
-            workflow: _,
-            revision: _,
-            build: _,
-            cluster: _,
-        }
-        | Event::ActivityScheduled {
-            input: value,
-            summary: text,
-            command: _,
-            activity: _,
-            class: _,
-            site: _,
-            approval: _,
-        }
-        | Event::SignalReceived {
-            payload: value,
-            by: text,
-            signal: _,
-        }
-        | Event::ChangeHeld {
-            prior: value,
-            text,
-            command: _,
-            key: _,
-        } => vec![Value(value), Text(text)],
-        Event::RunAdopted {
-            from,
-            by,
-            reason,
-            host: _,
-        } => with([Text(from), Text(by)], [reason]),
-        Event::ActivityCompleted {
-            output,
-            evidence,
-            command: _,
-            attempt: _,
-        } => with([Value(output)], [evidence]),
-        Event::ActivityRetryScheduled {
-            error,
-            command: _,
-            attempt: _,
-            due_at: _,
-        }
-        | Event::ActivityFailed {
-            error,
-            command: _,
-            attempt: _,
-        } => vec![message_of(error)],
-        Event::ActivityInDoubt {
-            reason: text,
-            command: _,
-            attempt: _,
-        }
-        | Event::ActivityProbed {
-            evidence: text,
-            command: _,
-            attempt: _,
-            verdict: _,
-        }
-        | Event::GateOpened {
-            text,
-            command: _,
-            gate: _,
-            site: _,
-        }
-        | Event::RunFailed { error: text }
-        | Event::RunCancelled { error: text } => vec![Text(text)],
-        Event::TimerStarted {
-            why,
-            command: _,
-            due_at: _,
-            site: _,
-        } => with([], [why]),
+    let mut found = Vec::new();
+    classify! {
+        event: Event => &mut found;
+        RunStarted: encode [input, by] clear [workflow, revision, build, cluster];
+        ActivityScheduled: encode [input, summary] clear [command, activity, class, site, approval];
+        SignalReceived: encode [payload, by] clear [signal];
+        ChangeHeld: encode [prior, text] clear [command, key];
+        RunAdopted: encode [from, by, reason] clear [host];
+        ActivityCompleted: encode [output, evidence] clear [command, attempt];
+        ActivityRetryScheduled: encode [error] clear [command, attempt, due_at];
+        ActivityFailed: encode [error] clear [command, attempt];
+        ActivityInDoubt: encode [reason] clear [command, attempt];
+        ActivityProbed: encode [evidence] clear [command, attempt, verdict];
+        GateOpened: encode [text] clear [command, gate, site];
+        RunFailed: encode [error] clear [];
+        RunCancelled: encode [error] clear [];
+        TimerStarted: encode [why] clear [command, due_at, site];
         // A digest would confirm a guess at the text.
-        Event::GateApproved {
-            by,
-            reason,
-            seen,
-            plan,
-            gate: _,
-            in_advance: _,
-        } => with([Text(by)], [reason, seen, plan]),
-        Event::GateRejected {
-            by,
-            reason,
-            gate: _,
-        }
-        | Event::CancelRequested { by, reason }
-        | Event::RunUnparked { by, reason }
-        | Event::RunUnpaused { by, reason } => with([Text(by)], [reason]),
-        Event::RunPaused { by, reason: text }
-        | Event::RetryRequested {
-            by,
-            reason: text,
-            command: _,
-        }
-        | Event::TimeoutChanged {
-            by,
-            reason: text,
-            command: _,
-            seconds: _,
-        }
-        | Event::NoteAdded { by, text } => vec![Text(by), Text(text)],
-        Event::StepSkipped {
-            output,
-            by,
-            reason,
-            command: _,
-        } => vec![Value(output), Text(by), Text(reason)],
-        Event::StepMarkedDone {
-            output,
-            evidence,
-            by,
-            reason,
-            command: _,
-        } => {
-            vec![Value(output), Text(evidence), Text(by), Text(reason)]
-        }
-        Event::RunCompleted { output } => vec![Value(output)],
-        Event::RunParked { why } => match why {
-            ParkReason::RetriesExhausted {
-                summary,
-                error,
-                command: _,
-                attempts: _,
-            } => vec![Text(summary), message_of(error)],
-            ParkReason::InDoubt {
-                summary,
-                evidence,
-                command: _,
-            } => vec![Text(summary), Text(evidence)],
-            ParkReason::Nondeterminism { message } | ParkReason::Unsupported { message } => {
-                vec![Text(message)]
-            }
-        },
-        Event::RunResumed {
-            incarnation: _,
-            build: _,
-            host: _,
-            pid: _,
-            epoch: _,
-        }
-        | Event::ActivityStarted {
-            command: _,
-            attempt: _,
-        }
-        | Event::TimerFired { command: _ }
-        | Event::SignalAwaited {
-            command: _,
-            signal: _,
-            site: _,
-        }
-        | Event::CommandCancelled {
-            command: _,
-            target: _,
-        }
-        | Event::PatchMarked {
-            command: _,
-            patch: _,
-        }
-        | Event::ChangeGivenBack { command: _, key: _ } => Vec::new(),
+        GateApproved: encode [by, reason, seen, plan] clear [gate, in_advance];
+        GateRejected: encode [by, reason] clear [gate];
+        CancelRequested: encode [by, reason] clear [];
+        RunUnparked: encode [by, reason] clear [];
+        RunUnpaused: encode [by, reason] clear [];
+        RunPaused: encode [by, reason] clear [];
+        RetryRequested: encode [by, reason] clear [command];
+        TimeoutChanged: encode [by, reason] clear [command, seconds];
+        NoteAdded: encode [by, text] clear [];
+        StepSkipped: encode [output, by, reason] clear [command];
+        StepMarkedDone: encode [output, evidence, by, reason] clear [command];
+        RunCompleted: encode [output] clear [];
+        RunParked: encode [why] clear [];
+        RunResumed: encode [] clear [incarnation, build, host, pid, epoch];
+        ActivityStarted: encode [] clear [command, attempt];
+        TimerFired: encode [] clear [command];
+        SignalAwaited: encode [] clear [command, signal, site];
+        CommandCancelled: encode [] clear [command, target];
+        PatchMarked: encode [] clear [command, patch];
+        ChangeGivenBack: encode [] clear [command, key];
+    }
+    found
+}
+
+/// A type that holds an application's data.
+trait Encodable {
+    fn add_to<'a>(&'a mut self, found: &mut Vec<CodedField<'a>>);
+}
+
+impl Encodable for String {
+    fn add_to<'a>(&'a mut self, found: &mut Vec<CodedField<'a>>) {
+        found.push(Text(self));
     }
 }
 
-fn message_of(error: &mut ActivityError) -> CodedField<'_> {
-    let ActivityError {
-        message,
-        kind: _,
-        code: _,
-        retry_after_seconds: _,
-    } = error;
-    Text(message)
+impl Encodable for Option<String> {
+    fn add_to<'a>(&'a mut self, found: &mut Vec<CodedField<'a>>) {
+        found.extend(self.as_mut().map(Text));
+    }
 }
 
-fn with<'a, const N: usize, const M: usize>(
-    always: [CodedField<'a>; N],
-    optional: [&'a mut Option<String>; M],
-) -> Vec<CodedField<'a>> {
-    always
-        .into_iter()
-        .chain(optional.into_iter().flatten().map(Text))
-        .collect()
+impl Encodable for Json {
+    fn add_to<'a>(&'a mut self, found: &mut Vec<CodedField<'a>>) {
+        found.push(Value(self));
+    }
+}
+
+impl Encodable for ActivityError {
+    fn add_to<'a>(&'a mut self, found: &mut Vec<CodedField<'a>>) {
+        let Self {
+            message,
+            kind: _,
+            code: _,
+            retry_after_seconds: _,
+        } = self;
+        found.push(Text(message));
+    }
+}
+
+impl Encodable for ParkReason {
+    fn add_to<'a>(&'a mut self, found: &mut Vec<CodedField<'a>>) {
+        classify! {
+            self: Self => found;
+            RetriesExhausted: encode [summary, error] clear [command, attempts];
+            InDoubt: encode [summary, evidence] clear [command];
+            Nondeterminism: encode [message] clear [];
+            Unsupported: encode [message] clear [];
+        }
+    }
 }

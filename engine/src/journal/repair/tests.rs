@@ -288,35 +288,42 @@ fn assert_old_or_new(
     true
 }
 
+/// Segment names and byte offsets.
+fn places_to_damage(dir: &Path) -> [(String, usize); 4] {
+    let whole = contents(&dir.join("log"));
+    assert!(whole.len() > 3, "{}", whole.len());
+    let at = |name: &str, byte: usize| (name.to_owned(), byte);
+    let (last, last_bytes) = whole.last_key_value().unwrap();
+    // A record in the middle, a segment's header, the last record, and a record of the first
+    // segment.
+    [
+        at("00000003.seg", 200),
+        at("00000003.seg", 20),
+        at(last, last_bytes.len() - 1),
+        at("00000001.seg", 500),
+    ]
+}
+
+fn flip_bit(path: &Path, byte: usize) {
+    let mut bytes = fs::read(path).unwrap();
+    bytes[byte] ^= 0x10;
+    fs::write(path, bytes).unwrap();
+}
+
 /// Catches: a missing sync of the copy, link directory, staged directory or journal; damaged files
 /// linked after the swap; the last good segment linked instead of copied; no pauses.
 #[test]
 fn interrupted_repair_leaves_the_old_log_or_the_new_one() {
     let origin = tempfile::tempdir().unwrap();
     filled(origin.path());
-    let whole = contents(&origin.path().join("log"));
-    assert!(whole.len() > 3, "{}", whole.len());
-    let at = |name: &str, byte: usize| (name.to_owned(), byte);
-    let (last, last_bytes) = whole.last_key_value().unwrap();
-    // A record in the middle, a segment's header, the last record, and a record of the first
-    // segment.
-    let damages = [
-        at("00000003.seg", 200),
-        at("00000003.seg", 20),
-        at(last, last_bytes.len() - 1),
-        at("00000001.seg", 500),
-    ];
-    for (segment, byte) in damages {
+    for (segment, byte) in places_to_damage(origin.path()) {
         let mut ended = (0, 0);
         for (power, exchanged) in [(false, false), (true, false), (true, true)] {
             for changes in 0.. {
                 let dir = tempfile::tempdir().unwrap();
                 let graves = tempfile::tempdir_in(origin.path()).unwrap();
                 copied(origin.path(), dir.path());
-                let path = dir.path().join("log").join(&segment);
-                let mut bytes = fs::read(&path).unwrap();
-                bytes[byte] ^= 0x10;
-                fs::write(&path, bytes).unwrap();
+                flip_bit(&dir.path().join("log").join(&segment), byte);
                 let before = contents(&dir.path().join("log"));
                 let repair = examined(dir.path()).unwrap();
                 let loss = repair.loss().clone();

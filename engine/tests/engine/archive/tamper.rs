@@ -182,7 +182,7 @@ fn two_exports_do_not_splice() {
     );
 }
 
-/// Links and signs lines anew, as docs/journal-copies.md says how, for somebody who has that key.
+/// Relinks and signs lines with the given key, as described in docs/journal-copies.md.
 fn relinked(bodies: &[String], seed: u8) -> String {
     let mut link = [0; 32];
     let mut text = String::new();

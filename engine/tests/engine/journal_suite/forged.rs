@@ -17,6 +17,22 @@ fn copy_file(from: &Path, to: &Path) {
     fs::copy(from, to).unwrap();
 }
 
+fn swap_files(left: &Path, right: &Path) {
+    let left_bytes = fs::read(left).unwrap();
+    let right_bytes = fs::read(right).unwrap();
+    fs::write(left, right_bytes).unwrap();
+    fs::write(right, left_bytes).unwrap();
+}
+
+/// Copies a segment, and gives the copy a valid header for its new number.
+fn copy_renumbered(dir: &Path, from: usize, to: u8) {
+    let mut bytes = fs::read(path(dir, from)).unwrap();
+    bytes[16] = to;
+    let crc = crc32c::crc32c(&bytes[..72]);
+    bytes[72..76].copy_from_slice(&crc.to_le_bytes());
+    fs::write(path(dir, usize::from(to)), bytes).unwrap();
+}
+
 /// The number of records a reader returns before it stops.
 fn readable(dir: &Path) -> usize {
     JournalReader::open(dir)
@@ -69,13 +85,13 @@ fn segments_that_are_missing_doubled_or_swapped_are_found() {
         let first = first_of(missing);
         let expect = format!("record {first} at {missing:08}.seg:0: the segment is missing");
         check("missing", first, &expect, &|dir| {
-            fs::remove_file(path(dir, missing)).unwrap()
+            fs::remove_file(path(dir, missing)).unwrap();
         });
     }
     // Removing whole commits from the end leaves a valid log. Only the store or a saved head hash
     // reveals it.
     check("the last one missing", first_of(last), "sound", &|dir| {
-        fs::remove_file(path(dir, last)).unwrap()
+        fs::remove_file(path(dir, last)).unwrap();
     });
     for doubled in 1..last {
         let next = doubled + 1;
@@ -84,7 +100,7 @@ fn segments_that_are_missing_doubled_or_swapped_are_found() {
             first_of(next)
         );
         check("doubled", first_of(next), &expect, &|dir| {
-            copy_file(&path(dir, doubled), &path(dir, next))
+            copy_file(&path(dir, doubled), &path(dir, next));
         });
     }
     let end = layout[last - 1].1.last().unwrap().1 + 1;
@@ -93,17 +109,14 @@ fn segments_that_are_missing_doubled_or_swapped_are_found() {
         last + 1
     );
     check("a second copy at the end", end, &expect, &|dir| {
-        copy_file(&path(dir, 2), &path(dir, last + 1))
+        copy_file(&path(dir, 2), &path(dir, last + 1));
     });
     let expect = format!(
         "record {} at 00000002.seg:0: the file holds segment 3",
         first_of(2)
     );
     check("swapped", first_of(2), &expect, &|dir| {
-        let two = fs::read(path(dir, 2)).unwrap();
-        let three = fs::read(path(dir, 3)).unwrap();
-        fs::write(path(dir, 2), three).unwrap();
-        fs::write(path(dir, 3), two).unwrap();
+        swap_files(&path(dir, 2), &path(dir, 3));
     });
     let detail = format!(
         "the segment does not follow the previous one: found record {} where {} should be",
@@ -111,12 +124,8 @@ fn segments_that_are_missing_doubled_or_swapped_are_found() {
         first_of(3)
     );
     let expect = format!("record {} at 00000003.seg:0: {detail}", first_of(3));
-    check("doubled, its number mended", first_of(3), &expect, &|dir| {
-        let mut bytes = fs::read(path(dir, 2)).unwrap();
-        bytes[16] = 3;
-        let crc = crc32c::crc32c(&bytes[..72]);
-        bytes[72..76].copy_from_slice(&crc.to_le_bytes());
-        fs::write(path(dir, 3), bytes).unwrap();
+    check("doubled, its number fixed", first_of(3), &expect, &|dir| {
+        copy_renumbered(dir, 2, 3);
     });
 }
 
@@ -169,9 +178,10 @@ fn lower(frame: &mut [u8], field: usize) {
     frame[field..field + 8].copy_from_slice(&value.to_le_bytes());
 }
 
-/// Catches: the hash chain, the checksum or record positions are not checked.
-#[test]
-fn swapped_dropped_or_forged_records_are_detected() {
+type Forgery = dyn Fn(&mut Vec<Vec<u8>>);
+
+/// Writes nine records. Each call of the result forges a copy and checks the reported damage.
+fn forgery_checker() -> impl Fn(&str, usize, &str, usize, &Forgery) {
     let origin = tempfile::tempdir().unwrap();
     let dir = tempfile::tempdir().unwrap();
     let mut journal = open(origin.path());
@@ -179,12 +189,7 @@ fn swapped_dropped_or_forged_records_are_detected() {
         journal.append(&[event(run(1), seq)]).unwrap();
     }
     Box::new(journal).close().unwrap();
-    let chain = "the hash of the previous record does not match";
-    let check = |what: &str,
-                 first_bad: usize,
-                 detail: &str,
-                 read: usize,
-                 forge: &dyn Fn(&mut Vec<Vec<u8>>)| {
+    move |what: &str, first_bad: usize, detail: &str, read: usize, forge: &Forgery| {
         copy(origin.path(), dir.path());
         let file = path(dir.path(), 1);
         let bytes = fs::read(&file).unwrap();
@@ -200,9 +205,16 @@ fn swapped_dropped_or_forged_records_are_detected() {
             (first_bad as u64 - 1, read),
             "{what}"
         );
-    };
+    }
+}
+
+/// Catches: the hash chain, the checksum or record positions are not checked.
+#[test]
+fn swapped_dropped_or_forged_records_are_detected() {
+    let check = forgery_checker();
+    let chain = "the hash of the previous record does not match";
     check("flipped", 5, "its checksum does not match", 4, &|records| {
-        records[4][100] ^= 8
+        records[4][100] ^= 8;
     });
     check(
         "swapped",
@@ -235,7 +247,7 @@ fn swapped_dropped_or_forged_records_are_detected() {
         records[3][SEQ] = 1;
         seal(&mut records[3]);
     });
-    check("swapped, all numbers mended", 4, chain, 9, &|records| {
+    check("swapped, all numbers fixed", 4, chain, 9, &|records| {
         records.swap(3, 4);
         for field in [GLOBAL, SEQ, COMMIT] {
             lower(&mut records[3], field);
@@ -245,7 +257,7 @@ fn swapped_dropped_or_forged_records_are_detected() {
         }
         records[3..5].iter_mut().for_each(|record| seal(record));
     });
-    check("dropped, all numbers mended", 4, chain, 8, &|records| {
+    check("dropped, all numbers fixed", 4, chain, 8, &|records| {
         records.remove(3);
         for record in &mut records[3..] {
             for field in [GLOBAL, SEQ, COMMIT] {
@@ -255,7 +267,7 @@ fn swapped_dropped_or_forged_records_are_detected() {
         }
     });
     check(
-        "replaced, and the next one's hash mended",
+        "replaced, and the next one's hash fixed",
         6,
         chain,
         9,

@@ -32,9 +32,8 @@ fn holding(dir: &Path, text: &str) -> usize {
         .count()
 }
 
-#[test]
-fn prunes_only_expired_runs_without_pending_reverts() {
-    let dir = tempfile::tempdir().unwrap();
+/// Appends two ended runs. Run 3 reverted its change, and run 4 did not.
+fn append_runs_with_temporary_changes(journal: &mut dyn Journal) {
     let command = CommandId(1);
     let held = Event::ChangeHeld {
         command,
@@ -42,30 +41,36 @@ fn prunes_only_expired_runs_without_pending_reverts() {
         text: String::new(),
         prior: Json::null(),
     };
+    for (run, key) in [(run(3), "pool"), (run(4), "another")] {
+        let back = NewEvent {
+            event: Event::ChangeGivenBack {
+                command,
+                key: key.to_owned(),
+            },
+            ..event(run, 2)
+        };
+        journal
+            .append(&[
+                NewEvent {
+                    event: held.clone(),
+                    ..event(run, 1)
+                },
+                back,
+                ending(run, 3),
+            ])
+            .unwrap();
+    }
+}
+
+#[test]
+fn prunes_only_expired_runs_without_pending_reverts() {
+    let dir = tempfile::tempdir().unwrap();
     for journal in [
         &mut MemoryJournal::new() as &mut dyn Journal,
         &mut open_on_store(dir.path()),
     ] {
         fill(journal, 9);
-        for (run, key) in [(run(3), "pool"), (run(4), "another")] {
-            let back = NewEvent {
-                event: Event::ChangeGivenBack {
-                    command,
-                    key: key.to_owned(),
-                },
-                ..event(run, 2)
-            };
-            journal
-                .append(&[
-                    NewEvent {
-                        event: held.clone(),
-                        ..event(run, 1)
-                    },
-                    back,
-                    ending(run, 3),
-                ])
-                .unwrap();
-        }
+        append_runs_with_temporary_changes(journal);
         journal.append(&[ending(run(1), 10)]).unwrap();
         journal.note(note(1, "goes"));
         journal.note(note(2, "stays"));

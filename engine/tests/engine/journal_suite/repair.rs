@@ -69,6 +69,50 @@ fn damage(dir: &Path, record: u64) -> usize {
     index + 1
 }
 
+fn assert_paused_by_repair(pauses: &[Record]) {
+    for (record, number) in pauses.iter().zip([1, 2]) {
+        assert_eq!((record.run, record.seq), (run(number), 5));
+        let Event::RunPaused { by, reason } = &record.event else {
+            panic!("{record:?}")
+        };
+        assert_eq!(by, "windlass repair");
+        for part in [
+            "events after 4 were lost",
+            "record 9",
+            "log.damaged-1",
+            "ada@bastion",
+        ] {
+            assert!(reason.contains(part), "{reason}");
+        }
+    }
+}
+
+fn assert_continues_with_rebuilt_store(dir: &Path) {
+    let mut journal = open_on_store(dir);
+    let rebuilt = |note: &RecoveryNote| {
+        matches!(
+            note,
+            RecoveryNote::StoreRebuilt {
+                moved_to: Some(_),
+                ..
+            }
+        )
+    };
+    assert_eq!(
+        journal
+            .recovery()
+            .iter()
+            .filter(|note| rebuilt(note))
+            .count(),
+        1,
+        "{:?}",
+        journal.recovery()
+    );
+    assert_eq!(history(&mut journal, run(1)).len(), 5);
+    journal.append(&[event(run(1), 6)]).unwrap();
+    assert_eq!(verify(dir).unwrap().records, 11);
+}
+
 /// Catches: runs are not paused; the damaged segment is deleted.
 #[test]
 fn repair_keeps_intact_records_saves_the_rest_and_pauses_runs() {
@@ -109,21 +153,7 @@ fn repair_keeps_intact_records_saves_the_rest_and_pauses_runs() {
     let now = records(dir.path());
     assert_eq!(now[..8], whole[..8]);
     assert_eq!(now.len(), 10);
-    for (record, number) in now[8..].iter().zip([1, 2]) {
-        assert_eq!((record.run, record.seq), (run(number), 5));
-        let Event::RunPaused { by, reason } = &record.event else {
-            panic!("{record:?}")
-        };
-        assert_eq!(by, "windlass repair");
-        for part in [
-            "events after 4 were lost",
-            "record 9",
-            "log.damaged-1",
-            "ada@bastion",
-        ] {
-            assert!(reason.contains(part), "{reason}");
-        }
-    }
+    assert_paused_by_repair(&now[8..]);
     assert_eq!(repaired.paused, [run(1), run(2)]);
     assert_eq!(verify(dir.path()).unwrap().damage, None);
     // The rest is kept unchanged, with a dump of its readable records.
@@ -150,30 +180,7 @@ fn repair_keeps_intact_records_saves_the_rest_and_pauses_runs() {
             "event": whole[9].event,
         })
     );
-    // The next worker continues with a rebuilt store.
-    let mut journal = open_on_store(dir.path());
-    let rebuilt = |note: &RecoveryNote| {
-        matches!(
-            note,
-            RecoveryNote::StoreRebuilt {
-                moved_to: Some(_),
-                ..
-            }
-        )
-    };
-    assert_eq!(
-        journal
-            .recovery()
-            .iter()
-            .filter(|note| rebuilt(note))
-            .count(),
-        1,
-        "{:?}",
-        journal.recovery()
-    );
-    assert_eq!(history(&mut journal, run(1)).len(), 5);
-    journal.append(&[event(run(1), 6)]).unwrap();
-    assert_eq!(verify(dir.path()).unwrap().records, 11);
+    assert_continues_with_rebuilt_store(dir.path());
 }
 
 /// Catches: the wrong lock is taken.
@@ -235,12 +242,8 @@ fn describe_loss(loss: &Loss) -> String {
     )
 }
 
-/// Catches: the accounting is always or never trusted; a misplaced intact record counts as an
-/// accident; runs that ended before the damage are paused; the damaged record counts as kept.
-#[test]
-fn only_runs_that_may_have_lost_events_are_paused() {
-    let origin = tempfile::tempdir().unwrap();
-    let mut journal = open(origin.path());
+fn write_five_runs(dir: &Path) {
+    let mut journal = open(dir);
     // Run 3 waits and run 4 has ended. Then 1 and 2 continue, 2 ends, and 5 starts.
     journal
         .append(&[event(run(3), 1), event(run(4), 1), ending(run(4), 2)])
@@ -254,6 +257,30 @@ fn only_runs_that_may_have_lost_events_are_paused() {
         .append(&[ending(run(2), 4), event(run(5), 1), event(run(1), 4)])
         .unwrap();
     Box::new(journal).close().unwrap();
+}
+
+fn assert_only_paused(dir: &Path, paused: &[u8], what: &str) {
+    let mut journal = open(dir);
+    for number in 1..=5 {
+        let records = history(&mut journal, run(number));
+        let pauses = records
+            .iter()
+            .filter(|record| matches!(record.event, Event::RunPaused { .. }))
+            .count();
+        assert_eq!(
+            pauses,
+            usize::from(paused.contains(&number)),
+            "{what}: run {number}"
+        );
+    }
+}
+
+/// Catches: the accounting is always or never trusted; a misplaced intact record counts as an
+/// accident; runs that ended before the damage are paused; the damaged record counts as kept.
+#[test]
+fn only_runs_that_may_have_lost_events_are_paused() {
+    let origin = tempfile::tempdir().unwrap();
+    write_five_runs(origin.path());
     let records = segments(origin.path()).remove(0).1;
     let begins = |record: usize| records[record].0;
     let check = |what: &str, expect: &str, paused: &[u8], corrupt: &dyn Fn(&mut Vec<u8>)| {
@@ -271,19 +298,7 @@ fn only_runs_that_may_have_lost_events_are_paused() {
             paused.iter().map(|number| run(*number)).collect::<Vec<_>>(),
             "{what}"
         );
-        let mut journal = open(dir.path());
-        for number in 1..=5 {
-            let records = history(&mut journal, run(number));
-            let pauses = records
-                .iter()
-                .filter(|record| matches!(record.event, Event::RunPaused { .. }))
-                .count();
-            assert_eq!(
-                pauses,
-                usize::from(paused.contains(&number)),
-                "{what}: run {number}"
-            );
-        }
+        assert_only_paused(dir.path(), paused, what);
     };
     let all = "at least: 3: 1..1, 1: 2..4, 2: 2..4 ended, 5: 0..1";
     check(
@@ -308,7 +323,7 @@ fn only_runs_that_may_have_lost_events_are_paused() {
         },
     );
     check("a record taken out", all, &[3, 1, 2], &|bytes| {
-        drop(bytes.drain(begins(8)..begins(9)))
+        drop(bytes.drain(begins(8)..begins(9)));
     });
     check(
         "a record that is whole and no event",

@@ -190,7 +190,7 @@ fn non_store_entries_are_moved_aside() {
         });
     }
     check(
-        "a pipe, on which opening waits for ever",
+        "a pipe, on which opening blocks indefinitely",
         "timed out after",
         &|store| {
             replace(&store.join("conf"));
@@ -208,9 +208,9 @@ fn a_store_that_may_not_be_read_harms_nothing() {
         fs::set_permissions(file, fs::Permissions::from_mode(0o000)).unwrap();
     }
     let notes = notes_of(origin.path(), Duration::from_secs(10));
-    let told_in_words = |note: &RecoveryNote| matches!(note, RecoveryNote::StoreRebuilt { reason, .. } if reason.starts_with("opening it"));
+    let names_the_cause = |note: &RecoveryNote| matches!(note, RecoveryNote::StoreRebuilt { reason, .. } if reason.starts_with("opening it"));
     assert!(
-        notes.iter().all(told_in_words) && notes.len() <= 1,
+        notes.iter().all(names_the_cause) && notes.len() <= 1,
         "{notes:?}"
     );
     assert_eq!(notes_of(origin.path(), Duration::from_secs(10)), []);

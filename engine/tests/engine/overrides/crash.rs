@@ -60,40 +60,41 @@ async fn ended(what: &Action, crash_at: Option<u64>) -> Option<(String, usize)> 
     ))
 }
 
+fn check_stored(event: &Event, stored: &str) {
+    assert_eq!(serde_json::to_string(event).unwrap(), stored);
+    assert_eq!(serde_json::from_str::<Event>(stored).unwrap(), *event);
+}
+
 #[test]
 fn stored_form_of_overrides_is_stable() {
-    let check = |event: Event, stored: &str| {
-        assert_eq!(serde_json::to_string(&event).unwrap(), stored);
-        assert_eq!(serde_json::from_str::<Event>(stored).unwrap(), event);
-    };
     let command = CommandId(7);
     let by = || "ann".to_owned();
     let reason = || "why".to_owned();
     let output = || Json::of(&7).unwrap();
-    check(
-        Event::RunPaused {
+    check_stored(
+        &Event::RunPaused {
             by: by(),
             reason: reason(),
         },
         r#"{"RunPaused":{"by":"ann","reason":"why"}}"#,
     );
-    check(
-        Event::RunUnpaused {
+    check_stored(
+        &Event::RunUnpaused {
             by: by(),
             reason: None,
         },
         r#"{"RunUnpaused":{"by":"ann"}}"#,
     );
-    check(
-        Event::RetryRequested {
+    check_stored(
+        &Event::RetryRequested {
             command,
             by: by(),
             reason: reason(),
         },
         r#"{"RetryRequested":{"command":7,"by":"ann","reason":"why"}}"#,
     );
-    check(
-        Event::StepSkipped {
+    check_stored(
+        &Event::StepSkipped {
             command,
             output: output(),
             by: by(),
@@ -101,8 +102,8 @@ fn stored_form_of_overrides_is_stable() {
         },
         r#"{"StepSkipped":{"command":7,"output":7,"by":"ann","reason":"why"}}"#,
     );
-    check(
-        Event::StepMarkedDone {
+    check_stored(
+        &Event::StepMarkedDone {
             command,
             output: output(),
             evidence: "seen".to_owned(),
@@ -111,8 +112,8 @@ fn stored_form_of_overrides_is_stable() {
         },
         r#"{"StepMarkedDone":{"command":7,"output":7,"evidence":"seen","by":"ann","reason":"why"}}"#,
     );
-    check(
-        Event::TimeoutChanged {
+    check_stored(
+        &Event::TimeoutChanged {
             command,
             seconds: 60,
             by: by(),
@@ -120,13 +121,18 @@ fn stored_form_of_overrides_is_stable() {
         },
         r#"{"TimeoutChanged":{"command":7,"seconds":60,"by":"ann","reason":"why"}}"#,
     );
-    check(
-        Event::NoteAdded {
+    check_stored(
+        &Event::NoteAdded {
             by: by(),
             text: "hm".to_owned(),
         },
         r#"{"NoteAdded":{"by":"ann","text":"hm"}}"#,
     );
+}
+
+#[test]
+fn stored_form_of_resumes_adoptions_and_approvals_is_stable() {
+    let by = || "ann".to_owned();
     let resumed = |epoch| Event::RunResumed {
         incarnation: 2,
         build: "0.1.0".to_owned(),
@@ -134,16 +140,16 @@ fn stored_form_of_overrides_is_stable() {
         pid: 4,
         epoch,
     };
-    check(
-        resumed(None),
+    check_stored(
+        &resumed(None),
         r#"{"RunResumed":{"incarnation":2,"build":"0.1.0","host":"b","pid":4}}"#,
     );
-    check(
-        resumed(Some(3)),
+    check_stored(
+        &resumed(Some(3)),
         r#"{"RunResumed":{"incarnation":2,"build":"0.1.0","host":"b","pid":4,"epoch":3}}"#,
     );
-    check(
-        Event::RunAdopted {
+    check_stored(
+        &Event::RunAdopted {
             from: "/mnt/m".to_owned(),
             host: "b".to_owned(),
             by: by(),
@@ -159,12 +165,12 @@ fn stored_form_of_overrides_is_stable() {
         seen,
         plan,
     };
-    check(
-        approved(None, None),
+    check_stored(
+        &approved(None, None),
         r#"{"GateApproved":{"gate":"go","by":"ann"}}"#,
     );
-    check(
-        approved(Some("d1".to_owned()), Some("d2".to_owned())),
+    check_stored(
+        &approved(Some("d1".to_owned()), Some("d2".to_owned())),
         r#"{"GateApproved":{"gate":"go","by":"ann","seen":"d1","plan":"d2"}}"#,
     );
 }

@@ -107,6 +107,12 @@ fn check_fault_at(seed: u64, what: FaultKind, place: usize, then: AfterFault) ->
     drop(journal);
     disk.cut_power();
     assert!(pruned.is_err() || !holds_secret(&disk), "{case}");
+    assert_recovers(&disk, dir, kept, &case);
+    pruned.is_err()
+}
+
+/// The open run still has its `kept` events, and another prune removes the ended one.
+fn assert_recovers(disk: &Disk, dir: &Path, kept: u64, case: &str) {
     assert_eq!(verify(dir).unwrap().damage, None, "{case}");
     let reader = JournalReader::open(dir).unwrap();
     let found = |number| {
@@ -120,20 +126,19 @@ fn check_fault_at(seed: u64, what: FaultKind, place: usize, then: AfterFault) ->
         found(ENDED).is_empty() || found(ENDED) == events(ENDED, EVENTS),
         "{case}"
     );
-    let mut journal = open(&disk, dir);
+    let mut journal = open(disk, dir);
     assert_eq!(
-        holds_secret(&disk),
+        holds_secret(disk),
         !found(ENDED).is_empty(),
         "{case}: opening removes the old log"
     );
     journal.prune(Timestamp::from_micros(1)).unwrap();
-    assert!(!holds_secret(&disk), "{case}");
+    assert!(!holds_secret(disk), "{case}");
     assert_eq!(
         history(&mut journal, run(KEPT)),
         events(KEPT, kept),
         "{case}"
     );
-    pruned.is_err()
 }
 
 fn holds_secret(disk: &Disk) -> bool {

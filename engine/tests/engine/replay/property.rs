@@ -111,16 +111,7 @@ fn walk(ctx: WorkflowContext, node: Node) -> Walk {
             {
                 Either::First(end) | Either::Second(end) => end,
             },
-            Node::Retry(times, body) => {
-                let mut end = Ok(0);
-                for _ in 0..times {
-                    end = walk(ctx.clone(), (*body).clone()).await;
-                    if matches!(end, Ok(_) | Err(WorkflowError::Cancelled)) {
-                        break;
-                    }
-                }
-                end
-            }
+            Node::Retry(times, body) => walk_with_retries(ctx.clone(), times, *body).await,
             Node::Held(key, body) => {
                 ctx.hold(format!("key-{key}"), "give it back", &ctx.random())?;
                 let end = walk(ctx.clone(), *body).await;
@@ -144,6 +135,17 @@ fn walk(ctx: WorkflowContext, node: Node) -> Walk {
             },
         }
     })
+}
+
+async fn walk_with_retries(ctx: WorkflowContext, times: u8, body: Node) -> WorkflowResult<u64> {
+    let mut end = Ok(0);
+    for _ in 0..times {
+        end = walk(ctx.clone(), body.clone()).await;
+        if matches!(end, Ok(_) | Err(WorkflowError::Cancelled)) {
+            break;
+        }
+    }
+    end
 }
 
 fn registry() -> Registry {

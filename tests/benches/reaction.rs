@@ -128,15 +128,7 @@ async fn main() -> anyhow::Result<()> {
     let worker = Worker::new(Box::new(journal), registry, clock.clone(), options);
     let handle = worker.handle();
     let driven = tokio::spawn(worker.run());
-    let what = Action::Start {
-        workflow: "react".to_owned(),
-        revision: 1,
-        build: "bench".to_owned(),
-        input: Json::of(&rounds)?,
-        cluster: None,
-        approvals: Vec::new(),
-        plan: None,
-    };
+    let what = start_action(rounds)?;
     handle
         .send(Request {
             run: RunId::generate(clock.now()),
@@ -158,6 +150,11 @@ async fn main() -> anyhow::Result<()> {
         times.push(arrived.saturating_duration_since(changed));
     }
     driven.await??;
+    report(times);
+    Ok(())
+}
+
+fn report(mut times: Vec<Duration>) {
     times.sort_unstable();
     let ms = |share: usize| {
         times
@@ -170,5 +167,16 @@ async fn main() -> anyhow::Result<()> {
         ms(50),
         ms(90)
     );
-    Ok(())
+}
+
+fn start_action(rounds: u32) -> anyhow::Result<Action> {
+    Ok(Action::Start {
+        workflow: "react".to_owned(),
+        revision: 1,
+        build: "bench".to_owned(),
+        input: Json::of(&rounds)?,
+        cluster: None,
+        approvals: Vec::new(),
+        plan: None,
+    })
 }

@@ -1,5 +1,4 @@
-//! Writes a cluster of `tests/clusters/` as the objects that it stands for, to be served or looked
-//! at:
+//! Expands a cluster in `tests/clusters/` into its objects, to serve or inspect:
 //!
 //! ```text
 //! cargo run -p windlass-tests --example cluster -- aws > aws.json

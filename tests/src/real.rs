@@ -403,7 +403,7 @@ impl RealOvnHarness {
         );
         ensure!(
             acknowledged > 4,
-            "next to nothing could be written meanwhile"
+            "almost no writes succeeded in the meantime"
         );
         Ok(())
     }
@@ -424,7 +424,7 @@ impl RealOvnHarness {
         };
         let done = tokio::select! {
             done = doing => done,
-            () = write_on => unreachable!("it writes for ever"),
+            () = write_on => unreachable!("the writer never returns"),
         };
         (done, self.written().len() - before)
     }

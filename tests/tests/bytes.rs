@@ -29,7 +29,7 @@ fn a_log_of_any_bytes() {
     };
     fuzz_reader("log", storm, &log::seeds(), log::verify_unmodified);
     fuzz_reader(
-        "log with its checksums mended",
+        "log with recomputed checksums",
         storm,
         &log::seeds()[..1],
         |bytes| {

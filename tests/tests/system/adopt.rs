@@ -441,6 +441,22 @@ fn damage(journal: &Path) {
     std::fs::write(&file, bytes).expect("it can be written");
 }
 
+fn assert_only_run(journal: &Path, run: &Adoptable) {
+    let runs: BTreeSet<_> = records(journal).iter().map(|record| record.run).collect();
+    assert_eq!(
+        runs,
+        BTreeSet::from([run.run]),
+        "a start that is refused leaves no run behind"
+    );
+}
+
+#[track_caller]
+fn assert_exit(output: &Output, code: i32, message: &str) {
+    let text = output_text(output);
+    assert_eq!(output.status.code(), Some(code), "{text}");
+    assert!(text.contains(message), "{text}");
+}
+
 /// A repair loses events that the replica has. The repaired journal must neither overwrite the
 /// replica nor drive a run alongside it. Both ways to continue suggest the adopt command, which
 /// completes the run in another journal. Catches: a replica that is ahead is treated as in sync, so
@@ -459,26 +475,21 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
             .run("a", &["unpause", &id, "--reason", "looked"])
             .await;
         assert!(unpaused.status.success(), "{}", output_text(&unpaused));
-        let told_to_adopt = |refused: &Output| {
-            assert_eq!(refused.status.code(), Some(1), "{}", output_text(refused));
+        let assert_suggests_adopt = |refused: &Output| {
             let next = format!(
                 "take over its runs with `windlass adopt --from {}`",
                 harness.mirror()
             );
-            assert!(
-                output_text(refused).contains(&next),
-                "{}",
-                output_text(refused)
-            );
+            assert_exit(refused, 1, &next);
         };
         for args in [&["resume", &id, "--yes"][..], &["resume", "--yes"]] {
-            told_to_adopt(&harness.run("a", args).await);
+            assert_suggests_adopt(&harness.run("a", args).await);
         }
         if mirror == ReplicaLocation::Share {
             // A cluster mid-update rejects a second update anyway, so use another cluster.
             let other = Harness::new(2, mirror).await;
             let a = harness.path("a").display().to_string();
-            told_to_adopt(
+            assert_suggests_adopt(
                 &other
                     .run(&a, &["start", "eus-update", "--to", "4.18", "--yes"])
                     .await,
@@ -490,15 +501,7 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
             done,
             "nothing is changed beside the mirror"
         );
-        let runs: BTreeSet<_> = records(&harness.path("a"))
-            .iter()
-            .map(|record| record.run)
-            .collect();
-        assert_eq!(
-            runs,
-            BTreeSet::from([run.run]),
-            "a start that is refused leaves no run behind"
-        );
+        assert_only_run(&harness.path("a"), &run);
         assert_eq!(
             harness.adoptable().await,
             std::slice::from_ref(&run),
@@ -508,24 +511,16 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
         let again = harness
             .run("a", &["adopt", "--from", &harness.mirror()])
             .await;
-        assert_eq!(again.status.code(), Some(1), "{}", output_text(&again));
-        assert!(
-            output_text(&again).contains("to adopt into an empty one, use --journal DIR"),
-            "{}",
-            output_text(&again)
-        );
-        let adopted = harness
-            .run(
-                "b",
-                &[
-                    "adopt",
-                    "--from",
-                    &harness.mirror(),
-                    "--reason",
-                    "laptop a was repaired",
-                ],
-            )
-            .await;
+        assert_exit(&again, 1, "to adopt into an empty one, use --journal DIR");
+        let from = harness.mirror();
+        let adopt = [
+            "adopt",
+            "--from",
+            &from,
+            "--reason",
+            "laptop a was repaired",
+        ];
+        let adopted = harness.run("b", &adopt).await;
         assert!(adopted.status.success(), "{}", output_text(&adopted));
         harness.verify(&run);
     }
@@ -564,12 +559,7 @@ async fn two_live_laptops_never_drive_the_same_run() {
         .await
         .expect("the first laptop begins");
     let refused = harness.run("b", &["adopt", "--from", &share]).await;
-    assert_eq!(refused.status.code(), Some(5), "{}", output_text(&refused));
-    assert!(
-        output_text(&refused).contains("is driven by"),
-        "{}",
-        output_text(&refused)
-    );
+    assert_exit(&refused, 5, "is driven by");
     let by_force = [
         "adopt",
         "--from",
@@ -581,12 +571,7 @@ async fn two_live_laptops_never_drive_the_same_run() {
     let ends = tokio::time::timeout(TIMEOUT, first.wait_with_output());
     let (ousted, adopted) = tokio::join!(ends, harness.run("b", &by_force));
     let ousted = ousted.expect("it stops by itself").expect("it ends");
-    assert_eq!(ousted.status.code(), Some(5), "{}", output_text(&ousted));
-    assert!(
-        output_text(&ousted).contains("this worker has stopped"),
-        "{}",
-        output_text(&ousted)
-    );
+    assert_exit(&ousted, 5, "this worker has stopped");
     assert!(adopted.status.success(), "{}", output_text(&adopted));
     let done = harness.writes();
     for (args, code) in [
@@ -594,18 +579,17 @@ async fn two_live_laptops_never_drive_the_same_run() {
         (&["resume", "--yes"], 0),
     ] {
         let back = harness.run("a", args).await;
-        assert_eq!(back.status.code(), Some(code), "{}", output_text(&back));
-        assert!(
-            output_text(&back).contains("was adopted by"),
-            "{}",
-            output_text(&back)
-        );
+        assert_exit(&back, code, "was adopted by");
     }
     assert_eq!(
         harness.writes(),
         done,
         "the first laptop came back and changed nothing"
     );
+    assert_updated_once(&harness);
+}
+
+fn assert_updated_once(harness: &Harness) {
     let asked = harness.sim.audit().records();
     assert_eq!(
         requested_targets(&asked).len(),

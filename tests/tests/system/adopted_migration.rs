@@ -366,50 +366,51 @@ fn manual_progress_during_the_gate_needs_a_new_approval() {
     });
 }
 
+fn assert_blocked(stop: Stop, edit: &dyn Fn(&TestCluster), part: &str) {
+    on_paused_time(async {
+        let simulated = test_cluster();
+        if stop != Stop::Done {
+            by_hand(&simulated, stop).await;
+        }
+        edit(&simulated);
+        advance_minutes(&simulated, 3).await;
+        let before = simulated.effects().len();
+        let blockers = simulated
+            .blockers(&input())
+            .await
+            .expect("a plan")
+            .join("\n");
+        assert!(
+            blockers.contains(part),
+            "{stop:?}, {part}: the plan says: {blockers}"
+        );
+        simulated
+            .start(&input(), &["adopt".to_owned()], None, None)
+            .await
+            .expect("the stage works");
+        let RunOutcome::Failed(error) = simulated.ending() else {
+            panic!("{stop:?}: {:?}", simulated.ending())
+        };
+        assert!(error.contains(part), "the run: {error}");
+        assert_eq!(simulated.effects().len(), before, "{stop:?}");
+    });
+}
+
 #[test]
 fn contradictory_or_unknown_state_blocks_plan_and_run() {
-    let check = |stop: Stop, edit: &dyn Fn(&TestCluster), part: &str| {
-        on_paused_time(async {
-            let simulated = test_cluster();
-            if stop != Stop::Done {
-                by_hand(&simulated, stop).await;
-            }
-            edit(&simulated);
-            advance_minutes(&simulated, 3).await;
-            let before = simulated.effects().len();
-            let blockers = simulated
-                .blockers(&input())
-                .await
-                .expect("a plan")
-                .join("\n");
-            assert!(
-                blockers.contains(part),
-                "{stop:?}, {part}: the plan says: {blockers}"
-            );
-            simulated
-                .start(&input(), &["adopt".to_owned()], None, None)
-                .await
-                .expect("the stage works");
-            let RunOutcome::Failed(error) = simulated.ending() else {
-                panic!("{stop:?}: {:?}", simulated.ending())
-            };
-            assert!(error.contains(part), "the run: {error}");
-            assert_eq!(simulated.effects().len(), before, "{stop:?}");
-        });
-    };
     // Nothing was done at all.
-    check(
+    assert_blocked(
         Stop::Done,
         &|_| {},
         "no migration to OVNKubernetes has started yet; run it with `windlass start sdn-to-ovn`",
     );
     let end = |simulated: &TestCluster| set(simulated, true, &["spec", "migration"], &Value::Null);
-    check(
+    assert_blocked(
         Stop::RebootedInPart,
         &end,
         "the migration was ended, but master-0, master-2, worker-1 have not rebooted",
     );
-    check(Stop::Rolling, &end, "they are being rolled back");
+    assert_blocked(Stop::Rolling, &end, "they are being rolled back");
     let silence = |simulated: &TestCluster| {
         let when = When::default();
         simulated.sim.disturb(WorldFault::NodeSilent {
@@ -418,7 +419,7 @@ fn contradictory_or_unknown_state_blocks_plan_and_run() {
             minutes: None,
         });
     };
-    check(
+    assert_blocked(
         Stop::RebootedInPart,
         &silence,
         "can't tell whether worker-1 has rebooted since the switch: it is not ready",
@@ -434,7 +435,7 @@ fn contradictory_or_unknown_state_blocks_plan_and_run() {
             .modify(&NODES, None, "worker-1", edit)
             .expect("it is there");
     };
-    check(
+    assert_blocked(
         Stop::Switched,
         &lose,
         "it would come back from its reboot without a network",

@@ -153,7 +153,6 @@ async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
         format!("the lab's\n{pem}\n-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"),
     )?;
     fs::write(harness.path("token"), format!("{token}\n"))?;
-    let (head, tail) = authority.split_at(64);
     harness.program(
         "json",
         &format!(r#"echo '{{"status": {{"token": "{token}"}}}}'"#),
@@ -168,28 +167,69 @@ async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
     )?;
 
     let ca = format!("certificate-authority-data: {authority}");
-    let exec = "apiVersion: client.authentication.k8s.io/v1beta1";
-    let cases: &[(&str, String, String)] = &[
+    let cases = [
+        token_cases(&harness, &ca, &token),
+        cluster_cases(&ca, &authority, &token),
+        plugin_cases(&ca, &token),
+    ]
+    .concat();
+    for (name, cluster, user) in cases {
+        let text = format!(
+            "preferences: {{}}\ncurrent-context: lab\ncontexts:\n- {{name: old, context: \
+             {{cluster: gone}}}}\n- {{name: lab, context: {{cluster: lab, user: me}}}}\n\
+             clusters:\n- name: lab\n  cluster:\n    server: https://{server}\n    {cluster}\n\
+             users:\n- name: me\n  user:\n    {user}\n"
+        );
+        let path = harness.path("kubeconfig");
+        fs::write(&path, text)?;
+        let connected = Cluster::connect(&Connection {
+            kubeconfig: Some(path),
+            context: None,
+        })
+        .await;
+        assert!(
+            connected.is_ok(),
+            "{name}: {}",
+            connected
+                .err()
+                .map(|error| error.to_string())
+                .unwrap_or_default()
+        );
+    }
+    Ok(())
+}
+
+/// A description, the kubeconfig's `cluster` fields, and its `user` fields.
+type KubeconfigCase = (&'static str, String, String);
+
+fn token_cases(harness: &Harness, ca: &str, token: &str) -> Vec<KubeconfigCase> {
+    vec![
         (
             "as oc login writes it",
-            ca.clone(),
+            ca.to_owned(),
             format!("token: {token}"),
         ),
         (
             "a token file with a newline",
-            ca.clone(),
+            ca.to_owned(),
             format!("tokenFile: {}", harness.path("token").display()),
         ),
         (
             "a token file beside the kubeconfig",
-            ca.clone(),
+            ca.to_owned(),
             "tokenFile: token".to_owned(),
         ),
         (
             "a token until its file is there",
-            ca.clone(),
+            ca.to_owned(),
             format!("{{token: {token}, tokenFile: later}}"),
         ),
+    ]
+}
+
+fn cluster_cases(ca: &str, authority: &str, token: &str) -> Vec<KubeconfigCase> {
+    let (head, tail) = authority.split_at(64);
+    vec![
         (
             "wrapped base64",
             format!("certificate-authority-data: |\n      {head}\n      {tail}"),
@@ -230,51 +270,33 @@ async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
             "insecure-skip-tls-verify: true".to_owned(),
             format!("token: {token}"),
         ),
+    ]
+}
+
+fn plugin_cases(ca: &str, token: &str) -> Vec<KubeconfigCase> {
+    let exec = "apiVersion: client.authentication.k8s.io/v1beta1";
+    vec![
         (
             "a plugin beside the kubeconfig",
-            ca.clone(),
+            ca.to_owned(),
             format!("exec: {{{exec}, command: ./json, args: null, env: null}}"),
         ),
         (
             "a plugin that answers in YAML",
-            ca.clone(),
+            ca.to_owned(),
             format!("exec: {{{exec}, command: ./yaml, interactiveMode: Always}}"),
         ),
         (
             "a plugin that wants to know the cluster",
-            ca.clone(),
+            ca.to_owned(),
             format!("exec: {{{exec}, command: ./curious, provideClusterInfo: true}}"),
         ),
         (
             "a token spares the plugin",
-            ca,
+            ca.to_owned(),
             format!("{{token: {token}, exec: {{{exec}, command: none}}}}"),
         ),
-    ];
-    for (name, cluster, user) in cases {
-        let text = format!(
-            "preferences: {{}}\ncurrent-context: lab\ncontexts:\n- {{name: old, context: \
-             {{cluster: gone}}}}\n- {{name: lab, context: {{cluster: lab, user: me}}}}\n\
-             clusters:\n- name: lab\n  cluster:\n    server: https://{server}\n    {cluster}\n\
-             users:\n- name: me\n  user:\n    {user}\n"
-        );
-        let path = harness.path("kubeconfig");
-        fs::write(&path, text)?;
-        let connected = Cluster::connect(&Connection {
-            kubeconfig: Some(path),
-            context: None,
-        })
-        .await;
-        assert!(
-            connected.is_ok(),
-            "{name}: {}",
-            connected
-                .err()
-                .map(|error| error.to_string())
-                .unwrap_or_default()
-        );
-    }
-    Ok(())
+    ]
 }
 
 #[tokio::test]

@@ -13,7 +13,7 @@ use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, Attempt, Clock, CommandId, Json, Registry, RunId,
-    Timestamp, TokioClock, Until, Update, Worker, WorkerOptions,
+    Timestamp, TokioClock, Until, Update, Worker, WorkerHandle, WorkerOptions,
 };
 use windlass_sim::hazards::{self, Hazard};
 use windlass_sim::store::ResourceType;
@@ -315,30 +315,7 @@ impl Harness {
             .await
     }
 
-    /// Drives an update until the message appears. Returns its delay after the hazard became
-    /// visible, or else the actual messages.
-    async fn time_to_report(
-        &self,
-        parts: &[&str],
-        visible: fn(&Sim) -> bool,
-    ) -> Result<Duration, String> {
-        let registry = windlass_workflows::register(Registry::new(), &self.cluster);
-        let options = WorkerOptions {
-            until: Until::Ended,
-            ..WorkerOptions::default()
-        };
-        let revision = registry
-            .revision("eus-update")
-            .expect("the workflow is registered");
-        let worker = Worker::new(
-            Box::new(MemoryJournal::new()),
-            registry,
-            self.clock.clone(),
-            options,
-        );
-        let handle = worker.handle();
-        let mut updates = handle.watch();
-        let working = tokio::spawn(worker.run());
+    async fn start_update(&self, handle: &WorkerHandle, revision: u32) {
         let input = Json::of(&json!({ "channel": "eus-4.18", "target": "4.18", "pause_days": 14 }))
             .expect("an input");
         let approvals = [
@@ -368,6 +345,33 @@ impl Harness {
             })
             .await;
         reported.expect("a worker").expect("a run");
+    }
+
+    /// Drives an update until the message appears. Returns its delay after the hazard became
+    /// visible, or else the actual messages.
+    async fn time_to_report(
+        &self,
+        parts: &[&str],
+        visible: fn(&Sim) -> bool,
+    ) -> Result<Duration, String> {
+        let registry = windlass_workflows::register(Registry::new(), &self.cluster);
+        let options = WorkerOptions {
+            until: Until::Ended,
+            ..WorkerOptions::default()
+        };
+        let revision = registry
+            .revision("eus-update")
+            .expect("the workflow is registered");
+        let worker = Worker::new(
+            Box::new(MemoryJournal::new()),
+            registry,
+            self.clock.clone(),
+            options,
+        );
+        let handle = worker.handle();
+        let mut updates = handle.watch();
+        let working = tokio::spawn(worker.run());
+        self.start_update(&handle, revision).await;
         let glances = async {
             while !visible(&self.sim) {
                 self.clock

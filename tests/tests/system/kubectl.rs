@@ -1,6 +1,8 @@
 //! The real kubectl against the simulated API server over HTTP; skipped, loudly, where there is no
 //! kubectl.
 
+mod objects;
+
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
@@ -10,13 +12,13 @@ use anyhow::{Context, Result, bail, ensure};
 use chrono::DateTime;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use windlass_sim::api::BudgetAllowance;
 use windlass_sim::scenario::Scenario;
 use windlass_sim::store::resources::{
-    CLUSTEROPERATORS, CLUSTERVERSIONS, CONFIGMAPS, DEPLOYMENTS, MACHINECONFIGPOOLS, NAMESPACES,
-    NODES, PDBS, PODS,
+    CLUSTERVERSIONS, CONFIGMAPS, DEPLOYMENTS, MACHINECONFIGPOOLS, NODES, PODS,
 };
 use windlass_sim::{ApiService, ClusterShape, Sim, SimClock, SimServer, Store};
+
+use self::objects::{conditions, populate};
 
 /// Virtual seconds per second, so a 30-second grace period passes almost instantly.
 const SPEED: f64 = 600.0;
@@ -190,136 +192,51 @@ fn squeeze(text: &str) -> String {
     lines.join("\n")
 }
 
-fn conditions(of: &[(&str, &str)]) -> Value {
-    of.iter()
-        .map(|(kind, status)| {
-            json!({
-                "type": kind,
-                "status": status,
-                "lastTransitionTime": "2025-06-15T14:06:40Z",
-            })
-        })
-        .collect()
-}
-
-fn populate(store: &Store) -> Result<()> {
-    for ns in ["default", "openshift-config", "shop"] {
-        store.create(
-            &NAMESPACES,
-            json!({ "metadata": { "name": ns }, "status": { "phase": "Active" } }),
-        )?;
-    }
-    for name in ["worker-0", "worker-1"] {
-        store.create(
-            &NODES,
-            json!({
-                "metadata": { "name": name, "labels": { "node-role.kubernetes.io/worker": "" } },
-                "spec": {},
-                "status": {
-                    "conditions": conditions(&[("Ready", "True")]),
-                    "nodeInfo": { "kubeletVersion": "v1.29.6" },
-                },
-            }),
-        )?;
-    }
-    store.create(
-        &CLUSTERVERSIONS,
-        json!({
-            "metadata": { "name": "version" },
-            "spec": { "channel": "eus-4.16", "clusterID": "c" },
-            "status": {
-                "history": [{ "state": "Completed", "version": "4.16.3" }],
-                "conditions": conditions(&[("Available", "True"), ("Progressing", "False")]),
-            },
-        }),
-    )?;
-    store.create(
-        &CLUSTEROPERATORS,
-        json!({
-            "metadata": { "name": "etcd" },
-            "spec": {},
-            "status": {
-                "versions": [{ "name": "operator", "version": "4.16.3" }],
-                "conditions": conditions(&[("Available", "True"), ("Progressing", "False"), ("Degraded", "False")]),
-            },
-        }),
-    )?;
-    for pool in ["master", "worker"] {
-        store.create(
-            &MACHINECONFIGPOOLS,
-            json!({
-                "metadata": { "name": pool },
-                "spec": { "paused": false, "configuration": { "name": "rendered-1" } },
-                "status": {
-                    "configuration": { "name": "rendered-1" },
-                    "machineCount": 3,
-                    "readyMachineCount": 3,
-                    "updatedMachineCount": 3,
-                    "degradedMachineCount": 0,
-                    "conditions": conditions(&[("Updated", "True"), ("Updating", "False"), ("Degraded", "False")]),
-                },
-            }),
-        )?;
-    }
-    store.create(
-        &CONFIGMAPS,
-        json!({
-            "metadata": { "name": "admin-acks", "namespace": "openshift-config" },
-            "data": {},
-        }),
-    )?;
-    for (name, node) in [("web-0", "worker-0"), ("web-1", "worker-1")] {
-        pod(store, name, node)?;
-    }
-    let selector = json!({ "matchLabels": { "app": "web" } });
-    let pdb = store.create(
-        &PDBS,
-        json!({
-            "metadata": { "name": "web", "namespace": "shop" },
-            "spec": { "minAvailable": 1, "selector": selector },
-        }),
-    )?;
-    let status = BudgetAllowance::of(store, &pdb)?.status(&pdb);
-    store.modify(&PDBS, Some("shop"), "web", |pdb| pdb["status"] = status)?;
-    Ok(())
-}
-
-fn pod(store: &Store, name: &str, node: &str) -> Result<()> {
-    store.create(
-        &PODS,
-        json!({
-            "metadata": {
-                "name": name,
-                "namespace": "shop",
-                "labels": { "app": "web" },
-                "ownerReferences": [{
-                    "apiVersion": "apps/v1",
-                    "kind": "ReplicaSet",
-                    "name": "web",
-                    "uid": "u",
-                    "controller": true,
-                }],
-            },
-            "spec": {
-                "nodeName": node,
-                "containers": [{ "name": "web", "image": "web:1" }],
-                "terminationGracePeriodSeconds": 30,
-            },
-            "status": {
-                "phase": "Running",
-                "conditions": conditions(&[("Ready", "True")]),
-                "containerStatuses": [{ "name": "web", "ready": true, "restartCount": 0 }],
-            },
-        }),
-    )?;
-    Ok(())
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn tables_and_other_outputs() -> Result<()> {
     let Some(harness) = Harness::start().await? else {
         return Ok(());
     };
+    check_tables(&harness)?;
+    let json: Value =
+        serde_json::from_str(&harness.stdout(&["get", "node", "worker-0", "-o", "json"])?)?;
+    ensure!(
+        json["kind"] == "Node" && json["status"]["nodeInfo"]["kubeletVersion"] == "v1.29.6",
+        "{json}"
+    );
+    let path = "jsonpath={.status.conditions[?(@.type==\"Updated\")].status}";
+    ensure!(harness.stdout(&["get", "mcp", "worker", "-o", path])? == "True");
+    let raw: Value = serde_json::from_str(&harness.stdout(&[
+        "get",
+        "--raw",
+        "/apis/config.openshift.io/v1/clusterversions/version",
+    ])?)?;
+    ensure!(raw["spec"]["channel"] == "eus-4.16", "{raw}");
+    ensure!(
+        harness
+            .stdout(&["version"])?
+            .contains("Server Version: v1.32.4")
+    );
+    ensure!(harness.stdout(&["auth", "can-i", "patch", "nodes"])?.trim() == "yes");
+    ensure!(
+        harness
+            .refused(&["get", "mcp", "nothing"])?
+            .contains("machineconfigpools.machineconfiguration.openshift.io \"nothing\" not found")
+    );
+    ensure!(
+        harness
+            .stdout(&[
+                "api-resources",
+                "--api-group=config.openshift.io",
+                "-o",
+                "name"
+            ])?
+            .contains("clusteroperators.config.openshift.io")
+    );
+    Ok(())
+}
+
+fn check_tables(harness: &Harness) -> Result<()> {
     let columns = "NAME CONFIG UPDATED UPDATING DEGRADED MACHINECOUNT READYMACHINECOUNT \
          UPDATEDMACHINECOUNT DEGRADEDMACHINECOUNT AGE";
     let pools = squeeze(&harness.stdout(&["get", "mcp"])?);
@@ -369,41 +286,6 @@ async fn tables_and_other_outputs() -> Result<()> {
             "NAME MIN AVAILABLE MAX UNAVAILABLE ALLOWED DISRUPTIONS AGE\nweb 1 N/A 1 "
         ),
         "{budgets}"
-    );
-    let json: Value =
-        serde_json::from_str(&harness.stdout(&["get", "node", "worker-0", "-o", "json"])?)?;
-    ensure!(
-        json["kind"] == "Node" && json["status"]["nodeInfo"]["kubeletVersion"] == "v1.29.6",
-        "{json}"
-    );
-    let path = "jsonpath={.status.conditions[?(@.type==\"Updated\")].status}";
-    ensure!(harness.stdout(&["get", "mcp", "worker", "-o", path])? == "True");
-    let raw: Value = serde_json::from_str(&harness.stdout(&[
-        "get",
-        "--raw",
-        "/apis/config.openshift.io/v1/clusterversions/version",
-    ])?)?;
-    ensure!(raw["spec"]["channel"] == "eus-4.16", "{raw}");
-    ensure!(
-        harness
-            .stdout(&["version"])?
-            .contains("Server Version: v1.32.4")
-    );
-    ensure!(harness.stdout(&["auth", "can-i", "patch", "nodes"])?.trim() == "yes");
-    ensure!(
-        harness
-            .refused(&["get", "mcp", "nothing"])?
-            .contains("machineconfigpools.machineconfiguration.openshift.io \"nothing\" not found")
-    );
-    ensure!(
-        harness
-            .stdout(&[
-                "api-resources",
-                "--api-group=config.openshift.io",
-                "-o",
-                "name"
-            ])?
-            .contains("clusteroperators.config.openshift.io")
     );
     Ok(())
 }
@@ -471,6 +353,13 @@ async fn patches_labels_and_annotations() -> Result<()> {
         .get(&CLUSTERVERSIONS, None, "version")
         .context("version")?;
     ensure!(version["spec"]["channel"] == "eus-4.18");
+    check_invalid_patches_are_refused(&harness)?;
+    check_dry_run_changes_nothing(&harness)?;
+    check_patches_are_audited(&harness)?;
+    Ok(())
+}
+
+fn check_invalid_patches_are_refused(harness: &Harness) -> Result<()> {
     let wrong = harness.refused(&[
         "patch",
         "mcp",
@@ -491,6 +380,10 @@ async fn patches_labels_and_annotations() -> Result<()> {
         r#"{"spec":{"paused":true}}"#,
     ])?;
     ensure!(strategic.contains("media types"), "{strategic}");
+    Ok(())
+}
+
+fn check_dry_run_changes_nothing(harness: &Harness) -> Result<()> {
     let ack = r#"{"data":{"ack-4.16-x":"true"}}"#;
     harness.ok(&[
         "patch",
@@ -510,6 +403,10 @@ async fn patches_labels_and_annotations() -> Result<()> {
             .context("acks")?["data"]
             == json!({})
     );
+    Ok(())
+}
+
+fn check_patches_are_audited(harness: &Harness) -> Result<()> {
     let agents: Vec<String> = harness
         .service
         .audit()
@@ -600,6 +497,44 @@ async fn client_side_and_server_side_apply() -> Result<()> {
     let Some(harness) = Harness::start().await? else {
         return Ok(());
     };
+    check_client_side_apply(&harness)?;
+    check_server_side_apply(&harness)?;
+    harness.ok(&[
+        "create",
+        "configmap",
+        "typed",
+        "-n",
+        "shop",
+        "--from-literal=a=b",
+    ])?;
+    ensure!(
+        harness
+            .store
+            .get(&CONFIGMAPS, Some("shop"), "typed")
+            .context("created")?["data"]
+            == json!({ "a": "b" })
+    );
+    harness.ok(&["create", "namespace", "more"])?;
+    ensure!(
+        harness
+            .stdout(&["scale", "deployment/web", "-n", "shop", "--replicas=5"])?
+            .contains("scaled")
+    );
+    ensure!(
+        harness.stdout(&[
+            "get",
+            "deployment",
+            "web",
+            "-n",
+            "shop",
+            "-o",
+            "jsonpath={.spec.replicas}"
+        ])? == "5"
+    );
+    Ok(())
+}
+
+fn check_client_side_apply(harness: &Harness) -> Result<()> {
     let deployment = |image: &str, env: Value| {
         json!({
             "apiVersion": "apps/v1",
@@ -661,6 +596,10 @@ async fn client_side_and_server_side_apply() -> Result<()> {
     ensure!(harness.feed_ok(&apply, &pool(true))?.contains("configured"));
     ensure!(harness.feed_ok(&apply, &pool(true))?.contains("unchanged"));
 
+    Ok(())
+}
+
+fn check_server_side_apply(harness: &Harness) -> Result<()> {
     let acks = |value: &str| {
         json!({
             "apiVersion": "v1",
@@ -697,38 +636,6 @@ async fn client_side_and_server_side_apply() -> Result<()> {
         harness
             .stdout(&["delete", "cm", "mine", "-n", "openshift-config"])?
             .contains("deleted")
-    );
-    harness.ok(&[
-        "create",
-        "configmap",
-        "typed",
-        "-n",
-        "shop",
-        "--from-literal=a=b",
-    ])?;
-    ensure!(
-        harness
-            .store
-            .get(&CONFIGMAPS, Some("shop"), "typed")
-            .context("created")?["data"]
-            == json!({ "a": "b" })
-    );
-    harness.ok(&["create", "namespace", "more"])?;
-    ensure!(
-        harness
-            .stdout(&["scale", "deployment/web", "-n", "shop", "--replicas=5"])?
-            .contains("scaled")
-    );
-    ensure!(
-        harness.stdout(&[
-            "get",
-            "deployment",
-            "web",
-            "-n",
-            "shop",
-            "-o",
-            "jsonpath={.spec.replicas}"
-        ])? == "5"
     );
     Ok(())
 }

@@ -2,6 +2,9 @@
 //! repeats, failures and lost replies. Each node reboots twice, Kuryr's resources are deleted or
 //! reported, and no others are touched.
 
+mod addresses;
+mod obstacles;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,9 +14,9 @@ use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Json, RunEnd};
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::openstack::{CloudKind, CloudObject, CloudOwner, OpenStack};
 use windlass_sim::store::Preconditions;
-use windlass_sim::store::resources::{KURYRNETWORKS, NETWORKS_CONFIG, NETWORKS_OPERATOR, SERVICES};
+use windlass_sim::store::resources::{KURYRNETWORKS, NETWORKS_CONFIG, NETWORKS_OPERATOR};
 use windlass_sim::{ClusterShape, Scenario};
-use windlass_tests::migration::{assert_cleaned_up, assert_migrated_from_kuryr, from_kuryr};
+use windlass_tests::migration::{assert_migrated_from_kuryr, from_kuryr};
 use windlass_tests::{
     Proof, RunOutcome, TestCluster, crash_at_every_append, crash_before_every_effect,
     fail_every_activity, lose_every_reply, on_paused_time, repeat_every_activity,
@@ -152,14 +155,6 @@ fn nova_status_is_reported_in_api_outage_with_any_reboot_method() {
     }
 }
 
-/// A clean-up blocker that appears while the run waits at its gate.
-struct Obstacle {
-    cluster: fn(&TestCluster),
-    /// The text of the extra gate that the run opens, if any.
-    asks: Option<&'static str>,
-    fix: fn(&TestCluster),
-}
-
 fn ours(cluster: &TestCluster, kind: CloudKind) -> CloudObject {
     let found = cloud(cluster)
         .objects()
@@ -210,149 +205,6 @@ async fn at_the_gate(shape: ClusterShape) -> TestCluster {
         "nothing in the cloud is changed before"
     );
     cluster
-}
-
-fn check_obstacle(obstacle: &Obstacle) {
-    on_paused_time(async {
-        let cluster = at_the_gate(from_kuryr().shape).await;
-        (obstacle.cluster)(&cluster);
-        approve(&cluster, vec!["clean-up-kuryr".to_owned()]).await;
-        if let Some(words) = obstacle.asks {
-            let gates = match cluster.ending() {
-                RunOutcome::AtGates(gates) => gates,
-                RunOutcome::Completed
-                | RunOutcome::Failed(_)
-                | RunOutcome::Parked(_)
-                | RunOutcome::Stuck(_) => Vec::new(),
-            };
-            let reported: Vec<String> = gates.iter().map(|gate| cluster.gate_text(gate)).collect();
-            assert!(
-                reported.iter().any(|reported| reported.contains(words)),
-                "{reported:?} does not say {words:?}"
-            );
-            (obstacle.fix)(&cluster);
-            approve(&cluster, gates).await;
-        }
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            cluster.last_failure()
-        );
-        assert_cleaned_up(
-            &cluster.sim,
-            cluster.cloud.as_ref().expect("it was looked at"),
-        );
-    });
-}
-
-/// F47.
-#[test]
-fn a_load_balancer_that_is_being_changed_is_waited_for() {
-    let hold = |cluster: &TestCluster| {
-        cloud(cluster).hold_load_balancer(
-            &ours(cluster, CloudKind::LoadBalancer).id,
-            Duration::from_secs(20 * 60),
-        )
-    };
-    check_obstacle(&Obstacle {
-        cluster: hold,
-        asks: None,
-        fix: |_| {},
-    });
-}
-
-/// F47. Catches: the state is not checked after the deletion.
-#[test]
-fn failed_load_balancer_deletion_opens_a_gate() {
-    let fail = |cluster: &TestCluster| {
-        cloud(cluster).fail_deletion(&ours(cluster, CloudKind::LoadBalancer).id)
-    };
-    check_obstacle(&Obstacle {
-        cluster: fail,
-        asks: Some("went into ERROR instead of being deleted"),
-        fix: |_| {},
-    });
-}
-
-/// Octavia then returns it without tags. Catches: the tag is checked before the state.
-#[test]
-fn load_balancer_that_vanishes_mid_read_counts_as_deleted() {
-    let cluster = |cluster: &TestCluster| {
-        cloud(cluster).go_while_read(&ours(cluster, CloudKind::LoadBalancer).id)
-    };
-    check_obstacle(&Obstacle {
-        cluster,
-        asks: None,
-        fix: |_| {},
-    });
-}
-
-/// A user attached a machine to a Kuryr network. Catches: port tags are not checked.
-#[test]
-fn foreign_port_in_a_kuryr_network_opens_a_gate() {
-    let cluster = |cluster: &TestCluster| {
-        let is_pods = |object: &&CloudObject| {
-            object.kind == CloudKind::Port
-                && object.owner == Some(CloudOwner::Kuryr)
-                && object.object["device_owner"] == "trunk:subport"
-        };
-        let port = cloud(cluster)
-            .objects()
-            .iter()
-            .find(is_pods)
-            .expect("a pod has a port")
-            .clone();
-        cloud(cluster).change(CloudKind::Port, &port.id, |port| {
-            port["tags"] = json!(["other-team"])
-        });
-    };
-    let fix = |cluster: &TestCluster| {
-        let tags = ours(cluster, CloudKind::Network).object["tags"].clone();
-        for port in cloud(cluster)
-            .objects()
-            .into_iter()
-            .filter(|object| object.object["tags"] == json!(["other-team"]))
-        {
-            cloud(cluster).change(CloudKind::Port, &port.id, |port| {
-                port["tags"] = tags.clone()
-            });
-        }
-    };
-    check_obstacle(&Obstacle {
-        cluster,
-        asks: Some("do not have the tag"),
-        fix,
-    });
-}
-
-/// A user took over a security group after it was captured. Catches: the tag is checked only at
-/// capture time.
-#[test]
-fn resource_untagged_since_capture_is_not_deleted() {
-    let cluster = |cluster: &TestCluster| {
-        let group = ours(cluster, CloudKind::SecurityGroup);
-        cloud(cluster).change(CloudKind::SecurityGroup, &group.id, |group| {
-            group["tags"] = json!(["other-team"])
-        });
-    };
-    let fix = |cluster: &TestCluster| {
-        let tags = ours(cluster, CloudKind::SubnetPool).object["tags"].clone();
-        for group in cloud(cluster)
-            .objects()
-            .into_iter()
-            .filter(|object| object.object["tags"] == json!(["other-team"]))
-        {
-            cloud(cluster).change(CloudKind::SecurityGroup, &group.id, |group| {
-                group["tags"] = tags.clone()
-            });
-        }
-    };
-    check_obstacle(&Obstacle {
-        cluster,
-        asks: Some("does not have the tag"),
-        fix,
-    });
 }
 
 /// F48: the vendor's clean-up reads ids from objects that it deletes midway. Catches: the first
@@ -651,24 +503,6 @@ fn follow_up(cluster: &TestCluster) -> String {
         .join("\n")
 }
 
-fn address(cluster: &TestCluster, service: &str) -> String {
-    let service = cluster
-        .sim
-        .store()
-        .get(&SERVICES, Some("shop-0"), service)
-        .expect("it is there");
-    text(&service["status"]["loadBalancer"]["ingress"][0]["ip"]).to_owned()
-}
-
-fn request_address(cluster: &TestCluster, service: &str, address: &str) {
-    let request = |service: &mut Value| service["spec"]["loadBalancerIP"] = json!(address);
-    cluster
-        .sim
-        .store()
-        .modify(&SERVICES, Some("shop-0"), service, request)
-        .expect("it is there");
-}
-
 #[test]
 fn each_node_reboots_as_often_as_the_plan_says() {
     for (nodes, count) in [("3+6", 9), ("3+60", 63)] {
@@ -702,75 +536,6 @@ fn the_plan_says_that_it_is_a_technology_preview() {
             &warnings(&cluster_with(|_| {})).await,
             "is a technology preview",
         )
-    });
-}
-
-/// upstream: balancers-after-kuryr, pinned-address-must-be-free
-#[test]
-fn addresses_of_services_are_in_the_plan_at_the_gate_and_at_the_end() {
-    on_paused_time(async {
-        let cluster = cluster_with(|shape| shape.kuryr.fixed_address = true);
-        let web = address(&cluster, "web");
-        let fixed = address(&cluster, "fixed");
-        let waits = format!(
-            "shop-0/fixed ({fixed}) keeps its address, but is unreachable from the switch until \
-             the clean-up"
-        );
-        let planned = warnings(&cluster).await;
-        assert_contains(
-            &planned,
-            &format!("shop-0/web ({web}) will get a new address"),
-        );
-        assert_contains(&planned, &waits);
-        run(&cluster, None).await;
-        let moved = format!(
-            "shop-0/web moved from {web} to {}",
-            address(&cluster, "web")
-        );
-        assert_contains(&cluster.gate_text("clean-up-kuryr"), &moved);
-        assert_contains(&cluster.gate_text("clean-up-kuryr"), &waits);
-        assert_contains(&follow_up(&cluster), &moved);
-        assert_contains(
-            &follow_up(&cluster),
-            &format!("shop-0/fixed kept its address {fixed}"),
-        );
-        assert_migrated(&cluster);
-    });
-}
-
-/// Catches: advice to release a floating IP that the user pinned on the plan's advice.
-#[test]
-fn an_address_that_was_pinned_before_the_switch_is_kept() {
-    on_paused_time(async {
-        let cluster = cluster_with(|_| {});
-        let web = address(&cluster, "web");
-        request_address(&cluster, "web", &web);
-        run(&cluster, None).await;
-        let end = follow_up(&cluster);
-        assert_contains(&end, &format!("shop-0/web kept its address {web}"));
-        assert!(
-            !end.contains("floating ip delete")
-                && !cluster
-                    .gate_text("clean-up-kuryr")
-                    .contains("stays allocated"),
-            "{end}"
-        );
-    });
-}
-
-/// Two services request one address. Catches: Kuryr's stale status is treated as a working address.
-#[test]
-fn a_service_that_gets_no_address_is_named_at_the_end() {
-    on_paused_time(async {
-        let cluster = cluster_with(|shape| shape.kuryr.fixed_address = true);
-        let web = address(&cluster, "web");
-        request_address(&cluster, "web", &address(&cluster, "fixed"));
-        run(&cluster, None).await;
-        assert_contains(
-            &follow_up(&cluster),
-            &format!("shop-0/web has no working external address (it had {web})"),
-        );
-        assert_contains(&follow_up(&cluster), "oc describe service -n shop-0 web");
     });
 }
 

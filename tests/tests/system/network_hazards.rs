@@ -1,6 +1,6 @@
 //! Simulated network migration hazards, and how the migration handles each.
 
-use serde_json::json;
+use serde_json::{Value, json};
 use windlass_sim::ClusterShape;
 use windlass_sim::check::CloudBaseline;
 use windlass_sim::hazards::{self, NETWORK};
@@ -75,7 +75,8 @@ const TABLE: &[(u8, Expected)] = &[
     (49, Told("153 nodes: the vendor asks to be contacted")),
 ];
 
-async fn deviations(number: u8, comes: &Expected) -> Option<String> {
+/// A cluster with this hazard, and its migration's input.
+fn cluster_with_hazard(number: u8) -> (TestCluster, Value) {
     let mut shape = ClusterShape {
         health_check_minutes: None,
         ..ClusterShape::default()
@@ -92,6 +93,11 @@ async fn deviations(number: u8, comes: &Expected) -> Option<String> {
         .resolved(&shape)
         .expect("it names what there is");
     let cluster = TestCluster::new(workflow, shape, scenario);
+    (cluster, input)
+}
+
+async fn deviations(number: u8, comes: &Expected) -> Option<String> {
+    let (cluster, input) = cluster_with_hazard(number);
     let plan = cluster.plan(&input).await.expect("a plan");
     if let Told(part) = comes {
         let reported =

@@ -40,12 +40,12 @@ fn it_survives_a_crash_at_every_append() {
 ///
 /// Catches: the boot id is neither read on the host nor included in the request.
 #[test]
-fn ssh_reboots_happen_once_despite_a_crash_at_any_append() {
+fn reboots_over_ssh_happen_once_despite_a_crash_at_any_append() {
     crash_at_every_append(&by_ssh(proof()));
 }
 
 #[test]
-fn ssh_reboots_happen_once_despite_any_lost_reply() {
+fn reboots_over_ssh_happen_once_despite_any_lost_reply() {
     lose_every_reply(&by_ssh(proof()));
 }
 
@@ -77,6 +77,23 @@ fn it_survives_the_loss_of_every_reply() {
     lose_every_reply(&proof());
 }
 
+/// Requests the migration outside a run and waits for the rollout.
+async fn prepare_nodes_manually(cluster: &TestCluster) {
+    let desired = |operator: &mut Value| {
+        operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"})
+    };
+    cluster
+        .sim
+        .store()
+        .modify(&NETWORKS_OPERATOR, None, "cluster", desired)
+        .expect("it is there");
+    cluster
+        .sim
+        .clock()
+        .sleep(Duration::from_secs(12 * 3600))
+        .await;
+}
+
 /// Catches: the gate is skipped, so every node reboots without approval.
 #[test]
 fn externally_requested_migration_is_reverted_after_approval() {
@@ -91,19 +108,7 @@ fn externally_requested_migration_is_reverted_after_approval() {
         // A health check would replace slow-booting nodes during the manual steps.
         shape.health_check_minutes = None;
         let cluster = TestCluster::new(workflow, shape, Scenario::default());
-        let desired = |operator: &mut Value| {
-            operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"})
-        };
-        cluster
-            .sim
-            .store()
-            .modify(&NETWORKS_OPERATOR, None, "cluster", desired)
-            .expect("it is there");
-        cluster
-            .sim
-            .clock()
-            .sleep(Duration::from_secs(12 * 3600))
-            .await;
+        prepare_nodes_manually(&cluster).await;
         let each = |times: usize| {
             cluster
                 .sim

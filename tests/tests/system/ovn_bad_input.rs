@@ -128,6 +128,12 @@ fn suspend(cluster: &TestCluster, nodes: &[&str]) {
 fn all() -> Vec<BadInput> {
     let out = "control-plane-2";
     let new = "worker-0";
+    let mut cases = invalid_removals(out, new);
+    cases.extend(invalid_additions_and_replacements(out, new));
+    cases
+}
+
+fn invalid_removals(out: &str, new: &str) -> Vec<BadInput> {
     vec![
         remove("a node that is no member", new, |_| ()),
         remove("a node that does not exist", "control-plane-9", |_| ()),
@@ -150,6 +156,11 @@ fn all() -> Vec<BadInput> {
             out,
             kick_from_one,
         ),
+    ]
+}
+
+fn invalid_additions_and_replacements(out: &str, new: &str) -> Vec<BadInput> {
+    vec![
         replace("a cluster that is short of a member", out, new, |cluster| {
             suspend(cluster, &["control-plane-1"])
         }),

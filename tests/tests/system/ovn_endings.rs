@@ -324,9 +324,13 @@ fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
             (Vec::new(), Vec::new())
         );
     });
+}
+
+#[test]
+fn a_window_that_is_too_short_blocks_the_plan() {
     on_paused_time(async {
         let cluster = test_cluster("ovn-central-replace", Scenario::calm());
-        let mut short = input.clone();
+        let mut short = by_night(&json!({"node": "control-plane-2", "with": "worker-0"}));
         short["terms"]["windows"]["slots"][0]["until"] = json!("22:30");
         advance_minutes(&cluster, 1).await;
         let blockers = cluster.blockers(&short).await.expect("a plan");

@@ -24,6 +24,15 @@ fn ips(last: &[u8]) -> Vec<IpAddr> {
         .collect()
 }
 
+fn set_members(node_ips: &[u8], was: &[u8]) -> SetCentralMembers {
+    SetCentralMembers {
+        node_ips: ips(node_ips),
+        was: ips(was),
+        namespace: OvnNamespace::default(),
+        switch_to: None,
+    }
+}
+
 fn paths(harness: &OvnHarness) -> Vec<String> {
     harness
         .writes()
@@ -54,12 +63,7 @@ async fn members_are_set_once_whatever_reply_is_lost() -> Result<()> {
         };
         harness.attempt(1, &label).await?;
         harness.fault(1, &effect);
-        let set = SetCentralMembers {
-            node_ips: ips(&[3, 4, 5, 6]),
-            was: ips(&[3, 4, 5]),
-            namespace: OvnNamespace::default(),
-            switch_to: None,
-        };
+        let set = set_members(&[3, 4, 5, 6], &[3, 4, 5]);
         let lost = harness.attempt(2, &set).await.unwrap_err();
         assert_eq!(lost.kind, FailureKind::Unknown, "{lost}");
         let again = harness.attempt(2, &set).await?;
@@ -92,12 +96,7 @@ async fn members_are_set_once_whatever_reply_is_lost() -> Result<()> {
 #[tokio::test(start_paused = true)]
 async fn nothing_is_done_to_members_that_are_needed() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
-    let without = SetCentralMembers {
-        node_ips: ips(&[3, 4]),
-        was: ips(&[3, 4, 5]),
-        namespace: OvnNamespace::default(),
-        switch_to: None,
-    };
+    let without = set_members(&[3, 4], &[3, 4, 5]);
     let refused = harness.attempt(1, &without).await.unwrap_err();
     assert_eq!(
         (refused.kind, refused.code.as_str()),
@@ -128,12 +127,7 @@ async fn nothing_is_done_to_members_that_are_needed() -> Result<()> {
 
     harness.kube_ovn().suspend("control-plane-1", true);
     tokio::time::sleep(Duration::from_secs(30)).await;
-    let more = SetCentralMembers {
-        node_ips: ips(&[3, 4, 5, 6]),
-        was: ips(&[3, 4, 5]),
-        namespace: OvnNamespace::default(),
-        switch_to: None,
-    };
+    let more = set_members(&[3, 4, 5, 6], &[3, 4, 5]);
     let refused = harness.attempt(3, &more).await.unwrap_err();
     assert_eq!(refused.code, "quorum-guard", "{refused}");
     assert!(
@@ -153,12 +147,7 @@ async fn nothing_is_done_to_members_that_are_needed() -> Result<()> {
     // An external change must not be overwritten, and is detected before the guard runs.
     harness.kube_ovn().suspend("control-plane-1", false);
     tokio::time::sleep(Duration::from_secs(30)).await;
-    let other = SetCentralMembers {
-        node_ips: ips(&[3, 4]),
-        was: ips(&[3, 4]),
-        namespace: OvnNamespace::default(),
-        switch_to: None,
-    };
+    let other = set_members(&[3, 4], &[3, 4]);
     let refused = harness.attempt(4, &other).await.unwrap_err();
     assert!(
         refused.message.contains("someone else changed it"),

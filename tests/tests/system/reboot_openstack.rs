@@ -348,6 +348,16 @@ fn a_server_that_is_off_or_busy_is_left_alone() {
     });
 }
 
+fn set_provider_id(simulated: &TestCluster, node: &str, provider: &str) {
+    simulated
+        .sim
+        .store()
+        .modify(&NODES, None, node, |node| {
+            node["spec"]["providerID"] = json!(provider)
+        })
+        .expect("it is there");
+}
+
 /// Catches: server state is not checked.
 #[test]
 fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
@@ -369,20 +379,12 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
         cloud(&simulated).change(CloudKind::Server, off.id.as_str(), |server| {
             server["status"] = json!("SHUTOFF")
         });
-        let name = |node: &str, provider: &str| {
-            simulated
-                .sim
-                .store()
-                .modify(&NODES, None, node, |node| {
-                    node["spec"]["providerID"] = json!(provider)
-                })
-                .expect("it is there");
-        };
-        name(
+        set_provider_id(
+            &simulated,
             "master-0",
             "openstack:///8ad2d8a6-8d5a-4a8a-9ad4-0a0c2a7f4d11",
         );
-        name("master-1", "aws:///us-east-1a/i-0123456789");
+        set_provider_id(&simulated, "master-1", "aws:///us-east-1a/i-0123456789");
         let Proof {
             input, approvals, ..
         } = proof();

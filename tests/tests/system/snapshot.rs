@@ -384,20 +384,37 @@ async fn a_cluster_of_any_id_is_rehearsed_from_its_snapshot() -> Result<()> {
     Ok(())
 }
 
+fn assert_refused(path: &Path, content: &str, expect: &[&str]) {
+    std::fs::write(path, content).expect("a writable file");
+    let error = SnapshotFile::load(path)
+        .map(|_| ())
+        .expect_err("it is refused")
+        .to_string();
+    assert!(expect.iter().all(|part| error.contains(part)), "{error}");
+}
+
+fn assert_required_objects(path: &Path, good: &Value) {
+    for (kind, expect) in [
+        ("ClusterVersion", "it has no ClusterVersion"),
+        ("MachineConfigPool", "it has no MachineConfigPool master"),
+        ("Node", "its pool master has no nodes"),
+    ] {
+        let mut value = good.clone();
+        value["objects"]
+            .as_array_mut()
+            .expect("a list")
+            .retain(|o| o["kind"] != kind);
+        assert_refused(path, &value.to_string(), &[expect]);
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_snapshot_is_refused_with_the_error_location() -> Result<()> {
     let real = Harness::start(ClusterShape::default()).await?;
     let good: Value = serde_json::to_value(SnapshotFile::load(&real.snapshot().await?)?)?;
     let dir = tempfile::tempdir()?;
     let path = dir.path().join("cluster.yaml");
-    let check = |content: &str, expect: &[&str]| {
-        std::fs::write(&path, content).expect("a writable file");
-        let error = SnapshotFile::load(&path)
-            .map(|_| ())
-            .expect_err("it is refused")
-            .to_string();
-        assert!(expect.iter().all(|part| error.contains(part)), "{error}");
-    };
+    let check = |content: &str, expect: &[&str]| assert_refused(&path, content, expect);
     let edited = |edit: &dyn Fn(&mut Value)| {
         let mut value = good.clone();
         edit(&mut value);
@@ -451,20 +468,12 @@ async fn invalid_snapshot_is_refused_with_the_error_location() -> Result<()> {
         &edited(&|v| v["objects"][2]["spec"]["replicas"] = json!(u64::MAX)),
         &["replicas, over the limit of 500000"],
     );
-    let without = |kind: &'static str| {
-        edited(&|v| {
-            v["objects"]
-                .as_array_mut()
-                .expect("a list")
-                .retain(|o| o["kind"] != kind)
-        })
-    };
-    check(&without("ClusterVersion"), &["it has no ClusterVersion"]);
-    check(
-        &without("MachineConfigPool"),
-        &["it has no MachineConfigPool master"],
-    );
-    check(&without("Node"), &["its pool master has no nodes"]);
+    assert_required_objects(&path, &good);
+    Ok(())
+}
+
+#[test]
+fn endless_or_missing_snapshot_file_is_refused() {
     let zero = SnapshotFile::load(Path::new("/dev/zero"))
         .map(|_| ())
         .expect_err("a file without an end is refused");
@@ -476,5 +485,4 @@ async fn invalid_snapshot_is_refused_with_the_error_location() -> Result<()> {
         SnapshotFile::load(Path::new("no-such-file"))
             .is_err_and(|e| e.to_string().contains("no-such-file: check the path"))
     );
-    Ok(())
 }

@@ -115,6 +115,11 @@ const DELETES: &[&str] = &[
      update to 1.15.11, 1.16.2 or later first",
 ];
 
+const SOUTHBOUND_TIMEOUT: &[&str] = &[
+    "it is not safe to remove 172.18.0.5 (southbound database)",
+    "no answer within 10 s",
+];
+
 pub(crate) fn cases() -> Vec<Case> {
     from_the_start()
         .into_iter()
@@ -133,7 +138,17 @@ fn case(hazard: u8, change: Change, shows: Onset, comes: Expected) -> Case {
 
 /// Hazards that predate the run or come from their own scenario.
 fn from_the_start() -> Vec<Case> {
-    let settled = || AfterMinutes(5);
+    let mut cases = member_hazards();
+    cases.extend(stale_database_hazards());
+    cases.extend(cluster_hazards());
+    cases
+}
+
+fn settled() -> Onset {
+    AfterMinutes(5)
+}
+
+fn member_hazards() -> Vec<Case> {
     vec![
         case(50, Replace, settled(), Refused(DELETES)),
         case(50, Remove, settled(), Refused(DELETES)),
@@ -177,6 +192,11 @@ fn from_the_start() -> Vec<Case> {
                 &["the server at 172.18.0.5 was", "and is", "plan again"],
             ),
         ),
+    ]
+}
+
+fn stale_database_hazards() -> Vec<Case> {
+    vec![
         case(
             53,
             Replace,
@@ -198,6 +218,11 @@ fn from_the_start() -> Vec<Case> {
             ]),
         ),
         case(53, ReplaceMovingStale, settled(), Passes),
+    ]
+}
+
+fn cluster_hazards() -> Vec<Case> {
+    vec![
         case(
             54,
             Replace,
@@ -242,10 +267,7 @@ fn in_the_middle() -> Vec<Case> {
             51,
             Replace,
             Right("kick-ovn-server", 2, stands_still(SECOND, Some(3))),
-            Waits(&[
-                "it is not safe to remove 172.18.0.5 (southbound database)",
-                "no answer within 10 s",
-            ]),
+            Waits(SOUTHBOUND_TIMEOUT),
         ),
         case(
             51,
@@ -299,10 +321,7 @@ fn in_the_middle() -> Vec<Case> {
             61,
             Replace,
             Right("kick-ovn-server", 2, hangs(SECOND, Some(3))),
-            Waits(&[
-                "it is not safe to remove 172.18.0.5 (southbound database)",
-                "no answer within 10 s",
-            ]),
+            Waits(SOUTHBOUND_TIMEOUT),
         ),
         case(
             61,

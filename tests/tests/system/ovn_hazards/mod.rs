@@ -144,6 +144,16 @@ impl<'a> Harness<'a> {
             .then(|| format!("{wanted} kicks were to be made: {kicks:?}"))
     }
 
+    /// Writes and kicks of a run that must change nothing.
+    fn unexpected_changes(&self) -> Vec<String> {
+        self.cluster
+            .changes()
+            .into_iter()
+            .map(|write| format!("it wrote {write}"))
+            .chain(self.kicked(0))
+            .collect()
+    }
+
     /// Deviations from the expected outcome.
     async fn deviations(&self) -> Vec<String> {
         let mut wrong = Vec::new();
@@ -169,13 +179,7 @@ impl<'a> Harness<'a> {
         match self.case.comes {
             Refused(parts) | Stopped(parts) => {
                 wrong.extend(missing_text("the run", &[final_message(&ending)], parts));
-                wrong.extend(
-                    self.cluster
-                        .changes()
-                        .into_iter()
-                        .map(|write| format!("it wrote {write}")),
-                );
-                wrong.extend(self.kicked(0));
+                wrong.extend(self.unexpected_changes());
             }
             Waits(parts) => {
                 wrong.extend(missing_text("no wait", &self.cluster.progress_log(), parts));
@@ -190,13 +194,7 @@ impl<'a> Harness<'a> {
             }
             Ends(gate, parts) => {
                 wrong.extend(self.missing_gate(&ending, gate, parts));
-                wrong.extend(
-                    self.cluster
-                        .changes()
-                        .into_iter()
-                        .map(|write| format!("it wrote {write}")),
-                );
-                wrong.extend(self.kicked(0));
+                wrong.extend(self.unexpected_changes());
             }
             Parks(parts, kicks) => {
                 let failure = self.cluster.last_failure();

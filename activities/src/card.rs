@@ -1,5 +1,4 @@
-//! What registration, roles and plans need to know about an activity. Each activity states it in
-//! its own file.
+//! Activity metadata for registration, roles and plans. Each activity declares its own.
 
 use std::sync::Arc;
 
@@ -52,7 +51,7 @@ pub enum Planning<A: Activity> {
     Predict(fn(A, &PlanState) -> Option<A::Output>),
 }
 
-/// What a plan knows when it reaches a step.
+/// The state of a plan when it reaches a step.
 pub struct PlanState {
     /// The duration of one control-plane update.
     pub hop: Spread,

@@ -325,25 +325,26 @@ mod tests {
         )
     }
 
+    fn assert_reasons(pods: &[Pod], budgets: &[Budget], minutes: i64, expect: &[&str]) {
+        let reasons = look(pods, budgets, minutes).reasons;
+        assert_eq!(
+            reasons.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            expect
+        );
+    }
+
     /// upstream: pdb-sync-failed
     #[test]
     fn the_budget_and_the_pod_are_named_from_the_first_minute_on() {
-        let check = |pods: &[Pod], budgets: &[Budget], minutes: i64, expect: &[&str]| {
-            let reasons = look(pods, budgets, minutes).reasons;
-            assert_eq!(
-                reasons.iter().map(ToString::to_string).collect::<Vec<_>>(),
-                expect
-            );
-        };
         let cart = || pod("cart-1", "cart", "ReplicaSet");
-        check(
+        assert_reasons(
             &[cart(), pod("log-1", "log", "DaemonSet")],
             &[budget("cart", 1, 3)],
             1,
             &[],
         );
-        check(&[], &[budget("cart", 0, 2)], 30, &[]);
-        check(
+        assert_reasons(&[], &[budget("cart", 0, 2)], 30, &[]);
+        assert_reasons(
             &[cart(), pod("log-1", "log", "DaemonSet")],
             &[budget("cart", 0, 2)],
             1,
@@ -352,7 +353,7 @@ mod tests {
                  shop/cart-1 (2 healthy, 2 required) (since 2026-03-01 11:59:00Z)",
             ],
         );
-        check(
+        assert_reasons(
             &[cart()],
             &[budget("cart", 0, 3)],
             1,
@@ -370,7 +371,7 @@ mod tests {
             "message": "found no controllers for pod \"cart-1\"",
         });
         uncounted.status.conditions = vec![serde_json::from_value(failed).unwrap()];
-        check(
+        assert_reasons(
             &[cart()],
             &[uncounted],
             1,
@@ -380,7 +381,7 @@ mod tests {
                  (since 2026-03-01 11:59:00Z)",
             ],
         );
-        check(
+        assert_reasons(
             &[cart()],
             &[budget("a", 1, 3), budget("b", 1, 3)],
             1,
@@ -400,8 +401,13 @@ mod tests {
             told.contains("pods shop/cart-1, shop/cart-2, shop/cart-3 and 2 more"),
             "{told}"
         );
-        check(&[cart()], &[], 9, &[]);
-        check(
+    }
+
+    #[test]
+    fn unblocked_drain_is_slow_after_ten_minutes() {
+        let cart = || pod("cart-1", "cart", "ReplicaSet");
+        assert_reasons(&[cart()], &[], 9, &[]);
+        assert_reasons(
             &[cart()],
             &[],
             11,

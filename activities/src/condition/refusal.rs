@@ -108,32 +108,35 @@ fn judged(unmet: &UnmetPrecondition<'_>) -> Option<ReleaseRejection> {
 mod tests {
     use super::*;
 
+    fn check(reason: &str, message: &str, outlook: RejectionOutlook, cause: &str) {
+        let accepted = Condition {
+            reason: reason.to_owned(),
+            message: message.to_owned(),
+            ..Condition::default()
+        };
+        assert_eq!(
+            refusal(&accepted),
+            ReleaseRejection {
+                outlook,
+                cause: cause.to_owned()
+            }
+        );
+    }
+
+    fn unmet(name: &str, reason: &str, message: &str) -> String {
+        format!("Precondition \"{name}\" failed because of \"{reason}\": {message}")
+    }
+
+    fn preconditions_failed(unmet: &str) -> String {
+        format!(
+            "Preconditions failed for payload loaded version=\"4.13.9\" image=\"r@sha256:1\": \
+                 {unmet}"
+        )
+    }
+
     /// upstream: precondition-etcd-backup
     #[test]
     fn reason_determines_whether_a_rejection_is_transient() {
-        let check = |reason: &str, message: &str, outlook: RejectionOutlook, cause: &str| {
-            let accepted = Condition {
-                reason: reason.to_owned(),
-                message: message.to_owned(),
-                ..Condition::default()
-            };
-            assert_eq!(
-                refusal(&accepted),
-                ReleaseRejection {
-                    outlook,
-                    cause: cause.to_owned()
-                }
-            );
-        };
-        let unmet = |name: &str, reason: &str, message: &str| {
-            format!("Precondition \"{name}\" failed because of \"{reason}\": {message}")
-        };
-        let one = |unmet: &str| {
-            format!(
-                "Preconditions failed for payload loaded version=\"4.13.9\" image=\"r@sha256:1\": \
-                 {unmet}"
-            )
-        };
         let backup = unmet(
             "EtcdRecentBackup",
             "UpgradeBackupInProgress",
@@ -153,12 +156,12 @@ mod tests {
              \"Running\"";
         check(
             "PreconditionChecks",
-            &one(&backup),
+            &preconditions_failed(&backup),
             RejectionOutlook::Passes,
             running,
         );
         let several = |all: &[&str]| {
-            one(&format!(
+            preconditions_failed(&format!(
                 "Multiple precondition checks failed:\n* {}",
                 all.join("\n* ")
             ))
@@ -183,7 +186,7 @@ mod tests {
         );
         check(
             "PreconditionChecks",
-            &one(&failed),
+            &preconditions_failed(&failed),
             RejectionOutlook::Retried,
             "the etcd backup failed: RecentBackup: pod failed",
         );
@@ -194,10 +197,14 @@ mod tests {
         );
         check(
             "PreconditionChecks",
-            &one(&in_progress),
+            &preconditions_failed(&in_progress),
             RejectionOutlook::Passes,
             "UpdateInProgress: see Progressing",
         );
+    }
+
+    #[test]
+    fn other_rejections_are_retried_unless_verification_failed() {
         check(
             "PreconditionChecks",
             "something new",

@@ -293,19 +293,20 @@ mod tests {
         assert_eq!((report.findings.len(), report.more), (8, 3));
     }
 
+    fn annotate(snapshot: &mut Snapshot, name: &str, values: &[(&str, &str)]) {
+        node(snapshot, name, |node| {
+            let annotations = node.metadata.annotations.get_or_insert_default();
+            for (key, value) in values {
+                annotations.insert(
+                    format!("machineconfiguration.openshift.io/{key}"),
+                    (*value).to_owned(),
+                );
+            }
+        });
+    }
+
     #[test]
     fn rollout_nodes_are_sorted_by_importance() {
-        let annotate = |snapshot: &mut Snapshot, name: &str, values: &[(&str, &str)]| {
-            node(snapshot, name, |node| {
-                let annotations = node.metadata.annotations.get_or_insert_default();
-                for (key, value) in values {
-                    annotations.insert(
-                        format!("machineconfiguration.openshift.io/{key}"),
-                        (*value).to_owned(),
-                    );
-                }
-            });
-        };
         let mut snapshot = healthy();
         assert_eq!(rollouts(&snapshot, &[]), []);
         pool(&mut snapshot, "worker", |pool| {

@@ -54,16 +54,7 @@ pub fn updates_retrieved(
     if !version.has_retrieved_updates() {
         return Verdict::not_yet(Reason::waiting(SUBJECT, "has not been retrieved yet"));
     }
-    let foreign = |release: &&PublishedRelease| {
-        !release.channels.is_empty()
-            && !release.channels.iter().any(|name| name == channel.as_str())
-    };
-    let conditional = version
-        .status
-        .conditional_updates
-        .iter()
-        .map(|update| &update.release);
-    if let Some(release) = version.plain_updates().chain(conditional).find(foreign) {
+    if let Some(release) = update_from_other_channel(version, channel) {
         return Verdict::not_yet(Reason::waiting(
             SUBJECT,
             format!("is still another channel's: it has {}", release.version),
@@ -91,6 +82,22 @@ pub fn updates_retrieved(
             ),
         },
     }
+}
+
+fn update_from_other_channel<'a>(
+    version: &'a ClusterVersion,
+    channel: &Channel,
+) -> Option<&'a PublishedRelease> {
+    let foreign = |release: &&PublishedRelease| {
+        !release.channels.is_empty()
+            && !release.channels.iter().any(|name| name == channel.as_str())
+    };
+    let conditional = version
+        .status
+        .conditional_updates
+        .iter()
+        .map(|update| &update.release);
+    version.plain_updates().chain(conditional).find(foreign)
 }
 
 /// Holds back a hop whose release is not chosen yet: after an update, the list is still the
@@ -279,6 +286,10 @@ mod tests {
             "slow: the list of updates has 4.17.9 with a risk that applies to this cluster and \
              was not accepted (SlowBoot: It boots slowly.)",
         );
+    }
+
+    #[test]
+    fn failed_retrieval_is_reported_with_its_reason() {
         let unretrieved = |reason: &'static str| {
             move |version: &mut ClusterVersion| {
                 let mut said = condition("RetrievedUpdates", Status::False, "not in the graph");

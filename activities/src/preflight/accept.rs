@@ -2,25 +2,8 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
-use super::{Check, CheckVerdict, Facts, Preflight, judge};
+use super::{AcceptedCheck, Check, CheckVerdict, Facts, Preflight, judge};
 use crate::text::spelling::close_to;
-
-/// A blocking check that the user has accepted.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct AcceptedCheck {
-    /// The check's ID: `budgets`.
-    pub check: String,
-    pub reason: String,
-    pub by: String,
-}
-
-impl fmt::Display for AcceptedCheck {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "accepted by {} ({})", self.by, self.reason)
-    }
-}
 
 /// Checks that can't be accepted: data or a quorum would be lost, or the update could not work.
 const FIRM: [(&str, &str); 6] = [

@@ -4,6 +4,7 @@
 mod accept;
 mod capacity;
 pub(crate) mod facts;
+mod input;
 mod nodes;
 mod others;
 mod platform;
@@ -17,16 +18,16 @@ mod time;
 mod upgradeable;
 mod workloads;
 
-pub use accept::{AcceptedCheck, NotAcceptable, acceptable};
+pub use accept::{NotAcceptable, acceptable};
 pub use facts::{ComponentReplicas, Facts, OptionalRead, SignatureStatus};
+pub use input::{AcceptedCheck, LongestStep, Preflight};
 pub use rbac::RunActivities;
 use report::CheckFindings;
 pub use report::{Check, CheckVerdict, PreflightReport};
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-use windlass_cluster::{Cluster, PoolName};
+use windlass_cluster::Cluster;
 use windlass_engine::{
     Activity, ActivityContext, ActivityError, ActivityName, Effect, Registry, StepDef,
 };
@@ -38,73 +39,7 @@ use crate::rbac::{Permission, READ_GATES};
 use crate::text::list;
 use crate::text::plural::count;
 use crate::update::deadline::signer_permissions;
-use crate::update::health::PrometheusProbe;
-use crate::update::release::{Minor, Release};
-
-/// Checks whether a cluster is ready for an EUS-to-EUS update.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Preflight {
-    pub target: Minor,
-    /// How long pools may stay paused.
-    pub pause_days: u32,
-    /// The minor releases on the path; empty means a full EUS-to-EUS update.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub hops: Vec<Minor>,
-    /// The releases that are pinned already.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub releases: Vec<Release>,
-    /// The longest maintenance window; none if there are no windows.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub window_seconds: Option<u64>,
-    /// The step that needs the longest window.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub longest_step: Option<LongestStep>,
-    /// Accepted risks of conditional updates, by name.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub accepted_risks: Vec<String>,
-    /// The activities whose permissions are checked; empty means those of an update.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub activities: Vec<String>,
-    /// The source of the cluster's alerts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub prometheus: Option<PrometheusProbe>,
-    /// Describes the active calendar blackout, if any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub blackout: Option<String>,
-    /// Blocking checks that the user has accepted.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub accepted_checks: Vec<AcceptedCheck>,
-    /// Pools that an earlier run left paused, and that this one takes over.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub left_paused: Vec<PoolName>,
-}
-
-/// The step of a run that needs the longest window.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct LongestStep {
-    pub name: String,
-    pub p90_seconds: u64,
-}
-
-impl Preflight {
-    /// For an EUS-to-EUS update without windows or accepted risks.
-    pub fn new(target: Minor, pause_days: u32) -> Self {
-        Self {
-            target,
-            pause_days,
-            hops: Vec::new(),
-            releases: Vec::new(),
-            window_seconds: None,
-            longest_step: None,
-            accepted_risks: Vec::new(),
-            activities: Vec::new(),
-            prometheus: None,
-            blackout: None,
-            accepted_checks: Vec::new(),
-            left_paused: Vec::new(),
-        }
-    }
-}
+use crate::update::release::Minor;
 
 type CheckFn = fn(&Facts, &Preflight) -> Check;
 

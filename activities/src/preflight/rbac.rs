@@ -57,7 +57,7 @@ pub(super) const OPTIONAL_READS: &[Permission] = &[
     LEASE[0],
 ];
 
-/// What the preflight knows about the activities of the run.
+/// The activities whose permissions the preflight can check.
 pub struct RunActivities {
     /// Those whose permissions every run needs.
     pub required: Vec<Card>,

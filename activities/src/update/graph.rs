@@ -372,43 +372,46 @@ mod tests {
         "4.16.20", "4.16.30", "4.17.9", "4.17.12", "4.17.13", "4.18.1", "4.18.5", "4.18.4",
     ];
 
+    fn assert_path(
+        edges: &[(&str, &str)],
+        conditional: &[(&str, &str, &str)],
+        judged: &[&str],
+        expect: Result<&str, &str>,
+    ) {
+        let judged: Vec<Version> = judged
+            .iter()
+            .map(|version| version.parse().unwrap())
+            .collect();
+        let allowed = Allowed {
+            judged: &judged,
+            accepted: &["SlowDisk".to_owned()],
+        };
+        let outcome = graph(&NODES, edges, conditional).path(
+            &"4.16.20".parse().unwrap(),
+            "4.18".parse().unwrap(),
+            allowed,
+        );
+        let shown = outcome.map(|path| {
+            let releases: Vec<String> = path
+                .releases
+                .iter()
+                .map(|release| release.version.to_string())
+                .collect();
+            [
+                releases,
+                path.notes.iter().map(|note| format!("[{note}]")).collect(),
+            ]
+            .concat()
+            .join(" ")
+        });
+        assert_eq!(
+            shown.as_deref().map_err(ToString::to_string),
+            expect.map_err(str::to_owned)
+        );
+    }
+
     #[test]
     fn picks_newest_first_hop_that_reaches_the_target() {
-        let check = |edges: &[(&str, &str)],
-                     conditional: &[(&str, &str, &str)],
-                     judged: &[&str],
-                     expect: Result<&str, &str>| {
-            let judged: Vec<Version> = judged
-                .iter()
-                .map(|version| version.parse().unwrap())
-                .collect();
-            let allowed = Allowed {
-                judged: &judged,
-                accepted: &["SlowDisk".to_owned()],
-            };
-            let outcome = graph(&NODES, edges, conditional).path(
-                &"4.16.20".parse().unwrap(),
-                "4.18".parse().unwrap(),
-                allowed,
-            );
-            let shown = outcome.map(|path| {
-                let releases: Vec<String> = path
-                    .releases
-                    .iter()
-                    .map(|release| release.version.to_string())
-                    .collect();
-                [
-                    releases,
-                    path.notes.iter().map(|note| format!("[{note}]")).collect(),
-                ]
-                .concat()
-                .join(" ")
-            });
-            assert_eq!(
-                shown.as_deref().map_err(ToString::to_string),
-                expect.map_err(str::to_owned)
-            );
-        };
         let plain = [
             ("4.16.20", "4.17.9"),
             ("4.16.20", "4.17.12"),
@@ -416,11 +419,11 @@ mod tests {
             ("4.17.12", "4.18.4"),
             ("4.17.12", "4.18.5"),
         ];
-        check(&plain, &[], &[], Ok("4.17.12 4.18.5"));
-        check(&plain[..3], &[], &[], Ok("4.17.9 4.18.1"));
+        assert_path(&plain, &[], &[], Ok("4.17.12 4.18.5"));
+        assert_path(&plain[..3], &[], &[], Ok("4.17.9 4.18.1"));
         let risky = [("4.16.20", "4.17.13", "SlowBoot")];
         let onward = [plain.as_slice(), &[("4.17.13", "4.18.5")]].concat();
-        check(
+        assert_path(
             &onward,
             &risky,
             &[],
@@ -429,12 +432,12 @@ mod tests {
                  clusters (SlowBoot)]",
             ),
         );
-        check(&onward, &risky, &["4.17.13"], Ok("4.17.13 4.18.5"));
+        assert_path(&onward, &risky, &["4.17.13"], Ok("4.17.13 4.18.5"));
         let accepted = [
             ("4.16.20", "4.17.13", "SlowDisk"),
             ("4.17.13", "4.18.4", "SlowDisk"),
         ];
-        check(
+        assert_path(
             &plain,
             &accepted,
             &[],
@@ -450,7 +453,7 @@ mod tests {
             ("4.16.20", "4.17.9"),
             ("4.17.9", "4.18.1"),
         ];
-        check(
+        assert_path(
             &both,
             &risky,
             &[],
@@ -459,7 +462,11 @@ mod tests {
                  clusters (SlowBoot)]",
             ),
         );
-        check(
+    }
+
+    #[test]
+    fn missing_path_is_reported_with_advice() {
+        assert_path(
             &[("4.16.20", "4.17.9")],
             &[],
             &[],
@@ -468,7 +475,7 @@ mod tests {
                  choose another channel",
             ),
         );
-        check(
+        assert_path(
             &[
                 ("4.16.20", "4.16.30"),
                 ("4.16.30", "4.17.12"),

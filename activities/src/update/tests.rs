@@ -69,22 +69,15 @@ async fn declared<A: Activity<World = Cluster>>(
     activity.run(cx).await.unwrap()
 }
 
+const LOST_RESPONSES: [Fault; 3] = [Fault::ResetBefore, Fault::ResetAfter, Fault::Code(504)];
+
+fn assert_one_write(server: &FakeApiServer, fault: Fault) {
+    assert_eq!(server.writes().len(), 1, "{fault:?}: {:?}", server.writes());
+}
+
 #[tokio::test(start_paused = true)]
 async fn idempotent_write_applies_once_whichever_response_is_lost() {
-    for (fault, writes) in [
-        (Fault::ResetBefore, 1),
-        (Fault::ResetAfter, 1),
-        (Fault::Code(504), 1),
-    ] {
-        let check = |server: &FakeApiServer| {
-            assert_eq!(
-                server.writes().len(),
-                writes,
-                "{fault:?}: {:?}",
-                server.writes()
-            )
-        };
-
+    for fault in LOST_RESPONSES {
         let pausing = server();
         declared(
             PausePool {
@@ -96,7 +89,7 @@ async fn idempotent_write_applies_once_whichever_response_is_lost() {
         )
         .await;
         assert_eq!(pausing.read(POOLS, "worker")["spec"]["paused"], true);
-        check(&pausing);
+        assert_one_write(&pausing, fault);
 
         let channel = server();
         let set = declared(
@@ -112,8 +105,26 @@ async fn idempotent_write_applies_once_whichever_response_is_lost() {
             "eus-4.18"
         );
         assert_eq!(set.channel, "eus-4.18".into());
-        check(&channel);
+        assert_one_write(&channel, fault);
 
+        let acks = server();
+        let there = json!({
+            "metadata": {"name": "admin-acks", "namespace": "openshift-config"},
+            "data": {},
+        });
+        acks.put(&serde_json::from_value::<ConfigMap>(there).unwrap());
+        declared(gate(), &acks, fault).await;
+        assert_eq!(
+            acks.read(ACKS, "admin-acks")["data"],
+            json!({"ack-4.16-x": "true"})
+        );
+        assert_one_write(&acks, fault);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn health_check_is_paused_once_and_resumed_whichever_response_is_lost() {
+    for fault in LOST_RESPONSES {
         let health = server();
         let paused = declared(
             PauseHealthCheck {
@@ -125,7 +136,7 @@ async fn idempotent_write_applies_once_whichever_response_is_lost() {
         )
         .await;
         assert!(paused.ours);
-        check(&health);
+        assert_one_write(&health, fault);
         let resumed = declared(
             ResumeHealthCheck {
                 name: "workers".into(),
@@ -142,19 +153,6 @@ async fn idempotent_write_applies_once_whichever_response_is_lost() {
             health.read(CHECKS, "workers")["metadata"]["annotations"],
             json!({})
         );
-
-        let acks = server();
-        let there = json!({
-            "metadata": {"name": "admin-acks", "namespace": "openshift-config"},
-            "data": {},
-        });
-        acks.put(&serde_json::from_value::<ConfigMap>(there).unwrap());
-        declared(gate(), &acks, fault).await;
-        assert_eq!(
-            acks.read(ACKS, "admin-acks")["data"],
-            json!({"ack-4.16-x": "true"})
-        );
-        check(&acks);
     }
 }
 

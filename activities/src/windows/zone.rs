@@ -198,75 +198,76 @@ mod tests {
         assert_eq!(caution("America/New_York"), None);
     }
 
+    fn assert_instants(name: &str, local: &str, first: &str, second: &str) {
+        let local = NaiveDateTime::parse_from_str(local, "%Y-%m-%d %H:%M").unwrap();
+        let (a, b) = instants(zone(name).unwrap(), local);
+        let text = |at: DateTime<Utc>| at.format("%Y-%m-%d %H:%M:%S").to_string();
+        assert_eq!(
+            (text(a), text(b)),
+            (format!("{first}:00"), format!("{second}:00")),
+            "{local} {name}"
+        );
+    }
+
     #[test]
     fn local_time_may_be_unique_repeated_or_skipped() {
-        let check = |name: &str, local: &str, first: &str, second: &str| {
-            let local = NaiveDateTime::parse_from_str(local, "%Y-%m-%d %H:%M").unwrap();
-            let (a, b) = instants(zone(name).unwrap(), local);
-            let text = |at: DateTime<Utc>| at.format("%Y-%m-%d %H:%M:%S").to_string();
-            assert_eq!(
-                (text(a), text(b)),
-                (format!("{first}:00"), format!("{second}:00")),
-                "{local} {name}"
-            );
-        };
-        check(
+        assert_instants(
             "Europe/Berlin",
             "2026-07-01 02:30",
             "2026-07-01 00:30",
             "2026-07-01 00:30",
         );
-        check(
+        assert_instants(
             "Europe/Berlin",
             "2026-03-29 02:30",
             "2026-03-29 01:00",
             "2026-03-29 01:00",
         );
-        check(
+        assert_instants(
             "Europe/Berlin",
             "2026-03-29 02:00",
             "2026-03-29 01:00",
             "2026-03-29 01:00",
         );
-        check(
+        assert_instants(
             "Europe/Berlin",
             "2026-10-25 02:30",
             "2026-10-25 00:30",
             "2026-10-25 01:30",
         );
-        check(
+        assert_instants(
             "America/New_York",
             "2026-03-08 02:30",
             "2026-03-08 07:00",
             "2026-03-08 07:00",
         );
-        check(
+        assert_instants(
             "America/New_York",
             "2026-11-01 01:30",
             "2026-11-01 05:30",
             "2026-11-01 06:30",
         );
         // Half an hour: +10:30 to +11:00 on 2026-10-04, back on 2026-04-05.
-        check(
+        assert_instants(
             "Australia/Lord_Howe",
             "2026-10-04 02:15",
             "2026-10-03 15:30",
             "2026-10-03 15:30",
         );
-        check(
+        assert_instants(
             "Australia/Lord_Howe",
             "2026-04-05 01:45",
             "2026-04-04 14:45",
             "2026-04-04 15:15",
         );
         // Transitions at midnight, and an entirely skipped day.
-        check(
+        assert_instants(
             "America/Havana",
             "2026-03-08 00:30",
             "2026-03-08 05:00",
             "2026-03-08 05:00",
         );
-        check(
+        assert_instants(
             "Pacific/Apia",
             "2011-12-30 12:00",
             "2011-12-30 10:00",

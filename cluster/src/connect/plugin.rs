@@ -151,25 +151,7 @@ impl PluginSettings {
     async fn run(&self, attendance: Interactivity) -> Result<PluginCredentials, PluginError> {
         let program = || self.program.clone();
         let attended = attendance == Interactivity::Attended;
-        let interactive = attended && self.takes_input && std::io::stdin().is_terminal();
-        let mut command = Command::new(&self.program);
-        command
-            .args(&self.arguments)
-            .envs(self.environment.iter().cloned())
-            .env("KUBERNETES_EXEC_INFO", self.info(interactive));
-        command.stdin(if interactive {
-            Stdio::inherit()
-        } else {
-            Stdio::null()
-        });
-        // Device codes and sign-in URLs appear here while the plugin waits. An interactive plugin
-        // gets the terminal directly.
-        command.stderr(match (interactive, attended) {
-            (true, _) => Stdio::inherit(),
-            (false, true) => Stdio::piped(),
-            (false, false) => Stdio::null(),
-        });
-        command.stdout(Stdio::piped()).kill_on_drop(true);
+        let mut command = self.command(attended);
         let mut started = command.spawn().map_err(|error| {
             // A missing interpreter also yields `NotFound`.
             if error.kind() == ErrorKind::NotFound && !Path::new(&self.program).exists() {
@@ -226,6 +208,29 @@ impl PluginSettings {
             program: program(),
             fault,
         })
+    }
+
+    fn command(&self, attended: bool) -> Command {
+        let interactive = attended && self.takes_input && std::io::stdin().is_terminal();
+        let mut command = Command::new(&self.program);
+        command
+            .args(&self.arguments)
+            .envs(self.environment.iter().cloned())
+            .env("KUBERNETES_EXEC_INFO", self.info(interactive));
+        command.stdin(if interactive {
+            Stdio::inherit()
+        } else {
+            Stdio::null()
+        });
+        // Device codes and sign-in URLs appear here while the plugin waits. An interactive plugin
+        // gets the terminal directly.
+        command.stderr(match (interactive, attended) {
+            (true, _) => Stdio::inherit(),
+            (false, true) => Stdio::piped(),
+            (false, false) => Stdio::null(),
+        });
+        command.stdout(Stdio::piped()).kill_on_drop(true);
+        command
     }
 
     /// The call info passed to a plugin.

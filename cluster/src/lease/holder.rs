@@ -57,7 +57,7 @@ mod tests {
             ("laptop-2.3f2a/0198-a/s1", false),
             ("laptop-1.3f2a/0198-b/s1", false),
             ("laptop-1.3f2a/0198-a", false),
-            ("somebody", false),
+            ("other-tool", false),
             ("", false),
         ] {
             assert_eq!(us.succeeds(identity), expect, "{identity}");

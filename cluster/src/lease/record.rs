@@ -404,13 +404,13 @@ mod tests {
     fn parses_an_externally_created_lease() {
         let current = read(
             &json!({"metadata": {"annotations": {"windlass.dev/run-x": "1", "a": "b"}}, "spec": {
-            "holderIdentity": "somebody", "leaseTransitions": -3, "leaseDurationSeconds": null}}),
+            "holderIdentity": "other-tool", "leaseTransitions": -3, "leaseDurationSeconds": null}}),
         );
         assert_eq!(
             (current.epoch, current.term, current.adopted.len()),
             (0, TERM, 0)
         );
-        assert_eq!(current.owner.describe(Timestamp::default()), "somebody");
+        assert_eq!(current.owner.describe(Timestamp::default()), "other-tool");
     }
 
     #[test]

@@ -390,7 +390,10 @@ mod tests {
             None,
             Ok(expect),
         );
+    }
 
+    #[test]
+    fn password_login_is_read_and_validated() {
         let password = "clouds:\n  prod:\n    auth:\n      auth_url: \
              https://cloud.example.com:5000/v3\n      username: ops\n      password: \
              hunter2\n      project_name: clusters\n      user_domain_name: Default\n";

@@ -269,6 +269,10 @@ status: {observedGeneration: 1, desiredNumberScheduled: 3, updatedNumberSchedule
         &["/metadata/deletionTimestamp", "/status/phase"],
     );
     assert!(!deleted.runs() && !Pod::default().runs());
+}
+
+#[test]
+fn container_statuses_are_read_without_loss() {
     let crashing = check::<Pod>(
         "
 status:

@@ -42,10 +42,35 @@ fn in_cluster() -> InCluster {
     }
 }
 
-fn in_cloud() -> InCloud {
+fn security_groups() -> Vec<SecurityGroup> {
     let group = |id: &str, name: &str, description: &str, tag: &str| -> SecurityGroup {
         read(json!({"id": id, "name": name, "description": description, "tags": [tag]}))
     };
+    vec![
+        group("sg-1", "ocp-1-kuryr-pods-security-group", "", TAG),
+        group(
+            "sg-2",
+            "sg-shop",
+            "Kuryr-Kubernetes Network Policy deny SG",
+            TAG,
+        ),
+        group(
+            "sg-3",
+            "sg-shop",
+            "Kuryr-Kubernetes Network Policy deny SG",
+            OTHER,
+        ),
+        group("sg-4", "ocp-1-worker", "", TAG),
+        group(
+            "sg-5",
+            "sg-other",
+            "Kuryr-Kubernetes Network Policy deny SG",
+            OTHER,
+        ),
+    ]
+}
+
+fn in_cloud() -> InCloud {
     let balancer = |id: &str, tags: &[&str], description: &str| -> Balancer {
         read(json!({
             "id": id,
@@ -82,28 +107,7 @@ fn in_cloud() -> InCloud {
             balancer("lb-3", &[OTHER], ""),
             balancer("lb-4", &[], "openshiftClusterID=ocp-10"),
         ]),
-        groups: by_id(vec![
-            group("sg-1", "ocp-1-kuryr-pods-security-group", "", TAG),
-            group(
-                "sg-2",
-                "sg-shop",
-                "Kuryr-Kubernetes Network Policy deny SG",
-                TAG,
-            ),
-            group(
-                "sg-3",
-                "sg-shop",
-                "Kuryr-Kubernetes Network Policy deny SG",
-                OTHER,
-            ),
-            group("sg-4", "ocp-1-worker", "", TAG),
-            group(
-                "sg-5",
-                "sg-other",
-                "Kuryr-Kubernetes Network Policy deny SG",
-                OTHER,
-            ),
-        ]),
+        groups: by_id(security_groups()),
         pools: vec![read(
             json!({"id": "pool-1", "name": "ocp-1-kuryr-pod-subnetpool", "tags": [TAG]}),
         )],

@@ -89,20 +89,7 @@ impl NetworkFacts {
     ) -> Result<(), CallError> {
         let all = Query::default();
         let unchecked = &mut self.unchecked;
-        let objects = |api_version: &'static str, plural: &'static str| async move {
-            let mut objects = Vec::new();
-            cluster
-                .each_object(
-                    ApiResource {
-                        api_version,
-                        plural,
-                    },
-                    None,
-                    |object| objects.push(object),
-                )
-                .await
-                .map(|()| objects)
-        };
+        let objects = |api_version, plural| list_objects(cluster, api_version, plural);
         let probed: Option<ConfigMap> = unchecked.note(
             "the hosts' MTU",
             cluster.get(Some(PROBED_MTU.0), PROBED_MTU.1).await,
@@ -235,4 +222,20 @@ pub(super) fn items(list: &Value) -> &[Value] {
 /// A JSON string that may be absent.
 pub(super) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
+}
+
+async fn list_objects(
+    cluster: &Cluster,
+    api_version: &'static str,
+    plural: &'static str,
+) -> Result<Vec<Value>, CallError> {
+    let resource = ApiResource {
+        api_version,
+        plural,
+    };
+    let mut objects = Vec::new();
+    cluster
+        .each_object(resource, None, |object| objects.push(object))
+        .await?;
+    Ok(objects)
 }

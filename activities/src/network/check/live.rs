@@ -107,6 +107,10 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
             pool.name()
         ));
     }
+    warn_of_disabled_features(asked, facts, found);
+}
+
+fn warn_of_disabled_features(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
     let egress = asked.carried(facts).unwrap_or_default();
     let disabled = [
         ("egress IPs are", egress.ips.keys().collect::<Vec<_>>()),

@@ -25,17 +25,7 @@ fn judge(
         .iter()
         .map(|range| parse(range))
         .collect::<Result<_, _>>()?;
-    let now = spec.cluster_network.iter().map(|range| {
-        Ok(ClusterRange {
-            cidr: parse(&range.cidr)?,
-            host_prefix: range.host_prefix,
-        })
-    });
-    let pods = if asked.cluster_network.is_empty() {
-        now.collect::<Result<_, String>>()?
-    } else {
-        asked.cluster_network.clone()
-    };
+    let pods = pod_ranges(asked, facts)?;
     let mut used = UsedRanges(
         services
             .iter()
@@ -90,6 +80,20 @@ fn judge(
         }
     }
     Ok(())
+}
+
+/// The requested cluster network, or else the current one.
+fn pod_ranges(asked: &CheckMigration, facts: &NetworkFacts) -> Result<Vec<ClusterRange>, String> {
+    if !asked.cluster_network.is_empty() {
+        return Ok(asked.cluster_network.clone());
+    }
+    let current = facts.network.spec.cluster_network.iter().map(|range| {
+        Ok(ClusterRange {
+            cidr: parse(&range.cidr)?,
+            host_prefix: range.host_prefix,
+        })
+    });
+    current.collect()
 }
 
 fn parse(text: &str) -> Result<IpNet, String> {
@@ -178,22 +182,12 @@ fn internal_subnets(
             ovn.gateway_config.ipv6,
         ),
     };
-    let [join, transit, masquerade] = match family {
-        Family::V4 => ["100.64.0.0/16", "100.88.0.0/16", "169.254.169.0/29"],
-        Family::V6 => ["fd98::/64", "fd97::/64", "fd69::/125"],
-    };
+    let [join, transit, masquerade] = default_subnets(family);
     let set = |text: String| Some(text).filter(|text| !text.is_empty());
     let v = family.name();
     let ip = &format!("ip{}", family.name());
     let configurable = facts.is_at_least(14);
-    let move_it = |fields| {
-        let when = if configurable {
-            ""
-        } else {
-            "update to 4.14 before you migrate, then "
-        };
-        format!("{when}move it: {}", patch_command(&fields))
-    };
+    let move_it = |fields| advice_to_move(&fields, configurable);
     let legacy = option
         .map(|subnet| subnet.trunc().to_string())
         .or(legacy.and_then(set));
@@ -236,6 +230,23 @@ fn internal_subnets(
     };
     // An overlap is reported for the later subnet, and the last one is configurable.
     Ok([masquerade, transit, join])
+}
+
+/// The default join, transit and masquerade subnets.
+fn default_subnets(family: Family) -> [&'static str; 3] {
+    match family {
+        Family::V4 => ["100.64.0.0/16", "100.88.0.0/16", "169.254.169.0/29"],
+        Family::V6 => ["fd98::/64", "fd97::/64", "fd69::/125"],
+    }
+}
+
+fn advice_to_move(fields: &serde_json::Value, configurable: bool) -> String {
+    let when = if configurable {
+        ""
+    } else {
+        "update to 4.14 before you migrate, then "
+    };
+    format!("{when}move it: {}", patch_command(fields))
 }
 
 impl InternalSubnet {

@@ -333,7 +333,6 @@ fn evidence(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Vec<Stri
             text.to_owned()
         }
     };
-    let there = |is: bool| if is { "there" } else { "not there" };
     let mut lines = vec![
         format!(
             "network.config: spec.networkType {}, status.networkType {}, status.migration {}",
@@ -345,7 +344,7 @@ fn evidence(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Vec<Stri
             "network.operator: spec.migration {}, settings of {} {}",
             or_none(&picture.asked),
             picture.from.name(),
-            there(picture.old_settings)
+            presence(picture.old_settings)
         ),
     ];
     for (pool, prepares) in &picture.pools {
@@ -372,47 +371,16 @@ fn evidence(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Vec<Stri
         picture.to
     ));
     lines.extend(unprepared.into_iter().map(str::to_owned));
-    let namespace = picture.old_namespace.as_ref();
-    let going = namespace.is_some_and(|(_, going)| *going);
-    let state = if going {
-        "there, being deleted"
-    } else {
-        there(namespace.is_some())
-    };
-    lines.push(format!(
-        "namespace {}: {state}, its daemons {}",
-        picture.from.namespace(),
-        there(picture.old_daemons)
-    ));
-    let since = |at: Option<Timestamp>| {
-        at.map_or_else(|| "not there".to_owned(), |at| format!("since {at}"))
-    };
-    let namespace = since(picture.new_namespace);
-    let daemons = since(picture.new_daemons);
-    lines.push(format!(
-        "namespace {}: {namespace}, its daemons {daemons}",
-        picture.to.namespace()
-    ));
+    lines.push(old_plugin_evidence(picture));
+    lines.push(new_plugin_evidence(picture));
     if picture.applied == picture.to.name() {
-        let since = |node: &MigratingNode| {
-            node.booted
-                .as_ref()
-                .map_or_else(Clone::clone, ToString::to_string)
-        };
-        lines.extend(fates.rebooted.iter().map(|node| {
-            format!(
-                "{} booted at {}, after the switch",
-                node.boot.node,
-                since(node)
-            )
-        }));
-        lines.extend(fates.left.iter().map(|node| {
-            format!(
-                "{} booted at {}, before the switch",
-                node.boot.node,
-                since(node)
-            )
-        }));
+        lines.extend(
+            fates
+                .rebooted
+                .iter()
+                .map(|node| boot_evidence(node, "after")),
+        );
+        lines.extend(fates.left.iter().map(|node| boot_evidence(node, "before")));
     }
     let unwell = if picture.unwell.is_empty() {
         "none".to_owned()
@@ -421,6 +389,48 @@ fn evidence(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Vec<Stri
     };
     lines.push(format!("unhealthy operators: {unwell}"));
     lines
+}
+
+fn presence(exists: bool) -> &'static str {
+    if exists { "there" } else { "not there" }
+}
+
+fn old_plugin_evidence(picture: &MigrationSnapshot) -> String {
+    let namespace = picture.old_namespace.as_ref();
+    let going = namespace.is_some_and(|(_, going)| *going);
+    let state = if going {
+        "there, being deleted"
+    } else {
+        presence(namespace.is_some())
+    };
+    format!(
+        "namespace {}: {state}, its daemons {}",
+        picture.from.namespace(),
+        presence(picture.old_daemons)
+    )
+}
+
+fn new_plugin_evidence(picture: &MigrationSnapshot) -> String {
+    let since = |at: Option<Timestamp>| {
+        at.map_or_else(|| "not there".to_owned(), |at| format!("since {at}"))
+    };
+    let namespace = since(picture.new_namespace);
+    let daemons = since(picture.new_daemons);
+    format!(
+        "namespace {}: {namespace}, its daemons {daemons}",
+        picture.to.namespace()
+    )
+}
+
+fn boot_evidence(node: &MigratingNode, relation: &str) -> String {
+    let booted = node
+        .booted
+        .as_ref()
+        .map_or_else(Clone::clone, ToString::to_string);
+    format!(
+        "{} booted at {booted}, {relation} the switch",
+        node.boot.node
+    )
 }
 
 /// Describes the completed steps, which are not repeated, and the next ones.
@@ -452,6 +462,7 @@ fn describe(
         "switch the network from {from} to {to}, after gate switch-network and in a window if one \
          is named"
     );
+    let rebooted = format!("the reboot of all {count} nodes");
     let reboot = format!("reboot each of the {count} nodes once");
     let wait =
         "wait until every pool has rolled out, and verify that every node is prepared".to_owned();
@@ -466,31 +477,15 @@ fn describe(
             }
             (done, vec![tell, clean])
         }
-        MigrationStep::Rebooted => (
-            vec![
-                asked,
-                prepared,
-                switched,
-                format!("the reboot of all {count} nodes"),
-            ],
-            vec![clean],
-        ),
+        MigrationStep::Rebooted => (vec![asked, prepared, switched, rebooted], vec![clean]),
         MigrationStep::CleanedInPart => {
-            let settings = picture
-                .old_settings
-                .then(|| format!("remove the settings of {from}"));
-            let namespace = picture
-                .old_namespace
-                .as_ref()
-                .map(|_| format!("delete namespace {}", from.namespace()));
-            let done = vec![
-                switched,
-                format!("the reboot of all {count} nodes"),
-                "ending the migration".to_owned(),
-            ];
+            let done = vec![switched, rebooted, "ending the migration".to_owned()];
             (
                 done,
-                [pools, settings, namespace].into_iter().flatten().collect(),
+                pools
+                    .into_iter()
+                    .chain(remaining_cleanup(picture))
+                    .collect(),
             )
         }
         MigrationStep::Done => (
@@ -498,6 +493,18 @@ fn describe(
             vec!["wait until the cluster is healthy".to_owned()],
         ),
     }
+}
+
+fn remaining_cleanup(picture: &MigrationSnapshot) -> Vec<String> {
+    let from = picture.from;
+    let settings = picture
+        .old_settings
+        .then(|| format!("remove the settings of {from}"));
+    let namespace = picture
+        .old_namespace
+        .as_ref()
+        .map(|_| format!("delete namespace {}", from.namespace()));
+    [settings, namespace].into_iter().flatten().collect()
 }
 
 fn names(nodes: &[&MigratingNode]) -> String {

@@ -163,26 +163,33 @@ fn each_step_is_inferred_from_cluster_state() {
     check(ended([-900, -900]), &cleaned, MigrationStep::Done, &[]);
 }
 
+fn assert_refused(
+    mut picture: MigrationSnapshot,
+    edit: &dyn Fn(&mut MigrationSnapshot),
+    parts: &[&str],
+) {
+    edit(&mut picture);
+    let found = decide(&picture);
+    let said = found.refusals.join("\n");
+    assert!(
+        found.step.is_none() && found.left.all().next().is_none(),
+        "{found:?}"
+    );
+    for part in parts {
+        assert!(said.contains(part), "{said}");
+    }
+}
+
+fn set(
+    field: fn(&mut MigrationSnapshot) -> &mut String,
+    text: &'static str,
+) -> impl Fn(&mut MigrationSnapshot) {
+    move |picture: &mut MigrationSnapshot| text.clone_into(field(picture))
+}
+
 #[test]
 fn mixed_or_contradictory_state_is_refused_with_advice() {
-    let check =
-        |picture: MigrationSnapshot, edit: &dyn Fn(&mut MigrationSnapshot), parts: &[&str]| {
-            let mut picture = picture;
-            edit(&mut picture);
-            let found = decide(&picture);
-            let said = found.refusals.join("\n");
-            assert!(
-                found.step.is_none() && found.left.all().next().is_none(),
-                "{found:?}"
-            );
-            for part in parts {
-                assert!(said.contains(part), "{said}");
-            }
-        };
-    let set = |field: fn(&mut MigrationSnapshot) -> &mut String, text: &'static str| {
-        move |picture: &mut MigrationSnapshot| *field(picture) = text.to_owned()
-    };
-    check(
+    assert_refused(
         before(),
         &|_| {},
         &[
@@ -190,18 +197,18 @@ fn mixed_or_contradictory_state_is_refused_with_advice() {
             "windlass start sdn-to-ovn",
         ],
     );
-    check(
+    assert_refused(
         before(),
         &|picture| picture.nodes[0].unprepared = None,
         &["1 of 2 nodes", "they are being rolled back", "oc get mcp"],
     );
-    check(
+    assert_refused(
         before(),
         &set(|picture| &mut picture.accepted, OVN),
         &["they are being rolled back"],
     );
-    check(before(), &|picture| picture.nodes.clear(), &["no nodes"]);
-    check(
+    assert_refused(before(), &|picture| picture.nodes.clear(), &["no nodes"]);
+    assert_refused(
         prepared(),
         &|picture| picture.otherwise = Some(OtherNetworkChange::Live),
         &["windlass adopt-procedure sdn-to-ovn --live"],
@@ -209,7 +216,7 @@ fn mixed_or_contradictory_state_is_refused_with_advice() {
     let refused = |picture: &mut MigrationSnapshot| {
         picture.refused = Some("cannot change ServiceNetwork during migration.".to_owned())
     };
-    check(
+    assert_refused(
         prepared(),
         &refused,
         &[
@@ -217,52 +224,60 @@ fn mixed_or_contradictory_state_is_refused_with_advice() {
             "oc get clusteroperator network",
         ],
     );
-    check(
+    assert_refused(
         prepared(),
         &set(|picture| &mut picture.asked, "Calico"),
         &["a migration to Calico was requested"],
     );
-    check(
+    assert_refused(
         prepared(),
         &set(|picture| &mut picture.applied, "Kuryr"),
         &["the cluster's network is Kuryr"],
     );
-    check(
+    assert_refused(
         prepared(),
         &set(|picture| &mut picture.wished, OVN),
         &["the network operator is working on it; wait until"],
     );
-    check(
+    assert_refused(
         prepared(),
         &set(|picture| &mut picture.wished, "Calico"),
         &["set it back to OpenShiftSDN"],
     );
-    check(
+    assert_refused(
         prepared(),
         &|picture| picture.new_daemons = Some(switch()),
         &["has the daemons of", "get daemonset ovnkube-node"],
     );
-    check(
+}
+
+#[test]
+fn incomplete_or_reverted_switch_is_refused() {
+    assert_refused(
         switched([300, 300]),
         &set(|picture| &mut picture.wished, SDN),
         &["someone is switching it back"],
     );
-    check(
+    assert_refused(
         switched([300, 300]),
         &set(|picture| &mut picture.accepted, ""),
         &["has not applied its configuration yet"],
     );
-    check(
+    assert_refused(
         switched([300, 300]),
         &|picture| picture.old_daemons = true,
         &["has not applied its configuration yet"],
     );
-    check(
+    assert_refused(
         switched([300, 300]),
         &|picture| picture.new_daemons = None,
         &["has not applied its configuration yet"],
     );
-    check(
+}
+
+#[test]
+fn uncertain_unsafe_or_missed_reboot_is_refused() {
+    assert_refused(
         switched([30, 300]),
         &|_| {},
         &[
@@ -271,11 +286,11 @@ fn mixed_or_contradictory_state_is_refused_with_advice() {
             "oc debug node/master-0",
         ],
     );
-    check(switched([-30, 300]), &|_| {}, &["too close to the switch"]);
+    assert_refused(switched([-30, 300]), &|_| {}, &["too close to the switch"]);
     let hangs = |picture: &mut MigrationSnapshot| {
         picture.nodes[1].booted = Err("it is not ready".to_owned())
     };
-    check(
+    assert_refused(
         switched([300, 300]),
         &hangs,
         &["can't tell whether worker-0 has rebooted since the switch: it is not ready"],
@@ -285,7 +300,7 @@ fn mixed_or_contradictory_state_is_refused_with_advice() {
     let old = |picture: &mut MigrationSnapshot| {
         picture.new_namespace = Some(Timestamp::from_micros(1_770_000_000_000_000))
     };
-    check(
+    assert_refused(
         switched([-900, 300]),
         &old,
         &["whether master-0 has rebooted", "some time between"],
@@ -293,12 +308,12 @@ fn mixed_or_contradictory_state_is_refused_with_advice() {
     let bare = |picture: &mut MigrationSnapshot| {
         picture.nodes[0].unprepared = Some("master-0 runs old".to_owned())
     };
-    check(
+    assert_refused(
         switched([-900, 300]),
         &bare,
         &["master-0 runs old: it would come back from its reboot without a network"],
     );
-    check(
+    assert_refused(
         ended([-900, 300]),
         &|_| {},
         &[
@@ -310,7 +325,7 @@ fn mixed_or_contradictory_state_is_refused_with_advice() {
         (picture.old_settings, picture.old_namespace) = (false, None);
         picture.unwell = vec!["ingress".to_owned()];
     };
-    check(
+    assert_refused(
         ended([-900, 300]),
         &unwell,
         &["the migration was ended, but master-0"],

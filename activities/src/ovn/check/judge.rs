@@ -189,17 +189,7 @@ impl CentralReport {
         let central = &look.central;
         let (address, gone) = match (node_named(name, look), gone(name, look)) {
             (Some(node), _) => {
-                let member = |address: &IpAddr| {
-                    central
-                        .databases
-                        .iter()
-                        .any(|raft| voter(raft, *address).is_some())
-                };
-                let found = node
-                    .internal_addresses()
-                    .find(member)
-                    .or_else(|| address_of(node, &central.node_ips));
-                let Some(address) = found else {
+                let Some(address) = member_address(node, central) else {
                     self.blockers.push(format!("node {name} has no address"));
                     return;
                 };
@@ -217,35 +207,8 @@ impl CentralReport {
         } else {
             format!("{name} ({address})")
         };
-        let absent: Vec<String> = self
-            .absent(address)
-            .iter()
-            .map(ToString::to_string)
-            .collect();
-        if !absent.is_empty() {
-            let databases = if absent.len() == 1 {
-                "database"
-            } else {
-                "databases"
-            };
-            let absent = absent.join(" and ");
-            let text = self.with_sets(format!("{who} is not a member of the {absent} {databases}"));
-            self.blockers.push(text);
-        }
-        let mut servers = Vec::new();
-        for raft in &central.databases {
-            let (Some(server), Some(cluster)) = (voter(raft, address), raft.cluster) else {
-                continue;
-            };
-            self.leaves(raft, server);
-            servers.push(LeavingServer {
-                database: raft.database,
-                cluster,
-                id: server.id,
-                short: server.short.clone(),
-                leads: raft.leader == Some(address),
-            });
-        }
+        self.require_membership(&who, address);
+        let servers = self.leaving_servers(central, address);
         if servers.len() == Database::BOTH.len() {
             // Prefer the running pod on its node; others are leftovers.
             let pods = central
@@ -273,6 +236,44 @@ impl CentralReport {
                  create a new cluster when no leader can be reached"
             ));
         }
+    }
+
+    /// Adds a blocker unless `address` is a member of both databases.
+    fn require_membership(&mut self, who: &str, address: IpAddr) {
+        let absent: Vec<String> = self
+            .absent(address)
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        if !absent.is_empty() {
+            let databases = if absent.len() == 1 {
+                "database"
+            } else {
+                "databases"
+            };
+            let absent = absent.join(" and ");
+            let text = self.with_sets(format!("{who} is not a member of the {absent} {databases}"));
+            self.blockers.push(text);
+        }
+    }
+
+    /// Returns the servers at `address`, and reports the effects of removing each.
+    fn leaving_servers(&mut self, central: &Central, address: IpAddr) -> Vec<LeavingServer> {
+        let mut servers = Vec::new();
+        for raft in &central.databases {
+            let (Some(server), Some(cluster)) = (voter(raft, address), raft.cluster) else {
+                continue;
+            };
+            self.leaves(raft, server);
+            servers.push(LeavingServer {
+                database: raft.database,
+                cluster,
+                id: server.id,
+                short: server.short.clone(),
+                leads: raft.leader == Some(address),
+            });
+        }
+        servers
     }
 
     fn absent(&self, address: IpAddr) -> Vec<Database> {
@@ -497,6 +498,19 @@ fn is_known(raft: &Raft) -> bool {
 
 fn voter(raft: &Raft, address: IpAddr) -> Option<&RaftMember> {
     raft.voters().find(|server| server.address == address)
+}
+
+/// The address of a node, preferring one that a Raft member uses.
+fn member_address(node: &Node, central: &Central) -> Option<IpAddr> {
+    let member = |address: &IpAddr| {
+        central
+            .databases
+            .iter()
+            .any(|raft| voter(raft, *address).is_some())
+    };
+    node.internal_addresses()
+        .find(member)
+        .or_else(|| address_of(node, &central.node_ips))
 }
 
 fn voters(raft: &Raft) -> BTreeSet<IpAddr> {

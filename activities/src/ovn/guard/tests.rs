@@ -112,26 +112,27 @@ fn every_act(states: &[MemberFixture], raft: &Raft) -> u32 {
     allowed
 }
 
+fn assert_allowed(states: &[MemberFixture], act: DisruptiveAction) {
+    assert_eq!(
+        allow(&raft(states), act).err(),
+        None,
+        "{act} for {states:?}"
+    );
+}
+
 /// Catches: every problem forbids every action; the old quorum is required of the remaining
 /// members.
 #[test]
 fn necessary_actions_are_allowed() {
     use MemberFixture::{Cut, Following as F, Foreign, Leading as L, Seeking, Silent};
-    let check = |states: &[MemberFixture], act: DisruptiveAction| {
-        assert_eq!(
-            allow(&raft(states), act).err(),
-            None,
-            "{act} for {states:?}"
-        )
-    };
     for member in 1..=3 {
-        check(
+        assert_allowed(
             &[L, F, F],
             DisruptiveAction::Kick {
                 address: address(member),
             },
         );
-        check(
+        assert_allowed(
             &[L, F, F],
             DisruptiveAction::RestartOne {
                 address: address(member),
@@ -139,33 +140,38 @@ fn necessary_actions_are_allowed() {
         );
     }
     for gone in [Silent, Cut, Seeking, Foreign] {
-        check(
+        assert_allowed(
             &[L, F, gone],
             DisruptiveAction::Kick {
                 address: address(3),
             },
         );
-        check(
+        assert_allowed(
             &[L, F, F, gone],
             DisruptiveAction::Kick {
                 address: address(4),
             },
         );
     }
-    check(
+    assert_allowed(
         &[L, F, F, F],
         DisruptiveAction::Kick {
             address: address(1),
         },
     );
-    check(&[L, F, F], DisruptiveAction::RestartAll);
-    check(&[L, F], DisruptiveAction::RestartAll);
-    check(
+    assert_allowed(&[L, F, F], DisruptiveAction::RestartAll);
+    assert_allowed(&[L, F], DisruptiveAction::RestartAll);
+    assert_allowed(
         &[L, F],
         DisruptiveAction::Kick {
             address: address(2),
         },
     );
+}
+
+#[test]
+fn removed_server_blocks_nothing_and_may_be_cleaned_up() {
+    use MemberFixture::{Following as F, Leading as L};
     // A removed server's pod keeps running without serving; that does not affect the members.
     let mut answers = answers(&[L, F]);
     answers.push(StatusResponse {
@@ -186,13 +192,13 @@ fn necessary_actions_are_allowed() {
     ] {
         assert_eq!(allow(&raft_of_two, act).err(), None, "{act}");
     }
-    check(
+    assert_allowed(
         &[L, F, F],
         DisruptiveAction::Delete {
             address: address(9),
         },
     );
-    check(
+    assert_allowed(
         &[L, F, F],
         DisruptiveAction::MoveDirectory {
             address: address(9),

@@ -99,11 +99,6 @@ fn kick_goes_to_the_leader_unless_it_is_the_target() {
 /// Catches: the ID, the members or the cluster is not compared.
 #[test]
 fn pinned_id_members_and_cluster_must_still_match() {
-    let check = |kick: &KickServer, raft: &Raft, kind: FailureKind, code: &str, part: &str| {
-        let error = kick.decide(raft).unwrap_err();
-        assert_eq!((error.kind, error.code.as_str()), (kind, code), "{error}");
-        assert!(error.message.contains(part), "{error}");
-    };
     let whole = raft(&WHOLE);
     let permanent = FailureKind::Permanent;
     let other_id = KickServer {
@@ -111,7 +106,7 @@ fn pinned_id_members_and_cluster_must_still_match() {
         short: short(9),
         ..kick(3, 3)
     };
-    check(
+    assert_refused(
         &other_id,
         &whole,
         permanent,
@@ -120,7 +115,7 @@ fn pinned_id_members_and_cluster_must_still_match() {
     );
     // A different server with the same four-digit prefix.
     let alike = Uuid::from_u128(id(3).as_u128() + 1);
-    check(
+    assert_refused(
         &KickServer {
             id: Some(alike),
             ..kick(3, 3)
@@ -130,7 +125,7 @@ fn pinned_id_members_and_cluster_must_still_match() {
         "members-changed",
         "33330000-0000-0000-0000-000000000001",
     );
-    check(
+    assert_refused(
         &KickServer {
             voters: vec![address(2), address(3)],
             ..kick(3, 3)
@@ -140,7 +135,7 @@ fn pinned_id_members_and_cluster_must_still_match() {
         "members-changed",
         "its members were",
     );
-    check(
+    assert_refused(
         &kick(4, 4),
         &raft(&[MemberFixture::Leading, MemberFixture::Following]),
         permanent,
@@ -152,15 +147,19 @@ fn pinned_id_members_and_cluster_must_still_match() {
         Some(CLUSTER),
         &answers(&[MemberFixture::Foreign, MemberFixture::Foreign]),
     );
-    check(
+    assert_refused(
         &kick(2, 2),
         &foreign,
         permanent,
         "other-cluster",
         &OTHER.to_string(),
     );
+}
+
+#[test]
+fn kick_that_risks_quorum_is_a_transient_failure() {
     let transient = FailureKind::Transient;
-    check(
+    assert_refused(
         &kick(3, 3),
         &raft(&[
             MemberFixture::Leading,
@@ -171,7 +170,7 @@ fn pinned_id_members_and_cluster_must_still_match() {
         "quorum-guard",
         "1 of 2 members would be alive",
     );
-    check(
+    assert_refused(
         &kick(2, 3),
         &raft(&[
             MemberFixture::Seeking,
@@ -182,7 +181,7 @@ fn pinned_id_members_and_cluster_must_still_match() {
         "quorum-guard",
         "no server leads",
     );
-    check(
+    assert_refused(
         &KickServer {
             voters: vec![address(1)],
             ..kick(1, 1)
@@ -192,6 +191,12 @@ fn pinned_id_members_and_cluster_must_still_match() {
         "quorum-guard",
         "leave its own cluster",
     );
+}
+
+fn assert_refused(kick: &KickServer, raft: &Raft, kind: FailureKind, code: &str, part: &str) {
+    let error = kick.decide(raft).unwrap_err();
+    assert_eq!((error.kind, error.code.as_str()), (kind, code), "{error}");
+    assert!(error.message.contains(part), "{error}");
 }
 
 #[test]
@@ -222,37 +227,37 @@ fn removing(member: u8) -> PendingMemberChange {
     }
 }
 
-/// Catches: an uncommitted removal counts as done; one follower's list is ignored; a member counts
-/// as still present while a possible recipient is unresponsive; a new server at the address is
-/// mistaken for the old one.
+fn assert_outcome(raft: &Raft, expect: &str) {
+    let (sort, text) = match judge::judge(&kick(3, 3), raft) {
+        KickOutcome::Gone(text) => ("gone", text),
+        KickOutcome::Still(text) => ("still", text),
+        KickOutcome::NotYet(text) => ("not yet", text),
+    };
+    assert!(
+        format!("{sort}: {text}").starts_with(expect),
+        "{sort}: {text}"
+    );
+}
+
+/// Catches: an uncommitted removal counts as done; one follower's list is ignored; a new server at
+/// the address is mistaken for the old one.
 #[test]
 fn kick_outcome_considers_every_server() {
-    let check = |raft: &Raft, expect: &str| {
-        let (sort, text) = match judge::judge(&kick(3, 3), raft) {
-            KickOutcome::Gone(text) => ("gone", text),
-            KickOutcome::Still(text) => ("still", text),
-            KickOutcome::NotYet(text) => ("not yet", text),
-        };
-        assert!(
-            format!("{sort}: {text}").starts_with(expect),
-            "{sort}: {text}"
-        );
-    };
     let with = |mut answers: Vec<StatusResponse>, change: &dyn Fn(&mut Vec<StatusResponse>)| {
         change(&mut answers);
         look(&answers)
     };
-    check(
+    assert_outcome(
         &look(&after(3)),
         "gone: 172.18.0.5 (3333) is no longer a member; seen: ",
     );
-    check(
+    assert_outcome(
         &with(after(3), &|all| {
             edit(all, 1, |s| s.changes.push(removing(3)))
         }),
         "not yet: 3333 at tcp:[172.18.0.5]:6643 is being removed",
     );
-    check(
+    assert_outcome(
         &with(after(3), &|all| edit(all, 1, |s| s.not_committed = 1)),
         "not yet: the leader has 1 entries",
     );
@@ -265,48 +270,7 @@ fn kick_outcome_considers_every_server() {
             status.servers.push(listed.servers[2].clone())
         });
     };
-    check(&with(after(3), &late), "not yet: 172.18.0.3 lists 1111");
-    check(
-        &raft(&[
-            MemberFixture::Leading,
-            MemberFixture::Following,
-            MemberFixture::Following,
-        ]),
-        "still: 172.18.0.5 (3333) is a member, and no change is in progress",
-    );
-    check(
-        &raft(&[
-            MemberFixture::Leading,
-            MemberFixture::Following,
-            MemberFixture::Silent,
-        ]),
-        "still: ",
-    );
-    check(
-        &raft(&[
-            MemberFixture::Leading,
-            MemberFixture::Following,
-            MemberFixture::Leaving,
-        ]),
-        "not yet: 172.18.0.5 (3333) is asking to leave",
-    );
-    check(
-        &raft(&[
-            MemberFixture::Following,
-            MemberFixture::Following,
-            MemberFixture::Following,
-        ]),
-        "not yet: no server leads",
-    );
-    // A hung server may still have the request queued.
-    check(
-        &raft(&[
-            MemberFixture::Leading,
-            MemberFixture::Silent,
-            MemberFixture::Following,
-        ]),
-        "not yet: 172.18.0.4 (2222) may have received the request, and does not answer",
-    );
+    assert_outcome(&with(after(3), &late), "not yet: 172.18.0.3 lists 1111");
     // It rejoined under a new ID, as the start script does if left alone.
     let mut answers = answers(&WHOLE);
     for member in 1..=3 {
@@ -315,10 +279,56 @@ fn kick_outcome_considers_every_server() {
         });
     }
     edit(&mut answers, 3, |status| status.server = id(7));
-    check(
+    assert_outcome(
         &look(&answers),
         "gone: 172.18.0.5 (3333) is no longer a member, and another server has joined from its \
          address, 7777",
+    );
+}
+
+/// Catches: a member counts as still present while a possible recipient is unresponsive.
+#[test]
+fn listed_member_counts_as_present_only_if_no_removal_can_be_pending() {
+    assert_outcome(
+        &raft(&[
+            MemberFixture::Leading,
+            MemberFixture::Following,
+            MemberFixture::Following,
+        ]),
+        "still: 172.18.0.5 (3333) is a member, and no change is in progress",
+    );
+    assert_outcome(
+        &raft(&[
+            MemberFixture::Leading,
+            MemberFixture::Following,
+            MemberFixture::Silent,
+        ]),
+        "still: ",
+    );
+    assert_outcome(
+        &raft(&[
+            MemberFixture::Leading,
+            MemberFixture::Following,
+            MemberFixture::Leaving,
+        ]),
+        "not yet: 172.18.0.5 (3333) is asking to leave",
+    );
+    assert_outcome(
+        &raft(&[
+            MemberFixture::Following,
+            MemberFixture::Following,
+            MemberFixture::Following,
+        ]),
+        "not yet: no server leads",
+    );
+    // A hung server may still have the request queued.
+    assert_outcome(
+        &raft(&[
+            MemberFixture::Leading,
+            MemberFixture::Silent,
+            MemberFixture::Following,
+        ]),
+        "not yet: 172.18.0.4 (2222) may have received the request, and does not answer",
     );
 }
 

@@ -106,47 +106,48 @@ fn reports_every_kind_of_raft_problem() {
     );
 }
 
+fn assert_problems(change: &dyn Fn(&mut Vec<StatusResponse>), expect: &[&str]) {
+    assert_eq!(told(|answers| change(answers)).1, expect);
+}
+
 #[test]
 fn reports_contact_and_replication_problems() {
-    let check = |change: &dyn Fn(&mut Vec<StatusResponse>), expect: &[&str]| {
-        assert_eq!(told(|answers| change(answers)).1, expect)
-    };
     let of = |member: u8, change: &'static dyn Fn(&mut RaftStatus)| {
         move |answers: &mut Vec<StatusResponse>| edit(answers, member, change)
     };
-    check(
+    assert_problems(
         &of(1, &|s| {
             s.servers[2].heard_ago = Some(Duration::from_millis(5001))
         }),
         &["172.18.0.5 (3333) was last heard by the leader 5001 ms ago"],
     );
-    check(
+    assert_problems(
         &of(1, &|s| s.servers[2].heard_ago = None),
         &["172.18.0.5 (3333) was never heard by the leader"],
     );
-    check(
+    assert_problems(
         &of(3, &|s| {
             s.servers[0].heard_ago = Some(Duration::from_millis(5001))
         }),
         &["172.18.0.5 (3333) last heard the leader 5001 ms ago"],
     );
-    check(
+    assert_problems(
         &of(1, &|s| s.servers[2].indexes = Some((9000, 8999))),
         &["172.18.0.5 (3333) is 1001 entries behind the leader"],
     );
-    check(
+    assert_problems(
         &of(1, &|s| (s.not_committed, s.not_applied) = (1, 2)),
         &["the leader has 1 entries that a majority does not have yet, and 2 that are not applied"],
     );
-    check(
+    assert_problems(
         &of(3, &|s| s.not_applied = 101),
         &["172.18.0.5 has 101 entries that are not in its database yet"],
     );
-    check(
+    assert_problems(
         &of(3, &|s| s.connections.retain(|link| link.server != "2222")),
         &["172.18.0.5 (3333) has no connection to 172.18.0.4 (2222)"],
     );
-    check(
+    assert_problems(
         &of(3, &|s| {
             s.connections
                 .iter_mut()
@@ -154,15 +155,19 @@ fn reports_contact_and_replication_problems() {
         }),
         &["172.18.0.5 (3333) has no connection to 172.18.0.3 (1111)"],
     );
-    check(
+    assert_problems(
         &of(1, &|s| s.servers[2].phase = Some(ChangePhase::Removing)),
         &["3333 at tcp:[172.18.0.5]:6643 is being removed (says 172.18.0.3)"],
     );
-    check(
+    assert_problems(
         &of(1, &|s| s.election_timer_next = Some(Duration::from_secs(9))),
         &["the election timer is being changed to 9000 ms (says 172.18.0.3)"],
     );
-    check(
+}
+
+#[test]
+fn reports_inconsistent_storage_and_copied_directories() {
+    assert_problems(
         &|answers| {
             let PodReport::Status(_, storage) = &mut answers[2].said else {
                 panic!("it says nothing")
@@ -171,7 +176,7 @@ fn reports_contact_and_replication_problems() {
         },
         &["the storage of 172.18.0.5 reports problems: \"status: inconsistent\""],
     );
-    check(
+    assert_problems(
         &|answers| answers[2].address = Some(address(7)),
         &[
             "pod ovn-central-3 is on the node with 172.18.0.9, and its server has 172.18.0.5: a \

@@ -18,7 +18,7 @@ use windlass_cluster::views::{
 use windlass_cluster::{CallError, Cluster, Query, membership};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
-use super::Preflight;
+use super::input::Preflight;
 use crate::rbac::Permission;
 use crate::update::credentials::CredentialsState;
 use crate::update::machine_health::health_checks;

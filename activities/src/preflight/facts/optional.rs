@@ -11,7 +11,7 @@ use windlass_engine::{Activity, ActivityContext, ActivityError, FailureKind};
 
 use super::{ComponentReplicas, Facts, OptionalRead, SignatureStatus, patiently};
 use crate::card::ClusterActivity as _;
-use crate::preflight::Preflight;
+use crate::preflight::input::Preflight;
 use crate::rbac::{self, Permission};
 use crate::update::credentials::{CredentialsState, ReadCredentials};
 use crate::update::health::{HealthProbes, ProbeHealth, PrometheusProbe};

@@ -6,7 +6,7 @@ use super::catalogue::{look, of, seen};
 use super::*;
 
 #[test]
-fn p20_p21_p22_releases_and_update_path() {
+fn p20_disk_space_and_signatures() {
     look(
         "images",
         |_, _| (),
@@ -50,6 +50,10 @@ fn p20_p21_p22_releases_and_update_path() {
         lacking(&[]),
         "pass: all nodes have enough disk space; releases with signature and mirrors: 1",
     );
+}
+
+#[test]
+fn p20_p21_p22_releases_and_update_path() {
     look(
         "path",
         |_, _| (),
@@ -174,6 +178,31 @@ fn p23_p27_p29_other_actors_and_leftovers() {
         |facts, _| facts.pools[1].metadata.annotations = Some(of(json!({"windlass.dev/run": "7"}))),
         "warn: pool worker still has windlass.dev/run=7 from an earlier run",
     );
+    look(
+        "reconcilers",
+        |_, _| (),
+        "pass: no GitOps tool manages the pools, the ClusterVersion or the health checks",
+    );
+    look(
+        "reconcilers",
+        |facts, _| {
+            facts.pools[1].metadata.managed_fields =
+                of(json!([{"manager": "argocd-controller"}, {"manager": "windlass"}]));
+        },
+        "warn: pool worker is managed by argocd-controller",
+    );
+    look(
+        "reconcilers",
+        |facts, _| {
+            facts.version.metadata.annotations =
+                Some(of(json!({"argocd.argoproj.io/tracking-id": "base"})))
+        },
+        "warn: clusterversion version is managed by argocd.argoproj.io/tracking-id=base",
+    );
+}
+
+#[test]
+fn p27_lease_of_another_worker() {
     let lease = |renewed: &str| {
         let object = json!({
             "spec": {"holderIdentity": "run 7", "leaseDurationSeconds": 60, "renewTime": renewed},
@@ -218,27 +247,6 @@ fn p23_p27_p29_other_actors_and_leftovers() {
         "lock",
         ours,
         "pass: no other worker holds the cluster's lease",
-    );
-    look(
-        "reconcilers",
-        |_, _| (),
-        "pass: no GitOps tool manages the pools, the ClusterVersion or the health checks",
-    );
-    look(
-        "reconcilers",
-        |facts, _| {
-            facts.pools[1].metadata.managed_fields =
-                of(json!([{"manager": "argocd-controller"}, {"manager": "windlass"}]));
-        },
-        "warn: pool worker is managed by argocd-controller",
-    );
-    look(
-        "reconcilers",
-        |facts, _| {
-            facts.version.metadata.annotations =
-                Some(of(json!({"argocd.argoproj.io/tracking-id": "base"})))
-        },
-        "warn: clusterversion version is managed by argocd.argoproj.io/tracking-id=base",
     );
 }
 
@@ -303,6 +311,10 @@ fn p25_p30_hosts_and_storage() {
         "block: storage cluster openshift-storage/odf reports HEALTH_ERR: another reboot may lose \
          data",
     );
+}
+
+#[test]
+fn p30_local_volumes() {
     look(
         "storage",
         |facts, _| {
@@ -367,37 +379,43 @@ fn p28_p33_windows_and_the_time_since_the_last_change() {
     );
 }
 
+/// Adds a webhook served by `pods`, each given as its name and node.
+fn hook(
+    pods: &[(&str, &str)],
+    resources: &str,
+    policy: &str,
+) -> impl FnOnce(&mut Facts, &mut Preflight) + use<> {
+    let hook = json!([
+        [
+            "guard",
+            {
+                "name": "guard.example.com",
+                "failurePolicy": policy,
+                "clientConfig": {"service": {"namespace": "guard", "name": "guard"}},
+                "rules": [{"resources": [resources]}],
+            },
+        ],
+    ]);
+    let pod = |(name, node): &(&str, &str)| {
+        json!({
+            "metadata": {"name": name, "namespace": "guard", "labels": {"app": "guard"}},
+            "spec": {"nodeName": node},
+            "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
+        })
+    };
+    let pods: Vec<serde_json::Value> = pods.iter().map(pod).collect();
+    move |facts: &mut Facts, _: &mut Preflight| {
+        facts.webhooks = seen(hook);
+        facts.services = seen(json!([{
+            "metadata": {"name": "guard", "namespace": "guard"},
+            "spec": {"selector": {"app": "guard"}},
+        }]));
+        facts.pods = of(json!(pods));
+    }
+}
+
 #[test]
 fn p31_p32_webhooks_and_single_replicas() {
-    let hook = |pods: &[(&str, &str)], resources: &str, policy: &str| {
-        let hook = json!([
-            [
-                "guard",
-                {
-                    "name": "guard.example.com",
-                    "failurePolicy": policy,
-                    "clientConfig": {"service": {"namespace": "guard", "name": "guard"}},
-                    "rules": [{"resources": [resources]}],
-                },
-            ],
-        ]);
-        let pod = |(name, node): &(&str, &str)| {
-            json!({
-                "metadata": {"name": name, "namespace": "guard", "labels": {"app": "guard"}},
-                "spec": {"nodeName": node},
-                "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
-            })
-        };
-        let pods: Vec<serde_json::Value> = pods.iter().map(pod).collect();
-        move |facts: &mut Facts, _: &mut Preflight| {
-            facts.webhooks = seen(hook);
-            facts.services = seen(json!([{
-                "metadata": {"name": "guard", "namespace": "guard"},
-                "spec": {"selector": {"app": "guard"}},
-            }]));
-            facts.pods = of(json!(pods));
-        }
-    };
     let who =
         "webhook guard.example.com of guard blocks requests while service guard/guard is down";
     look(

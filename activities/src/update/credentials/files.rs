@@ -166,24 +166,30 @@ mod tests {
         server
     }
 
+    async fn check_files(
+        requests: &Path,
+        manifests: &Path,
+        required: bool,
+    ) -> Result<CredentialFiles, String> {
+        let cluster = server().cluster().await;
+        let check = CheckCredentialFiles {
+            requests_dir: requests.to_str().unwrap().to_owned(),
+            manifests_dir: manifests.to_str().unwrap().to_owned(),
+            platform: "AWS".to_owned(),
+            required,
+        };
+        check
+            .run(attempt(&cluster).0)
+            .await
+            .map_err(|error| error.to_string())
+    }
+
     #[tokio::test(start_paused = true)]
     async fn reports_new_requests_and_missing_secrets() {
         let folder = tempfile::tempdir().unwrap();
         let requests = folder.path().join("requests");
         let manifests = folder.path().join("manifests");
-        let check = async |required: bool| {
-            let cluster = server().cluster().await;
-            let check = CheckCredentialFiles {
-                requests_dir: requests.to_str().unwrap().to_owned(),
-                manifests_dir: manifests.to_str().unwrap().to_owned(),
-                platform: "AWS".to_owned(),
-                required,
-            };
-            check
-                .run(attempt(&cluster).0)
-                .await
-                .map_err(|error| error.to_string())
-        };
+        let check = |required: bool| check_files(&requests, &manifests, required);
         assert_eq!(check(false).await.unwrap(), CredentialFiles::default());
 
         std::fs::create_dir(&requests).unwrap();

@@ -15,7 +15,7 @@ pub(super) struct ProbeCredentials<'a> {
     pub(super) ca_file: Option<&'a str>,
 }
 
-/// Asks an address; the error says why no answer came.
+/// Requests a URL; the error explains why there was no response.
 pub(super) async fn ask(
     cluster: &Cluster,
     url: &str,

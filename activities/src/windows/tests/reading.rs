@@ -38,21 +38,20 @@ blackouts:
     );
 }
 
+fn refuse_calendar(yaml: &str, part: &str) {
+    let said = Calendar::parse(&format!("{{{yaml}}}"))
+        .unwrap_err()
+        .to_string();
+    assert!(said.contains(part), "{said}");
+    assert!(said.contains("; "), "no advice: {said}");
+    assert!(!said.contains('\n'), "{said}");
+}
+
 #[test]
 fn invalid_calendar_file_is_rejected() {
-    let refuse = |yaml: &str, part: &str| {
-        let said = Calendar::parse(&format!("{{{yaml}}}"))
-            .unwrap_err()
-            .to_string();
-        assert!(said.contains(part), "{said}");
-        assert!(said.contains("; "), "no advice: {said}");
-        assert!(!said.contains('\n'), "{said}");
-    };
     let weekly = |days: &str, from: &str, until: &str| {
         format!("zone: UTC, slots: [{{days: [{days}], from: '{from}', until: '{until}'}}]")
     };
-    let cron =
-        |cron: &str, length: &str| format!("zone: UTC, slots: [{{cron: '{cron}', for: {length}}}]");
     let once =
         |from: &str, until: &str| format!("zone: UTC, once: [{{from: {from}, until: {until}}}]");
     let closed = |blackout: &str| {
@@ -62,82 +61,92 @@ fn invalid_calendar_file_is_rejected() {
         )
     };
 
-    refuse("zone: UTC", "the calendar has no window");
-    refuse(
+    refuse_calendar("zone: UTC", "the calendar has no window");
+    refuse_calendar(
         "zone: Europe/Berln, once: [{from: 2026-12-05T22:00, until: 2026-12-06T06:00}]",
         "did you mean Europe/Berlin?",
     );
-    refuse("slots: []", "line 1: `zone` is missing");
-    refuse("zone: , slots: []", "line 1: `zone` is empty");
-    refuse(
+    refuse_calendar("slots: []", "line 1: `zone` is missing");
+    refuse_calendar("zone: , slots: []", "line 1: `zone` is empty");
+    refuse_calendar(
         "zone: UTC, slot: []",
         "line 1: there is no field `slot` here; did you mean `slots`?",
     );
-    refuse(
+    refuse_calendar(
         "zone: UTC, slots: [{days: [sat], from: '22:00'}]",
         "a slot has days, from and until, or it has cron and for",
     );
-    refuse(
+    refuse_calendar(
         "zone: UTC, slots: [{days: [sat], from: '22:00', until: '06:00', on: 1}]",
         "there is no field `on` here; known are days, from, to, until",
     );
-    refuse(
+    refuse_calendar(
         &weekly("caturday", "22:00", "06:00"),
         "there is no day caturday",
     );
-    refuse(&weekly("", "22:00", "06:00"), "no day is named");
-    refuse(&weekly("sat", "25:00", "06:00"), "there is no time 25:00");
-    refuse(&weekly("sat", "22:60", "06:00"), "there is no time 22:60");
-    refuse(&weekly("sat", "24:00", "06:00"), "can't open at 24:00");
-    refuse(
+    refuse_calendar(&weekly("", "22:00", "06:00"), "no day is named");
+    refuse_calendar(&weekly("sat", "25:00", "06:00"), "there is no time 25:00");
+    refuse_calendar(&weekly("sat", "22:60", "06:00"), "there is no time 22:60");
+    refuse_calendar(&weekly("sat", "24:00", "06:00"), "can't open at 24:00");
+    refuse_calendar(
         &weekly("sat", "22:00", "22:00"),
         "opens and closes at 22:00",
     );
-    refuse(
-        &cron("* 22 * * 6", "8h"),
-        "the first field, the minute, must be one number",
-    );
-    refuse(
-        &cron("*/5 22 * * 6", "8h"),
-        "the first field, the minute, must be one number",
-    );
-    refuse(&cron("0 22 * 6", "8h"), "cron 0 22 * 6");
-    refuse(&cron("0 0 22 * * 6", "8h"), "cron 0 0 22 * * 6");
-    refuse(&cron("0 25 * * 6", "8h"), "cron 0 25 * * 6");
-    refuse(&cron("0 22 30 2 *", "8h"), "it never opens");
-    refuse(
-        &cron("0 22 * * 6", "8"),
-        "\"8\" has no unit: write 8m for minutes, or 8h for hours",
-    );
-    refuse(&cron("0 22 * * 6", "0h"), "\"0h\" is not a duration");
-    refuse(&cron("0 22 * * 6", "8d"), "8d is longer than a week");
-    refuse(
+    refuse_calendar(
         &once("2026-12-06T06:00", "2026-12-05T22:00"),
         "but opens at",
     );
-    refuse(
+    refuse_calendar(
         &once("2026-12-06T06:00", "2026-12-06T06:00"),
         "but opens at",
     );
-    refuse(
+    refuse_calendar(
         &once("2026-02-30T06:00", "2026-12-06T06:00"),
         "there is no day 2026-02-30",
     );
-    refuse(
+    refuse_calendar(
         &closed("from: 2026-12-24, until: 2026-12-23"),
         "is before its first",
     );
-    refuse(
+    refuse_calendar(
         &closed("day: 2026-12-24, until: 2026-12-25"),
         "a blackout has a day, or from and until",
     );
+}
+
+#[test]
+fn invalid_cron_slot_is_rejected() {
+    let cron =
+        |cron: &str, length: &str| format!("zone: UTC, slots: [{{cron: '{cron}', for: {length}}}]");
+    refuse_calendar(
+        &cron("* 22 * * 6", "8h"),
+        "the first field, the minute, must be one number",
+    );
+    refuse_calendar(
+        &cron("*/5 22 * * 6", "8h"),
+        "the first field, the minute, must be one number",
+    );
+    refuse_calendar(&cron("0 22 * 6", "8h"), "cron 0 22 * 6");
+    refuse_calendar(&cron("0 0 22 * * 6", "8h"), "cron 0 0 22 * * 6");
+    refuse_calendar(&cron("0 25 * * 6", "8h"), "cron 0 25 * * 6");
+    refuse_calendar(&cron("0 22 30 2 *", "8h"), "it never opens");
+    refuse_calendar(
+        &cron("0 22 * * 6", "8"),
+        "\"8\" has no unit: write 8m for minutes, or 8h for hours",
+    );
+    refuse_calendar(&cron("0 22 * * 6", "0h"), "\"0h\" is not a duration");
+    refuse_calendar(&cron("0 22 * * 6", "8d"), "8d is longer than a week");
+}
+
+#[test]
+fn calendar_with_too_many_windows_is_rejected() {
     let many = "{days: [sat], from: '22:00', until: '06:00'},".repeat(31);
-    refuse(
+    refuse_calendar(
         &format!("zone: UTC, slots: [{many}]"),
         "31 slots, at most 30 are allowed",
     );
     let many = "{from: 2026-12-05T22:00, until: 2026-12-06T06:00},".repeat(1001);
-    refuse(
+    refuse_calendar(
         &format!("zone: UTC, once: [{many}]"),
         "1001 single windows, at most 1000 are allowed",
     );
@@ -257,15 +266,22 @@ fn a_window_may_be_longer_than_a_day() {
     );
 }
 
+fn read_blackout(text: &str) -> Result<String, String> {
+    let calendar = Calendar::from_flags(&texts(&["sat 22:00-06:00 UTC"]), &texts(&[text]), "UTC");
+    calendar
+        .map(|calendar| calendar.unwrap().blackouts[0].to_string())
+        .map_err(|error| error.to_string())
+}
+
+fn refuse_blackout(text: &str, expect: &str) {
+    assert_eq!(
+        read_blackout(text).unwrap_err(),
+        format!("blackout {text:?}: {expect}")
+    );
+}
+
 #[test]
 fn blackout_is_parsed_exactly_or_rejected() {
-    let read = |text: &str| {
-        let calendar =
-            Calendar::from_flags(&texts(&["sat 22:00-06:00 UTC"]), &texts(&[text]), "UTC");
-        calendar
-            .map(|calendar| calendar.unwrap().blackouts[0].to_string())
-            .map_err(|error| error.to_string())
-    };
     for text in [
         "2026-12-24..2027-01-02 year end",
         "2026-12-24 .. 2027-01-02 year end",
@@ -283,38 +299,36 @@ fn blackout_is_parsed_exactly_or_rejected() {
         "2026-12-24 \u{2011} 2027-01-02 year end",
     ] {
         assert_eq!(
-            read(text).as_deref(),
+            read_blackout(text).as_deref(),
             Ok("2026-12-24 to 2027-01-02 (year end)"),
             "{text}"
         );
     }
-    assert_eq!(read("2026-12-24").as_deref(), Ok("2026-12-24"));
+    assert_eq!(read_blackout("2026-12-24").as_deref(), Ok("2026-12-24"));
     assert_eq!(
-        read("2026-11-27 Black Friday").as_deref(),
+        read_blackout("2026-11-27 Black Friday").as_deref(),
         Ok("2026-11-27 (Black Friday)")
     );
     assert_eq!(
-        read("2026-11-27 (full day of sales)").as_deref(),
+        read_blackout("2026-11-27 (full day of sales)").as_deref(),
         Ok("2026-11-27 (full day of sales)")
     );
     assert_eq!(
-        read("2026-11-27 2nd try").as_deref(),
+        read_blackout("2026-11-27 2nd try").as_deref(),
         Ok("2026-11-27 (2nd try)")
     );
     assert_eq!(
-        read("2026-11-27 update to 4.18.30").as_deref(),
+        read_blackout("2026-11-27 update to 4.18.30").as_deref(),
         Ok("2026-11-27 (update to 4.18.30)")
     );
-    let refuse = |text: &str, expect: &str| {
-        assert_eq!(
-            read(text).unwrap_err(),
-            format!("blackout {text:?}: {expect}")
-        )
-    };
+}
+
+#[test]
+fn blackout_reason_that_looks_like_more_days_is_rejected() {
     let more = |text: &str, reason: &str| {
         let advice =
             "write the last day, as in 2026-12-24 - 2027-01-02, or put the reason in brackets";
-        refuse(
+        refuse_blackout(
             text,
             &format!("its reason {reason:?} looks like more days; {advice}"),
         );
@@ -331,21 +345,25 @@ fn blackout_is_parsed_exactly_or_rejected() {
     more("2026-12-24 25th", "25th");
     more("2026-12-24 Fri Sat", "Fri Sat");
     more("2026-12-24 and the week after", "and the week after");
-    refuse(
-        "Fri 2026-12-24",
-        "2026-12-24 is a Thursday; correct the day or the date",
-    );
     more("2026-12-24 2.1. year end", "2.1. year end");
     more(
         "2026-12-24 year end until 2 Jan 2027",
         "year end until 2 Jan 2027",
     );
     more("2026-12-24 - 2026-12-27 - 2027-01-02", "2027-01-02");
-    refuse(
+}
+
+#[test]
+fn blackout_with_times_or_invalid_dates_is_rejected() {
+    refuse_blackout(
+        "Fri 2026-12-24",
+        "2026-12-24 is a Thursday; correct the day or the date",
+    );
+    refuse_blackout(
         "2026-12-24 18:00 - 2026-12-26",
         "a blackout covers whole days; leave the times out",
     );
-    refuse(
+    refuse_blackout(
         "2026-12-24T18:00",
         "a blackout covers whole days; leave the times out",
     );
@@ -355,25 +373,25 @@ fn blackout_is_parsed_exactly_or_rejected() {
              dash"
         )
     };
-    refuse("2026-12-24 - fair", &last("fair"));
-    refuse("2026-12-24 - 27", &last("27"));
-    refuse(
+    refuse_blackout("2026-12-24 - fair", &last("fair"));
+    refuse_blackout("2026-12-24 - 27", &last("27"));
+    refuse_blackout(
         "2026-12-24 until Jan 2",
         "Jan 2 has no year; write it as in 2026-12-24",
     );
-    refuse(
+    refuse_blackout(
         "24.12.2026 - 02.01.2027",
         "24.12.2026 is not written year first; write 2026-12-24",
     );
-    refuse(
+    refuse_blackout(
         "2026-12-24 - 01/02/2027",
         "01/02/2027 is not written year first; write 2027-02-01 or 2027-01-02",
     );
-    refuse(
+    refuse_blackout(
         "2027-01-02..2026-12-24",
         "its last day, 2026-12-24, is before its first, 2027-01-02; swap them",
     );
-    refuse(
+    refuse_blackout(
         "christmas",
         "\"christmas\" is not a date; write it as in \"2026-12-24 - 2027-01-02 year end\"",
     );
@@ -398,37 +416,43 @@ fn blackouts_alone_leave_all_other_days() {
     );
 }
 
+fn refuse_flags(windows: &[&str], blackouts: &[&str], expect: &str) {
+    let said = Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC")
+        .unwrap_err()
+        .to_string();
+    assert!(said.starts_with(expect), "{said}");
+    assert!(said.contains("; "), "no advice: {said}");
+}
+
 #[test]
 fn invalid_flags_are_rejected_and_named() {
-    let refuse = |windows: &[&str], blackouts: &[&str], expect: &str| {
-        let said = Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC")
-            .unwrap_err()
-            .to_string();
-        assert!(said.starts_with(expect), "{said}");
-        assert!(said.contains("; "), "no advice: {said}");
-    };
-    let window =
-        |text: &str, expect: &str| refuse(&[text], &[], &format!("window {text:?}: {expect}"));
-    refuse(
+    refuse_flags(
         &["Sat 22:00-06:00"],
         &[],
         "window \"Sat 22:00-06:00\" names no time zone; end one window with a zone",
     );
-    refuse(
+    refuse_flags(
         &["Sat 22:00-06:00 Europe/Berln"],
         &[],
         "there is no time zone Europe/Berln; did you mean Europe/Berlin?",
     );
-    refuse(
+    refuse_flags(
         &["Sat 22:00-06:00 PST"],
         &[],
         "there is no time zone PST; did you mean America/Los_Angeles?",
     );
-    refuse(
+    refuse_flags(
         &["Sat 22:00-06:00 UTC", "Sun 22:00-06:00 Europe/Berlin"],
         &[],
         "the windows are in UTC and in Europe/Berlin",
     );
+}
+
+#[test]
+fn malformed_window_is_rejected_and_quoted() {
+    let window = |text: &str, expect: &str| {
+        refuse_flags(&[text], &[], &format!("window {text:?}: {expect}"))
+    };
     window(
         "Sat",
         "it has no time; write \"Sat,Sun 22:00-06:00 Europe/Berlin\"",

@@ -162,7 +162,10 @@ fn healthy_cluster_may_be_changed() {
     let report = judge(&replace("node-3", "node-3"), &scene(&WHOLE));
     lines(&report.blockers, &[]);
     assert_eq!(report.joining, Some(address(3)));
+}
 
+#[test]
+fn adding_a_member_is_allowed_with_warnings() {
     let report = judge(&add("node-4"), &scene(&WHOLE));
     lines(&report.blockers, &[]);
     lines(
@@ -185,6 +188,10 @@ fn healthy_cluster_may_be_changed() {
         "{:?}",
         report.warnings
     );
+}
+
+fn assert_blockers(check: &CheckCentral, observed: &CentralObservation, parts: &[&str]) {
+    lines(&judge(check, observed).blockers, parts);
 }
 
 #[test]
@@ -223,9 +230,6 @@ fn dead_member_may_be_removed_if_the_others_are_healthy() {
 /// Catches: any one check is omitted.
 #[test]
 fn everything_that_forbids_a_change_is_named() {
-    let check = |check: &CheckCentral, look: &CentralObservation, parts: &[&str]| {
-        lines(&judge(check, look).blockers, parts)
-    };
     let edited = |edit: &dyn Fn(&mut CentralObservation)| {
         let mut look = scene(&WHOLE);
         edit(&mut look);
@@ -234,8 +238,7 @@ fn everything_that_forbids_a_change_is_named() {
     let whole = scene(&WHOLE);
     let sets = "the lists of members do not match";
     let remove_3 = remove("node-3");
-    let add_4 = add("node-4");
-    check(
+    assert_blockers(
         &remove("node-4"),
         &whole,
         &[
@@ -243,17 +246,17 @@ fn everything_that_forbids_a_change_is_named() {
              NODE_IPS",
         ],
     );
-    check(
+    assert_blockers(
         &remove("node-9"),
         &whole,
         &["node node-9 does not exist:\n  NODE_IPS"],
     );
-    check(
+    assert_blockers(
         &remove("172.18.0.5"),
         &whole,
         &["172.18.0.5 is the address of node node-3: use the node's name (--node node-3)"],
     );
-    check(
+    assert_blockers(
         &remove("172.18.0.9"),
         &whole,
         &["172.18.0.9 is not a member of the northbound and southbound databases:\n  NODE_IPS"],
@@ -264,7 +267,7 @@ fn everything_that_forbids_a_change_is_named() {
             .databases
             .remove(1)
     });
-    check(
+    assert_blockers(
         &remove_3,
         &only_one,
         &[
@@ -273,8 +276,18 @@ fn everything_that_forbids_a_change_is_named() {
         ],
     );
     assert!(judge(&remove_3, &only_one).leaving.is_none());
+}
+
+#[test]
+fn mismatched_members_or_unsafe_version_forbid_a_change() {
+    let edited = |edit: &dyn Fn(&mut CentralObservation)| {
+        let mut look = scene(&WHOLE);
+        edit(&mut look);
+        look
+    };
+    let remove_3 = remove("node-3");
     let unlabelled = edited(&|look| look.central.nodes[1].labelled = false);
-    check(
+    assert_blockers(
         &remove_3,
         &unlabelled,
         &["the lists of members do not match; fix that first:
@@ -283,7 +296,7 @@ fn everything_that_forbids_a_change_is_named() {
   northbound servers  172.18.0.3  172.18.0.4  172.18.0.5
   southbound servers  172.18.0.3  172.18.0.4  172.18.0.5"],
     );
-    check(
+    assert_blockers(
         &remove_3,
         &edited(&|look| look.central.node_ips.truncate(2)),
         &[
@@ -291,19 +304,19 @@ fn everything_that_forbids_a_change_is_named() {
             "3 replicas but 2 addresses",
         ],
     );
-    check(
+    assert_blockers(
         &remove_3,
         &edited(&|look| look.central.replicas = 2),
         &["2 replicas but 3 addresses"],
     );
-    check(
+    assert_blockers(
         &remove_3,
         &edited(&|look| look.central.version = version_of("x:v1.16.1")),
         &["Kube-OVN 1.16.1 deletes the databases"],
     );
     let nameless = edited(&|look| look.central.version = None);
-    check(&remove_3, &nameless, &[]);
-    check(
+    assert_blockers(&remove_3, &nameless, &[]);
+    assert_blockers(
         &CheckCentral {
             add_first: true,
             ..replace("node-3", "node-4")
@@ -311,7 +324,12 @@ fn everything_that_forbids_a_change_is_named() {
         &nameless,
         &["only allowed with a known version"],
     );
+}
 
+#[test]
+fn risk_to_quorum_forbids_a_change() {
+    let remove_3 = remove("node-3");
+    let add_4 = add("node-4");
     let short =
         |state: MemberFixture| scene(&[MemberFixture::Leading, state, MemberFixture::Following]);
     for state in [MemberFixture::Silent, MemberFixture::Lagging(5000)] {
@@ -319,17 +337,17 @@ fn everything_that_forbids_a_change_is_named() {
             "not safe to remove 172.18.0.5 (northbound",
             "not safe to remove 172.18.0.5 (southbound",
         ];
-        check(&remove_3, &short(state), &parts);
-        check(&replace("node-3", "node-4"), &short(state), &parts);
+        assert_blockers(&remove_3, &short(state), &parts);
+        assert_blockers(&replace("node-3", "node-4"), &short(state), &parts);
     }
     let only = ["it is the only member", "it is the only member"];
-    check(&remove("node-1"), &scene(&[MemberFixture::Leading]), &only);
+    assert_blockers(&remove("node-1"), &scene(&[MemberFixture::Leading]), &only);
     let restart = [
         "not safe to restart the members one after the other (northbound",
         "one after the other (southbound",
     ];
-    check(&add_4, &short(MemberFixture::Silent), &restart);
-    check(
+    assert_blockers(&add_4, &short(MemberFixture::Silent), &restart);
+    assert_blockers(
         &CheckCentral {
             add_first: true,
             ..replace("node-2", "node-4")
@@ -346,7 +364,7 @@ fn everything_that_forbids_a_change_is_named() {
         MemberFixture::Following,
         MemberFixture::Silent,
     ];
-    check(
+    assert_blockers(
         &remove("node-4"),
         &scene(&five),
         &[

@@ -1,0 +1,89 @@
+//! The parameters of a preflight.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::PoolName;
+
+use crate::update::health::PrometheusProbe;
+use crate::update::release::{Minor, Release};
+
+/// Checks whether a cluster is ready for an EUS-to-EUS update.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Preflight {
+    pub target: Minor,
+    /// How long pools may stay paused.
+    pub pause_days: u32,
+    /// The minor releases on the path; empty means a full EUS-to-EUS update.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hops: Vec<Minor>,
+    /// The releases that are pinned already.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub releases: Vec<Release>,
+    /// The longest maintenance window; none if there are no windows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub window_seconds: Option<u64>,
+    /// The step that needs the longest window.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub longest_step: Option<LongestStep>,
+    /// Accepted risks of conditional updates, by name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted_risks: Vec<String>,
+    /// The activities whose permissions are checked; empty means those of an update.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub activities: Vec<String>,
+    /// The source of the cluster's alerts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prometheus: Option<PrometheusProbe>,
+    /// Describes the active calendar blackout, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blackout: Option<String>,
+    /// Blocking checks that the user has accepted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted_checks: Vec<AcceptedCheck>,
+    /// Pools that an earlier run left paused, and that this one takes over.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_paused: Vec<PoolName>,
+}
+
+/// The step of a run that needs the longest window.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct LongestStep {
+    pub name: String,
+    pub p90_seconds: u64,
+}
+
+impl Preflight {
+    /// For an EUS-to-EUS update without windows or accepted risks.
+    pub fn new(target: Minor, pause_days: u32) -> Self {
+        Self {
+            target,
+            pause_days,
+            hops: Vec::new(),
+            releases: Vec::new(),
+            window_seconds: None,
+            longest_step: None,
+            accepted_risks: Vec::new(),
+            activities: Vec::new(),
+            prometheus: None,
+            blackout: None,
+            accepted_checks: Vec::new(),
+            left_paused: Vec::new(),
+        }
+    }
+}
+
+/// A blocking check that the user has accepted.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AcceptedCheck {
+    /// The check's ID: `budgets`.
+    pub check: String,
+    pub reason: String,
+    pub by: String,
+}
+
+impl fmt::Display for AcceptedCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "accepted by {} ({})", self.by, self.reason)
+    }
+}

@@ -45,7 +45,7 @@ pub(crate) fn updated_to(snapshot: &mut Snapshot, release: &Release) {
     });
     for name in snapshot.operators.keys().cloned().collect::<Vec<_>>() {
         operator(snapshot, &name, |operator| {
-            operator.status.versions[0].version.clone_from(&text)
+            operator.status.versions[0].version.clone_from(&text);
         });
     }
 }

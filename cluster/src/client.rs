@@ -135,7 +135,7 @@ impl Cluster {
                     transport
                         .clock
                         .sleep_until(transport.clock.now().plus(RETRY_AFTER))
-                        .await
+                        .await;
                 }
                 outcome => {
                     break outcome

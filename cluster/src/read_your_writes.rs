@@ -73,7 +73,7 @@ mod tests {
             let read_your_writes = ReadYourWrites::default();
             let mut snapshot = healthy();
             pool(&mut snapshot, "worker", |pool| {
-                pool.metadata.uid = Some("1".to_owned())
+                pool.metadata.uid = Some("1".to_owned());
             });
             let mut written = snapshot.pool(&"worker".into()).unwrap().clone();
             written.metadata.uid = Some(uid.to_owned());

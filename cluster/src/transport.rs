@@ -114,7 +114,7 @@ impl ApiTransport {
                 *state = Some(LoginEnded {
                     since: self.clock.now(),
                     note: None,
-                })
+                });
             }
             (false, _) => *state = None,
             (true, true) => {}

@@ -247,7 +247,7 @@ fn take<K: Watched>(
             });
         }
         watcher::Event::Delete(object) => {
-            publish(&mut |objects| objects.remove(object.name()).is_some())
+            publish(&mut |objects| objects.remove(object.name()).is_some());
         }
     }
 }
@@ -462,6 +462,6 @@ fn clear_trouble(board: &watch::Sender<Snapshot>, transport: &ApiTransport) {
             .watches
             .all_mut()
             .into_iter()
-            .for_each(|watch| *watch = WatchState::default())
+            .for_each(|watch| *watch = WatchState::default());
     });
 }

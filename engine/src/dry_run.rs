@@ -193,7 +193,7 @@ impl DryRunner {
                 self.now,
             ),
             Event::ChangeGivenBack { key, .. } => {
-                self.note(DryRunStep::GiveBack { key: key.clone() }, self.now)
+                self.note(DryRunStep::GiveBack { key: key.clone() }, self.now);
             }
             _ => {}
         }

@@ -48,7 +48,7 @@ impl AttemptSetting {
         let report = self.progress;
         Self {
             progress: Arc::new(move |text, details| {
-                report(text.scrubbed(), details.map(Scrub::scrubbed))
+                report(text.scrubbed(), details.map(Scrub::scrubbed));
             }),
             ..self
         }

@@ -43,7 +43,7 @@ pub(crate) async fn acquire(
         pid: std::process::id(),
     };
     let held = lease::take(cluster, &claim, taking, adopting, &|text| {
-        runner.report(RunnerEvent::LeaseProgress(text))
+        runner.report(RunnerEvent::LeaseProgress(text));
     })
     .await?;
     Ok(Ownership { held })
@@ -57,7 +57,7 @@ pub(crate) async fn refuse_if_held(
 ) -> Result<(), Failure> {
     let us = existing_holder(dir)?;
     Ok(lease::check_available(cluster, us.as_ref(), &|text| {
-        runner.report(RunnerEvent::LeaseProgress(text))
+        runner.report(RunnerEvent::LeaseProgress(text));
     })
     .await?)
 }

@@ -104,7 +104,7 @@ impl Session {
             if !(is_new && matches!(note, RecoveryNote::StoreRebuilt { .. })) {
                 self.resources
                     .runner
-                    .report(RunnerEvent::JournalRecovered(&note));
+                    .report(RunnerEvent::JournalRecovered(note));
             }
         }
     }

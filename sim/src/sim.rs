@@ -195,7 +195,7 @@ impl Sim {
             )?;
             let trusted = json!({ "name": "user-ca-bundle" });
             self.store().modify(&PROXIES, None, "cluster", |proxy| {
-                proxy["spec"]["trustedCA"] = trusted
+                proxy["spec"]["trustedCA"] = trusted;
             })?;
             self.set_upstream(&server.url())
         };
@@ -292,7 +292,7 @@ impl Sim {
         modify(&|version| version["spec"]["upstream"] = json!(url))?;
         // As if the address had been set long ago.
         modify(&|version| {
-            version["status"]["observedGeneration"] = version["metadata"]["generation"].clone()
+            version["status"]["observedGeneration"] = version["metadata"]["generation"].clone();
         })
     }
 }
@@ -311,7 +311,7 @@ fn retrieve_updates(store: &Store, shape: &ClusterShape, graph: &SimGraph) -> Re
         let disconnected = shape.disconnected;
         let now = store.clock().now();
         store.modify(&CLUSTERVERSIONS, None, "version", |v| {
-            retrieve(v, graph, disconnected, now)
+            retrieve(v, graph, disconnected, now);
         })?;
     }
     Ok(())

@@ -130,7 +130,7 @@ impl OvnHarness {
             reported
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
-                .push(text)
+                .push(text);
         };
         activity
             .clone()

@@ -348,7 +348,7 @@ impl AttemptHook for Attempts {
         match self.since {
             None => *first = Some((0, 0)),
             Some(name) if info.activity == name => {
-                _ = first.get_or_insert((self.journal.appends(), *count))
+                _ = first.get_or_insert((self.journal.appends(), *count));
             }
             Some(_) => {}
         }

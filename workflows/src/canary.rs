@@ -244,7 +244,7 @@ async fn uncordon(ctx: &WorkflowContext, cordoned: Vec<NodeName>) -> WorkflowRes
     for node in cordoned {
         match ctx.run(UncordonNode { node: node.clone() }).await? {
             NodeUncordoned::Uncordoned | NodeUncordoned::NotOurs | NodeUncordoned::Gone => {
-                ctx.mark_reverted(cordon_key(&node))
+                ctx.mark_reverted(cordon_key(&node));
             }
         }
     }

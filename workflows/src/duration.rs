@@ -31,7 +31,7 @@ mod tests {
     #[test]
     fn formats_with_at_most_two_units() {
         let check = |seconds: u64, expect: &str| {
-            assert_eq!(format_duration(Duration::from_secs(seconds)), expect)
+            assert_eq!(format_duration(Duration::from_secs(seconds)), expect);
         };
         check(0, "0 s");
         check(61, "2 min");

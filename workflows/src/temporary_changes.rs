@@ -328,7 +328,7 @@ impl TemporaryChanges {
             }
             match ctx.run(ReturnPool { pool: pool.clone() }).await? {
                 PoolReturned::Returned | PoolReturned::AlreadyReturned | PoolReturned::Gone => {
-                    ctx.mark_reverted(pool_key(&pool))
+                    ctx.mark_reverted(pool_key(&pool));
                 }
                 PoolReturned::Owed { .. } => behind = true,
             }

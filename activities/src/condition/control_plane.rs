@@ -355,7 +355,7 @@ mod tests {
                     Status::True,
                     "",
                     "Working towards 4.17.9: 2 of 900 done",
-                )
+                );
             },
             "the update is still settling: Working towards 4.17.9: 2 of 900 done (since \
              2026-03-01 10:00:00Z)",
@@ -363,16 +363,16 @@ mod tests {
         check(
             |snapshot| {
                 operator(snapshot, "dns", |dns| {
-                    dns.status.versions[0].version = "4.16.20".to_owned()
-                })
+                    dns.status.versions[0].version = "4.16.20".to_owned();
+                });
             },
             "1 of 4 operators is not at 4.17.9 yet: dns",
         );
         check(
             |snapshot| {
                 pool(snapshot, "master", |master| {
-                    master.status.updated_machine_count = 2
-                })
+                    master.status.updated_machine_count = 2;
+                });
             },
             "pool master is moving to rendered-master-r0: 2 of 3 nodes updated, 3 ready (since \
              2026-03-01 10:00:00Z)",
@@ -380,8 +380,8 @@ mod tests {
         check(
             |snapshot| {
                 node(snapshot, "master-1", |node| {
-                    node.status.conditions[0].status = Status::False
-                })
+                    node.status.conditions[0].status = Status::False;
+                });
             },
             "node master-1 is not ready: kubelet is posting ready status (since 2026-03-01 \
              10:00:00Z)",
@@ -392,7 +392,7 @@ mod tests {
         );
         check(
             |snapshot| {
-                report_progress(snapshot, "ReleaseAccepted", Status::Unknown, "", "fetching")
+                report_progress(snapshot, "ReleaseAccepted", Status::Unknown, "", "fetching");
             },
             "!! the update is no longer accepted: fetching (since 2026-03-01 10:00:00Z)",
         );
@@ -412,7 +412,7 @@ mod tests {
                 for name in snapshot.operators.keys().cloned().collect::<Vec<_>>() {
                     let owners = owned.then(|| serde_json::from_value(owner.clone()).unwrap());
                     operator(snapshot, &name, |operator| {
-                        operator.metadata.owner_references = owners
+                        operator.metadata.owner_references = owners;
                     });
                 }
                 let mut aro = (**snapshot.operators.get("dns").unwrap()).clone();

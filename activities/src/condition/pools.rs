@@ -175,7 +175,7 @@ mod tests {
     fn check(edit: impl Fn(&mut Snapshot), expect: &str) {
         let mut snapshot = healthy();
         pool(&mut snapshot, "worker", |pool| {
-            pool.spec.configuration.name = "rendered-worker-r1".to_owned()
+            pool.spec.configuration.name = "rendered-worker-r1".to_owned();
         });
         edit(&mut snapshot);
         let was = RenderedConfig::new("rendered-worker-r0");
@@ -187,7 +187,7 @@ mod tests {
 
     fn at_target(snapshot: &mut Snapshot) {
         pool(snapshot, "worker", |pool| {
-            pool.status.configuration.name = "rendered-worker-r1".to_owned()
+            pool.status.configuration.name = "rendered-worker-r1".to_owned();
         });
         for name in ["worker-0", "worker-1"] {
             move_to(
@@ -233,7 +233,7 @@ mod tests {
             |snapshot| {
                 at_target(snapshot);
                 pool(snapshot, "worker", |pool| {
-                    pool.metadata.generation = Some(9)
+                    pool.metadata.generation = Some(9);
                 });
             },
             "pool worker has not been observed by the machine-config operator since its last \
@@ -242,8 +242,8 @@ mod tests {
         check(
             |snapshot| {
                 pool(snapshot, "worker", |pool| {
-                    pool.spec.configuration.name = "rendered-worker-r0".to_owned()
-                })
+                    pool.spec.configuration.name = "rendered-worker-r0".to_owned();
+                });
             },
             "pool worker still targets rendered-worker-r0; the update's configuration is not \
              rendered yet",
@@ -256,7 +256,7 @@ mod tests {
             |snapshot| {
                 at_target(snapshot);
                 pool(snapshot, "worker", |pool| {
-                    pool.status.ready_machine_count = 1
+                    pool.status.ready_machine_count = 1;
                 });
             },
             "pool worker is moving to rendered-worker-r1: 2 of 2 nodes updated, 1 ready (since \
@@ -342,7 +342,7 @@ mod tests {
     fn a_custom_pool_takes_its_nodes_from_worker_but_not_from_master() {
         let mut snapshot = healthy();
         pool(&mut snapshot, "worker", |worker| {
-            worker.metadata.name = Some("worker".to_owned())
+            worker.metadata.name = Some("worker".to_owned());
         });
         let mut infra = snapshot.pool(&"worker".into()).unwrap().clone();
         infra.metadata.name = Some("infra".to_owned());

@@ -310,10 +310,10 @@ mod tests {
         let mut snapshot = healthy();
         assert_eq!(rollouts(&snapshot, &[]), []);
         pool(&mut snapshot, "worker", |pool| {
-            pool.spec.configuration.name = "r1".to_owned()
+            pool.spec.configuration.name = "r1".to_owned();
         });
         pool(&mut snapshot, "master", |pool| {
-            pool.spec.configuration.name = "r1".to_owned()
+            pool.spec.configuration.name = "r1".to_owned();
         });
         annotate(
             &mut snapshot,
@@ -326,7 +326,7 @@ mod tests {
             &[("desiredConfig", "r1"), ("state", "Working")],
         );
         node(&mut snapshot, "master-1", |node| {
-            node.status.conditions[0].status = Status::Unknown
+            node.status.conditions[0].status = Status::Unknown;
         });
         annotate(
             &mut snapshot,

@@ -257,7 +257,7 @@ mod tests {
         check(&retrieved(Status::True), none);
         check(
             &|version| {
-                version.status.available_updates = Some(vec![offer("4.16.30", &["stable-4.16"])])
+                version.status.available_updates = Some(vec![offer("4.16.30", &["stable-4.16"])]);
             },
             "the list of updates is still another channel's: it has 4.16.30",
         );

@@ -410,9 +410,9 @@ fn networks(
             ports: ports.into_iter().collect(),
         };
         if is_services {
-            inventory.services = Some(net)
+            inventory.services = Some(net);
         } else {
-            inventory.networks.push(net)
+            inventory.networks.push(net);
         }
     }
 }

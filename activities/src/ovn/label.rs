@@ -208,7 +208,7 @@ mod tests {
     async fn a_node_that_is_gone_has_no_label_and_gets_none() {
         let server = FakeApiServer::healthy();
         server.edit(NODES, "worker-0", |node| {
-            node["metadata"]["labels"][ROLE.0] = json!("edge")
+            node["metadata"]["labels"][ROLE.0] = json!("edge");
         });
         let cluster = server.cluster().await;
         let label = async |node: &str, central| {

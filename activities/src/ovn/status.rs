@@ -295,7 +295,7 @@ impl PartialStatus {
             "Status:" => self.membership = Some(line.membership(value)?),
             "Remotes for joining:" => match &mut self.membership {
                 Some(Membership::Joining { remotes }) => {
-                    remotes.extend(value.split_whitespace().map(str::to_owned))
+                    remotes.extend(value.split_whitespace().map(str::to_owned));
                 }
                 Some(_) | None => return Err(line.unknown()),
             },

@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn ambiguous_or_invalid_date_is_rejected() {
         let check = |text: &str, expect: &str| {
-            assert_eq!(date(text).unwrap_err(), format!("{text} {expect}"))
+            assert_eq!(date(text).unwrap_err(), format!("{text} {expect}"));
         };
         check("24.12.2026", "is not written year first; write 2026-12-24");
         check("12/24/2026", "is not written year first; write 2026-12-24");

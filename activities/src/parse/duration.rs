@@ -47,7 +47,7 @@ mod tests {
     #[test]
     fn parses_common_duration_formats() {
         let check = |text: &str, seconds: u64| {
-            assert_eq!(duration(text), Ok(Duration::from_secs(seconds)), "{text}")
+            assert_eq!(duration(text), Ok(Duration::from_secs(seconds)), "{text}");
         };
         check("45s", 45);
         check("90m", 5400);
@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn invalid_duration_is_rejected() {
         let check = |text: &str, expect: &str| {
-            assert_eq!(duration(text).unwrap_err(), format!("{text:?} {expect}"))
+            assert_eq!(duration(text).unwrap_err(), format!("{text:?} {expect}"));
         };
         for text in [
             "",

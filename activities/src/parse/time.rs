@@ -67,7 +67,7 @@ mod tests {
     #[test]
     fn parses_12_and_24_hour_times() {
         let check = |text: &str, minutes: u16, rest: &str| {
-            assert_eq!(time_ahead(text), Some((Ok(minutes), rest)), "{text}")
+            assert_eq!(time_ahead(text), Some((Ok(minutes), rest)), "{text}");
         };
         check("22:00-06:00", 1320, "-06:00");
         check("6:05", 365, "");

@@ -237,7 +237,7 @@ mod tests {
     #[test]
     fn errors_use_the_files_own_terms() {
         let check = |text: &str, expect: &str| {
-            assert_eq!(read_yaml::<Shop>(text).unwrap_err(), expect, "{text}")
+            assert_eq!(read_yaml::<Shop>(text).unwrap_err(), expect, "{text}");
         };
         check(
             "days: sat\nname:\n",

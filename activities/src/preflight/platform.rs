@@ -82,7 +82,7 @@ pub(super) fn version(facts: &Facts, plan: &Preflight) -> Check {
     }
     match version.status.history.first() {
         Some(head) if head.state == HistoryState::Completed => {
-            found.fine.push(format!("{} is installed", head.version))
+            found.fine.push(format!("{} is installed", head.version));
         }
         Some(head) => found
             .blocking
@@ -108,9 +108,9 @@ pub(super) fn version(facts: &Facts, plan: &Preflight) -> Check {
         );
         // It would start as soon as the run gives the pending acknowledgement.
         if plan.leaves_minor(facts) {
-            found.block([text])
+            found.block([text]);
         } else {
-            found.warn([text])
+            found.warn([text]);
         }
     }
     found.judge(

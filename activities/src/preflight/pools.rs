@@ -163,7 +163,7 @@ pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> Check {
             None => found.fine(format!("{name} will be paused and resumed")),
             Some(by) if is_ours(&by) => found.warn([format!("{name} is still paused by run {by}")]),
             Some(by) if by.is_empty() => {
-                found.warn([format!("{name} is already paused and stays paused")])
+                found.warn([format!("{name} is already paused and stays paused")]);
             }
             Some(by) => found.warn([format!("{name} is paused by {by} and stays paused")]),
         }
@@ -179,10 +179,10 @@ pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> Check {
                 "{name} is still paused by an earlier run: {requests}"
             )]),
             _ if !state.pause_requests.is_empty() => {
-                found.warn([format!("{name} is already paused: {requests}")])
+                found.warn([format!("{name} is already paused: {requests}")]);
             }
             _ if state.spares_updates => {
-                found.fine(format!("{name} ignores nodes that are being updated"))
+                found.fine(format!("{name} ignores nodes that are being updated"));
             }
             _ => found.fine(format!("{name} will be paused and resumed")),
         }

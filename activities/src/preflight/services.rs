@@ -41,7 +41,7 @@ pub(super) fn webhooks(facts: &Facts, _: &Preflight) -> Check {
         );
         match (answering.as_slice(), nodes.len()) {
             ([], _) if hook.guards_drains() => {
-                found.block([format!("{who}, and it has no ready pod")])
+                found.block([format!("{who}, and it has no ready pod")]);
             }
             ([], _) => found.warn([format!("{who}, and it has no ready pod")]),
             ([one], _) if facts.nodes.len() > 1 => {

@@ -138,7 +138,7 @@ fn each_fact_has_its_check() {
     );
     check(
         |facts| {
-            facts.version.status.history[0].state = windlass_cluster::views::HistoryState::Partial
+            facts.version.status.history[0].state = windlass_cluster::views::HistoryState::Partial;
         },
         &["block version: the update to 4.16.20 is not finished"],
     );
@@ -223,7 +223,7 @@ fn items_the_run_prompts_for_only_warn() {
                 facts
                     .gates
                     .insert("ack-4.16-x".to_owned(), "Read this.".to_owned()),
-            )
+            );
         },
         &["warn acknowledgements: ack-4.16-x: Read this."],
     );

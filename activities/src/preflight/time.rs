@@ -15,7 +15,7 @@ pub(super) fn window(_: &Facts, plan: &Preflight) -> Check {
     let mut found = CheckFindings::default();
     match (plan.window_seconds, &plan.longest_step) {
         (None, _) => {
-            found.fine("there are no maintenance windows: steps start as soon as they can")
+            found.fine("there are no maintenance windows: steps start as soon as they can");
         }
         (Some(window), None) => found.fine(format!("the longest window is {}", span(window))),
         (Some(window), Some(step)) => {

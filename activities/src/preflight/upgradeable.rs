@@ -91,7 +91,7 @@ impl CheckFindings {
         let text = format!("{}: {}", sum.reason, sum.explanation());
         match sum.reason.as_str() {
             reason if PASSING.contains(&reason) => {
-                self.warn([format!("{text}; this clears by itself within minutes")])
+                self.warn([format!("{text}; this clears by itself within minutes")]);
             }
             _ if explained => {}
             reason if IN_THE_RUN.contains(&reason) => self.warn([sum.explanation().to_owned()]),

@@ -41,13 +41,13 @@ impl CheckFindings {
             match budgets.judge(budget) {
                 Allowance::Allowed => {}
                 Allowance::NotNow => {
-                    self.warn([format!("PDB {name} allows no eviction right now: {counts}")])
+                    self.warn([format!("PDB {name} allows no eviction right now: {counts}")]);
                 }
                 Allowance::Never => {
-                    self.block([format!("PDB {name} never allows an eviction: {counts}")])
+                    self.block([format!("PDB {name} never allows an eviction: {counts}")]);
                 }
                 Allowance::Failed(why) => {
-                    self.block([format!("PDB {name} allows no eviction: SyncFailed: {why}")])
+                    self.block([format!("PDB {name} allows no eviction: SyncFailed: {why}")]);
                 }
             }
         }

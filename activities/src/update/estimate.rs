@@ -330,7 +330,7 @@ mod tests {
             .map(|minutes| entry(minutes, "Completed"))
             .into();
         server.edit(VERSIONS, "version", |version| {
-            version["status"]["history"] = updates.into()
+            version["status"]["history"] = updates.into();
         });
         let platform = json!({
             "metadata": {"name": "cluster"},

@@ -180,7 +180,7 @@ mod tests {
     #[test]
     fn products_are_detected_by_their_operators() {
         let check = |installed: &[&str], expect: &[&str]| {
-            assert_eq!(layered(installed.iter().copied()), expect)
+            assert_eq!(layered(installed.iter().copied()), expect);
         };
         check(
             &["odf-operator.v4.16.3", "ocs-operator.v4.16.3"],

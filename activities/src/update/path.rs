@@ -534,7 +534,7 @@ mod tests {
             "the cluster has no list of updates either (no updates were retrieved yet)",
         );
         let none = |version: &mut ClusterVersion| {
-            version.status.available_updates = Some(vec![offer("4.16.30", &[])])
+            version.status.available_updates = Some(vec![offer("4.16.30", &[])]);
         };
         refused(
             "eus-4.18",

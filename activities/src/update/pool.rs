@@ -591,7 +591,7 @@ mod tests {
         };
         let mut check = |config: &str, minute: i64, last_reason: Option<&str>| {
             pool(&mut snapshot, "worker", |pool| {
-                pool.spec.configuration.name = config.to_owned()
+                pool.spec.configuration.name = config.to_owned();
             });
             let verdict = rollout.judge(&snapshot, at(minute));
             assert_eq!(

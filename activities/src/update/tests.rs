@@ -256,7 +256,7 @@ async fn outcome_check_resolves_an_update_in_doubt() {
     let meddle = |server: &FakeApiServer| {
         let other = json!({"version": "4.17.10", "image": "other"});
         server.edit(VERSIONS, "version", |version| {
-            version["spec"]["desiredUpdate"] = other
+            version["spec"]["desiredUpdate"] = other;
         });
     };
     check(
@@ -276,7 +276,7 @@ async fn update_request_does_not_overwrite_an_external_change() {
     let (cx, _) = attempt(&cluster);
     // The change lands between our read and write; the patch's `test` detects it.
     server.edit(VERSIONS, "version", |version| {
-        version["metadata"]["generation"] = json!(4)
+        version["metadata"]["generation"] = json!(4);
     });
     let stale: Value = json!([{"op": "test", "path": "/metadata/generation", "value": 3}]);
     let error = cluster

@@ -97,9 +97,9 @@ pub(crate) fn healthy(snapshot: &Snapshot, before_hop: bool) -> Verdict {
         // A paused pool is behind on purpose, but can still be degraded.
         let verdict = pool_rolled_out(snapshot, &PoolName::new(pool.name()), None);
         if pool.spec.paused {
-            reasons.extend(pool_troubles(pool))
+            reasons.extend(pool_troubles(pool));
         } else {
-            reasons.extend_from_slice(verdict.reasons())
+            reasons.extend_from_slice(verdict.reasons());
         }
     }
     match snapshot.version() {
@@ -345,7 +345,7 @@ mod tests {
         updated_to(&mut snapshot, &release("4.18.5"));
         let set = |snapshot: &mut Snapshot, name: &str, kubelet: &str| {
             node(snapshot, name, |node| {
-                node.status.node_info.kubelet_version = kubelet.to_owned()
+                node.status.node_info.kubelet_version = kubelet.to_owned();
             });
         };
         for name in ["master-0", "master-1", "master-2", "worker-0"] {

@@ -73,7 +73,7 @@ impl DrainTracker {
             };
             match read(cluster, &node).await {
                 Ok((pods, budgets)) => {
-                    look.note(evictions(&node, look.since, &pods, &budgets, now), now)
+                    look.note(evictions(&node, look.since, &pods, &budgets, now), now);
                 }
                 Err(error) => {
                     // Keep waiting; the next check may succeed.

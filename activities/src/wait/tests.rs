@@ -50,13 +50,13 @@ fn texts(said: &ProgressLog) -> Vec<String> {
 
 fn degrade(server: &FakeApiServer, status: &str) {
     server.edit(OPERATORS, "dns", |dns| {
-        dns["status"]["conditions"][2]["status"] = json!(status)
+        dns["status"]["conditions"][2]["status"] = json!(status);
     });
 }
 
 fn recover_unseen(server: &FakeApiServer) {
     server.edit_unseen(OPERATORS, "dns", |dns| {
-        dns["status"]["conditions"][2]["status"] = json!("False")
+        dns["status"]["conditions"][2]["status"] = json!("False");
     });
 }
 
@@ -184,7 +184,7 @@ async fn safety_check_restarts_a_silent_watch() {
         recover_unseen(server);
         // Another unwatched change, to the object that the safety check reads.
         server.edit_unseen(windlass_cluster::testing::VERSIONS, "version", |version| {
-            version["metadata"]["labels"] = json!({"a": "b"})
+            version["metadata"]["labels"] = json!({"a": "b"});
         });
     };
     let took = check(WaitOptions::default(), script, HEALTHY, &[DEGRADED]).await;
@@ -233,7 +233,7 @@ async fn snapshot_from_before_our_write_is_not_evaluated() {
     .await
     .unwrap();
     server.edit(windlass_cluster::testing::VERSIONS, "version", |version| {
-        version["metadata"]["labels"] = json!({"a": "b"})
+        version["metadata"]["labels"] = json!({"a": "b"});
     });
     let paused = wait_for(&cx, WaitOptions::default(), |snapshot| {
         let verdict = crate::condition::pool_paused(snapshot, &"worker".into());
@@ -266,7 +266,7 @@ async fn drain_blocker_is_reported_within_a_minute_with_few_requests() {
     pod.metadata.namespace = None;
     server.put(&pod);
     server.edit("/api/v1/pods", "cart-1", |pod| {
-        pod["metadata"]["namespace"] = json!("shop")
+        pod["metadata"]["namespace"] = json!("shop");
     });
     let annotations = [
         ("state", "Working"),

@@ -142,9 +142,9 @@ fn jump_over(zone: Tz, local: NaiveDateTime) -> DateTime<Utc> {
         let middle =
             middle - TimeDelta::nanoseconds(middle.and_utc().timestamp_subsec_nanos().into());
         if zone.from_utc_datetime(&middle).naive_local() < local {
-            low = middle
+            low = middle;
         } else {
-            high = middle
+            high = middle;
         }
     }
     high.and_utc()
@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn zone_matches_case_insensitively_and_by_city() {
         let check = |name: &str, expect: &str| {
-            assert_eq!(zone_meant(name).map(Tz::name), Ok(expect), "{name}")
+            assert_eq!(zone_meant(name).map(Tz::name), Ok(expect), "{name}");
         };
         check("Australia/Lord_Howe", "Australia/Lord_Howe");
         check("europe/berlin", "Europe/Berlin");

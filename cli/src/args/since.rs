@@ -57,7 +57,7 @@ mod tests {
             |text: &str| NaiveDateTime::parse_from_str(text, "%Y-%m-%d %H:%M").expect("a time");
         let now = time("2026-12-23 02:10");
         let check = |text: &str, expect: Option<&str>| {
-            assert_eq!(local(text, now), expect.map(time), "{text}")
+            assert_eq!(local(text, now), expect.map(time), "{text}");
         };
         check("22:00", Some("2026-12-22 22:00"));
         check("02:10", Some("2026-12-23 02:10"));

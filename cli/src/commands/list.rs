@@ -151,7 +151,7 @@ impl RunList {
         let open = self.read.runs.iter().any(|run| run.ended.is_none());
         match &self.worker {
             Some(owner) if open => {
-                notes.push(format!("worker: pid {} on {}", owner.pid, owner.host))
+                notes.push(format!("worker: pid {} on {}", owner.pid, owner.host));
             }
             None if self.read.runs.iter().any(|run| is_interrupted(run, None)) => {
                 notes.push("next: `windlass resume` continues the interrupted runs".to_owned());

@@ -142,7 +142,7 @@ async fn read(cluster: &Cluster, kept: &CapturedKind) -> Result<Vec<Value>, Call
         CaptureScope::Without(label) => {
             cluster
                 .each_object(served, Some(&format!("!{label}")), take)
-                .await?
+                .await?;
         }
         CaptureScope::Named(names) | CaptureScope::MetadataOf(names) => {
             let only_metadata = matches!(kept.scope, CaptureScope::MetadataOf(_));

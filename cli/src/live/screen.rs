@@ -99,7 +99,7 @@ mod tests {
     #[test]
     fn a_narrower_window_breaks_lines() {
         let check = |line: &str, columns: usize, expect: usize| {
-            assert_eq!(rows(line, columns), expect, "{line:?}")
+            assert_eq!(rows(line, columns), expect, "{line:?}");
         };
         check("", 80, 1);
         check(&"x".repeat(79), 80, 1);

@@ -27,7 +27,7 @@ pub(crate) fn visible(text: &str) -> String {
             '\n' => shown.extend(["\n", &text[..indent.min(24)], "  ", GUTTER]),
             '\t' => shown.push(' '),
             _ if letter.is_control() || is_invisible(letter) => {
-                shown.extend(letter.escape_default())
+                shown.extend(letter.escape_default());
             }
             _ => shown.push(letter),
         }

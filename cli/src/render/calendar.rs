@@ -139,7 +139,7 @@ fn rows<'a>(
     for entry in calendar.agenda(now) {
         match (entry.blackout, rows.last_mut()) {
             (Some(blackout), Some(CalendarRow::Closed(last, count))) if *last == blackout => {
-                *count += 1
+                *count += 1;
             }
             (Some(blackout), _) => rows.push(CalendarRow::Closed(blackout, 1)),
             (None, _) if open >= windows && last.is_none_or(|last| last < entry.window.begins) => {

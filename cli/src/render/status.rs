@@ -234,10 +234,10 @@ impl RunDetails<'_> {
         if let Some(end) = &state.ended {
             match end {
                 RunEnd::Completed(output) => {
-                    rows.extend(result(output).map(|result| ("result", result)))
+                    rows.extend(result(output).map(|result| ("result", result)));
                 }
                 RunEnd::Failed(error) | RunEnd::Cancelled(error) => {
-                    rows.push(("error", error.clone()))
+                    rows.push(("error", error.clone()));
                 }
             }
         }
@@ -372,7 +372,7 @@ impl RunDetails<'_> {
                 lines.push(format!("  next attempt at {}", local_time::moment(due_at)));
             }
             StepState::InDoubt => {
-                lines.push("  interrupted: it may or may not have taken effect".to_owned())
+                lines.push("  interrupted: it may or may not have taken effect".to_owned());
             }
             StepState::RetryDue { .. }
             | StepState::Running

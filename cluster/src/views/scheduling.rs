@@ -226,7 +226,7 @@ mod tests {
     #[test]
     fn quantities_are_read_as_kubernetes_writes_them() {
         let check = |text: &str, expect: Option<i128>| {
-            assert_eq!(Quantity(text.to_owned()).milli(), expect, "{text}")
+            assert_eq!(Quantity(text.to_owned()).milli(), expect, "{text}");
         };
         check("500m", Some(500));
         check("4", Some(4000));

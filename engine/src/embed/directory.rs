@@ -82,7 +82,7 @@ impl DirectoryClient {
             let options = options.clone();
             match blocking(move || Ok(DiskJournal::open(&path, &clock, options)?)).await {
                 Err(locked @ EngineError::Locked(_)) if !self.has_worker().await => {
-                    deadline.wait(locked).await?
+                    deadline.wait(locked).await?;
                 }
                 opened => return opened,
             }

@@ -223,12 +223,12 @@ impl ReplayMachine {
             } => self.wake(seq, at, |shared| {
                 shared
                     .lock()
-                    .decide(&gate, CommandOutcome::Approved { by, reason })
+                    .decide(&gate, CommandOutcome::Approved { by, reason });
             }),
             Event::GateRejected { gate, by, reason } => self.wake(seq, at, |shared| {
                 shared
                     .lock()
-                    .decide(&gate, CommandOutcome::Rejected { by, reason })
+                    .decide(&gate, CommandOutcome::Rejected { by, reason });
             }),
             _ => Ok(()),
         }

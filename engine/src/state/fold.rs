@@ -315,7 +315,7 @@ impl OpenRun {
                 });
             }
             ParkReason::InDoubt { command, .. } => {
-                self.with_activity(*command, |a| a.phase = Phase::InDoubt)
+                self.with_activity(*command, |a| a.phase = Phase::InDoubt);
             }
             ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. } => {}
         }
@@ -330,7 +330,7 @@ impl OpenRun {
             match &mut activity.phase {
                 Phase::RetryDue { due_at, .. } => *due_at = at,
                 phase @ Phase::Began if activity.class == Effect::Observe => {
-                    *phase = Phase::Cleared
+                    *phase = Phase::Cleared;
                 }
                 Phase::Began | Phase::InDoubt | Phase::Cleared => {}
             }

@@ -299,7 +299,7 @@ impl RunView {
                 command, seconds, ..
             } => {
                 self.change(*command, |step| {
-                    step.timeout = Some(Duration::from_secs(*seconds))
+                    step.timeout = Some(Duration::from_secs(*seconds));
                 });
             }
             _ => {}

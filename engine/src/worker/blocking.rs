@@ -93,7 +93,7 @@ impl Worker {
                         tracing::error!(
                             "workflow {} (run {run:#}) is blocking its thread, {ADVICE}",
                             current.workflow
-                        )
+                        );
                     };
                     tracing::dispatcher::with_default(&logs, say);
                 }

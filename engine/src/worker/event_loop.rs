@@ -164,7 +164,7 @@ impl Worker {
                 }
                 match after {
                     PostCommit::Attempt { run, command } if self.is_child(run, command) => {
-                        self.start_child(run, command)?
+                        self.start_child(run, command)?;
                     }
                     PostCommit::Attempt { run, command } => self.start_attempt(run, command),
                     PostCommit::Probe { run, command } => self.start_outcome_check(run, command),
@@ -218,7 +218,7 @@ impl Worker {
         match event {
             Some(event) => self.record_fitting(run, event),
             None if is_park => {
-                tracing::error!(%run, "the run is stopped, and the journal has no room to record why")
+                tracing::error!(%run, "the run is stopped, and the journal has no room to record why");
             }
             None => {
                 let what = oversize::error("a name or a held value");
@@ -351,7 +351,7 @@ impl Worker {
                 command: command.id,
             }),
             CommandKind::Timer { due_at, .. } => {
-                self.deadlines.insert(*due_at, run, command.id, Due::Timer)
+                self.deadlines.insert(*due_at, run, command.id, Due::Timer);
             }
             CommandKind::Cancel { target } => self.give_up(run, *target),
             CommandKind::Signal { .. }
@@ -382,7 +382,7 @@ impl Worker {
         for (command, open) in &state.open {
             match open {
                 OpenCommand::Timer { due_at } => {
-                    self.deadlines.insert(*due_at, run, *command, Due::Timer)
+                    self.deadlines.insert(*due_at, run, *command, Due::Timer);
                 }
                 OpenCommand::Activity(activity) => {
                     if let crate::state::Phase::RetryDue { due_at, .. } = activity.phase {

@@ -115,7 +115,7 @@ impl Worker {
                 self.after.push(PostCommit::Probe { run, command });
             }
             FailureKind::Unknown | FailureKind::Transient => {
-                self.try_again(run, command, number, error)
+                self.try_again(run, command, number, error);
             }
         }
     }
@@ -161,7 +161,7 @@ impl Worker {
                 self.deadlines.insert(due_at, run, command, Due::Retry);
             }
             None if self.runs[&run].policy(command).fails_when_exhausted => {
-                self.fail(run, command, number, error)
+                self.fail(run, command, number, error);
             }
             None => self.park(
                 run,
@@ -244,7 +244,7 @@ impl Worker {
                 }
             }
             Ok(OutcomeCheck::CannotTell(evidence)) => {
-                self.park_in_doubt(run, command, number, evidence)
+                self.park_in_doubt(run, command, number, evidence);
             }
             Err(error) => self.on_outcome_check_failed(run, command, number, failures, &error),
         }

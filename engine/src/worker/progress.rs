@@ -81,7 +81,7 @@ mod tests {
     #[test]
     fn only_numbers_may_differ() {
         let check = |one: &str, other: &str, expect: bool| {
-            assert_eq!(is_alike(one, other), expect, "{one:?} and {other:?}")
+            assert_eq!(is_alike(one, other), expect, "{one:?} and {other:?}");
         };
         check("12 of 40 pods are new", "13 of 40 pods are new", true);
         check(

@@ -251,7 +251,7 @@ impl WorkflowInput {
                 | Self::Replace(OvnCentralReplace { terms, .. })
                     if is(CheckCentral::NAME) =>
                 {
-                    terms.planned = output.to().ok().as_ref().map(Pins::of)
+                    terms.planned = output.to().ok().as_ref().map(Pins::of);
                 }
                 _ => {}
             }

@@ -196,7 +196,7 @@ pub(super) fn evict(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErr
         let budget = BudgetAllowance::of(store, &pdb)?;
         let name = pdb["metadata"]["name"].as_str().unwrap_or_default();
         store.modify(&resources::PDBS, ns, name, |pdb| {
-            pdb["status"] = budget.status(pdb)
+            pdb["status"] = budget.status(pdb);
         })?;
     }
     Ok(reply::success(201, &json!({})))

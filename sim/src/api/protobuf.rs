@@ -182,10 +182,10 @@ fn message(fields: &[ProtoField], bytes: &[u8]) -> Option<Value> {
         match (kind, value) {
             // Absent text and empty text are the same on the wire.
             (ProtoType::Text, WireValue::Bytes(text)) if !text.is_empty() => {
-                object[name] = json!(std::str::from_utf8(text).ok()?)
+                object[name] = json!(std::str::from_utf8(text).ok()?);
             }
             (ProtoType::Texts, WireValue::Bytes(text)) => {
-                push(&mut object[name], json!(std::str::from_utf8(text).ok()?))
+                push(&mut object[name], json!(std::str::from_utf8(text).ok()?));
             }
             (ProtoType::Int, WireValue::Number(n)) => object[name] = json!(n.cast_signed()),
             (ProtoType::Bool, WireValue::Number(n)) => object[name] = json!(n != 0),
@@ -223,7 +223,7 @@ fn push(list: &mut Value, item: Value) {
     match list {
         Value::Array(items) => items.push(item),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Object(_) => {
-            *list = json!([item])
+            *list = json!([item]);
         }
     }
 }

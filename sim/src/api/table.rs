@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn durations_are_written_as_kubectl_writes_them() {
         let check = |seconds: i64, expect: &str| {
-            assert_eq!(human_duration(TimeDelta::seconds(seconds)), expect)
+            assert_eq!(human_duration(TimeDelta::seconds(seconds)), expect);
         };
         check(-5, "<invalid>");
         check(0, "0s");

@@ -201,7 +201,7 @@ impl WatchStream {
             (false, true) => self.send("ADDED", &change.object),
             (true, true) => self.send("MODIFIED", &change.object),
             (true, false) if change.kind == ChangeKind::Deleted => {
-                self.send("DELETED", &change.object)
+                self.send("DELETED", &change.object);
             }
             (true, false) => {
                 // The object still exists but no longer matches, so the watcher sees its last known

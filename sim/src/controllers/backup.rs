@@ -81,7 +81,7 @@ impl Controller for BackupController {
             None => self.begin(cx, text(&version, "/status/desired/version"))?,
         };
         cx.modify(&CLUSTEROPERATORS, None, "etcd", |o| {
-            set_condition(o, CONDITION, &reported, cx.now)
+            set_condition(o, CONDITION, &reported, cx.now);
         });
         self.done_at.filter(|at| *at > cx.now)
     }
@@ -111,7 +111,7 @@ fn pod(node: &str, version: &str, now: DateTime<Utc>) -> Value {
 /// Completes the pod, which remains, and reports the backup's location.
 fn finish(cx: &ReconcileContext<'_>, pod: &Value) -> ConditionValue {
     cx.modify(&PODS, Some(NAMESPACE), POD, |p| {
-        p["status"]["phase"] = json!("Succeeded")
+        p["status"]["phase"] = json!("Succeeded");
     });
     let node = text(pod, "/spec/nodeName");
     let directory = text(pod, "/spec/containers/0/env/0/value");

@@ -103,7 +103,7 @@ impl Certificates {
             cx.shared.client_ca.renew(signer, ordinal, cx.now);
             let annotations = cx.shared.client_ca.current(signer)?.annotations();
             cx.modify(&SECRETS, Some(ns), secret, |s| {
-                s["metadata"]["annotations"] = annotations
+                s["metadata"]["annotations"] = annotations;
             });
             renewal = plan(cx)?;
         }
@@ -123,7 +123,7 @@ fn publish(cx: &ReconcileContext<'_>) {
         .filter(|pool| pool["status"]["certExpirys"].is_array())
     {
         cx.modify(&MACHINECONFIGPOOLS, None, name(pool), |p| {
-            p["status"]["certExpirys"] = expirys.clone()
+            p["status"]["certExpirys"] = expirys.clone();
         });
     }
 }

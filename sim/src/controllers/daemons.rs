@@ -100,7 +100,7 @@ impl DaemonSetController {
                 None => {}
                 Some(here) if pod.terminating => here.ending += 1,
                 Some(here) if label(&pod.object, REVISION_HASH) == Some(&hash) => {
-                    here.new.push((pod_key, pod))
+                    here.new.push((pod_key, pod));
                 }
                 Some(here) => here.old.push((pod_key, pod)),
             }

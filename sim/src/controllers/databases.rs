@@ -108,7 +108,7 @@ impl Databases {
             .chain([(*successor, "primary")])
         {
             cx.modify(&PODS, Some(ns), &pod.1, |pod| {
-                pod["metadata"]["labels"][ROLE] = json!(role)
+                pod["metadata"]["labels"][ROLE] = json!(role);
             });
         }
         cx.modify(&POSTGRESQLCLUSTERS, Some(ns), name(cluster), |cluster| {

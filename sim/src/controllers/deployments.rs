@@ -232,7 +232,7 @@ impl<'a> DeploymentSync<'a> {
         match &self.current {
             None => self.begin(cx),
             Some(current) if self.deployment["spec"]["strategy"]["type"] == "Recreate" => {
-                self.recreate(cx, current)
+                self.recreate(cx, current);
             }
             Some(current) => {
                 let target = self.new_size(current);

@@ -104,7 +104,7 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         WorldFault::DrainBlocked { node, .. } => block_drain(cx, &node_name(node)),
         WorldFault::NodeCordoned { node, .. } => {
             cx.modify(&NODES, None, &node_name(node), |n| {
-                n["spec"]["unschedulable"] = json!(true)
+                n["spec"]["unschedulable"] = json!(true);
             });
         }
         WorldFault::NodeSilent {
@@ -135,7 +135,7 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         }
         WorldFault::PoolPaused { pool, .. } => {
             cx.modify(&MACHINECONFIGPOOLS, None, pool, |p| {
-                p["spec"]["paused"] = json!(true)
+                p["spec"]["paused"] = json!(true);
             });
         }
         WorldFault::SignerEnds { days, .. } => expire_signer(cx, *days),
@@ -207,7 +207,7 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         WorldFault::PoolDegraded { pool, reason, .. } => repair_nodes(cx, pool, reason),
         WorldFault::PoolPaused { pool, .. } => {
             cx.modify(&MACHINECONFIGPOOLS, None, pool, |p| {
-                p["spec"]["paused"] = json!(false)
+                p["spec"]["paused"] = json!(false);
             });
         }
         WorldFault::NodePressure { .. }
@@ -242,7 +242,7 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
 
 fn degrade(cx: &ReconcileContext<'_>, operator: &str, reported: &ConditionValue) {
     cx.modify(&CLUSTEROPERATORS, None, operator, |o| {
-        set_condition(o, "Degraded", reported, cx.now)
+        set_condition(o, "Degraded", reported, cx.now);
     });
 }
 

@@ -77,7 +77,7 @@ fn sync_upgradeable(
     let reported = verdict(&version)
         .unwrap_or_else(|| ConditionValue::new("True", "AsExpected", "All is well"));
     cx.modify(&CLUSTEROPERATORS, None, operator, |o| {
-        set_condition(o, "Upgradeable", &reported, cx.now)
+        set_condition(o, "Upgradeable", &reported, cx.now);
     });
 }
 

@@ -105,7 +105,7 @@ pub(super) fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
             .filter(|((_, pod), _)| pod.starts_with(&prefix))
         {
             cx.modify(&PODS, Some(LEGACY), pod, |p| {
-                p["metadata"]["finalizers"] = json!([])
+                p["metadata"]["finalizers"] = json!([]);
             });
         }
     }
@@ -217,7 +217,7 @@ fn request_certificate(cx: &ReconcileContext<'_>, node: &str) {
 fn approve(cx: &ReconcileContext<'_>, request: &str) {
     let reported = ConditionValue::new("True", "ApprovedByAdministrator", "approved by hand");
     cx.modify(&CERTIFICATESIGNINGREQUESTS, None, request, |r| {
-        set_condition(r, "Approved", &reported, cx.now)
+        set_condition(r, "Approved", &reported, cx.now);
     });
 }
 

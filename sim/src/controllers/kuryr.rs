@@ -76,7 +76,7 @@ impl Kuryr {
             state.remove(CloudKind::Port, &id);
         }
         cx.modify(&KURYRPORTS, Some(&key.0), &key.1, |port| {
-            port["metadata"]["finalizers"] = json!([])
+            port["metadata"]["finalizers"] = json!([]);
         });
         if cx
             .store
@@ -141,7 +141,7 @@ impl Kuryr {
         };
         cx.create(&KURYRPORTS, objects::port(&of, &made));
         cx.modify(&PODS, Some(ns), pod_name, |pod| {
-            pod["metadata"]["finalizers"] = json!([POD_FINALIZER])
+            pod["metadata"]["finalizers"] = json!([POD_FINALIZER]);
         });
     }
 }

@@ -150,7 +150,7 @@ impl MachineController {
             by,
         });
         cx.modify(&MACHINES, Some(MACHINE_API), &machine_name, |m| {
-            m["status"]["phase"] = json!("Deleting")
+            m["status"]["phase"] = json!("Deleting");
         });
         self.leaving.insert(machine_name, gone_at);
     }
@@ -178,7 +178,7 @@ impl MachineController {
                 tracing::debug!(node, "the node of a deleted machine was already gone");
             }
             cx.modify(&MACHINES, Some(MACHINE_API), &machine, |m| {
-                m["metadata"]["finalizers"] = json!([])
+                m["metadata"]["finalizers"] = json!([]);
             });
         }
     }

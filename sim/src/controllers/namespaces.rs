@@ -40,7 +40,7 @@ impl Controller for Namespaces {
                 self.terminating.remove(&ns);
             }
             cx.modify(&NAMESPACES, None, &ns, |object| {
-                left.write_status(object, cx.now)
+                left.write_status(object, cx.now);
             });
         }
         None

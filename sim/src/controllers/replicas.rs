@@ -155,7 +155,7 @@ impl ReplicaSetController {
             Ok(node) => {
                 self.unplaced.remove(key);
                 cx.modify(&PODS, Some(&key.0), &key.1, |p| {
-                    p["spec"]["nodeName"] = json!(node)
+                    p["spec"]["nodeName"] = json!(node);
                 });
             }
             Err(why) if self.unplaced.insert(key.clone()) => {
@@ -236,7 +236,7 @@ fn mount_volumes(cx: &ReconcileContext<'_>, key: &PodKey, pod: &CachedPod) -> bo
             })
         });
     cx.modify(&PODS, Some(&key.0), &key.1, |p| {
-        p["status"]["containerStatuses"] = waiting.collect()
+        p["status"]["containerStatuses"] = waiting.collect();
     });
     false
 }

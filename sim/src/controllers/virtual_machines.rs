@@ -116,7 +116,7 @@ impl VirtualMachines {
         };
         match migration.copied {
             None if target.ready => {
-                migration.copied = Some(cx.in_seconds(self.rng.range(COPY_SECONDS)))
+                migration.copied = Some(cx.in_seconds(self.rng.range(COPY_SECONDS)));
             }
             Some(at) if at <= cx.now => {
                 cx.modify(&VIRTUALMACHINEINSTANCES, Some(&key.0), &key.1, |machine| {

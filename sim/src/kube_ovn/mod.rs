@@ -57,7 +57,7 @@ pub(crate) fn install(
         for pod in store.list(&PODS).iter().filter(is_central) {
             let now = store.clock().now();
             store.modify(&PODS, Some(&kube_ovn.namespace), name(pod), |pod| {
-                mark_ready(pod, false, now)
+                mark_ready(pod, false, now);
             })?;
         }
         (backend, None)

@@ -76,7 +76,7 @@ fn set_provider_ids(store: &Store, machine_network: &MachineNetwork) -> Result<(
     for (node, server) in &machine_network.servers {
         let provider = json!(format!("openstack:///{server}"));
         store.modify(&NODES, None, node, |node| {
-            node["spec"]["providerID"] = provider.clone()
+            node["spec"]["providerID"] = provider.clone();
         })?;
     }
     for machine in store.list(&MACHINES) {
@@ -88,7 +88,7 @@ fn set_provider_ids(store: &Store, machine_network: &MachineNetwork) -> Result<(
         };
         let provider = json!(format!("openstack:///{server}"));
         store.modify(&MACHINES, Some(namespace(&machine)), name(&machine), |m| {
-            m["spec"]["providerID"] = provider
+            m["spec"]["providerID"] = provider;
         })?;
     }
     Ok(())
@@ -341,7 +341,7 @@ impl KuryrInstaller<'_> {
         let stored = self.store.create(r, object)?;
         self.store
             .modify(r, Some(&ns), name(&stored), |o| {
-                o["metadata"]["creationTimestamp"] = json!(rfc3339(self.tenant.at))
+                o["metadata"]["creationTimestamp"] = json!(rfc3339(self.tenant.at));
             })
             .map(drop)
     }
@@ -355,7 +355,7 @@ impl KuryrInstaller<'_> {
     ) -> Result<(), ApiError> {
         self.store
             .modify(r, Some(ns), name, |object| {
-                object["metadata"]["finalizers"] = json!([finalizer])
+                object["metadata"]["finalizers"] = json!([finalizer]);
             })
             .map(drop)
     }

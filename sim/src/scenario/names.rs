@@ -142,7 +142,7 @@ mod tests {
             (Ok(node), Ok(expected)) => assert_eq!(node.as_deref(), expected),
             (Err(error), Err(expected)) => assert!(error.contains(expected), "{error}"),
             (seen, expected) => {
-                assert!(seen.is_ok() == expected.is_ok(), "{seen:?} / {expected:?}")
+                assert!(seen.is_ok() == expected.is_ok(), "{seen:?} / {expected:?}");
             }
         }
     }

@@ -81,7 +81,7 @@ pub(super) fn install(
                 "capacity": { "ipv4": 14 },
             }]);
             store.modify(&NODES, None, name(node), |n| {
-                annotate(n, CLOUD_RANGE, &interfaces.to_string())
+                annotate(n, CLOUD_RANGE, &interfaces.to_string());
             })?;
         }
         match plugin {

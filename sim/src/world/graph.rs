@@ -365,7 +365,7 @@ impl SimGraph {
                 Some(risk) => risk.applies = applies,
                 None => {
                     edge.risks
-                        .push(risk(name, "A defect was found after the release.", applies))
+                        .push(risk(name, "A defect was found after the release.", applies));
                 }
             }
         }

@@ -201,7 +201,7 @@ fn create_aged(
     let ns = Some(json::namespace(&stored)).filter(|ns| !ns.is_empty());
     let born = rfc3339(store.clock().now() - CLUSTER_AGE);
     store.modify(resource, ns, json::name(&stored), |object| {
-        object["metadata"]["creationTimestamp"] = json!(born)
+        object["metadata"]["creationTimestamp"] = json!(born);
     })
 }
 

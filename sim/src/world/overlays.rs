@@ -22,7 +22,7 @@ pub(super) fn apply(store: &Store, object: &Value) -> Result<(), ApiError> {
     if store.get(resource, ns, name(object)).is_some() {
         return store
             .modify(resource, ns, name(object), |stored| {
-                json_patch::merge(stored, object)
+                json_patch::merge(stored, object);
             })
             .map(drop);
     }

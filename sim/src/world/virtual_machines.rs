@@ -137,7 +137,7 @@ pub(crate) fn refuse_eviction(store: &Store, pod: &Value, dry_run: bool) -> Opti
     }
     if !dry_run {
         let marked = store.modify(&VIRTUALMACHINEINSTANCES, Some(ns), machine, |m| {
-            m["status"]["evacuationNodeName"] = json!(node)
+            m["status"]["evacuationNodeName"] = json!(node);
         });
         if let Err(error) = marked {
             return Some(format!(

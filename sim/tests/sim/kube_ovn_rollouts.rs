@@ -365,7 +365,7 @@ fn change_template(sim: &Sim, name: &str, change: impl FnOnce(&mut Value)) {
     let namespace = Some(central(sim).namespace());
     sim.store()
         .modify(&DEPLOYMENTS, namespace, name, |d| {
-            change(&mut d["spec"]["template"]["spec"])
+            change(&mut d["spec"]["template"]["spec"]);
         })
         .expect("a deployment");
 }
@@ -425,7 +425,7 @@ async fn required_affinity_has_all_operators_and_fields() {
     for (node, rack) in [(NODES[0], "9"), (NODES[1], "10")] {
         sim.store()
             .modify(&NODE, None, node, |n| {
-                n["metadata"]["labels"]["rack"] = json!(rack)
+                n["metadata"]["labels"]["rack"] = json!(rack);
             })
             .expect("a node");
     }
@@ -481,7 +481,7 @@ async fn an_eligible_non_member_node_gets_the_pod() {
     let outsider = "control-plane-3";
     sim.store()
         .modify(&NODE, None, outsider, |n| {
-            n["spec"]["unschedulable"] = json!(true)
+            n["spec"]["unschedulable"] = json!(true);
         })
         .expect("a node");
     settle(&sim, 1).await;
@@ -495,7 +495,7 @@ async fn an_eligible_non_member_node_gets_the_pod() {
         "matchFields": [{ "key": "metadata.name", "operator": "NotIn", "values": [outsider] }],
     });
     change_template(&sim, "ovn-central", |spec| {
-        spec["affinity"]["nodeAffinity"][REQUIRED]["nodeSelectorTerms"] = json!([term])
+        spec["affinity"]["nodeAffinity"][REQUIRED]["nodeSelectorTerms"] = json!([term]);
     });
     most_missing(&sim, 3).await;
     assert_eq!(
@@ -532,7 +532,7 @@ async fn the_monitor_stays_on_a_node_that_left() {
     assert!(!reports("can still get a pod").await);
     assert!(reports("kube-ovn-monitor runs on control-plane-2").await);
     change_template(&sim, "kube-ovn-monitor", |spec| {
-        spec["hostPID"] = json!(true)
+        spec["hostPID"] = json!(true);
     });
     settle(&sim, 120).await;
     assert!(
@@ -557,7 +557,7 @@ async fn the_install_script_confines_the_controller_to_the_members() {
         );
         set_role(&sim, NODES[2], false);
         change_template(&sim, "kube-ovn-controller", |spec| {
-            spec["hostPID"] = json!(true)
+            spec["hostPID"] = json!(true);
         });
         settle(&sim, 120).await;
         assert_eq!(

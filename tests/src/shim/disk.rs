@@ -114,18 +114,18 @@ impl Disk {
                 self.rename(NameChange::Put(path.clone(), Node::File(file)));
             }
             (Change::Create { empties: true }, Some(Node::File(file))) => {
-                self.files[file].edit(Edit::Resize(0))
+                self.files[file].edit(Edit::Resize(0));
             }
             (Change::Write { offset, bytes }, Some(Node::File(file))) => {
-                self.files[file].edit(Edit::Put(*offset, bytes.clone()))
+                self.files[file].edit(Edit::Put(*offset, bytes.clone()));
             }
             (Change::Truncate(length), Some(Node::File(file))) => {
-                self.files[file].edit(Edit::Resize(*length))
+                self.files[file].edit(Edit::Resize(*length));
             }
             (Change::Sync, Some(Node::File(file))) => self.files[file].sync(),
             (Change::Sync, _) => self.sync_names(path),
             (Change::Rename(to), Some(_)) => {
-                self.rename(NameChange::Move(path.clone(), to.clone()))
+                self.rename(NameChange::Move(path.clone(), to.clone()));
             }
             (Change::Remove, Some(_)) => self.rename(NameChange::Drop(path.clone())),
             (Change::MakeDir, None) => self.rename(NameChange::Put(path.clone(), Node::Dir)),

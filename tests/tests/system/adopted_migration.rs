@@ -427,7 +427,7 @@ fn contradictory_or_unknown_state_blocks_plan_and_run() {
     let lose = |simulated: &TestCluster| {
         let key = "machineconfiguration.openshift.io/currentConfig";
         let edit = |node: &mut Value| {
-            node["metadata"]["annotations"][key] = json!("rendered-worker-older")
+            node["metadata"]["annotations"][key] = json!("rendered-worker-older");
         };
         simulated
             .sim

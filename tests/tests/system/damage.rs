@@ -113,7 +113,7 @@ fn check(
         let last = records(&cluster, dir.path()).pop().unwrap();
         match last.event {
             Event::RunCompleted { .. } => {
-                assert_eq!(effects, baseline, "{what}: the cluster saw other writes")
+                assert_eq!(effects, baseline, "{what}: the cluster saw other writes");
             }
             // Lost acknowledged events can't always be reconstructed. The run then parks, and
             // repeats nothing.
@@ -170,7 +170,7 @@ fn rebuilt(output: &[RecoveryNote]) -> bool {
 #[test]
 fn deleted_store_is_rebuilt_and_the_run_continues() {
     let output = check(&baseline(), "store deleted", false, |dir| {
-        fs::remove_dir_all(dir.join("store")).unwrap()
+        fs::remove_dir_all(dir.join("store")).unwrap();
     });
     assert!(rebuilt(&output), "{output:?}");
 }

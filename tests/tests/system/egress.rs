@@ -269,7 +269,7 @@ async fn prepared(egress: bool) -> TestCluster {
     .with_version("4.14.20");
     let cluster = TestCluster::new("sdn-to-ovn", shape, Scenario::default());
     let request = |operator: &mut Value| {
-        operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"})
+        operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
     };
     cluster
         .sim

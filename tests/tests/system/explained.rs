@@ -69,7 +69,7 @@ impl Harness {
             reported
                 .lock()
                 .unwrap()
-                .push((clock.now().to_datetime(), text))
+                .push((clock.now().to_datetime(), text));
         };
         let attempt = Attempt {
             run: RunId::from_bytes([7; 16]),

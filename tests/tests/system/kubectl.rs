@@ -481,7 +481,7 @@ async fn watches_and_waits() -> Result<()> {
     harness
         .store
         .modify(&MACHINECONFIGPOOLS, None, "worker", |pool| {
-            pool["spec"]["paused"] = json!(true)
+            pool["spec"]["paused"] = json!(true);
         })?;
     for mut waiter in [waiting, other] {
         ensure!(
@@ -565,7 +565,7 @@ fn check_client_side_apply(harness: &Harness) -> Result<()> {
     harness
         .store
         .modify(&DEPLOYMENTS, Some("shop"), "web", |d| {
-            d["spec"]["template"]["spec"]["containers"][0]["stdin"] = json!(true)
+            d["spec"]["template"]["spec"]["containers"][0]["stdin"] = json!(true);
         })?;
     ensure!(
         harness
@@ -648,7 +648,7 @@ async fn a_drain_waits_for_the_budget() -> Result<()> {
     // One of two pods is not ready, so the budget of one leaves nothing to evict.
     let ready = |status: &str| {
         harness.store.modify(&PODS, Some("shop"), "web-1", |p| {
-            p["status"]["conditions"] = conditions(&[("Ready", status)])
+            p["status"]["conditions"] = conditions(&[("Ready", status)]);
         })
     };
     ready("False")?;

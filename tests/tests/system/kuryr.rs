@@ -239,7 +239,7 @@ fn networks_are_deleted_even_if_no_longer_referenced() {
         assert!(cloud(&cluster).objects().iter().any(is_namespaces));
         for network in cloud(&cluster).objects().into_iter().filter(is_namespaces) {
             cloud(&cluster).change(CloudKind::Network, &network.id, |network| {
-                network["name"] = json!("renamed")
+                network["name"] = json!("renamed");
             });
             cloud(&cluster).change(
                 CloudKind::Subnet,
@@ -291,7 +291,7 @@ fn blocked_tunnels_stop_the_migration_before_any_change() {
             .filter(|object| object.kind == CloudKind::SecurityGroup)
         {
             cloud(&cluster).change(CloudKind::SecurityGroup, &group.id, |group| {
-                group["security_group_rules"] = json!([])
+                group["security_group_rules"] = json!([]);
             });
         }
         let words =
@@ -372,7 +372,7 @@ fn deleted_router_does_not_count_as_a_second_router() {
         let namespace = network["metadata"]["namespace"].as_str();
         let name = network["metadata"]["name"].as_str().expect("a name");
         let rename = |object: &mut serde_json::Value| {
-            object["status"]["routerId"] = json!("00000000-1111-4222-8333-444444444444")
+            object["status"]["routerId"] = json!("00000000-1111-4222-8333-444444444444");
         };
         store
             .modify(&KURYRNETWORKS, namespace, name, rename)
@@ -409,7 +409,7 @@ fn manually_started_migration_is_adopted() {
             let cluster = TestCluster::new(workflow, shape, Scenario::default());
             let store = cluster.sim.store();
             let desired = |operator: &mut serde_json::Value| {
-                operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"})
+                operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
             };
             store
                 .modify(&NETWORKS_OPERATOR, None, "cluster", desired)
@@ -421,7 +421,7 @@ fn manually_started_migration_is_adopted() {
                 .await;
             if is_switched {
                 let switch = |network: &mut serde_json::Value| {
-                    network["spec"]["networkType"] = json!("OVNKubernetes")
+                    network["spec"]["networkType"] = json!("OVNKubernetes");
                 };
                 store
                     .modify(&NETWORKS_CONFIG, None, "cluster", switch)
@@ -535,7 +535,7 @@ fn the_plan_says_that_it_is_a_technology_preview() {
         assert_contains(
             &warnings(&cluster_with(|_| {})).await,
             "is a technology preview",
-        )
+        );
     });
 }
 
@@ -633,7 +633,7 @@ fn a_network_without_its_object_is_found_by_its_pool_or_its_name() {
     ] {
         on_paused_time(async {
             let cluster = cluster_with(|shape| {
-                (shape.kuryr.forgotten_network, shape.kuryr.old_names) = (true, old_names)
+                (shape.kuryr.forgotten_network, shape.kuryr.old_names) = (true, old_names);
             });
             for one in cloud(&cluster).objects() {
                 if one.kind == kind
@@ -682,7 +682,7 @@ impl AttemptHook for EarlierRelease {
 #[test]
 fn the_router_of_the_nodes_stays() {
     let earlier: Arc<dyn AttemptHook> = Arc::new(EarlierRelease(|inventory| {
-        inventory["router"]["stays"] = Value::Null
+        inventory["router"]["stays"] = Value::Null;
     }));
     for hook in [None, Some(earlier)] {
         on_paused_time(async {
@@ -713,7 +713,7 @@ fn a_network_that_an_earlier_release_missed_is_named_and_the_advice_works() {
     on_paused_time(async {
         let cluster = cluster_with(|_| {});
         let miss_one = |inventory: &mut Value| {
-            drop(inventory["networks"].as_array_mut().expect("a list").pop())
+            drop(inventory["networks"].as_array_mut().expect("a list").pop());
         };
         run(&cluster, Some(Arc::new(EarlierRelease(miss_one)))).await;
         assert_contains(
@@ -776,7 +776,7 @@ fn a_router_that_only_kuryr_uses_is_deleted() {
                 && port.object["device_owner"] == "network:router_interface"
             {
                 cloud(&cluster).change(CloudKind::Port, &port.id, |port| {
-                    port["device_id"] = json!("another-router")
+                    port["device_id"] = json!("another-router");
                 });
             }
         }

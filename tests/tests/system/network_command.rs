@@ -73,7 +73,7 @@ fn mirrored_in_the_cluster() -> Migration {
 
 fn off_kuryr() -> Migration {
     let verify = |sim: &Sim, cloud: Option<&CloudBaseline>| {
-        assert_migrated_from_kuryr(sim, cloud.expect("it stands on a cloud"))
+        assert_migrated_from_kuryr(sim, cloud.expect("it stands on a cloud"));
     };
     Migration {
         start: vec!["start", "kuryr-to-ovn", "--yes"],

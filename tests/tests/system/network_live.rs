@@ -130,7 +130,7 @@ fn a_paused_pool_is_named_and_the_migration_continues_once_it_is_unpaused() {
         start_by_hand(&cluster).await;
         let (tell, reported) = std::sync::mpsc::channel();
         let wait = cluster.run_alone(wait_for(LivePhase::MtuReady), move |line| {
-            tell.send(line).unwrap()
+            tell.send(line).unwrap();
         });
         assert!(
             tokio::time::timeout(Duration::from_secs(3 * 3600), wait)

@@ -80,7 +80,7 @@ fn it_survives_the_loss_of_every_reply() {
 /// Requests the migration outside a run and waits for the rollout.
 async fn prepare_nodes_manually(cluster: &TestCluster) {
     let desired = |operator: &mut Value| {
-        operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"})
+        operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
     };
     cluster
         .sim
@@ -477,7 +477,7 @@ fn network_operator_blockers_are_shown_within_a_minute() {
                 .sim
                 .store()
                 .modify(&CLUSTEROPERATORS, None, "network", |found| {
-                    found["status"]["conditions"] = degraded
+                    found["status"]["conditions"] = degraded;
                 })
                 .unwrap();
             let (tell, reported) = std::sync::mpsc::channel();

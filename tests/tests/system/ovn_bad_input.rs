@@ -85,7 +85,7 @@ fn unlabel(cluster: &TestCluster) {
     let labels = |node: &mut Value| {
         _ = node["metadata"]["labels"]
             .as_object_mut()
-            .and_then(|all| all.remove("kube-ovn/role"))
+            .and_then(|all| all.remove("kube-ovn/role"));
     };
     cluster
         .sim
@@ -140,7 +140,7 @@ fn invalid_removals(out: &str, new: &str) -> Vec<BadInput> {
         remove("an unused address", "172.18.0.99", |_| ()),
         remove("a node by its address", "172.18.0.5", |_| ()),
         remove("the only healthy member", out, |cluster| {
-            suspend(cluster, &["control-plane-0", "control-plane-1"])
+            suspend(cluster, &["control-plane-0", "control-plane-1"]);
         }),
         remove("the only member that answers", out, |cluster| {
             for node in ["control-plane-0", "control-plane-1"] {
@@ -162,7 +162,7 @@ fn invalid_removals(out: &str, new: &str) -> Vec<BadInput> {
 fn invalid_additions_and_replacements(out: &str, new: &str) -> Vec<BadInput> {
     vec![
         replace("a cluster that is short of a member", out, new, |cluster| {
-            suspend(cluster, &["control-plane-1"])
+            suspend(cluster, &["control-plane-1"]);
         }),
         add(
             "a cluster that is short of a member, and a new one",

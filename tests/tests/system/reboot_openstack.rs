@@ -353,7 +353,7 @@ fn set_provider_id(simulated: &TestCluster, node: &str, provider: &str) {
         .sim
         .store()
         .modify(&NODES, None, node, |node| {
-            node["spec"]["providerID"] = json!(provider)
+            node["spec"]["providerID"] = json!(provider);
         })
         .expect("it is there");
 }
@@ -377,7 +377,7 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
         );
         let off = harness.servers().await.workers.remove(1);
         cloud(&simulated).change(CloudKind::Server, off.id.as_str(), |server| {
-            server["status"] = json!("SHUTOFF")
+            server["status"] = json!("SHUTOFF");
         });
         set_provider_id(
             &simulated,
@@ -492,7 +492,7 @@ fn manually_rebooted_hosts_are_not_rebooted_again() {
         let simulated = TestCluster::new(workflow, shape, Scenario::default());
         let store = simulated.sim.store();
         let desired = |operator: &mut serde_json::Value| {
-            operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"})
+            operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
         };
         store
             .modify(&NETWORKS_OPERATOR, None, "cluster", desired)
@@ -503,7 +503,7 @@ fn manually_rebooted_hosts_are_not_rebooted_again() {
             .sleep(Duration::from_secs(12 * 3600))
             .await;
         let switch = |network: &mut serde_json::Value| {
-            network["spec"]["networkType"] = json!("OVNKubernetes")
+            network["spec"]["networkType"] = json!("OVNKubernetes");
         };
         store
             .modify(&NETWORKS_CONFIG, None, "cluster", switch)

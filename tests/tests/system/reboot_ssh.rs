@@ -176,7 +176,7 @@ async fn a_host_is_armed_once_and_reboots_once() -> Result<()> {
     );
     let name = boot.node.as_str();
     harness.sim.store().modify(&NODES, None, name, |node| {
-        node["status"]["nodeInfo"]["bootID"] = "another-boot".into()
+        node["status"]["nodeInfo"]["bootID"] = "another-boot".into();
     })?;
     assert_eq!(
         harness.arm(boot).await?,
@@ -188,7 +188,7 @@ async fn a_host_is_armed_once_and_reboots_once() -> Result<()> {
     // Even a stale unit applies only to its own boot id.
     harness.sshd.set_boot(&at, &boot.boot_id)?;
     harness.sim.store().modify(&NODES, None, name, |node| {
-        node["status"]["nodeInfo"]["bootID"] = boot.boot_id.as_str().into()
+        node["status"]["nodeInfo"]["bootID"] = boot.boot_id.as_str().into();
     })?;
     assert_eq!(harness.arm(boot).await?, RebootArmed::Armed);
     harness.sshd.set_boot(&at, "a-third-boot")?;

@@ -78,7 +78,7 @@ fn plant(store: &Store) -> Result<()> {
     let ns = "openshift-kube-apiserver-operator";
     let signer = "kube-apiserver-to-kubelet-signer";
     store.modify(&SECRETS, Some(ns), signer, |s| {
-        s["data"]["tls.key"] = json!(SECRET)
+        s["data"]["tls.key"] = json!(SECRET);
     })?;
     for pod in store.list(&PODS) {
         let ns = text(&pod, "/metadata/namespace").to_owned();
@@ -269,7 +269,7 @@ async fn in_the_middle_of_an_update() -> Result<Harness> {
         .sim
         .store()
         .modify(&CLUSTERVERSIONS, None, "version", |version| {
-            version["spec"]["desiredUpdate"] = update
+            version["spec"]["desiredUpdate"] = update;
         })?;
     let worker_drains = || {
         harness.sim.store().list(&NODES).iter().any(|node| {
@@ -439,7 +439,7 @@ async fn invalid_snapshot_is_refused_with_the_error_location() -> Result<()> {
                 v["objects"][3]["metadata"]
                     .as_object_mut()
                     .map(|m| m.remove("name")),
-            )
+            );
         }),
         &["objects[3]", "metadata.name"],
     );
@@ -457,7 +457,7 @@ async fn invalid_snapshot_is_refused_with_the_error_location() -> Result<()> {
     );
     // Each of these once caused a later panic or an unbounded cluster.
     let endless = edited(&|v| {
-        v["objects"][0]["status"]["desired"]["version"] = json!("4.18446744073709551615.0")
+        v["objects"][0]["status"]["desired"]["version"] = json!("4.18446744073709551615.0");
     });
     check(&endless, &["status.desired.version", "not a release"]);
     check(

@@ -246,9 +246,9 @@ fn help(source: &str) -> Vec<Text> {
                 text: comment.trim().to_owned(),
             };
             if inside {
-                found.push(text)
+                found.push(text);
             } else {
-                above.push(text)
+                above.push(text);
             }
         } else if line.starts_with("#[derive(") && TRAITS.iter().any(|name| line.contains(name)) {
             inside = true;

@@ -81,7 +81,7 @@ impl MigrationRun<'_> {
             RebootMethod::Daemon => self.arm_all(&boots, &HostAccess::Daemon).await?,
             RebootMethod::Ssh { user } => {
                 self.arm_all(&boots, &HostAccess::Ssh { user: user.clone() })
-                    .await?
+                    .await?;
             }
             RebootMethod::OpenStack { cloud } => self.reboot_servers(&boots, cloud).await?,
         }

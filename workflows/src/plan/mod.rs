@@ -264,7 +264,7 @@ mod tests {
                 now.nodes
                     .entry("worker".to_owned())
                     .or_default()
-                    .push("worker-2".to_owned())
+                    .push("worker-2".to_owned());
             },
             &["+ node worker-2 of pool worker"],
         );
@@ -279,7 +279,7 @@ mod tests {
         check(
             &|now| {
                 now.blockers
-                    .push("pools: pool worker is degraded".to_owned())
+                    .push("pools: pool worker is degraded".to_owned());
             },
             &["+ pools: pool worker is degraded"],
         );

@@ -310,7 +310,7 @@ mod tests {
     fn a_second_boot_is_noted() {
         let boot = |id: &'static str| {
             on("master-0", move |node| {
-                node.status.node_info.boot_id = id.to_owned()
+                node.status.node_info.boot_id = id.to_owned();
             })
         };
         let first = boot("b1");
@@ -356,7 +356,7 @@ mod tests {
         assert_eq!(told(&[(0, &free), (1, &cordoned), (2, &free)]), [note]);
         assert_eq!(told(&[(0, &cordoned), (1, &free), (2, &cordoned)]), [note]);
         let done = on("worker-0", |node| {
-            annotate(node, "lastAppliedDrain", "drain-r1")
+            annotate(node, "lastAppliedDrain", "drain-r1");
         });
         assert_eq!(
             told(&[(0, &cordoned), (1, &free), (2, &cordoned), (3, &done)]),
@@ -367,7 +367,7 @@ mod tests {
     #[test]
     fn a_node_that_leaves_or_fails_is_named_with_the_reason() {
         let leaves = |snapshot: &mut Snapshot| {
-            drop(std::sync::Arc::make_mut(&mut snapshot.nodes).remove("worker-1"))
+            drop(std::sync::Arc::make_mut(&mut snapshot.nodes).remove("worker-1"));
         };
         let gone = "!! node worker-1 has left the cluster: its Node object is gone; find out who \
              deleted its machine (since 2026-03-01 12:01:00Z)";

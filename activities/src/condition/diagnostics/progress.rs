@@ -134,24 +134,24 @@ mod tests {
         check(
             &|snapshot| {
                 node(snapshot, "master-1", |node| {
-                    node.status.node_info.boot_id = "b1".to_owned()
-                })
+                    node.status.node_info.boot_id = "b1".to_owned();
+                });
             },
             &[],
         );
         check(
             &|snapshot| {
                 operator(snapshot, "etcd", |etcd| {
-                    etcd.status.versions[0].version = "4.17.9".to_owned()
-                })
+                    etcd.status.versions[0].version = "4.17.9".to_owned();
+                });
             },
             &[],
         );
         check(
             &|snapshot| {
                 node(snapshot, "worker-1", |node| {
-                    node.status.node_info.boot_id = "b1".to_owned()
-                })
+                    node.status.node_info.boot_id = "b1".to_owned();
+                });
             },
             &[still],
         );

@@ -169,14 +169,14 @@ fn row_000_router_id_of_the_first_line() {
             judge(&named, &found).map(|inventory| inventory.router.map(|router| router.stays));
         match (router, expect) {
             (Ok(router), Ok(expect)) => {
-                assert_eq!(router, expect.map(|stays| stays.map(str::to_owned)))
+                assert_eq!(router, expect.map(|stays| stays.map(str::to_owned)));
             }
             (Err(error), Err(expect)) => assert_eq!(error.code, expect),
             (router, expect) => panic!("{router:?} is not {expect:?}"),
         }
     };
     let describe = |found: &mut InCloud, text: &str| {
-        found.routers.get_mut("router-1").unwrap().description = text.to_owned()
+        found.routers.get_mut("router-1").unwrap().description = text.to_owned();
     };
     check(&|_, _| {}, Ok(Some(None)));
     check(
@@ -203,7 +203,7 @@ fn row_000_router_id_of_the_first_line() {
         named
             .networks
             .iter_mut()
-            .for_each(|net| net.status.router_id.clear())
+            .for_each(|net| net.status.router_id.clear());
     };
     check(&|named, _| unnamed(named), Ok(Some(None)));
     check(

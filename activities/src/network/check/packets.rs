@@ -136,9 +136,9 @@ impl Sizes {
                 );
                 found.offline.warnings.push(line.clone());
                 if self.back {
-                    found.live.warnings.push(line)
+                    found.live.warnings.push(line);
                 } else {
-                    found.live.blockers.push(line)
+                    found.live.blockers.push(line);
                 }
             }
             None if now > 0 && !is_usual => found.both.warnings.push(format!(

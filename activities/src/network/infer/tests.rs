@@ -156,7 +156,7 @@ fn each_step_is_inferred_from_cluster_state() {
         &[],
     );
     let cleaned = |picture: &mut MigrationSnapshot| {
-        (picture.old_settings, picture.old_namespace) = (false, None)
+        (picture.old_settings, picture.old_namespace) = (false, None);
     };
     check(ended([300, 300]), &cleaned, MigrationStep::Done, &[]);
     // Installed with OVN-Kubernetes, so boot times are irrelevant.
@@ -214,7 +214,7 @@ fn mixed_or_contradictory_state_is_refused_with_advice() {
         &["windlass adopt-procedure sdn-to-ovn --live"],
     );
     let refused = |picture: &mut MigrationSnapshot| {
-        picture.refused = Some("cannot change ServiceNetwork during migration.".to_owned())
+        picture.refused = Some("cannot change ServiceNetwork during migration.".to_owned());
     };
     assert_refused(
         prepared(),
@@ -288,7 +288,7 @@ fn uncertain_unsafe_or_missed_reboot_is_refused() {
     );
     assert_refused(switched([-30, 300]), &|_| {}, &["too close to the switch"]);
     let hangs = |picture: &mut MigrationSnapshot| {
-        picture.nodes[1].booted = Err("it is not ready".to_owned())
+        picture.nodes[1].booted = Err("it is not ready".to_owned());
     };
     assert_refused(
         switched([300, 300]),
@@ -298,7 +298,7 @@ fn uncertain_unsafe_or_missed_reboot_is_refused() {
     // A namespace from an earlier migration: boots between its creation and the DaemonSet's are
     // inconclusive.
     let old = |picture: &mut MigrationSnapshot| {
-        picture.new_namespace = Some(Timestamp::from_micros(1_770_000_000_000_000))
+        picture.new_namespace = Some(Timestamp::from_micros(1_770_000_000_000_000));
     };
     assert_refused(
         switched([-900, 300]),
@@ -306,7 +306,7 @@ fn uncertain_unsafe_or_missed_reboot_is_refused() {
         &["whether master-0 has rebooted", "some time between"],
     );
     let bare = |picture: &mut MigrationSnapshot| {
-        picture.nodes[0].unprepared = Some("master-0 runs old".to_owned())
+        picture.nodes[0].unprepared = Some("master-0 runs old".to_owned());
     };
     assert_refused(
         switched([-900, 300]),

@@ -130,7 +130,7 @@ impl Activity for RebootServer {
                 }
                 RebootState::Busy(seen) if is_over => return Ok(OutcomeCheck::CannotTell(seen)),
                 RebootState::Idle(_) | RebootState::Off(_) | RebootState::Busy(_) => {
-                    cx.sleep(PAUSE).await
+                    cx.sleep(PAUSE).await;
                 }
             }
         }

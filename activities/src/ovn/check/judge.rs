@@ -342,7 +342,7 @@ impl CentralReport {
                         || format!("its raft address {}", server.raft_address),
                         |id| format!("its id {id}")
                     ),
-                ))
+                ));
             }
             RaftMemberState::Follower
             | RaftMemberState::Candidate

@@ -34,7 +34,7 @@ pub(in crate::ovn::clients) fn workload(name: &str, told: &str) -> Value {
 pub(in crate::ovn::clients) fn put(server: &FakeApiServer, kind: ClientKind, object: Value) {
     match kind {
         ClientKind::Deployment => {
-            server.put(&serde_json::from_value::<Deployment>(object).unwrap())
+            server.put(&serde_json::from_value::<Deployment>(object).unwrap());
         }
         ClientKind::DaemonSet => server.put(&serde_json::from_value::<DaemonSet>(object).unwrap()),
     }
@@ -65,7 +65,7 @@ fn server() -> FakeApiServer {
         put(&server, ClientKind::DaemonSet, workload(name, "1,2"));
     }
     server.edit(SETS, "ovs-ovn", |set| {
-        set["spec"]["updateStrategy"] = json!({"type": "OnDelete"})
+        set["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
     });
     server
 }
@@ -101,7 +101,7 @@ async fn clients_are_listed_in_priority_order() {
 
     let containers = "/spec/template/spec/containers/0/env/1/value";
     server.edit(SETS, "ovs-ovn-dpdk", |set| {
-        *set.pointer_mut(containers).unwrap() = json!("ovn-db.example.com")
+        *set.pointer_mut(containers).unwrap() = json!("ovn-db.example.com");
     });
     let error = ListClients {
         namespace: OvnNamespace::default(),

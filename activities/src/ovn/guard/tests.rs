@@ -255,7 +255,7 @@ fn refusal_lists_every_blocker() {
         allow(&raft(states), act).unwrap_err().to_string()
     };
     let check = |states: &[MemberFixture], act: DisruptiveAction, expect: &str| {
-        assert_eq!(refusal(states, act), expect)
+        assert_eq!(refusal(states, act), expect);
     };
     let begin = "it is not safe to";
     let id = "cluster af0d3812-a907-40a2-b06c-26573f91e464, term 5";
@@ -329,14 +329,14 @@ fn nothing_else_is_done_while_members_change() {
     };
     check(&|answers| {
         edit(answers, 1, |status| {
-            status.servers[2].phase = Some(ChangePhase::Removing)
-        })
+            status.servers[2].phase = Some(ChangePhase::Removing);
+        });
     });
     check(&|answers| edit(answers, 1, |status| status.not_committed = 1));
     check(&|answers| {
         edit(answers, 1, |status| {
-            status.election_timer_next = Some(std::time::Duration::from_secs(9))
-        })
+            status.election_timer_next = Some(std::time::Duration::from_secs(9));
+        });
     });
     check(&|answers| {
         let change = super::super::PendingMemberChange {
@@ -348,7 +348,7 @@ fn nothing_else_is_done_while_members_change() {
     });
     check(&|answers| {
         edit(answers, 3, |status| {
-            status.membership = super::super::Membership::Leaving
-        })
+            status.membership = super::super::Membership::Leaving;
+        });
     });
 }

@@ -87,7 +87,7 @@ fn kick_goes_to_the_leader_unless_it_is_the_target() {
     // The caught-up follower forwards it.
     let mut answers = answers(&WHOLE);
     edit(&mut answers, 1, |status| {
-        status.servers[1].indexes = Some((10_000, 9_990))
+        status.servers[1].indexes = Some((10_000, 9_990));
     });
     let expect = KickDecision::Kick(KickRequest {
         pod: pod(3),
@@ -253,7 +253,7 @@ fn kick_outcome_considers_every_server() {
     );
     assert_outcome(
         &with(after(3), &|all| {
-            edit(all, 1, |s| s.changes.push(removing(3)))
+            edit(all, 1, |s| s.changes.push(removing(3)));
         }),
         "not yet: 3333 at tcp:[172.18.0.5]:6643 is being removed",
     );
@@ -267,7 +267,7 @@ fn kick_outcome_considers_every_server() {
             panic!("it says nothing")
         };
         edit(all, 2, |status| {
-            status.servers.push(listed.servers[2].clone())
+            status.servers.push(listed.servers[2].clone());
         });
     };
     assert_outcome(&with(after(3), &late), "not yet: 172.18.0.3 lists 1111");
@@ -275,7 +275,7 @@ fn kick_outcome_considers_every_server() {
     let mut answers = answers(&WHOLE);
     for member in 1..=3 {
         edit(&mut answers, member, |status| {
-            status.servers[2].id = short(7)
+            status.servers[2].id = short(7);
         });
     }
     edit(&mut answers, 3, |status| status.server = id(7));

@@ -97,7 +97,7 @@ fn reports_every_kind_of_raft_problem() {
     );
     check(
         &of(3, &|s| {
-            (s.role, s.leader) = (Role::Leader, ServerRef::Oneself)
+            (s.role, s.leader) = (Role::Leader, ServerRef::Oneself);
         }),
         &[
             "172.18.0.5 claims to lead in term 5, but only 1 of 3 members follow it",
@@ -117,7 +117,7 @@ fn reports_contact_and_replication_problems() {
     };
     assert_problems(
         &of(1, &|s| {
-            s.servers[2].heard_ago = Some(Duration::from_millis(5001))
+            s.servers[2].heard_ago = Some(Duration::from_millis(5001));
         }),
         &["172.18.0.5 (3333) was last heard by the leader 5001 ms ago"],
     );
@@ -127,7 +127,7 @@ fn reports_contact_and_replication_problems() {
     );
     assert_problems(
         &of(3, &|s| {
-            s.servers[0].heard_ago = Some(Duration::from_millis(5001))
+            s.servers[0].heard_ago = Some(Duration::from_millis(5001));
         }),
         &["172.18.0.5 (3333) last heard the leader 5001 ms ago"],
     );
@@ -151,7 +151,7 @@ fn reports_contact_and_replication_problems() {
         &of(3, &|s| {
             s.connections
                 .iter_mut()
-                .for_each(|link| link.up = link.server != "1111")
+                .for_each(|link| link.up = link.server != "1111");
         }),
         &["172.18.0.5 (3333) has no connection to 172.18.0.3 (1111)"],
     );
@@ -420,7 +420,7 @@ fn raft_addresses_are_read() {
             address_of(text).map(|at| at.to_string()).as_deref(),
             expect,
             "{text}"
-        )
+        );
     };
     check("tcp:[172.18.0.5]:6643", Some("172.18.0.5"));
     check("tcp:127.0.0.11:6643", Some("127.0.0.11"));

@@ -208,7 +208,7 @@ impl RaftStatusLine<'_> {
             match (note, note.strip_prefix("voted for "), phase(note)) {
                 ("self", ..) if !server.oneself => server.oneself = true,
                 (_, Some(whom), _) if server.voted_for.is_none() => {
-                    server.voted_for = Some(self.short_id(whom)?.to_owned())
+                    server.voted_for = Some(self.short_id(whom)?.to_owned());
                 }
                 (_, _, Some(phase)) if server.phase.is_none() => server.phase = Some(phase),
                 _ => return Err(self.bad(note, "a remark on a server")),

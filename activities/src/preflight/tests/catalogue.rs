@@ -64,10 +64,10 @@ fn forbidden_read_is_not_checked_and_names_the_permission() {
         );
     };
     check("platform", "the network", |facts, why| {
-        facts.network = OptionalRead::Unreadable(why)
+        facts.network = OptionalRead::Unreadable(why);
     });
     check("access", "the permissions of this login", |facts, why| {
-        facts.denied = OptionalRead::Unreadable(why)
+        facts.denied = OptionalRead::Unreadable(why);
     });
     check(
         "rendered-configs",
@@ -75,13 +75,13 @@ fn forbidden_read_is_not_checked_and_names_the_permission() {
         |facts, why| facts.unrendered = OptionalRead::Unreadable(why),
     );
     check("etcd", "the operator of etcd", |facts, why| {
-        facts.etcd = OptionalRead::Unreadable(why)
+        facts.etcd = OptionalRead::Unreadable(why);
     });
     check("etcd", "the members of etcd", |facts, why| {
-        facts.etcd_endpoints = OptionalRead::Unreadable(why)
+        facts.etcd_endpoints = OptionalRead::Unreadable(why);
     });
     check("evictable", "virtual machines", |facts, why| {
-        facts.virtual_machines = OptionalRead::Unreadable(why)
+        facts.virtual_machines = OptionalRead::Unreadable(why);
     });
     check(
         "installed-operators",
@@ -89,28 +89,28 @@ fn forbidden_read_is_not_checked_and_names_the_permission() {
         |facts, why| facts.installed = OptionalRead::Unreadable(why),
     );
     check("health-checks", "node health checks", |facts, why| {
-        facts.node_health_checks = OptionalRead::Unreadable(why)
+        facts.node_health_checks = OptionalRead::Unreadable(why);
     });
     check("alerts", "alerts", |facts, why| {
-        facts.alerts = OptionalRead::Unreadable(why)
+        facts.alerts = OptionalRead::Unreadable(why);
     });
     check("images", "signatures and mirrors", |facts, why| {
-        facts.signed = OptionalRead::Unreadable(why)
+        facts.signed = OptionalRead::Unreadable(why);
     });
     check("out-of-band", "bare-metal hosts", |facts, why| {
-        facts.hosts = OptionalRead::Unreadable(why)
+        facts.hosts = OptionalRead::Unreadable(why);
     });
     check("lock", "the lease windlass/windlass", |facts, why| {
-        facts.lock = OptionalRead::Unreadable(why)
+        facts.lock = OptionalRead::Unreadable(why);
     });
     check("storage", "storage clusters", |facts, why| {
-        facts.storage = OptionalRead::Unreadable(why)
+        facts.storage = OptionalRead::Unreadable(why);
     });
     check("webhooks", "webhooks", |facts, why| {
-        facts.webhooks = OptionalRead::Unreadable(why)
+        facts.webhooks = OptionalRead::Unreadable(why);
     });
     check("single-replicas", "replicas", |facts, why| {
-        facts.replicas = OptionalRead::Unreadable(why)
+        facts.replicas = OptionalRead::Unreadable(why);
     });
 }
 
@@ -214,7 +214,7 @@ fn p07_nodes_that_do_not_fit() {
         "nodes",
         |facts, _| {
             facts.nodes[4].status.node_info.os_image =
-                "Red Hat Enterprise Linux 8.10 (Ootpa)".to_owned()
+                "Red Hat Enterprise Linux 8.10 (Ootpa)".to_owned();
         },
         "warn: node worker-1 runs Red Hat Enterprise Linux 8.10 (Ootpa): update it with the \
          vendor's playbook after its pool is unpaused",
@@ -223,7 +223,7 @@ fn p07_nodes_that_do_not_fit() {
         "nodes",
         |facts, _| {
             facts.nodes[4].status.node_info.os_image =
-                "Red Hat Enterprise Linux CoreOS 416.94".to_owned()
+                "Red Hat Enterprise Linux CoreOS 416.94".to_owned();
         },
         "pass: 5 nodes ready, none being configured",
     );

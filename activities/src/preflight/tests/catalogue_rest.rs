@@ -195,7 +195,7 @@ fn p23_p27_p29_other_actors_and_leftovers() {
         "reconcilers",
         |facts, _| {
             facts.version.metadata.annotations =
-                Some(of(json!({"argocd.argoproj.io/tracking-id": "base"})))
+                Some(of(json!({"argocd.argoproj.io/tracking-id": "base"})));
         },
         "warn: clusterversion version is managed by argocd.argoproj.io/tracking-id=base",
     );

@@ -126,7 +126,7 @@ mod tests {
         };
         let degraded = |snapshot: &mut Snapshot| {
             operator(snapshot, "dns", |operator| {
-                operator.status.conditions[2].status = Status::True
+                operator.status.conditions[2].status = Status::True;
             });
         };
         check(0, &|_| {}, "met: 4 operators and 5 nodes are healthy");

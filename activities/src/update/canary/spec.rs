@@ -405,7 +405,7 @@ probes:
                 CanarySpec::from_flag(text),
                 CanarySpec::from_flag(expect),
                 "{text}"
-            )
+            );
         };
         check("canary = 10%, second = 30 %", "canary=10%,second=30%");
         check("10%", "canary=10%");

@@ -332,7 +332,7 @@ mod tests {
                         .annotations
                         .get_or_insert_default()
                         .insert(OWNER.to_owned(), "windlass/2".to_owned()),
-                )
+                );
             },
             "pool workerpool-canary belongs to windlass/2; end that run, or give the wave another \
              name",

@@ -38,24 +38,24 @@ fn request_is_recognized_at_every_stage() {
     check(
         &|snapshot| {
             version(snapshot, |version| {
-                version.spec.desired_update = Some(asked_for("4.17.9"))
-            })
+                version.spec.desired_update = Some(asked_for("4.17.9"));
+            });
         },
         &ours,
     );
     check(
         &|snapshot| {
             version(snapshot, |version| {
-                version.spec.desired_update = Some(asked_for("4.17.10"))
-            })
+                version.spec.desired_update = Some(asked_for("4.17.10"));
+            });
         },
         &foreign,
     );
     check(
         &|snapshot| {
             version(snapshot, |version| {
-                version.status.desired.image = release("4.17.9").image
-            })
+                version.status.desired.image = release("4.17.9").image;
+            });
         },
         &ours,
     );
@@ -64,7 +64,7 @@ fn request_is_recognized_at_every_stage() {
         &|snapshot| {
             updated_to(snapshot, &release("4.17.9"));
             version(snapshot, |version| {
-                version.spec.desired_update = Some(asked_for("4.17.10"))
+                version.spec.desired_update = Some(asked_for("4.17.10"));
             });
         },
         &ours,
@@ -109,7 +109,7 @@ fn request_is_a_minimal_patch_conditional_on_the_observed_spec() {
         ]),
     );
     version(&mut snapshot, |version| {
-        version.spec.desired_update = Some(asked_for("4.16.20"))
+        version.spec.desired_update = Some(asked_for("4.16.20"));
     });
     check(
         &snapshot,
@@ -142,7 +142,7 @@ fn risks_that_an_administrator_accepted_stay_accepted() {
         "value": {"version": "4.17.9", "image": image, "acceptRisks": risks}});
     let mut ask = |desired: Value| {
         version(&mut snapshot, |version| {
-            version.spec.desired_update = serde_json::from_value(desired).unwrap()
+            version.spec.desired_update = serde_json::from_value(desired).unwrap();
         });
         snapshot.clone()
     };
@@ -158,7 +158,7 @@ fn risks_that_an_administrator_accepted_stay_accepted() {
 fn request_ignored_for_five_minutes_fails() {
     let mut snapshot = healthy();
     version(&mut snapshot, |version| {
-        version.spec.desired_update = Some(asked_for("4.17.9"))
+        version.spec.desired_update = Some(asked_for("4.17.9"));
     });
     let mut take_up = UpdateAcceptance::default();
     let mut check = |minute: i64, snapshot: &Snapshot, expect: Option<&str>| {
@@ -205,7 +205,7 @@ fn request_ignored_for_five_minutes_fails() {
     );
     check(59, &refused("PreconditionChecks", backup), None);
     version(&mut snapshot, |version| {
-        version.status.desired.image = release("4.17.9").image
+        version.status.desired.image = release("4.17.9").image;
     });
     check(60, &snapshot, None);
 }

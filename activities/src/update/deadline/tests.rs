@@ -210,7 +210,7 @@ async fn deadlines_are_read_from_the_cluster() {
     server.put(&kubelet_signer(Some(-285), 80));
     let since = text(days(-5));
     server.edit(VERSIONS, "version", |version| {
-        version["status"]["history"][0]["version"] = "4.12.40".into()
+        version["status"]["history"][0]["version"] = "4.12.40".into();
     });
     server.edit(POOLS, "worker", |pool| {
         pool["spec"]["paused"] = json!(true);

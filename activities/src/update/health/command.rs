@@ -81,7 +81,7 @@ mod tests {
             assert_eq!(
                 shell(script, 20).await,
                 format!("command /bin/sh: {expect}")
-            )
+            );
         };
         check("exit 0", "succeeded").await;
         check("echo all; echo well", "succeeded").await;

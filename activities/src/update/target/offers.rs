@@ -304,7 +304,7 @@ mod tests {
             false,
         );
         let own = |version: &mut ClusterVersion| {
-            version.spec.upstream = Some("https://osus.example.com/graph".to_owned())
+            version.spec.upstream = Some("https://osus.example.com/graph".to_owned());
         };
         check(
             &own,
@@ -363,7 +363,7 @@ mod tests {
         let check = |known: Vec<ConditionalUpdate>, expect: Status| {
             let mut snapshot = healthy();
             version(&mut snapshot, |version| {
-                version.status.conditional_updates = known
+                version.status.conditional_updates = known;
             });
             let market = of_graph(
                 &graph,

@@ -137,6 +137,26 @@ mod tests {
     use super::*;
     use crate::testing::{offer, release};
 
+    fn check(
+        edit: &dyn Fn(&mut ClusterVersion),
+        accepted: &[&str],
+        expect: Result<&str, (&str, &str)>,
+    ) {
+        let mut snapshot = healthy();
+        version(&mut snapshot, |version| edit(version));
+        let accepted = accepted.iter().map(|&name| name.to_owned()).collect();
+        let activity = CheckRisks {
+            release: release("4.17.9"),
+            accepted,
+        };
+        let outcome = activity.judge(snapshot.version().unwrap());
+        let shown = outcome.as_ref().map(|checked| checked.evidence.as_str());
+        assert_eq!(
+            shown.map_err(|error| (error.code.as_str(), error.message.as_str())),
+            expect
+        );
+    }
+
     #[test]
     fn a_withdrawn_edge_and_a_new_risk_stop_the_request() {
         let risky = |status: Status| {
@@ -156,25 +176,8 @@ mod tests {
                 version.status.conditional_updates = vec![update];
             }
         };
-        let check = |edit: &dyn Fn(&mut ClusterVersion),
-                     accepted: &[&str],
-                     expect: Result<&str, (&str, &str)>| {
-            let mut snapshot = healthy();
-            version(&mut snapshot, |version| edit(version));
-            let accepted = accepted.iter().map(|&name| name.to_owned()).collect();
-            let outcome = CheckRisks {
-                release: release("4.17.9"),
-                accepted,
-            }
-            .judge(snapshot.version().unwrap());
-            let shown = outcome.as_ref().map(|checked| checked.evidence.as_str());
-            assert_eq!(
-                shown.map_err(|error| (error.code.as_str(), error.message.as_str())),
-                expect
-            );
-        };
         let plain = |version: &mut ClusterVersion| {
-            version.status.available_updates = Some(vec![offer("4.17.9", &[])])
+            version.status.available_updates = Some(vec![offer("4.17.9", &[])]);
         };
         check(&plain, &[], Ok("4.17.9 is offered without known risks"));
         let fine = "4.17.9 is offered; each of its 1 known risks is accepted or does not concern \
@@ -217,14 +220,18 @@ mod tests {
                 version
                     .status
                     .conditions
-                    .retain(|condition| condition.kind != "RetrievedUpdates")
+                    .retain(|condition| condition.kind != "RetrievedUpdates");
             },
             &[],
             unknown,
         );
-        let begun =
+        let started =
             |version: &mut ClusterVersion| version.status.desired.image = release("4.17.9").image;
-        check(&begun, &[], Ok("the cluster is already updating to 4.17.9"));
+        check(
+            &started,
+            &[],
+            Ok("the cluster is already updating to 4.17.9"),
+        );
     }
 
     #[test]

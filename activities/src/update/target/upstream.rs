@@ -156,7 +156,7 @@ mod tests {
                      expect: Result<Option<Value>, &str>| {
             let mut snapshot = healthy();
             version(&mut snapshot, |version| {
-                version.spec.upstream = now.map(str::to_owned)
+                version.spec.upstream = now.map(str::to_owned);
             });
             let set = SetUpstream {
                 url: url.map(str::to_owned),

@@ -451,7 +451,7 @@ fn invalid_flags_are_rejected_and_named() {
 #[test]
 fn malformed_window_is_rejected_and_quoted() {
     let window = |text: &str, expect: &str| {
-        refuse_flags(&[text], &[], &format!("window {text:?}: {expect}"))
+        refuse_flags(&[text], &[], &format!("window {text:?}: {expect}"));
     };
     window(
         "Sat",

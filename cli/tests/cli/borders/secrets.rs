@@ -161,7 +161,7 @@ fn export_redacts_secrets_recorded_by_earlier_versions() {
 fn the_text_of_an_acknowledgement_is_stored_without_secrets() {
     let cluster = TestCluster::new();
     let ask = |gates: &mut serde_json::Value| {
-        gates["data"] = json!({"ack-4.16-example-in-4.17": SECRETS})
+        gates["data"] = json!({"ack-4.16-example-in-4.17": SECRETS});
     };
     cluster
         .sim

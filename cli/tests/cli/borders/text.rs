@@ -35,7 +35,7 @@ fn poison(value: &mut Value, field: &str, is_chosen: &dyn Fn(&str) -> bool, with
         Value::String(text)
             if is_chosen(field) && chrono::DateTime::parse_from_rfc3339(text).is_err() =>
         {
-            text.push_str(with)
+            text.push_str(with);
         }
         Value::Array(items) => items
             .iter_mut()

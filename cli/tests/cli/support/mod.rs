@@ -212,7 +212,7 @@ pub(crate) fn open(dir: &Path) -> DiskJournal {
     loop {
         match DiskJournal::open(dir, &clock, JournalOptions::default()) {
             Err(JournalError::Locked { .. }) if Instant::now() < timeout => {
-                std::thread::sleep(Duration::from_millis(5))
+                std::thread::sleep(Duration::from_millis(5));
             }
             opened => return opened.expect("the journal opens"),
         }

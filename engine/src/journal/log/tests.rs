@@ -479,7 +479,7 @@ fn read_before_locking_is_reused_only_if_the_log_is_unchanged() {
             .open(segment::path(dir, 1))
             .unwrap()
             .set_len(length)
-            .unwrap()
+            .unwrap();
     };
     let check = |what: &str, runs: &[u8], change: &dyn Fn(&Path)| {
         let dir = tempfile::tempdir().unwrap();

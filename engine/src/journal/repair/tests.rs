@@ -91,7 +91,7 @@ impl FaultyDirectories {
             renamed(until);
             match undo {
                 Undo::MadeDirectory(path) | Undo::NamedFile(path) | Undo::WroteData(path) => {
-                    renamed(path)
+                    renamed(path);
                 }
                 Undo::Exchanged(..) | Undo::Removed { .. } => {}
             }

@@ -263,12 +263,12 @@ fn assert_only_paused(dir: &Path, paused: &[u8], what: &str) {
     let mut journal = open(dir);
     for number in 1..=5 {
         let records = history(&mut journal, run(number));
-        let pauses = records
+        let pause_events = records
             .iter()
             .filter(|record| matches!(record.event, Event::RunPaused { .. }))
             .count();
         assert_eq!(
-            pauses,
+            pause_events,
             usize::from(paused.contains(&number)),
             "{what}: run {number}"
         );

@@ -152,7 +152,7 @@ fn a_store_with_any_file_missing_cut_or_flipped_harms_nothing() {
                     .open(dir.join(&name))
                     .unwrap()
                     .set_len(part)
-                    .unwrap()
+                    .unwrap();
             };
             check("cut", &cut);
         }
@@ -165,7 +165,7 @@ fn a_store_with_any_file_missing_cut_or_flipped_harms_nothing() {
             .unwrap_or(0);
         for at in (0..written).step_by((written / 24).max(1)) {
             check("flipped", &|dir| {
-                crate::journal_suite::support::flip(&dir.join(&name), at)
+                crate::journal_suite::support::flip(&dir.join(&name), at);
             });
         }
     }

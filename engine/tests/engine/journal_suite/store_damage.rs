@@ -174,9 +174,9 @@ fn non_store_entries_are_moved_aside() {
     };
     let replace = |path: &Path| {
         if path.is_dir() {
-            fs::remove_dir_all(path).unwrap()
+            fs::remove_dir_all(path).unwrap();
         } else {
-            fs::remove_file(path).unwrap()
+            fs::remove_file(path).unwrap();
         }
     };
     check("a file", "opening it", &|store| {

@@ -55,7 +55,7 @@ fn check_fault_at(seed: u64, what: FaultKind, place: usize, lasting: bool) -> bo
     for _ in 0..3 {
         match harness.open() {
             Ok(mut journal) => {
-                failed |= append_until_refused(&mut harness, &mut journal, &mut rng, lasting)
+                failed |= append_until_refused(&mut harness, &mut journal, &mut rng, lasting);
             }
             Err(error) => {
                 assert_explained(&error.to_string(), what, root.path(), &case);

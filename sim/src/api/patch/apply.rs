@@ -269,7 +269,7 @@ fn merge<'a>(r: &ResourceType, live: &mut Value, config: &'a Value, names: &mut 
             }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
-            *live = config.clone()
+            *live = config.clone();
         }
     }
 }

@@ -97,7 +97,7 @@ impl<'a> Merger<'a> {
         match value {
             Value::Null => _ = map.remove(key),
             Value::Object(patch) if patch.get("$patch").is_some_and(|d| d == "delete") => {
-                _ = map.remove(key)
+                _ = map.remove(key);
             }
             Value::Object(patch) => self.object(map.entry(key).or_insert(Value::Null), patch)?,
             Value::Array(items) => self.list(
@@ -105,7 +105,7 @@ impl<'a> Merger<'a> {
                 items,
             )?,
             Value::Bool(_) | Value::Number(_) | Value::String(_) => {
-                _ = map.insert(key.to_owned(), value.clone())
+                _ = map.insert(key.to_owned(), value.clone());
             }
         }
         self.path.pop();

@@ -183,11 +183,11 @@ impl FieldSchema {
             }
             (Self::List(schema), Value::Array(items)) => {
                 items.iter().enumerate().for_each(|(index, value)| {
-                    schema.check(value, &format!("{at}[{index}]"), causes)
+                    schema.check(value, &format!("{at}[{index}]"), causes);
                 });
             }
             (Self::Fields(_) | Self::Map(_), _) => {
-                causes.extend(FieldType::Object.refuse(at, value))
+                causes.extend(FieldType::Object.refuse(at, value));
             }
             (Self::List(_), _) => causes.extend(FieldType::List.refuse(at, value)),
         }

@@ -145,7 +145,7 @@ impl Cno {
         report(cx, "Progressing", &mut self.progressing, rollout);
         if updated != *config {
             cx.modify(&NETWORKS_CONFIG, None, CLUSTER, |c| {
-                c["status"] = updated["status"].take()
+                c["status"] = updated["status"].take();
             });
         }
         self.refusal = None;
@@ -305,7 +305,7 @@ fn report(
     if *reported != condition {
         for (resource, name) in [(&NETWORKS_OPERATOR, CLUSTER), (&CLUSTEROPERATORS, NETWORK)] {
             cx.modify(resource, None, name, |o| {
-                set_condition(o, kind, &condition, cx.now)
+                set_condition(o, kind, &condition, cx.now);
             });
         }
         *reported = condition;

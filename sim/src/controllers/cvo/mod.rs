@@ -182,7 +182,7 @@ impl Cvo {
                         "Invalid",
                         &ConditionValue::new("True", "InvalidClusterVersion", invalid),
                         cx.now,
-                    )
+                    );
                 });
             }
             _ => {
@@ -194,7 +194,7 @@ impl Cvo {
                 let reported =
                     ConditionValue::new("True", "PayloadLoaded", payload_loaded(&release));
                 write(cx, |v| {
-                    set_condition(v, "ReleaseAccepted", &reported, cx.now)
+                    set_condition(v, "ReleaseAccepted", &reported, cx.now);
                 });
             }
         }
@@ -219,7 +219,7 @@ impl Cvo {
                 "ReleaseAccepted",
                 &ConditionValue::new("Unknown", "RetrievePayload", message),
                 cx.now,
-            )
+            );
         });
         let due = cx.in_seconds(self.rng.range(15..90));
         self.load = Some(PayloadLoad {
@@ -253,7 +253,7 @@ impl Cvo {
                         "ReleaseAccepted",
                         &ConditionValue::new("False", reason, message),
                         cx.now,
-                    )
+                    );
                 });
                 self.load = Some(PayloadLoad { due, ..load });
             }
@@ -383,7 +383,7 @@ impl Cvo {
             self.retrieved = Some(wanted);
             let disconnected = cx.shared.shape.disconnected;
             write(cx, |v| {
-                updates::retrieve(v, &cx.shared.graph, disconnected, cx.now)
+                updates::retrieve(v, &cx.shared.graph, disconnected, cx.now);
             });
         }
     }

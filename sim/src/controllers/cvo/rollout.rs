@@ -137,7 +137,7 @@ impl PayloadRollout {
         if level == GATES_LEVEL {
             let data = gates(&cx.shared.shape, self.release.ordinal());
             cx.modify(&CONFIGMAPS, Some(ADMIN_GATES.0), ADMIN_GATES.1, |m| {
-                m["data"] = data
+                m["data"] = data;
             });
         }
         let share = LEVELS
@@ -316,13 +316,13 @@ fn start(
 ) {
     if operator.name == MACHINE_CONFIG {
         cx.modify(&CONFIGMAPS, Some(MCO_IMAGES.0), MCO_IMAGES.1, |m| {
-            m["data"]["releaseVersion"] = json!(release.version)
+            m["data"]["releaseVersion"] = json!(release.version);
         });
     }
     let (reason, message) = operator.rolling(&release.version, control_plane_size(cx), revision);
     let progressing = ConditionValue::new("True", reason, message);
     cx.modify(&CLUSTEROPERATORS, None, operator.name, |o| {
-        set_condition(o, "Progressing", &progressing, cx.now)
+        set_condition(o, "Progressing", &progressing, cx.now);
     });
 }
 

@@ -110,7 +110,7 @@ fn evict(cx: &ReconcileContext<'_>, (ns, pod_name): &PodKey, pod: &CachedPod) {
                 return;
             }
             cx.modify(&PDBS, Some(ns), name(budget), |b| {
-                b["status"]["disruptionsAllowed"] = json!(allowed - 1)
+                b["status"]["disruptionsAllowed"] = json!(allowed - 1);
             });
         }
         // The server always returns 500 for a pod with two budgets.

@@ -239,7 +239,7 @@ impl Mco {
             let spec = configuration(&rendered, &sources);
             cx.create(&MACHINECONFIGS, rendered);
             cx.modify(&MACHINECONFIGPOOLS, None, name(pool), |p| {
-                p["spec"]["configuration"] = spec
+                p["spec"]["configuration"] = spec;
             });
         }
     }

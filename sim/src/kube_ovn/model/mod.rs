@@ -159,7 +159,7 @@ impl Modelled {
                 Some(CommandReply::Hangs) => {
                     self.clock
                         .sleep(election_deadline.unwrap_or(INDEFINITELY))
-                        .await
+                        .await;
                 }
                 Some(CommandReply::Later(state)) => {
                     since = Some(state);

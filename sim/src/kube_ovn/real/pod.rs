@@ -152,7 +152,7 @@ impl RealPodState {
         loop {
             match free() {
                 Err(_) if !self.leaves() && Instant::now() < until => {
-                    thread::sleep(POLL_INTERVAL / 4)
+                    thread::sleep(POLL_INTERVAL / 4);
                 }
                 other => return other,
             }

@@ -216,7 +216,7 @@ fn observe(store: &Store, resource: &ResourceType) -> Result<(), ApiError> {
         let generation = object["metadata"]["generation"].clone();
         store
             .modify(resource, None, name(object), |object| {
-                object["status"]["observedGeneration"] = generation
+                object["status"]["observedGeneration"] = generation;
             })
             .map(drop)
     })

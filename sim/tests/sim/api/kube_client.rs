@@ -125,7 +125,7 @@ async fn watchers_in_both_styles_see_every_change() -> Result<()> {
         ensure!(next().await? == name);
         harness.store.compact(0);
         harness.store.modify(&CONFIGMAPS, Some("x"), "a", |m| {
-            m["data"]["seen"] = json!(name)
+            m["data"]["seen"] = json!(name);
         })?;
         ensure!(next().await? == "a");
         harness

@@ -77,7 +77,7 @@ async fn pages_are_consistent_until_compaction() -> Result<()> {
         .store
         .delete(&NODES, None, "c", &Preconditions::default())?;
     harness.store.modify(&NODES, None, "d", |n| {
-        n["spec"]["unschedulable"] = json!(true)
+        n["spec"]["unschedulable"] = json!(true);
     })?;
     harness.store.create(&NODES, node("cc"))?;
     let token = first["metadata"]["continue"]

@@ -466,7 +466,7 @@ async fn finalizers_and_grace_periods_delay_deletion() -> Result<()> {
     tokio::spawn(async move {
         ending
             .end_pods(|_, pod| pod["spec"]["nodeName"] == "dead")
-            .await
+            .await;
     });
     check_finalizer_delays_deletion(&harness).await?;
 

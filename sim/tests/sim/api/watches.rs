@@ -28,7 +28,7 @@ async fn a_watch_resumes_from_its_version() -> Result<()> {
         .await?;
     ensure!(watch.brief().await? == "ADDED b");
     harness.store.modify(&NODES, None, "a", |n| {
-        n["spec"]["unschedulable"] = json!(true)
+        n["spec"]["unschedulable"] = json!(true);
     })?;
     harness
         .store
@@ -115,7 +115,7 @@ async fn an_object_that_leaves_the_selection_is_deleted_from_it() -> Result<()> 
     harness.store.create(&PODS, pod("p", "n", true))?;
     let relabel = |to: &str| {
         harness.store.modify(&PODS, Some("x"), "p", |p| {
-            p["metadata"]["labels"]["app"] = json!(to)
+            p["metadata"]["labels"]["app"] = json!(to);
         })
     };
     ensure!(watch.brief().await? == "ADDED p");
@@ -194,7 +194,7 @@ async fn tables_are_watched_too() -> Result<()> {
         "{first}"
     );
     harness.store.modify(&NODES, None, "a", |n| {
-        n["spec"]["unschedulable"] = json!(true)
+        n["spec"]["unschedulable"] = json!(true);
     })?;
     let second = watch.next().await?.unwrap_or_default();
     ensure!(

@@ -78,8 +78,8 @@ async fn manually_changed_secret_is_named_in_the_error() {
         (
             |harness| {
                 harness.edit(&chunk(1, 3), |s| {
-                    s["metadata"]["annotations"]["windlass.dev/digest"] = json!("00")
-                })
+                    s["metadata"]["annotations"]["windlass.dev/digest"] = json!("00");
+                });
             },
             chunk(1, 3),
         ),

@@ -58,7 +58,7 @@ fn a_load_balancer_that_is_being_changed_is_waited_for() {
         cloud(cluster).hold_load_balancer(
             &ours(cluster, CloudKind::LoadBalancer).id,
             Duration::from_secs(20 * 60),
-        )
+        );
     };
     check_obstacle(&Obstacle {
         cluster: hold,
@@ -71,7 +71,7 @@ fn a_load_balancer_that_is_being_changed_is_waited_for() {
 #[test]
 fn failed_load_balancer_deletion_opens_a_gate() {
     let fail = |cluster: &TestCluster| {
-        cloud(cluster).fail_deletion(&ours(cluster, CloudKind::LoadBalancer).id)
+        cloud(cluster).fail_deletion(&ours(cluster, CloudKind::LoadBalancer).id);
     };
     check_obstacle(&Obstacle {
         cluster: fail,
@@ -84,7 +84,7 @@ fn failed_load_balancer_deletion_opens_a_gate() {
 #[test]
 fn load_balancer_that_vanishes_mid_read_counts_as_deleted() {
     let cluster = |cluster: &TestCluster| {
-        cloud(cluster).go_while_read(&ours(cluster, CloudKind::LoadBalancer).id)
+        cloud(cluster).go_while_read(&ours(cluster, CloudKind::LoadBalancer).id);
     };
     check_obstacle(&Obstacle {
         cluster,
@@ -109,7 +109,7 @@ fn foreign_port_in_a_kuryr_network_opens_a_gate() {
             .expect("a pod has a port")
             .clone();
         cloud(cluster).change(CloudKind::Port, &port.id, |port| {
-            port["tags"] = json!(["other-team"])
+            port["tags"] = json!(["other-team"]);
         });
     };
     let fix = |cluster: &TestCluster| {
@@ -120,7 +120,7 @@ fn foreign_port_in_a_kuryr_network_opens_a_gate() {
             .filter(|object| object.object["tags"] == json!(["other-team"]))
         {
             cloud(cluster).change(CloudKind::Port, &port.id, |port| {
-                port["tags"] = tags.clone()
+                port["tags"] = tags.clone();
             });
         }
     };
@@ -138,7 +138,7 @@ fn resource_untagged_since_capture_is_not_deleted() {
     let cluster = |cluster: &TestCluster| {
         let group = ours(cluster, CloudKind::SecurityGroup);
         cloud(cluster).change(CloudKind::SecurityGroup, &group.id, |group| {
-            group["tags"] = json!(["other-team"])
+            group["tags"] = json!(["other-team"]);
         });
     };
     let fix = |cluster: &TestCluster| {
@@ -149,7 +149,7 @@ fn resource_untagged_since_capture_is_not_deleted() {
             .filter(|object| object.object["tags"] == json!(["other-team"]))
         {
             cloud(cluster).change(CloudKind::SecurityGroup, &group.id, |group| {
-                group["tags"] = tags.clone()
+                group["tags"] = tags.clone();
             });
         }
     };

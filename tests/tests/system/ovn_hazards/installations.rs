@@ -94,7 +94,7 @@ fn label(test_cluster: &TestCluster, node: &str, key: &str, value: &str) {
         .sim
         .store()
         .modify(&NODES, None, node, |node| {
-            node["metadata"]["labels"][key] = json!(value)
+            node["metadata"]["labels"][key] = json!(value);
         })
         .expect("the node");
 }
@@ -374,7 +374,7 @@ async fn a_run_that_relies_on_the_wrong_label_neither_kicks_nor_restarts() -> an
         .sim
         .store()
         .modify(&NODES, None, "worker-0", |node| {
-            node["metadata"]["labels"]["kube-ovn/role"] = json!("master")
+            node["metadata"]["labels"]["kube-ovn/role"] = json!("master");
         })?;
     let recorded = json!({
         "node_ips": ["172.18.0.3", "172.18.0.4"],

@@ -265,7 +265,7 @@ fn everything_that_forbids_a_change_is_named() {
         look.central.databases[1] = scene(&[MemberFixture::Leading, MemberFixture::Following])
             .central
             .databases
-            .remove(1)
+            .remove(1);
     });
     assert_blockers(
         &remove_3,
@@ -401,7 +401,7 @@ fn joining_node_must_be_eligible_and_new() {
         "has fd00::4, which is not of the same IP family as 172.18.0.3",
     );
     let labels = |node: &mut Node| {
-        node.metadata.labels = Some([("kube-ovn/role".to_owned(), "master".to_owned())].into())
+        node.metadata.labels = Some([("kube-ovn/role".to_owned(), "master".to_owned())].into());
     };
     check(
         &labels,

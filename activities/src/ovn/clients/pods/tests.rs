@@ -32,7 +32,7 @@ fn server(strategy: &str) -> FakeApiServer {
     let server = FakeApiServer::healthy();
     for name in ["master-2", "worker-1"] {
         server.edit(NODES, name, |node| {
-            node["metadata"]["labels"] = json!({"left-out": ""})
+            node["metadata"]["labels"] = json!({"left-out": ""});
         });
     }
     let mut set = workload("ovs-ovn", "1,2,3");
@@ -103,8 +103,8 @@ async fn pods_with_other_addresses_are_listed_by_node() {
     assert_eq!(stale(&server).await, ["master-0-old", "worker-0-old"]);
     let strategy = |kind: &str| {
         server.edit(SETS, "ovs-ovn", |set| {
-            set["spec"]["updateStrategy"]["type"] = json!(kind)
-        })
+            set["spec"]["updateStrategy"]["type"] = json!(kind);
+        });
     };
     strategy("RollingUpdate");
     assert_eq!(stale(&server).await, [""; 0]);
@@ -204,8 +204,8 @@ async fn a_pod_is_left_alone_while_another_is_missing_or_not_ready() {
     .await;
     let missing = |server: &FakeApiServer| {
         server.edit(SETS, "ovs-ovn", |set| {
-            set["status"]["desiredNumberScheduled"] = json!(4)
-        })
+            set["status"]["desiredNumberScheduled"] = json!(4);
+        });
     };
     waits(&missing, &format!("{alone} 3 of 4 nodes have a pod")).await;
     waits(
@@ -254,7 +254,7 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
             tokio::time::sleep(Duration::from_secs(10)).await;
             server.put(&pod(node, &format!("{node}-old"), "1,2,3", true));
             server.edit(SETS, "ovs-ovn", |set| {
-                set["status"]["updatedNumberScheduled"] = json!(updated)
+                set["status"]["updatedNumberScheduled"] = json!(updated);
             });
         }
     };
@@ -276,7 +276,7 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
     down(&server, "worker-0");
     server.put(&pod("worker-0", "worker-0-old", "1,2", false));
     server.edit(SETS, "ovs-ovn", |set| {
-        set["status"]["numberAvailable"] = json!(2)
+        set["status"]["numberAvailable"] = json!(2);
     });
     let done = wait().run(attempt(&cluster).0).await.unwrap();
     let expect = "ovs-ovn: 2 pods with the new addresses are ready; did not wait for pods on \
@@ -284,7 +284,7 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
     assert_eq!(done.evidence, expect);
 
     server.edit(SETS, "ovs-ovn", |set| {
-        set["metadata"]["generation"] = json!(2)
+        set["metadata"]["generation"] = json!(2);
     });
     let error = stuck(&cluster, wait()).await;
     assert!(

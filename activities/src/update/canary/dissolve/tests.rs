@@ -13,9 +13,9 @@ fn relabel(snapshot: &mut Snapshot, node: &str, inside: bool) {
     change(snapshot, node, |node| {
         let labels = node.metadata.labels.get_or_insert_default();
         if inside {
-            drop(labels.insert(LABEL.to_owned(), String::new()))
+            drop(labels.insert(LABEL.to_owned(), String::new()));
         } else {
-            drop(labels.remove(LABEL))
+            drop(labels.remove(LABEL));
         }
     });
 }
@@ -66,8 +66,8 @@ fn nodes_move_back_only_if_none_reboots_or_breaks() {
     check_state(
         |snapshot| {
             change(snapshot, "worker-0", |node| {
-                node.status.node_info.boot_id = "b7".to_owned()
-            })
+                node.status.node_info.boot_id = "b7".to_owned();
+            });
         },
         "movable (uid-1): worker-0 in b7",
     );
@@ -100,8 +100,8 @@ fn nodes_move_back_only_if_none_reboots_or_breaks() {
     check_state(
         |snapshot| {
             pool(snapshot, "worker", |pool| {
-                pool.spec.configuration.name = "rendered-worker-r1".to_owned()
-            })
+                pool.spec.configuration.name = "rendered-worker-r1".to_owned();
+            });
         },
         "owed: pool workerpool-canary renders rendered-workerpool-canary-r0 and pool worker \
          renders rendered-worker-r1: the contents differ, so every node that moves would reboot; \
@@ -115,7 +115,7 @@ fn nodes_move_back_only_if_none_reboots_or_breaks() {
                 "rendered-worker-r0",
                 "rendered-workerpool-canary-r0",
                 "Working",
-            )
+            );
         },
         "owed: node worker-0 is moving to rendered-workerpool-canary-r0 (working)",
     );
@@ -136,7 +136,7 @@ fn nodes_stay_where_no_pool_would_take_them() {
         |snapshot| {
             change(snapshot, "worker-1", |node| node.spec.unschedulable = true);
             pool(snapshot, "worker", |pool| {
-                pool.spec.max_unavailable = Some(IntOrString::Int(2))
+                pool.spec.max_unavailable = Some(IntOrString::Int(2));
             });
         },
         "movable (uid-1): worker-0 in b0",
@@ -148,8 +148,8 @@ fn nodes_stay_where_no_pool_would_take_them() {
     check_state(
         |snapshot| {
             pool(snapshot, "workerpool-canary", |pool| {
-                pool.metadata.annotations = None
-            })
+                pool.metadata.annotations = None;
+            });
         },
         "owed: pool workerpool-canary no longer belongs to this run: its annotation \
          windlass.dev/owner was changed or removed",
@@ -168,7 +168,7 @@ fn nodes_are_back_when_they_took_the_sources_configuration() {
             "Done",
         );
         change_pool(&mut snapshot, "workerpool-canary", |pool| {
-            pool.status.machine_count = 0
+            pool.status.machine_count = 0;
         });
         edit(&mut snapshot);
         assert_eq!(dissolved(&snapshot, &wave()).to_string(), expect);
@@ -186,8 +186,8 @@ fn nodes_are_back_when_they_took_the_sources_configuration() {
     check(
         &|snapshot| {
             change_pool(snapshot, "workerpool-canary", |pool| {
-                pool.status.machine_count = 1
-            })
+                pool.status.machine_count = 1;
+            });
         },
         "pool workerpool-canary still has 1 node",
     );
@@ -213,7 +213,7 @@ fn pool_is_deleted_only_when_no_node_uses_it() {
             "Done",
         );
         change_pool(&mut snapshot, "workerpool-canary", |pool| {
-            pool.status.machine_count = 0
+            pool.status.machine_count = 0;
         });
         edit(&mut snapshot);
         let nodes: Vec<Node> = snapshot
@@ -237,7 +237,7 @@ fn pool_is_deleted_only_when_no_node_uses_it() {
                 "rendered-workerpool-canary-r0",
                 "rendered-worker-r0",
                 "Done",
-            )
+            );
         },
         used,
     );
@@ -248,7 +248,7 @@ fn pool_is_deleted_only_when_no_node_uses_it() {
                 "rendered-worker-r0",
                 "rendered-workerpool-canary-r0",
                 "Done",
-            )
+            );
         },
         used,
     );
@@ -256,8 +256,8 @@ fn pool_is_deleted_only_when_no_node_uses_it() {
     check(
         &|snapshot| {
             change_pool(snapshot, "workerpool-canary", |pool| {
-                pool.status.machine_count = 2
-            })
+                pool.status.machine_count = 2;
+            });
         },
         Some("pool workerpool-canary still has 2 nodes; wait until it is empty, then retry"),
     );

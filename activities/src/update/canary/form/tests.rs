@@ -91,7 +91,7 @@ fn a_pool_that_renders_something_else_is_found_before_a_node_moves() {
     };
     let set = |snapshot: &mut Snapshot, config: &str| {
         change_pool(snapshot, "workerpool-canary", |pool| {
-            pool.spec.configuration.name = config.to_owned()
+            pool.spec.configuration.name = config.to_owned();
         });
     };
     check(
@@ -105,8 +105,8 @@ fn a_pool_that_renders_something_else_is_found_before_a_node_moves() {
     check(
         &|snapshot| {
             change_pool(snapshot, "workerpool-canary", |pool| {
-                pool.metadata.generation = Some(3)
-            })
+                pool.metadata.generation = Some(3);
+            });
         },
         "not yet: pool workerpool-canary has not rendered yet",
     );
@@ -143,16 +143,16 @@ fn a_wave_is_formed_when_its_nodes_took_its_configuration_without_a_reboot() {
     check(
         &|snapshot| {
             change(snapshot, "worker-0", |node| {
-                drop(node.metadata.labels.get_or_insert_default().remove(LABEL))
-            })
+                drop(node.metadata.labels.get_or_insert_default().remove(LABEL));
+            });
         },
         "not yet: node worker-0 is not in pool workerpool-canary yet",
     );
     check(
         &|snapshot| {
             change_pool(snapshot, "workerpool-canary", |pool| {
-                pool.status.machine_count = 0
-            })
+                pool.status.machine_count = 0;
+            });
         },
         "not yet: pool workerpool-canary is moving to rendered-workerpool-canary-r0: 1 of 0 nodes \
          updated, 1 ready (since 2026-03-01 10:00:00Z); pool workerpool-canary has 0 of 1 nodes",
@@ -160,8 +160,8 @@ fn a_wave_is_formed_when_its_nodes_took_its_configuration_without_a_reboot() {
     check(
         &|snapshot| {
             change(snapshot, "worker-0", |node| {
-                node.status.node_info.boot_id = "b1".to_owned()
-            })
+                node.status.node_info.boot_id = "b1".to_owned();
+            });
         },
         "rebooted: node worker-0 rebooted (boot ID b0 is now b1) while moving to pool \
          workerpool-canary, which must not reboot it; find out why, then start again",

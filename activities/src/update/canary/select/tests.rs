@@ -115,7 +115,7 @@ fn the_same_cluster_gives_the_same_waves() {
 fn unfit_nodes_are_skipped_or_rejected() {
     let mut snapshot = cluster(6);
     change(&mut snapshot, "worker-0", |node| {
-        node.spec.unschedulable = true
+        node.spec.unschedulable = true;
     });
     let check = |flag: &str, expect: Result<&str, &str>| {
         let outcome = outcome(&snapshot, flag).map(|waves| shown(&waves));
@@ -172,8 +172,8 @@ fn source_pool_must_be_idle() {
     check(
         &|snapshot| {
             worker(snapshot, &|pool| {
-                pool.spec.configuration.name = "rendered-worker-r1".to_owned()
-            })
+                pool.spec.configuration.name = "rendered-worker-r1".to_owned();
+            });
         },
         "pool worker is moving from rendered-worker-r0 to rendered-worker-r1; wait until it is \
          updated",

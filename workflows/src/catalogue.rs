@@ -73,14 +73,6 @@ fn preflight_activities() -> RunActivities {
 mod tests {
     use super::*;
 
-    #[test]
-    fn shared_activities_are_registered_once() {
-        assert_eq!(
-            register(Registry::new(), &Arc::new(Cluster::absent())).check(),
-            Ok(())
-        );
-    }
-
     /// Catches: the preflight blocks a login for lacking a permission that its run may never use.
     #[test]
     fn the_preflight_requires_only_what_every_update_needs() {

@@ -483,7 +483,7 @@ mod tests {
                 placement,
             }],
             restores: vec!["pool worker is paused; by hand: oc patch mcp/worker …".to_owned()],
-            warnings: vec!["cordons: node worker-7 is cordoned by somebody".to_owned()],
+            warnings: vec!["cordons: node worker-7 is cordoned by someone".to_owned()],
             blockers: vec!["pools: pool worker is degraded".to_owned()],
             reckoned_from: vec!["control plane: as told on the command line".to_owned()],
             digest: "0123456789abcdef".to_owned(),

@@ -96,7 +96,7 @@ impl Harness {
             output
                 .lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner)
-                .push(text)
+                .push(text);
         };
         let attempt = Attempt {
             run: RunId::new(Timestamp::from_micros(0), [1; 10]),

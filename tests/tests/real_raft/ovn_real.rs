@@ -49,7 +49,7 @@ async fn exchange_in_quorum(label: &str, selection: MemberSelection) -> Result<(
     };
     let (mut input, gates) = real.terms();
     input["add_first"] = true.into();
-    let run = Box::pin(real.writing(real.stage.start(&input, &gates, None, None)));
+    let run = Box::pin(real.writing(real.cluster.start(&input, &gates, None, None)));
     let ((driven, written), lapses) =
         watch_quorum(real.kube_ovn(), Duration::from_millis(100), run).await;
     driven?;

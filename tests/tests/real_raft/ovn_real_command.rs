@@ -71,7 +71,11 @@ async fn trial(seed: u64) -> Result<()> {
     };
     let scratch = tempfile::tempdir()?;
     let journal = scratch.path().join("journal");
-    let _server = real.stage.sim.serve(&scratch.path().join("sim"), 0).await?;
+    let _server = real
+        .cluster
+        .sim
+        .serve(&scratch.path().join("sim"), 0)
+        .await?;
     let kubeconfig = scratch.path().join("sim/kubeconfig");
     let mut known = Vec::new();
     for _ in 0..rng.range(KILLS) {

@@ -41,19 +41,19 @@ async fn by_many(
             RunOutcome::Completed => return Ok(worker + 1),
             RunOutcome::Stuck(_) => {}
             other @ (RunOutcome::Failed(_) | RunOutcome::Parked(_) | RunOutcome::AtGates(_)) => {
-                bail!("{other:?}: {}", real.stage.last_failure())
+                bail!("{other:?}: {}", real.cluster.last_failure())
             }
         }
     }
     bail!(
         "{MAX_WORKERS} workers did not come to the end: {:?}",
-        real.stage.ending()
+        real.cluster.ending()
     )
 }
 
 /// The number of steps in the history.
 fn steps(real: &RealOvnHarness) -> usize {
-    real.stage
+    real.cluster
         .history()
         .iter()
         .filter(|record| matches!(record.event, Event::ActivityScheduled { .. }))
@@ -72,7 +72,7 @@ async fn after_every_append(leaving: LeavingMember) -> Result<()> {
         return Ok(());
     };
     let dying = |worker: u64| {
-        let journal = real.stage.journal.reopen();
+        let journal = real.cluster.journal.reopen();
         journal.fail_after(1 + worker % 2);
         journal
     };
@@ -119,10 +119,10 @@ async fn before_every_effect(leaving: LeavingMember) -> Result<()> {
         return Ok(());
     };
     let hook = Arc::new(DieBefore {
-        journal: real.stage.journal.clone(),
+        journal: real.cluster.journal.clone(),
         met: Mutex::default(),
     });
-    let workers = by_many(&real, Some(hook), |_| real.stage.journal.reopen()).await?;
+    let workers = by_many(&real, Some(hook), |_| real.cluster.journal.reopen()).await?;
     let steps = steps(&real);
     ensure!(
         workers > steps as u64,
@@ -178,7 +178,7 @@ async fn a_worker_that_dies_once_kicks_once() -> Result<()> {
             };
             let append = rng.range(APPENDS);
             let dying = |worker: u64| {
-                let journal = real.stage.journal.reopen();
+                let journal = real.cluster.journal.reopen();
                 if worker == 0 {
                     journal.fail_after(append);
                 }

@@ -175,7 +175,7 @@ async fn exchange_with_fault(
         return Ok(());
     };
     let kube_ovn = real.kube_ovn().clone();
-    let clock = real.stage.sim.clock().clone();
+    let clock = real.cluster.sim.clock().clone();
     let struck = AtomicBool::new(false);
     let at = Mutex::default();
     let strike = Arc::new(InjectFault {
@@ -189,25 +189,25 @@ async fn exchange_with_fault(
     });
     let watched = watch(&real, &strike, words);
     let (driven, watched) = tokio::join!(
-        real.drive(real.stage.journal.reopen(), Some(strike.clone())),
+        real.drive(real.cluster.journal.reopen(), Some(strike.clone())),
         watched
     );
     watched?;
     ensure!(
         driven? == RunOutcome::Completed,
         "{:?}: {}",
-        real.stage.ending(),
-        real.stage.last_failure()
+        real.cluster.ending(),
+        real.cluster.last_failure()
     );
     real.verify().await
 }
 
 async fn watch(real: &RealOvnHarness, strike: &InjectFault, words: (&str, &str)) -> Result<()> {
-    let clock = real.stage.sim.clock();
+    let clock = real.cluster.sim.clock();
     let started = until("the blow", async || strike.at().context("nothing happened")).await?;
     let address = real.address_of(strike.node)?;
     until("the run to say what it waits for", async || {
-        let output = real.stage.progress().await;
+        let output = real.cluster.progress().await;
         let of_member = |output: &String| {
             output
                 .split("; ")
@@ -227,7 +227,7 @@ async fn watch(real: &RealOvnHarness, strike: &InjectFault, words: (&str, &str))
         back
     };
     clock.sleep_until(back).await;
-    let acts = acts(real.stage.sim.audit(), real.kube_ovn(), started, back);
+    let acts = acts(real.cluster.sim.audit(), real.kube_ovn(), started, back);
     ensure!(acts.is_empty(), "while a voter was away: {acts:?}");
     Ok(())
 }

@@ -1,9 +1,9 @@
 //! The runner without a command line, as a server would use it.
 
 use serde_json::json;
-use windlass_cluster::{PlainHttp, Settings};
+use windlass_cluster::{Cluster, PlainHttp, Settings};
 use windlass_engine::view::RunStatus;
-use windlass_engine::{Event, Json, Update};
+use windlass_engine::{Event, Json, Registry, Update};
 use windlass_runner::{
     ActiveWorker, ClusterAccess, ClusterEndpoint, FailureClass, GatePolicy, ResumeOptions, Resumed,
     Runner, Session, StartOptions, WorkflowInput,
@@ -89,4 +89,10 @@ async fn stop_at_first_change(worker: &ActiveWorker) {
         }
     }
     worker.handle().stop();
+}
+
+#[tokio::test]
+async fn shared_activities_are_registered_once() {
+    let registry = windlass_workflows::register(Registry::new(), &Cluster::absent().into());
+    assert_eq!(registry.check(), Ok(()));
 }

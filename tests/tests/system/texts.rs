@@ -1,4 +1,4 @@
-//! Checks user-facing text against LANGUAGE. Searches string literals and help pages for phrases that read like a translation, and reports each with file and line.
+//! Searches string literals and help pages for phrases that read like a translation.
 
 use std::path::{Path, PathBuf};
 

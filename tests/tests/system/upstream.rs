@@ -88,7 +88,8 @@ fn sources(dir: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
             .file_name()
             .and_then(|name| name.to_str())
             .unwrap_or_default();
-        if path.is_dir() && name != "target" && !name.starts_with('.') {
+        let is_build_output = name == "target" && dir.join("Cargo.toml").exists();
+        if path.is_dir() && !is_build_output && !name.starts_with('.') {
             sources(&path, found)?;
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             found.push(path);

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_withdrawn_edge_and_a_new_risk_stop_the_request() {
+    fn a_new_risk_stops_the_request() {
         let risky = |status: Status| {
             move |version: &mut ClusterVersion| {
                 version.status.available_updates = Some(vec![offer("4.17.8", &[])]);
@@ -202,6 +202,10 @@ mod tests {
                  Slow.; accept it by name in a new plan",
             )),
         );
+    }
+
+    #[test]
+    fn a_withdrawn_edge_stops_the_request_unless_the_update_has_started() {
         check(
             &|version| version.status.available_updates = Some(vec![offer("4.17.8", &[])]),
             &[],

@@ -10,6 +10,7 @@ use windlass_engine::{ActivityError, Clock, SystemClock, Timestamp};
 use crate::connect::error::ConnectError;
 use crate::connect::identity::{ClusterIdentity, identify};
 use crate::connect::refusal::{RETRY_AFTER, is_transient_refusal};
+use crate::connect::related::Peers;
 use crate::error::ApiCall;
 use crate::external::ExternalTransport;
 use crate::ids::{ClusterId, PoolName};
@@ -31,6 +32,7 @@ pub struct Cluster {
     left_paused: OnceLock<Vec<PoolName>>,
     plain_http: PlainHttp,
     pub(crate) clouds: Clouds,
+    pub(crate) peers: Peers,
 }
 
 /// The environment of a cluster client.
@@ -105,7 +107,7 @@ impl Cluster {
         )
     }
 
-    fn new(
+    pub(crate) fn new(
         transport: ApiTransport,
         external: ExternalTransport,
         identity: ClusterIdentity,
@@ -121,6 +123,7 @@ impl Cluster {
             left_paused: OnceLock::new(),
             plain_http: PlainHttp::default(),
             clouds: Clouds::new(cloud),
+            peers: Peers::default(),
         }
     }
 

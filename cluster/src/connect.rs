@@ -9,6 +9,7 @@ pub(crate) mod kubeconfig;
 mod login;
 mod plugin;
 pub(crate) mod refusal;
+pub(crate) mod related;
 
 use crate::client::{Cluster, Settings};
 use crate::connect::access::ApiAccess;

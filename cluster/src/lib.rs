@@ -69,7 +69,9 @@ pub use connect::error::ConnectError;
 pub use connect::kubeconfig::Connection;
 pub use error::{ApiCall, CallError, CallFailure, classify, retry_on_conflict};
 pub use external::ExternalTransport;
-pub use ids::{Channel, ClusterId, HealthCheckName, NodeName, PoolName, RenderedConfig, ServerId};
+pub use ids::{
+    Channel, ClusterId, HealthCheckName, HostedName, NodeName, PoolName, RenderedConfig, ServerId,
+};
 pub use limiter::CallBudget;
 pub use name::cluster_name;
 pub use plain_http::PlainHttp;

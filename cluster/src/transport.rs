@@ -18,7 +18,7 @@ use crate::connect::kubeconfig::Connection;
 use crate::connect::refusal::{Refusals, is_ready, not_ready};
 use crate::error::{ApiCall, CallError, CallFailure};
 use crate::lease::fence::{Fence, WritePermit};
-use crate::lease::{self, Holder};
+use crate::lease::{self, Claim, Holder};
 use crate::limiter::Limiter;
 use crate::read_your_writes::ReadYourWrites;
 use crate::server_time::ServerTime;
@@ -41,7 +41,7 @@ pub(crate) struct ApiTransport {
     pub(crate) address: String,
     pub(crate) proxy: Option<http::Uri>,
     client: watch::Sender<Client>,
-    limiter: Limiter,
+    limiter: Arc<Limiter>,
     login_ended: Mutex<Option<LoginEnded>>,
     pub(crate) refusals: Refusals,
     /// Notified before each call.
@@ -49,6 +49,10 @@ pub(crate) struct ApiTransport {
     fence: RwLock<Option<Arc<Fence>>>,
     /// Our identity, once set.
     pub(crate) us: OnceLock<Holder>,
+    /// What we took the lease with.
+    pub(crate) claim: OnceLock<Claim>,
+    /// The connection that this one was opened from; its fence applies too.
+    parent: Option<Arc<Self>>,
 }
 
 /// The server no longer accepts the login.
@@ -74,12 +78,29 @@ impl ApiTransport {
             address: "memory://".to_owned(),
             proxy: None,
             client: watch::Sender::new(client),
-            limiter,
+            limiter: Arc::new(limiter),
             login_ended: Mutex::new(None),
             refusals: Refusals::default(),
             listener: OnceLock::new(),
             fence: RwLock::new(None),
             us: OnceLock::new(),
+            claim: OnceLock::new(),
+            parent: None,
+        }
+    }
+
+    /// A transport to another API server, with the clock, rate limit and fence of `parent`.
+    pub(crate) fn below(
+        parent: &Arc<Self>,
+        kubeconfig: Option<Connection>,
+        client: Client,
+        address: String,
+    ) -> Self {
+        Self {
+            address,
+            limiter: parent.limiter.clone(),
+            parent: Some(parent.clone()),
+            ..Self::new(kubeconfig, client, Limiter::new(None), parent.clock.clone())
         }
     }
 
@@ -191,8 +212,31 @@ impl ApiTransport {
         self.admit_write(client, call).await
     }
 
-    /// Checks the lease, whatever the verb of the call.
-    pub(crate) async fn admit_write(
+    /// Checks the leases, whatever the verb of the call. The innermost one's permit is returned:
+    /// that is the lease whose next holder must wait for the write.
+    pub(crate) fn admit_write<'a>(
+        &'a self,
+        client: &'a Client,
+        call: &'a ApiCall,
+    ) -> BoxFuture<'a, Result<Option<WritePermit>, CallError>> {
+        Box::pin(async move {
+            let mut inherited = None;
+            if let Some(parent) = &self.parent {
+                let client = parent.client.borrow().clone();
+                inherited = parent.admit_write(&client, call).await?;
+            }
+            let own = self.check_own_fence(client, call).await;
+            if matches!(own, Ok(None)) {
+                return Ok(inherited);
+            }
+            if let Some(inherited) = inherited {
+                inherited.end(&Ok(()));
+            }
+            own
+        })
+    }
+
+    async fn check_own_fence(
         &self,
         client: &Client,
         call: &ApiCall,

@@ -121,6 +121,11 @@ impl ApiAccess {
         self.config.cluster_url.scheme_str() == Some("https") && !self.config.accept_invalid_certs
     }
 
+    /// The path of the server's address, without a trailing slash.
+    pub(super) fn path(&self) -> &str {
+        self.config.cluster_url.path().trim_end_matches('/')
+    }
+
     pub(super) fn server(&self) -> String {
         self.config
             .cluster_url

@@ -193,6 +193,29 @@ impl Kubeconfig {
         }
     }
 
+    /// Resolves a kubeconfig that came from a cluster. It can't name this machine's files, programs
+    /// or a proxy: only inline certificates and tokens count.
+    pub(super) fn foreign(bytes: &[u8]) -> Result<ResolvedContext, ConnectError> {
+        let mut whole = Self::default();
+        whole.add(Path::new("kubeconfig"), bytes)?;
+        let ResolvedContext { cluster, user, .. } = whole.target(None)?;
+        Ok(ResolvedContext {
+            cluster: ClusterEntry {
+                server: cluster.server,
+                tls_server_name: cluster.tls_server_name,
+                certificate_authority_data: cluster.certificate_authority_data,
+                ..ClusterEntry::default()
+            },
+            user: UserEntry {
+                client_certificate_data: user.client_certificate_data,
+                client_key_data: user.client_key_data,
+                token: user.token,
+                ..UserEntry::default()
+            },
+            namespace: None,
+        })
+    }
+
     fn add(&mut self, path: &Path, bytes: &[u8]) -> Result<(), ConnectError> {
         let fault = |cause: &str| {
             // Parser errors span several lines and quote the input.

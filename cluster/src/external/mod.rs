@@ -109,6 +109,12 @@ pub(crate) trait HostTransport: Send + Sync {
 pub(crate) trait HttpTransport: Send + Sync {
     fn client(&self, config: Config) -> BoxFuture<'_, Result<Client, String>>;
 
+    /// A client for another API server, if this process serves it under `path`.
+    fn mounted_api(&self, path: &str) -> Option<Client> {
+        let _ = path;
+        None
+    }
+
     /// Whether the API server itself serves `url`.
     fn is_api_server(&self, api: &ApiTransport, url: &Uri) -> bool;
 

@@ -96,6 +96,20 @@ impl HttpTransport for InMemoryHttp {
         Box::pin(async { Ok(self.0.clone()) })
     }
 
+    fn mounted_api(&self, path: &str) -> Option<Client> {
+        let client = self.0.clone();
+        let path = path.to_owned();
+        let service = tower::service_fn(move |mut request: Request<kube::client::Body>| {
+            let client = client.clone();
+            let uri = format!("{path}{}", request.uri()).parse();
+            async move {
+                *request.uri_mut() = uri?;
+                Ok::<_, tower::BoxError>(client.send(request).await?)
+            }
+        });
+        Some(Client::new(service, "default"))
+    }
+
     fn is_api_server(&self, _: &ApiTransport, _: &Uri) -> bool {
         true
     }

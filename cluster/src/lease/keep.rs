@@ -93,8 +93,15 @@ impl LeaseGuard {
         self.fence.lost()
     }
 
-    /// Releases the lease, unless one of our writes may be in flight.
+    /// Releases the lease, unless one of our writes may be in flight. Then releases those of other
+    /// management clusters.
     pub async fn release(self) -> Result<ReleaseOutcome, CallError> {
+        let outcome = self.release_own().await;
+        self.cluster.release_peers().await;
+        outcome
+    }
+
+    pub(crate) async fn release_own(&self) -> Result<ReleaseOutcome, CallError> {
         self.keeper.abort();
         if self.fence.is_unsettled() {
             return Ok(ReleaseOutcome::LeftToExpire);

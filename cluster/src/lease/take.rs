@@ -137,6 +137,7 @@ pub async fn take(
             Ok(current) => {
                 let fence = Fence::new(cluster.id().clone(), claim.holder.to_string(), epoch);
                 cluster.transport.guard(fence.clone());
+                cluster.transport.claim.get_or_init(|| claim.clone());
                 let held = LeaseGuard::new(cluster, fence, claim.holder.journal.clone(), current);
                 if let Some(other) = other {
                     let who = other.owner.who;

@@ -26,6 +26,7 @@ pub fn condition(kind: &str, status: Status, message: &str) -> Condition {
         reason: String::new(),
         message: message.to_owned(),
         last_transition_time: since,
+        observed_generation: None,
     }
 }
 

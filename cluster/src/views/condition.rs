@@ -28,6 +28,9 @@ pub struct Condition {
     pub message: String,
     /// When `status` last changed, by the cluster's clock.
     pub last_transition_time: Option<DateTime<Utc>>,
+    /// The object's generation when this was set; only some APIs report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
 }
 
 impl Condition {
@@ -54,6 +57,12 @@ pub trait Conditions {
         self.conditions()
             .iter()
             .find(|condition| condition.kind == kind)
+    }
+
+    /// The named condition, if it was set for this generation of the object.
+    fn current(&self, kind: &str, generation: i64) -> Option<&Condition> {
+        self.condition(kind)
+            .filter(|condition| condition.observed_generation >= Some(generation))
     }
 
     /// The named condition's status; unknown if absent.

@@ -9,6 +9,7 @@ mod condition;
 mod config_map;
 mod credentials;
 mod egress;
+pub mod hosted;
 mod kuryr;
 mod layered;
 mod machine;
@@ -100,7 +101,7 @@ pub use virtual_machine::{
 pub use webhook::{MutatingWebhooks, ValidatingWebhooks, Webhook, WebhookClient, WebhookRule};
 pub use workload::{
     DaemonSet, DaemonSetSpec, DaemonSetStatus, Deployment, DeploymentSpec, DeploymentStatus,
-    PodTemplate, ReplicaSpec, Service, ServiceSpec, StatefulSet, UpdateStrategy,
+    PodTemplate, ReplicaSpec, Service, ServiceSpec, StatefulSet, StatefulSetStatus, UpdateStrategy,
 };
 
 use serde::{Deserialize, Deserializer};

@@ -111,6 +111,8 @@ pub struct StatefulSet {
     pub metadata: ObjectMeta,
     #[serde(deserialize_with = "super::nullable")]
     pub spec: ReplicaSpec,
+    #[serde(deserialize_with = "super::nullable")]
+    pub status: StatefulSetStatus,
 }
 view!(
     StatefulSet,
@@ -126,6 +128,21 @@ view!(
 pub struct ReplicaSpec {
     /// Defaults to 1.
     pub replicas: Option<i32>,
+    #[serde(deserialize_with = "super::nullable")]
+    pub selector: LabelSelector,
+    #[serde(deserialize_with = "super::nullable")]
+    pub template: PodTemplate,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct StatefulSetStatus {
+    pub observed_generation: i64,
+    pub replicas: i32,
+    pub updated_replicas: i32,
+    pub ready_replicas: i32,
+    pub current_revision: String,
+    pub update_revision: String,
 }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]

@@ -1,0 +1,151 @@
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::Deserialize;
+
+use crate::ids::HostedName;
+use crate::views::{ClusterVersionStatus, Condition, Conditions, View as _, nullable, view};
+
+#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct HostedCluster {
+    pub metadata: ObjectMeta,
+    pub spec: HostedClusterSpec,
+    #[serde(deserialize_with = "nullable")]
+    pub status: HostedClusterStatus,
+}
+view!(
+    HostedCluster,
+    Namespaced,
+    "hypershift.openshift.io",
+    "v1beta1",
+    "HostedCluster",
+    "hostedclusters"
+);
+
+#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct HostedClusterSpec {
+    pub release: ReleaseImage,
+    /// Overrides the release on the management side, without any validation.
+    pub control_plane_release: Option<ReleaseImage>,
+    #[serde(deserialize_with = "nullable")]
+    pub channel: String,
+    /// `true`, `false` or an RFC 3339 time.
+    pub paused_until: Option<String>,
+    #[serde(rename = "infraID")]
+    pub infra_id: String,
+    #[serde(rename = "clusterID")]
+    pub cluster_id: String,
+    /// `HighlyAvailable`, `SingleReplica`.
+    pub controller_availability_policy: String,
+    pub platform: HostedPlatform,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct ReleaseImage {
+    pub image: String,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct HostedPlatform {
+    /// `AWS`, `Agent`, `KubeVirt`, `None`, and others.
+    #[serde(rename = "type")]
+    pub kind: String,
+}
+
+#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct HostedClusterStatus {
+    /// A copy of the hosted ClusterVersion's status, without its conditions.
+    #[serde(deserialize_with = "nullable")]
+    pub version: ClusterVersionStatus,
+    /// The Secret with the admin kubeconfig, in the HostedCluster's namespace.
+    pub kubeconfig: Option<LocalReference>,
+    #[serde(deserialize_with = "nullable")]
+    pub conditions: Vec<Condition>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct LocalReference {
+    pub name: String,
+}
+
+impl HostedCluster {
+    pub fn hosted_name(&self) -> HostedName {
+        HostedName::new(self.namespace_name(), self.name())
+    }
+
+    pub fn is_single_replica(&self) -> bool {
+        self.spec.controller_availability_policy == "SingleReplica"
+    }
+}
+
+impl Conditions for HostedCluster {
+    fn conditions(&self) -> &[Condition] {
+        &self.status.conditions
+    }
+}
+
+/// Has the name of its HostedCluster, in the control plane's namespace.
+#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct HostedControlPlane {
+    pub metadata: ObjectMeta,
+    pub spec: HostedControlPlaneSpec,
+    #[serde(deserialize_with = "nullable")]
+    pub status: HostedControlPlaneStatus,
+}
+view!(
+    HostedControlPlane,
+    Namespaced,
+    "hypershift.openshift.io",
+    "v1beta1",
+    "HostedControlPlane",
+    "hostedcontrolplanes"
+);
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct HostedControlPlaneSpec {
+    /// Set once the HyperShift operator has accepted a release.
+    pub release_image: String,
+    pub paused_until: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct HostedControlPlaneStatus {
+    #[serde(deserialize_with = "nullable")]
+    pub conditions: Vec<Condition>,
+}
+
+impl Conditions for HostedControlPlane {
+    fn conditions(&self) -> &[Condition] {
+        &self.status.conditions
+    }
+}
+
+/// Cluster API's Cluster, named after the infra ID. The platform `None` has none.
+#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct CapiCluster {
+    pub metadata: ObjectMeta,
+    pub spec: CapiClusterSpec,
+}
+view!(
+    CapiCluster,
+    Namespaced,
+    "cluster.x-k8s.io",
+    "v1beta1",
+    "Cluster",
+    "clusters"
+);
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct CapiClusterSpec {
+    #[serde(deserialize_with = "nullable")]
+    pub paused: bool,
+}

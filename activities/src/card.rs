@@ -5,6 +5,7 @@ use std::sync::Arc;
 use windlass_cluster::{Cluster, PoolName};
 use windlass_engine::{Activity, Effect, Json, Registry};
 
+use crate::preflight::findings::PlanFindings;
 use crate::rbac::Permission;
 
 pub use crate::spread::Spread;
@@ -46,6 +47,9 @@ pub enum Planning<A: Activity> {
     /// Runs it, moves these blockers to the report of the network migration, and continues past
     /// them.
     Check(fn(&mut A::Output) -> &mut Vec<String>),
+    /// Runs it, takes these findings for the plan and the preflight, and continues as if no check
+    /// had blocked.
+    Report(fn(&mut A::Output) -> &mut PlanFindings),
     /// Computes it, because earlier steps will have changed the cluster. Runs it if the function
     /// returns `None`.
     Predict(fn(A, &PlanState) -> Option<A::Output>),
@@ -79,6 +83,7 @@ pub struct Card {
     register: fn(Registry, &Arc<Cluster>) -> Registry,
     plan: fn(&Json, &PlanState) -> serde_json::Result<(PlannedResult, Spread)>,
     take_blockers: fn(&mut Json) -> serde_json::Result<Vec<String>>,
+    take_findings: fn(&mut Json) -> serde_json::Result<Option<PlanFindings>>,
 }
 
 impl Card {
@@ -96,6 +101,7 @@ impl Card {
             register: Registry::activity::<A>,
             plan: plan::<A>,
             take_blockers: take_blockers::<A>,
+            take_findings: take_findings::<A>,
         }
     }
 
@@ -124,6 +130,11 @@ impl Card {
     pub fn take_blockers(&self, output: &mut Json) -> serde_json::Result<Vec<String>> {
         (self.take_blockers)(output)
     }
+
+    /// Returns the findings of a [`Planning::Report`], and removes their checks from the output.
+    pub fn take_findings(&self, output: &mut Json) -> serde_json::Result<Option<PlanFindings>> {
+        (self.take_findings)(output)
+    }
 }
 
 fn plan<A: ClusterActivity>(
@@ -134,7 +145,7 @@ fn plan<A: ClusterActivity>(
     let duration = activity.duration(state);
     let result = match A::PLANNING {
         Planning::Assume => PlannedResult::Assume,
-        Planning::Run | Planning::Check(_) => PlannedResult::Run,
+        Planning::Run | Planning::Check(_) | Planning::Report(_) => PlannedResult::Run,
         Planning::Predict(predict) => match predict(activity, state) {
             Some(output) => PlannedResult::Predicted(Json::of(&output)?),
             None => PlannedResult::Run,
@@ -151,4 +162,17 @@ fn take_blockers<A: ClusterActivity>(output: &mut Json) -> serde_json::Result<Ve
     let blockers = std::mem::take(blockers_of(&mut typed));
     *output = Json::of(&typed)?;
     Ok(blockers)
+}
+
+fn take_findings<A: ClusterActivity>(
+    output: &mut Json,
+) -> serde_json::Result<Option<PlanFindings>> {
+    let Planning::Report(findings_of) = A::PLANNING else {
+        return Ok(None);
+    };
+    let mut typed: A::Output = output.to()?;
+    let findings = findings_of(&mut typed).clone();
+    findings_of(&mut typed).checks.clear();
+    *output = Json::of(&typed)?;
+    Ok(Some(findings))
 }

@@ -1,12 +1,14 @@
 //! Operations on clusters and hosts, each an activity of the engine. Never touches the journal.
 //!
-//! Activities are grouped by subject: [`update`], [`network`], [`kuryr`], [`ovn`], [`preflight`],
-//! [`drain`] and [`windows`]. They reach a cluster through [`windlass_cluster::Cluster`] only.
+//! Activities are grouped by subject: [`update`], [`network`], [`kuryr`], [`ovn`], [`hosted`],
+//! [`preflight`], [`drain`] and [`windows`]. They reach a cluster through
+//! [`windlass_cluster::Cluster`] only.
 //! [`condition`] holds the pure functions that [`wait_for`] evaluates.
 
 pub mod card;
 pub mod condition;
 pub mod drain;
+pub mod hosted;
 pub mod kuryr;
 pub mod network;
 pub mod ovn;

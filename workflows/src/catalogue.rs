@@ -9,12 +9,22 @@ use windlass_cluster::Cluster;
 use windlass_engine::{Activity as _, Registry};
 
 use crate::declaration::{Activities, Declaration};
-use crate::{canary, cluster_update, eus_update, kuryr_to_ovn, network_migration, ovn_central};
+use crate::{
+    canary, cluster_update, eus_update, hosted, kuryr_to_ovn, network_migration, ovn_central,
+};
 
 /// The workflows that users can start, sorted by name.
 pub static CATALOGUE: &[&Declaration] = &[
     &cluster_update::CLUSTER_UPDATE,
     &eus_update::EUS_UPDATE,
+    &hosted::backup::HOSTED_BACKUP,
+    &hosted::etcd_replace::HOSTED_ETCD_REPLACE,
+    &hosted::etcd_restore::HOSTED_ETCD_RESTORE,
+    &hosted::relocate::HOSTED_MOVE,
+    &hosted::pool_replace::HOSTED_POOL_REPLACE,
+    &hosted::restart::HOSTED_RESTART,
+    &hosted::restore::HOSTED_RESTORE,
+    &hosted::update::HOSTED_UPDATE,
     &kuryr_to_ovn::KURYR_TO_OVN,
     &ovn_central::OVN_CENTRAL_ADD,
     &ovn_central::OVN_CENTRAL_REMOVE,

@@ -48,6 +48,11 @@ impl Declaration {
         )
     }
 
+    /// Whether it works on one hosted cluster. Its input is then a `HostedInput`.
+    pub fn is_hosted(&self) -> bool {
+        matches!(self.scope, RoleScope::Hosted)
+    }
+
     pub(crate) fn groups(&self) -> impl Iterator<Item = &Activities> {
         self.activities.iter().copied().flatten()
     }
@@ -110,6 +115,8 @@ pub(crate) enum RoleScope {
     Cluster,
     /// The namespace in which Kube-OVN is installed.
     KubeOvn,
+    /// The namespaces of one hosted cluster.
+    Hosted,
     /// The objects of two network plugins.
     Migration {
         from: NetworkPlugin,

@@ -11,6 +11,7 @@ use windlass_engine::Json;
 use crate::canary::CanaryDrill;
 use crate::cluster_update::ClusterUpdate;
 use crate::eus_update::EusUpdate;
+use crate::hosted;
 use crate::kuryr_to_ovn::KuryrMigration;
 use crate::network_migration::NetworkMigration;
 use crate::ovn_central::{OvnCentralAdd, OvnCentralRemove, OvnCentralReplace};
@@ -60,6 +61,23 @@ impl LocalUse {
                 .to()
                 .map(|input: KuryrMigration| found.kuryr(&input))
                 .ok(),
+            crate::HOSTED_BACKUP => input.to::<hosted::backup::HostedBackup>().map(drop).ok(),
+            crate::HOSTED_ETCD_REPLACE => input
+                .to::<hosted::etcd_replace::HostedEtcdReplace>()
+                .map(drop)
+                .ok(),
+            crate::HOSTED_ETCD_RESTORE => input
+                .to::<hosted::etcd_restore::HostedEtcdRestore>()
+                .map(drop)
+                .ok(),
+            crate::HOSTED_MOVE => input.to::<hosted::relocate::HostedMove>().map(drop).ok(),
+            crate::HOSTED_POOL_REPLACE => input
+                .to::<hosted::pool_replace::HostedPoolReplace>()
+                .map(drop)
+                .ok(),
+            crate::HOSTED_RESTART => input.to::<hosted::restart::HostedRestart>().map(drop).ok(),
+            crate::HOSTED_RESTORE => input.to::<hosted::restore::HostedRestore>().map(drop).ok(),
+            crate::HOSTED_UPDATE => input.to::<hosted::update::HostedUpdate>().map(drop).ok(),
             _ => None,
         };
         if read.is_none() {

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use windlass_activities::hosted::rbac::for_hosted;
 use windlass_activities::network::narrowed;
 use windlass_activities::ovn::{OvnNamespace, in_namespace};
 use windlass_activities::rbac::{LEASE, MIRROR, Permission, lacking, on};
@@ -61,6 +62,7 @@ fn scoped(
 ) -> BTreeSet<Permission> {
     match scope {
         RoleScope::Cluster => permissions,
+        RoleScope::Hosted => for_hosted(permissions, None),
         RoleScope::KubeOvn => in_namespace(permissions, kube_ovn),
         RoleScope::Migration { from, to } => {
             // Only adopting a migration reads objects of the new plugin.

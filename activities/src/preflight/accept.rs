@@ -92,7 +92,8 @@ pub fn acceptable(name: &str) -> Result<Vec<String>, NotAcceptable> {
 
 impl Check {
     /// Downgrades an accepted blocker to a warning, noting who accepted it and why.
-    pub(super) fn accepted(mut self, accepted: &[AcceptedCheck]) -> Self {
+    #[must_use]
+    pub fn accepted(mut self, accepted: &[AcceptedCheck]) -> Self {
         let of_this = accepted
             .iter()
             .find(|one| one.check == self.id && why_firm(&self.id).is_none());

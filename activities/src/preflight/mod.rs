@@ -4,6 +4,7 @@
 mod accept;
 mod capacity;
 pub(crate) mod facts;
+pub(crate) mod findings;
 mod input;
 mod nodes;
 mod others;
@@ -20,10 +21,10 @@ mod workloads;
 
 pub use accept::{NotAcceptable, acceptable};
 pub use facts::{ComponentReplicas, Facts, OptionalRead, SignatureStatus};
+pub use findings::PlanFindings;
 pub use input::{AcceptedCheck, LongestStep, Preflight};
 pub use rbac::RunActivities;
-use report::CheckFindings;
-pub use report::{Check, CheckVerdict, PreflightReport};
+pub use report::{Check, CheckFindings, CheckVerdict, PreflightReport};
 
 use std::sync::Arc;
 

@@ -103,7 +103,7 @@ impl fmt::Display for Check {
 }
 
 impl Check {
-    pub(super) fn numbered(self, number: &str) -> Self {
+    pub(crate) fn numbered(self, number: &str) -> Self {
         Self {
             number: number.to_owned(),
             ..self
@@ -131,7 +131,7 @@ const GRANT: &str = "if a permission is missing, ask an administrator to run the
 
 /// A check's findings, before the verdict.
 #[derive(Default)]
-pub(super) struct CheckFindings {
+pub struct CheckFindings {
     pub(super) blocking: Vec<String>,
     pub(super) worrying: Vec<String>,
     pub(super) unchecked: Vec<String>,
@@ -144,11 +144,11 @@ pub(super) struct CheckFindings {
 const SHOWN: usize = 12;
 
 impl CheckFindings {
-    pub(super) fn block(&mut self, found: impl IntoIterator<Item = String>) {
+    pub fn block(&mut self, found: impl IntoIterator<Item = String>) {
         self.blocking.extend(found);
     }
 
-    pub(super) fn warn(&mut self, found: impl IntoIterator<Item = String>) {
+    pub fn warn(&mut self, found: impl IntoIterator<Item = String>) {
         self.worrying.extend(found);
     }
 
@@ -159,19 +159,19 @@ impl CheckFindings {
     }
 
     /// Records something the cluster cannot report, and how to check it.
-    pub(super) fn unknown(&mut self, what: impl Into<String>, to_check: &'static str) {
+    pub fn unknown(&mut self, what: impl Into<String>, to_check: &'static str) {
         self.unchecked.push(what.into());
         self.to_check.get_or_insert(to_check);
     }
 
     /// Evidence to show if there are no other findings.
-    pub(super) fn fine(&mut self, found: impl Into<String>) {
+    pub fn fine(&mut self, found: impl Into<String>) {
         self.fine.push(found.into());
     }
 
     /// The most severe findings decide the verdict. Passing evidence is shown only if there are no
     /// others.
-    pub(super) fn judge(self, id: &str, title: &str, remedy: &str) -> Check {
+    pub(crate) fn judge(self, id: &str, title: &str, remedy: &str) -> Check {
         let verdict = match (
             self.blocking.is_empty(),
             self.worrying.is_empty(),

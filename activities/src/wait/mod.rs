@@ -3,7 +3,7 @@
 
 mod drains;
 mod machines;
-mod reporter;
+pub(crate) mod reporter;
 
 use std::time::Duration;
 

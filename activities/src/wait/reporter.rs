@@ -15,7 +15,7 @@ use crate::condition::{
 use crate::update::estimate::span;
 
 /// Reports progress on change, and periodically as the attempt's heartbeat.
-pub(super) struct Reporter<'a> {
+pub(crate) struct Reporter<'a> {
     cx: &'a ActivityContext<Cluster>,
     said: String,
     report: WaitReport,
@@ -38,7 +38,7 @@ struct WaitProblem {
 const WORTH_A_LINE: Duration = Duration::from_secs(10 * 60);
 
 impl<'a> Reporter<'a> {
-    pub(super) fn new(cx: &'a ActivityContext<Cluster>) -> Self {
+    pub(crate) fn new(cx: &'a ActivityContext<Cluster>) -> Self {
         Self {
             cx,
             said: String::new(),
@@ -52,7 +52,7 @@ impl<'a> Reporter<'a> {
     }
 
     /// Adds the delays to a finished wait's evidence, to explain later why it took so long.
-    pub(super) fn with_troubles(&self, evidence: String) -> String {
+    pub(crate) fn with_troubles(&self, evidence: String) -> String {
         let lasting = self
             .troubles
             .values()
@@ -95,12 +95,12 @@ impl<'a> Reporter<'a> {
     }
 
     /// Reports free-form text.
-    pub(super) fn report_progress(&mut self, text: String) {
+    pub(crate) fn report_progress(&mut self, text: String) {
         self.send(text, WaitReport::default());
     }
 
     /// Reports reasons, most severe first.
-    pub(super) fn give(&mut self, reasons: &[Reason]) {
+    pub(crate) fn give(&mut self, reasons: &[Reason]) {
         self.send(
             summarize_reasons(reasons).join(";\n"),
             WaitReport::of(reasons),
@@ -120,7 +120,7 @@ impl<'a> Reporter<'a> {
         self.said.clear();
     }
 
-    pub(super) fn beat(&self) {
+    pub(crate) fn beat(&self) {
         if !self.said.is_empty() {
             self.cx.progress_with(self.said.clone(), &self.report);
         }

@@ -1,11 +1,13 @@
 //! Workflow arguments, and their conversion to a plan and an input.
 
 mod central;
+mod hosted;
 mod network;
 mod terms;
 
 use central::{CentralArgs, CentralReplaceArgs};
 use clap::{Args, Subcommand};
+use hosted::HostedProcedure;
 use network::{FromKuryrArgs, ManualArgs, ManualKuryrArgs, OrLive, ToOvnArgs, ToSdnArgs};
 use terms::TermsArgs;
 use windlass_activities::parse;
@@ -43,6 +45,8 @@ pub(crate) enum Procedure {
     OvnToSdn(OrLive<ToSdnArgs>),
     /// Migrate from Kuryr to OVN-Kubernetes, and remove Kuryr's objects from the OpenStack project
     KuryrToOvn(FromKuryrArgs),
+    #[command(flatten)]
+    Hosted(HostedProcedure),
 }
 
 /// The workflows that continue what was started by hand.
@@ -115,6 +119,7 @@ impl Procedure {
             Self::SdnToOvn(_) => SDN_TO_OVN,
             Self::OvnToSdn(_) => OVN_TO_SDN,
             Self::KuryrToOvn(_) => KURYR_TO_OVN,
+            Self::Hosted(hosted) => hosted.args().name(),
         }
     }
 
@@ -139,6 +144,7 @@ impl Procedure {
                 args.node.get_or_insert_with(|| LEAVES.to_owned());
                 args.with.get_or_insert_with(|| JOINS.to_owned());
             }
+            Self::Hosted(hosted) => hosted.args_mut().rehearsal_defaults(),
             Self::SdnToOvn(_) | Self::OvnToSdn(_) | Self::KuryrToOvn(_) => {}
         }
     }
@@ -158,6 +164,7 @@ impl Procedure {
                 .migration(ToSdnArgs::migration)
                 .map(WorkflowInput::ToSdn),
             Self::KuryrToOvn(args) => args.migration().map(WorkflowInput::FromKuryr),
+            Self::Hosted(hosted) => hosted.args().workflow_input(),
         }?;
         input.refuse_secrets()?;
         Ok(input)
@@ -173,7 +180,8 @@ impl Procedure {
             | Self::OvnCentralReplace(_)
             | Self::SdnToOvn(_)
             | Self::OvnToSdn(_)
-            | Self::KuryrToOvn(_) => false,
+            | Self::KuryrToOvn(_)
+            | Self::Hosted(_) => false,
         }
     }
 
@@ -192,6 +200,7 @@ impl Procedure {
                 shape.network = CniPlugin::Kuryr;
                 shape.suit_kuryr();
             }
+            Self::Hosted(hosted) => hosted.args().suit(shape),
             Self::EusUpdate(_) | Self::ClusterUpdate(_) => {}
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use windlass_activities::card::Spread;
-use windlass_activities::preflight::{AcceptedCheck, acceptable};
+use windlass_activities::preflight::{AcceptedCheck, NotAcceptable, acceptable};
 use windlass_activities::update::canary::CanarySpec;
 use windlass_activities::update::credentials::CredentialsSpec;
 use windlass_activities::update::estimate::Estimates;
@@ -129,36 +129,13 @@ impl TermsArgs {
             upstream: self.upstream.as_deref().map(service).transpose()?,
             graphs: self.graph.iter().map(|path| whole(path)).collect(),
             deadlines: true,
-            accepted_checks: self.accepted_checks()?,
+            accepted_checks: accepted_checks(
+                &self.accept_check,
+                self.reason.as_deref(),
+                acceptable,
+            )?,
             left_paused: Vec::new(),
         })
-    }
-
-    /// Each is attributed to the current user.
-    fn accepted_checks(&self) -> Result<Vec<AcceptedCheck>, Failure> {
-        let mut accepted: Vec<AcceptedCheck> = Vec::new();
-        for name in &listed(&self.accept_check) {
-            let checks = acceptable(name)
-                .map_err(|e| Failure::usage(e.to_string(), "`windlass preflight` shows the ids"))?;
-            let Some(reason) = self
-                .reason
-                .as_ref()
-                .filter(|reason| !reason.trim().is_empty())
-            else {
-                let command = typed(std::env::args());
-                return Err(Failure::usage(
-                    format!("accepting the check {name} needs a reason, for the record"),
-                    format!("{command} --reason 'why it is safe here'"),
-                ));
-            };
-            accepted.extend(checks.into_iter().map(|check| AcceptedCheck {
-                check,
-                reason: scrub(reason).into_owned(),
-                by: current_user(),
-            }));
-        }
-        accepted.dedup();
-        Ok(accepted)
     }
 
     fn asked(&self, probes: HealthProbes) -> HealthProbes {
@@ -193,6 +170,33 @@ impl TermsArgs {
             source: Vec::new(),
         }))
     }
+}
+
+/// Resolves --accept-check. Each check is attributed to the current user.
+pub(super) fn accepted_checks(
+    names: &[String],
+    reason: Option<&str>,
+    acceptable: fn(&str) -> Result<Vec<String>, NotAcceptable>,
+) -> Result<Vec<AcceptedCheck>, Failure> {
+    let mut accepted: Vec<AcceptedCheck> = Vec::new();
+    for name in &listed(names) {
+        let checks = acceptable(name)
+            .map_err(|e| Failure::usage(e.to_string(), "`windlass preflight` shows the ids"))?;
+        let Some(reason) = reason.filter(|reason| !reason.trim().is_empty()) else {
+            let command = typed(std::env::args());
+            return Err(Failure::usage(
+                format!("accepting the check {name} needs a reason, for the record"),
+                format!("{command} --reason 'why it is safe here'"),
+            ));
+        };
+        accepted.extend(checks.into_iter().map(|check| AcceptedCheck {
+            check,
+            reason: scrub(reason).into_owned(),
+            by: current_user(),
+        }));
+    }
+    accepted.dedup();
+    Ok(accepted)
 }
 
 /// The checks that a run's input names as accepted.

@@ -7,18 +7,20 @@ use windlass_activities::update::path::ResolvePath;
 use windlass_activities::update::target::ResolveTarget;
 use windlass_activities::windows::Calendar;
 use windlass_cluster::PoolName;
-use windlass_engine::dry_run::{DryRun, DryRunStep};
+use windlass_engine::dry_run::DryRunStep;
 use windlass_engine::secrets::scrub;
 use windlass_engine::{Activity as _, ActivityName, Json, Timestamp};
 use windlass_workflows::cluster_update::ClusterUpdate;
 use windlass_workflows::eus_update::EusUpdate;
+use windlass_workflows::hosted::HostedInput;
 use windlass_workflows::kuryr_to_ovn::KuryrMigration;
 use windlass_workflows::local::LocalUse;
 use windlass_workflows::network_migration::NetworkMigration;
 use windlass_workflows::ovn_central::{OvnCentralAdd, OvnCentralRemove, OvnCentralReplace, Pins};
+use windlass_workflows::plan::Draft;
 use windlass_workflows::roles::Purpose;
 use windlass_workflows::{
-    CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE,
+    CATALOGUE, CLUSTER_UPDATE, EUS_UPDATE, KURYR_TO_OVN, OVN_CENTRAL_ADD, OVN_CENTRAL_REMOVE,
     OVN_CENTRAL_REPLACE, OVN_TO_SDN, SDN_TO_OVN, Terms,
 };
 
@@ -34,6 +36,8 @@ pub enum WorkflowInput {
     ToOvn(NetworkMigration),
     ToSdn(NetworkMigration),
     FromKuryr(KuryrMigration),
+    /// A workflow on a hosted cluster, by its registered name.
+    Hosted(&'static str, HostedInput),
 }
 
 impl WorkflowInput {
@@ -53,10 +57,19 @@ impl WorkflowInput {
             SDN_TO_OVN => json.to().map(Self::ToOvn).map_err(unreadable),
             OVN_TO_SDN => json.to().map(Self::ToSdn).map_err(unreadable),
             KURYR_TO_OVN => json.to().map(Self::FromKuryr).map_err(unreadable),
-            other => Err(Failure::usage(
-                format!("there is no workflow {other}"),
-                "plan again with this build",
-            )),
+            other => match CATALOGUE
+                .iter()
+                .find(|one| one.is_hosted() && one.name == other)
+            {
+                Some(one) => json
+                    .to()
+                    .map(|input| Self::Hosted(one.name, input))
+                    .map_err(unreadable),
+                None => Err(Failure::usage(
+                    format!("there is no workflow {other}"),
+                    "plan again with this build",
+                )),
+            },
         }?;
         if let Some(terms) = input.terms() {
             // A plan may have been made on another machine.
@@ -80,6 +93,7 @@ impl WorkflowInput {
             Self::ToOvn(_) => SDN_TO_OVN,
             Self::ToSdn(_) => OVN_TO_SDN,
             Self::FromKuryr(_) => KURYR_TO_OVN,
+            Self::Hosted(workflow, _) => workflow,
         }
     }
 
@@ -93,6 +107,7 @@ impl WorkflowInput {
             Self::Replace(input) => Json::of(input),
             Self::ToOvn(input) | Self::ToSdn(input) => Json::of(input),
             Self::FromKuryr(input) => Json::of(input),
+            Self::Hosted(_, input) => Json::of(input),
         };
         written.map_err(|e| {
             Failure::new(
@@ -119,6 +134,7 @@ impl WorkflowInput {
             | Self::FromKuryr(KuryrMigration { migration, .. }) => {
                 (migration.reboot_by.is_daemon() && !migration.live).then_some(Purpose::Hosts)
             }
+            Self::Hosted(..) => None,
         }
     }
 
@@ -157,7 +173,8 @@ impl WorkflowInput {
             | Self::Replace(_)
             | Self::ToOvn(_)
             | Self::ToSdn(_)
-            | Self::FromKuryr(_) => None,
+            | Self::FromKuryr(_)
+            | Self::Hosted(..) => None,
         }
     }
 
@@ -172,6 +189,7 @@ impl WorkflowInput {
             | Self::Replace(OvnCentralReplace { terms, .. }) => terms.windows.as_ref(),
             Self::ToOvn(input) | Self::ToSdn(input) => input.windows.as_ref(),
             Self::FromKuryr(input) => input.migration.windows.as_ref(),
+            Self::Hosted(_, input) => input.terms.windows.as_ref(),
         }
     }
 
@@ -184,7 +202,8 @@ impl WorkflowInput {
             | Self::Replace(_)
             | Self::ToOvn(_)
             | Self::ToSdn(_)
-            | Self::FromKuryr(_) => None,
+            | Self::FromKuryr(_)
+            | Self::Hosted(..) => None,
         }
     }
 
@@ -226,6 +245,7 @@ impl WorkflowInput {
             Self::Remove(OvnCentralRemove { terms, .. })
             | Self::Add(OvnCentralAdd { terms, .. })
             | Self::Replace(OvnCentralReplace { terms, .. }) => terms.planned = None,
+            Self::Hosted(_, input) => input.terms.planned.clear(),
             Self::ToOvn(_) | Self::ToSdn(_) | Self::FromKuryr(_) => {}
         }
         self
@@ -233,8 +253,11 @@ impl WorkflowInput {
 
     /// Pins the values found by the dry run.
     #[expect(clippy::wildcard_enum_match_arm, reason = "other results pin nothing")]
-    pub(crate) fn pinned(mut self, foresight: &DryRun) -> Self {
-        for deed in &foresight.deeds {
+    pub(crate) fn pinned(mut self, draft: &Draft) -> Self {
+        if let (Self::Hosted(_, input), Some(findings)) = (&mut self, &draft.findings) {
+            input.terms.planned.clone_from(&findings.pins);
+        }
+        for deed in &draft.dry_run.deeds {
             let DryRunStep::Activity {
                 asked,
                 result: Ok(output),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use windlass_activities::hosted::ResolveHosted;
 use windlass_activities::ovn::check::CentralReport;
 use windlass_activities::update::estimate::{Estimates, ReadEstimates};
 use windlass_activities::update::inventory::{Inventory, ReadInventory};
@@ -67,6 +68,7 @@ impl Planner {
                 cluster.check_openshift()?;
             }
             refuse_bad_upstream(&input)?;
+            self.resolve_hosted(&mut input).await?;
             if let Some(calendar) = input.calendar() {
                 // Report this once, not for each step that could never start.
                 calendar.first_from(clock.now()).map_err(|e| {
@@ -84,6 +86,18 @@ impl Planner {
             input.inherit_paused_pools(cluster.left_paused());
             Box::pin(plan_for(input, &inventory, cluster, clock)).await
         })
+    }
+
+    /// Completes the name of the hosted cluster, if the input has one.
+    pub(super) async fn resolve_hosted(&self, input: &mut WorkflowInput) -> Result<(), Failure> {
+        if let WorkflowInput::Hosted(_, input) = input {
+            let Self { cluster, clock } = self;
+            let given = input.terms.cluster.clone();
+            input.terms.cluster = Survey { cluster, clock }
+                .read(ResolveHosted { given })
+                .await?;
+        }
+        Ok(())
     }
 
     /// Plans an input whose terms are resolved.
@@ -109,6 +123,7 @@ async fn plan_for(
     let workflow = asked.workflow();
     let estimates = match asked.terms() {
         Some(terms) => terms.estimates.clone().unwrap_or_default(),
+        None if matches!(asked, WorkflowInput::Hosted(..)) => Estimates::default(),
         // A migration of the network takes as long as the machines need to reboot.
         None if cluster.check_openshift().is_ok() => {
             Survey { cluster, clock }.read(ReadEstimates {}).await?
@@ -119,7 +134,7 @@ async fn plan_for(
     let draft = draft.map_err(|error| {
         upstream_failure(&asked, &error).unwrap_or_else(|| draft_failure(error))
     })?;
-    let input = asked.clone().pinned(&draft.dry_run).json()?;
+    let input = asked.clone().pinned(&draft).json()?;
     let registry = windlass_workflows::register(Registry::new(), cluster);
     let id = cluster.id().to_string();
     let found = PlanSources {

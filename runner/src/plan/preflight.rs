@@ -17,6 +17,7 @@ impl Planner {
     pub fn preflight(&self, mut input: WorkflowInput) -> RunnerFuture<'_, PreflightReport> {
         Box::pin(async move {
             let Self { cluster, clock } = self;
+            self.resolve_hosted(&mut input).await?;
             if input.terms().is_none() {
                 let no_estimates = Estimates::default();
                 let draft = draft(
@@ -34,6 +35,7 @@ impl Planner {
                     .map(central_checks)
                     .unwrap_or_default();
                 checks.extend(draft.migration.iter().flat_map(migration_checks));
+                checks.extend(draft.preflight.into_iter().flat_map(|report| report.checks));
                 return Ok(PreflightReport {
                     checks,
                     drains: Vec::new(),
@@ -59,7 +61,8 @@ impl Planner {
                 | WorkflowInput::Replace(_)
                 | WorkflowInput::ToOvn(_)
                 | WorkflowInput::ToSdn(_)
-                | WorkflowInput::FromKuryr(_) => {
+                | WorkflowInput::FromKuryr(_)
+                | WorkflowInput::Hosted(..) => {
                     let draft = draft(cluster, clock, input.workflow(), &input.json()?, &estimates)
                         .await
                         .map_err(draft_failure)?;

@@ -71,7 +71,8 @@ fn blockers(sources: &PlanSources<'_>) -> Vec<String> {
             .draft
             .adoption
             .as_ref()
-            .is_some_and(|adoption| !adoption.refusals.is_empty());
+            .is_some_and(|adoption| !adoption.refusals.is_empty())
+        || sources.draft.findings.is_some() && !blockers.is_empty();
     if let Err(error) = sources.draft.dry_run.end.as_ref()
         && !is_reported
     {
@@ -134,7 +135,7 @@ fn reckoned_from(sources: &PlanSources<'_>) -> Vec<String> {
     let counts =
         |line: &&String| sources.draft.migration.is_none() || !line.starts_with("control plane");
     let all = sources.estimates.source.iter().filter(counts).cloned();
-    if sources.draft.central.is_some() {
+    if sources.draft.central.is_some() || sources.draft.findings.is_some() {
         Vec::new()
     } else {
         all.collect()
@@ -165,6 +166,7 @@ fn never_fits(sources: &PlanSources<'_>) -> Vec<String> {
         });
     let help = match (&sources.draft.central, &sources.draft.migration) {
         (Some(_), _) | (_, Some(_)) => "or use a longer window",
+        (None, None) if sources.draft.findings.is_some() => "or use a longer window",
         (None, None) => {
             "or set how long updates take here (--expect-hop, --expect-node), or update some \
              nodes of a pool first (--canary)"
@@ -225,6 +227,8 @@ fn facts(sources: &PlanSources<'_>) -> Vec<String> {
             lines
         },
     ));
+    let reported = sources.draft.findings.iter().flat_map(|found| &found.facts);
+    facts.extend(reported.map(|(label, text)| format!("{label}: {text}")));
     facts.extend(sources.draft.central.iter().flat_map(of_central));
     facts.extend(sources.draft.adoption.iter().flat_map(of_adoption));
     match &sources.draft.migration {
@@ -368,6 +372,7 @@ fn restores(sources: &PlanSources<'_>) -> Vec<String> {
         .filter_map(|deed| match &deed.what {
             // An unfinished change stays pending; it is not reverted.
             DryRunStep::Hold { key, .. } if UNFINISHED_KEY.contains(&key.as_str()) => None,
+            DryRunStep::Hold { key, .. } if key.starts_with("unfinished/") => None,
             DryRunStep::Hold { text, .. } => Some(text.clone()),
             DryRunStep::Activity { .. }
             | DryRunStep::Gate { .. }

@@ -11,7 +11,7 @@ use windlass_activities::kuryr::capture::CaptureKuryr;
 use windlass_activities::network::check::{CheckMigration, MigrationReport};
 use windlass_activities::network::infer::{InferStep, Inferred};
 use windlass_activities::ovn::check::{CentralReport, CheckCentral};
-use windlass_activities::preflight::{Preflight, PreflightReport};
+use windlass_activities::preflight::{PlanFindings, Preflight, PreflightReport};
 use windlass_activities::update::canary::{ChooseWaves, Waves};
 use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::update::estimate::Estimates;
@@ -24,6 +24,7 @@ use windlass_engine::dry_run::{
 use windlass_engine::{Activity, ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
 
 use crate::catalogue;
+use crate::hosted::HostedInput;
 use crate::kuryr_to_ovn::KuryrMigration;
 use crate::network_migration::NetworkMigration;
 
@@ -40,6 +41,8 @@ pub struct Draft {
     pub adoption: Option<Inferred>,
     /// Kuryr's cloud resources.
     pub kuryr: Option<KuryrInventory>,
+    /// The findings of activities that are planned as a report.
+    pub findings: Option<PlanFindings>,
     /// Estimated durations, by step index.
     pub spreads: Vec<Spread>,
 }
@@ -79,6 +82,7 @@ pub async fn draft(
         migration: None,
         adoption: None,
         kuryr: None,
+        findings: None,
         spreads: Vec::new(),
     };
     let dry_run = dry_run(&registry, workflow, input, clock.now(), &mut oracle).await?;
@@ -96,23 +100,33 @@ pub async fn draft(
         .map(|deed| &deed.what)
         .map(of_step)
         .collect();
-    let PlanOracle {
-        preflight,
-        central,
-        migration,
-        adoption,
-        kuryr,
-        ..
-    } = oracle;
+    let reported = oracle
+        .findings
+        .as_ref()
+        .map(|found| as_report(found, input));
     Ok(Draft {
         dry_run,
-        preflight,
-        central,
-        migration,
-        adoption,
-        kuryr,
+        preflight: oracle.preflight.or(reported),
+        central: oracle.central,
+        migration: oracle.migration,
+        adoption: oracle.adoption,
+        kuryr: oracle.kuryr,
+        findings: oracle.findings,
         spreads,
     })
+}
+
+/// The checks, with those that the input accepts downgraded to warnings.
+fn as_report(findings: &PlanFindings, input: &Json) -> PreflightReport {
+    let accepted = input
+        .to::<HostedInput>()
+        .map(|input| input.terms.accepted_checks)
+        .unwrap_or_default();
+    let checks = findings.checks.iter().cloned();
+    PreflightReport {
+        checks: checks.map(|check| check.accepted(&accepted)).collect(),
+        drains: Vec::new(),
+    }
 }
 
 struct PlanOracle<'a> {
@@ -127,6 +141,7 @@ struct PlanOracle<'a> {
     migration: Option<MigrationReport>,
     adoption: Option<Inferred>,
     kuryr: Option<KuryrInventory>,
+    findings: Option<PlanFindings>,
     spreads: Vec<Spread>,
 }
 
@@ -217,7 +232,12 @@ impl PlanOracle<'_> {
         card: &Card,
         mut output: Json,
     ) -> Result<Json, ActivityError> {
-        if is::<Preflight>(asked) {
+        if let Some(found) = card
+            .take_findings(&mut output)
+            .map_err(|e| unreadable(&e))?
+        {
+            self.findings.get_or_insert_default().merge(found);
+        } else if is::<Preflight>(asked) {
             self.preflight = Some(from_json(&output)?);
             // A plan also shows the steps after a blocker; only starting is refused.
             output = to_json(&PreflightReport {

@@ -50,7 +50,7 @@ pub struct Outline {
     pub ways: Vec<MigrationMethod>,
     /// Other resolved values, each with a label.
     #[serde(skip)]
-    pub facts: Vec<(&'static str, String)>,
+    pub facts: Vec<(String, String)>,
     /// The steps in groups; empty where one list reads better.
     #[serde(skip)]
     pub parts: Vec<PlanSection>,
@@ -93,7 +93,7 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
         waves.waves.into_iter().map(of).collect()
     });
     let ways = methods::compare(sources, p50_seconds);
-    Outline {
+    let outline = Outline {
         cluster_name: None,
         from: from.map(Release::title),
         updates: activities::<AwaitControlPlane>(sources)
@@ -109,9 +109,22 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
             facts(sources, path.as_ref(), target.as_ref()),
             methods::describe(&ways),
         ]
-        .concat(),
+        .concat()
+        .into_iter()
+        .map(|(label, text)| (label.to_owned(), text))
+        .collect(),
         ways,
         parts: parts(sources, &plan.steps),
+    };
+    match &sources.draft.findings {
+        None => outline,
+        Some(findings) => Outline {
+            from: findings.releases.first().cloned(),
+            updates: findings.releases.iter().skip(1).cloned().collect(),
+            nodes_rebooted: findings.nodes,
+            facts: findings.facts.clone(),
+            ..outline
+        },
     }
 }
 

@@ -1,0 +1,10 @@
+//! Hosted control planes (HyperShift): operations on a management cluster and its hosted clusters.
+
+pub mod checks;
+pub mod pause;
+pub mod rbac;
+pub mod scale;
+mod target;
+pub mod wait;
+
+pub use target::{HostedRef, ManagementApi, PeerContext, ResolveHosted};

@@ -1,0 +1,284 @@
+//! Scaling the workloads of a paused control plane.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use windlass_cluster::views::{Deployment, LabelSelector, Pod, StatefulSet, View as _};
+use windlass_cluster::{Cluster, Patch};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::condition::{Reason, Verdict};
+use crate::hosted::rbac::CONTROL_PLANE;
+use crate::hosted::target::HostedRef;
+use crate::hosted::wait::poll;
+use crate::rbac::{Permission, within};
+use crate::text::requests::{ASSUMED, patch_line};
+
+/// A workload in a control plane's namespace.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum PlaneWorkload {
+    Deployment(String),
+    StatefulSet(String),
+}
+
+impl fmt::Display for PlaneWorkload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Deployment(name) => write!(f, "deployment/{name}"),
+            Self::StatefulSet(name) => write!(f, "statefulset/{name}"),
+        }
+    }
+}
+
+impl PlaneWorkload {
+    /// The desired replicas and the pod selector; `None` if the workload does not exist.
+    async fn read(
+        &self,
+        management: &Cluster,
+        cluster: &HostedRef,
+    ) -> Result<Option<(i32, LabelSelector)>, ActivityError> {
+        let namespace = cluster.name.control_plane_namespace();
+        let found = match self {
+            Self::Deployment(name) => management
+                .get::<Deployment>(Some(&namespace), name)
+                .await?
+                .map(|found| (found.spec.replicas, found.spec.selector)),
+            Self::StatefulSet(name) => management
+                .get::<StatefulSet>(Some(&namespace), name)
+                .await?
+                .map(|found| (found.spec.replicas, found.spec.selector)),
+        };
+        Ok(found.map(|(replicas, selector)| (replicas.unwrap_or(1), selector)))
+    }
+}
+
+const READ_WORKLOADS: [Permission; 2] = [
+    within(CONTROL_PLANE, "get", "apps", "deployments"),
+    within(CONTROL_PLANE, "get", "apps", "statefulsets"),
+];
+
+/// Reads the desired replicas of workloads. Leaves out those that this control plane lacks.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ReadPlaneReplicas {
+    pub cluster: HostedRef,
+    pub workloads: Vec<PlaneWorkload>,
+}
+
+impl Activity for ReadPlaneReplicas {
+    const NAME: ActivityName = ActivityName::new("read-plane-replicas");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = Vec<(PlaneWorkload, i32)>;
+
+    fn summary(&self) -> String {
+        format!("read the replicas in the control plane of {}", self.cluster)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        let mut found = Vec::new();
+        for workload in self.workloads {
+            if let Some((replicas, _)) = workload.read(&management, &self.cluster).await? {
+                found.push((workload, replicas));
+            }
+        }
+        Ok(found)
+    }
+}
+
+impl ClusterActivity for ReadPlaneReplicas {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_WORKLOADS.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+/// Sets a workload's replicas. Does nothing if it no longer exists.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ScalePlaneWorkload {
+    pub cluster: HostedRef,
+    pub workload: PlaneWorkload,
+    pub replicas: i32,
+}
+
+impl ScalePlaneWorkload {
+    fn patch(&self) -> Patch {
+        Patch::Merge(json!({"spec": {"replicas": self.replicas}}))
+    }
+}
+
+impl Activity for ScalePlaneWorkload {
+    const NAME: ActivityName = ActivityName::new("scale-plane-workload");
+    const EFFECT: Effect = Effect::Declare;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!(
+            "scale {} of {} to {}",
+            self.workload, self.cluster, self.replicas
+        )
+    }
+
+    fn requests(&self) -> Vec<String> {
+        let namespace = self.cluster.name.control_plane_namespace();
+        vec![match &self.workload {
+            PlaneWorkload::Deployment(name) => {
+                patch_line::<Deployment>(Some(&namespace), name, &self.patch())
+            }
+            PlaneWorkload::StatefulSet(name) => {
+                patch_line::<StatefulSet>(Some(&namespace), name, &self.patch())
+            }
+        }]
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        let Some((replicas, _)) = self.workload.read(&management, &self.cluster).await? else {
+            return Ok(format!("{} no longer exists", self.workload));
+        };
+        let namespace = self.cluster.name.control_plane_namespace();
+        let namespace = Some(namespace.as_str());
+        let patch = self.patch();
+        match &self.workload {
+            _ if replicas == self.replicas => {}
+            PlaneWorkload::Deployment(name) => {
+                drop(
+                    management
+                        .patch::<Deployment>(namespace, name, &patch)
+                        .await?,
+                );
+            }
+            PlaneWorkload::StatefulSet(name) => {
+                drop(
+                    management
+                        .patch::<StatefulSet>(namespace, name, &patch)
+                        .await?,
+                );
+            }
+        }
+        Ok(format!(
+            "{} wants {} replicas",
+            self.workload, self.replicas
+        ))
+    }
+}
+
+impl ClusterActivity for ScalePlaneWorkload {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        let patches = READ_WORKLOADS.map(|read| Permission {
+            verb: "patch",
+            ..read
+        });
+        [READ_WORKLOADS, patches].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+/// Waits until workloads want no replica and have no pod, not even a terminating one.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitPlaneStopped {
+    pub cluster: HostedRef,
+    pub workloads: Vec<PlaneWorkload>,
+}
+
+impl AwaitPlaneStopped {
+    /// Met while the workloads are stopped. For guards that must ask again right before a write.
+    pub async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
+        let management = self.cluster.management(world).await?;
+        let pods: Vec<Pod> = management
+            .list(&self.cluster.in_control_plane(None))
+            .await?;
+        let mut reasons = Vec::new();
+        for workload in &self.workloads {
+            let Some((replicas, selector)) = workload.read(&management, &self.cluster).await?
+            else {
+                continue;
+            };
+            if replicas > 0 {
+                let message = format!(
+                    "{workload} of {} wants {replicas} replicas again; find what scaled it up, \
+                     then run `{} scale {workload} --replicas=0`",
+                    self.cluster,
+                    self.cluster.oc()
+                );
+                return Ok(Verdict::Failed {
+                    code: "scaled-up",
+                    message,
+                });
+            }
+            let running = pods
+                .iter()
+                .filter(|pod| selector.selects(pod.metadata.labels.as_ref()))
+                .filter(|pod| !matches!(pod.status.phase.as_deref(), Some("Succeeded" | "Failed")));
+            reasons.extend(running.map(|pod| {
+                Reason::waiting(format!("pod {}", pod.name()), "has not stopped yet").look(format!(
+                    "{} describe pod {}",
+                    self.cluster.oc(),
+                    pod.name()
+                ))
+            }));
+        }
+        Ok(Verdict::from_reasons(reasons, || {
+            format!("no pod is left of {}", self.listed())
+        }))
+    }
+
+    fn listed(&self) -> String {
+        let names: Vec<String> = self.workloads.iter().map(ToString::to_string).collect();
+        names.join(", ")
+    }
+}
+
+impl Activity for AwaitPlaneStopped {
+    const NAME: ActivityName = ActivityName::new("await-plane-stopped");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!("wait until no pod is left of {}", self.listed())
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+    }
+}
+
+impl ClusterActivity for AwaitPlaneStopped {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        let mut permissions = READ_WORKLOADS.to_vec();
+        permissions.push(within(CONTROL_PLANE, "list", "", "pods"));
+        permissions
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::POD_ROLLOUT
+    }
+}

@@ -1,0 +1,88 @@
+//! The options that all workflows on hosted clusters share.
+
+use serde::Serialize;
+use windlass_activities::hosted::checks::HostedCheck;
+use windlass_cluster::HostedName;
+use windlass_engine::Json;
+use windlass_runner::{Failure, FailureClass, WorkflowInput};
+use windlass_sim::ClusterShape;
+use windlass_workflows::hosted::HostedTerms;
+
+use crate::args::calendar::CalendarArgs;
+use crate::procedure::terms::accepted_checks;
+
+const TERMS: &str = "When and how";
+
+/// The arguments of one workflow on a hosted cluster.
+pub(crate) trait HostedArgs {
+    /// The workflow's registered name.
+    fn name(&self) -> &'static str;
+
+    fn terms(&self) -> &HostedTermsArgs;
+
+    /// The workflow's input.
+    fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure>;
+
+    /// Fills in what a rehearsal needs and the user left out.
+    fn rehearsal_defaults(&mut self);
+
+    /// Adapts a simulated management cluster to the workflow.
+    fn suit(&self, shape: &mut ClusterShape);
+
+    fn workflow_input(&self) -> Result<WorkflowInput, Failure> {
+        let HostedOptions(input) = self.input(self.terms().terms()?)?;
+        WorkflowInput::read(self.name(), &input)
+    }
+}
+
+/// A workflow's input in its recorded form.
+pub(crate) struct HostedOptions(Json);
+
+impl HostedOptions {
+    pub(super) fn of(input: &impl Serialize) -> Result<Self, Failure> {
+        Json::of(input).map(Self).map_err(|e| {
+            Failure::new(
+                FailureClass::Failed,
+                format!("the input can't be written as JSON: {e}"),
+                "plan again",
+            )
+        })
+    }
+}
+
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct HostedTermsArgs {
+    /// The hosted cluster, as `oc get hostedclusters -A` lists it [default: the only one]
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = |text: &str| HostedName::try_from(text.trim().to_owned()))]
+    cluster: Option<HostedName>,
+    #[command(flatten, next_help_heading = TERMS)]
+    calendar: CalendarArgs,
+    /// Start although this preflight check fails, by id or number, e.g. hosted-drains or P46; needs
+    /// --reason; may be repeated
+    #[arg(long, value_name = "CHECK", help_heading = TERMS)]
+    accept_check: Vec<String>,
+    /// Why, for the record
+    #[arg(long, value_name = "TEXT", help_heading = TERMS)]
+    reason: Option<String>,
+}
+
+impl HostedTermsArgs {
+    /// Chooses a simulated hosted cluster, unless the user named one.
+    pub(super) fn rehearse_on(&mut self, name: &str) {
+        self.cluster
+            .get_or_insert_with(|| HostedName::new("clusters", name));
+    }
+
+    fn terms(&self) -> Result<HostedTerms, Failure> {
+        Ok(HostedTerms {
+            cluster: self.cluster.clone().unwrap_or_default(),
+            windows: self.calendar.calendar()?,
+            accepted_checks: accepted_checks(
+                &self.accept_check,
+                self.reason.as_deref(),
+                HostedCheck::acceptable,
+            )?,
+            ..HostedTerms::default()
+        })
+    }
+}

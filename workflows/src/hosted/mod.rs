@@ -1,0 +1,14 @@
+//! Workflows on a hosted cluster (HyperShift). They run against its management cluster.
+
+pub mod backup;
+pub mod etcd_replace;
+pub mod etcd_restore;
+pub mod pool_replace;
+pub mod relocate;
+pub mod restart;
+pub mod restore;
+mod suspension;
+mod terms;
+pub mod update;
+
+pub use terms::{HostedInput, HostedTerms};

@@ -1,0 +1,99 @@
+//! What every workflow on a hosted cluster is told, and how its checks are judged.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use windlass_activities::hosted::checks::HostedCheck;
+use windlass_activities::hosted::{HostedRef, ResolveHosted};
+use windlass_activities::preflight::{AcceptedCheck, CheckVerdict, PlanFindings};
+use windlass_activities::windows::{Calendar, FindWindow};
+use windlass_cluster::HostedName;
+use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
+
+use crate::declaration::{Activities, cards};
+use crate::window::in_window;
+
+/// What the terms themselves need.
+pub(super) const ACTIVITIES: &[Activities] = &[
+    Activities::Always(cards![FindWindow]),
+    Activities::Conditional(cards![ResolveHosted]),
+];
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct HostedTerms {
+    pub cluster: HostedName,
+    /// When disruptive steps may start; `None` means any time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub windows: Option<Calendar>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted_checks: Vec<AcceptedCheck>,
+    /// The pins of the plan's findings.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub planned: BTreeMap<String, String>,
+}
+
+/// The input of any workflow on a hosted cluster.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct HostedInput {
+    pub terms: HostedTerms,
+    #[serde(flatten)]
+    pub options: Map<String, Value>,
+}
+
+impl HostedTerms {
+    /// The hosted cluster, on the run's own management cluster.
+    pub fn target(&self) -> HostedRef {
+        self.cluster.clone().into()
+    }
+
+    /// Fails if a check blocks that was not accepted, or if a pinned value has changed.
+    pub(super) fn require(&self, findings: &PlanFindings) -> WorkflowResult<()> {
+        let is_accepted = |id: &str| {
+            HostedCheck::acceptable(id).is_ok()
+                && self.accepted_checks.iter().any(|one| one.check == id)
+        };
+        let blockers = findings
+            .checks
+            .iter()
+            .filter(|check| check.verdict == CheckVerdict::Block && !is_accepted(&check.id))
+            .map(ToString::to_string);
+        let drift = findings.pins.iter().filter_map(|(what, now)| {
+            let planned = self.planned.get(what).filter(|planned| *planned != now)?;
+            Some(format!(
+                "{what} is {now}, but the plan has {planned}; plan again"
+            ))
+        });
+        let lines: Vec<String> = blockers.chain(drift).collect();
+        if lines.is_empty() {
+            return Ok(());
+        }
+        Err(WorkflowError::Failed(format!(
+            "hosted cluster {} is not ready for this:\n{}",
+            self.cluster,
+            lines.join("\n")
+        )))
+    }
+
+    /// Waits for a window that fits `needs`, then runs `check`. Repeats both if the check took so
+    /// long that the step no longer fits. `name` is the step's name in gates.
+    pub(super) async fn in_window<T, F: Future<Output = WorkflowResult<T>>>(
+        &self,
+        ctx: &WorkflowContext,
+        (name, what): (&str, &str),
+        needs: Duration,
+        check: impl Fn() -> F,
+    ) -> WorkflowResult<T> {
+        let Some(calendar) = &self.windows else {
+            return check().await;
+        };
+        loop {
+            let latest_start = in_window(ctx, calendar, name, what, needs).await?;
+            let checked = check().await?;
+            if latest_start.is_none_or(|latest| ctx.now() <= latest) {
+                return Ok(checked);
+            }
+        }
+    }
+}

@@ -190,15 +190,13 @@ fn draw_facts(text: &mut String, plan: &Plan, outline: &Outline, width: usize) {
         .filter(|_| plan.calendar.is_some())
         .map(|ends| ("ends about", local_time::moment(ends)));
     let digest = ("plan digest", plan.digest.clone());
-    let facts = outline
-        .facts
-        .iter()
-        .cloned()
-        .chain(canaries)
-        .chain(calendar)
-        .chain(ends)
-        .chain([digest]);
-    let facts: Vec<(&str, String)> = facts.collect();
+    let mut facts: Vec<(&str, String)> = canaries.chain(calendar).chain(ends).collect();
+    let resolved = outline.facts.iter();
+    facts.splice(
+        ..0,
+        resolved.map(|(label, fact)| (label.as_str(), fact.clone())),
+    );
+    facts.push(digest);
     let label_width = facts
         .iter()
         .map(|(label, _)| label.len())

@@ -2,7 +2,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 
 use crate::ids::HostedName;
-use crate::views::{ClusterVersionStatus, Condition, Conditions, View as _, nullable, view};
+use crate::views::{
+    ClusterVersionStatus, Condition, Conditions, MirrorRule, View as _, nullable, view,
+};
 
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -38,6 +40,18 @@ pub struct HostedClusterSpec {
     /// `HighlyAvailable`, `SingleReplica`.
     pub controller_availability_policy: String,
     pub platform: HostedPlatform,
+    /// Where the update graph is served; the vendor's own service if absent.
+    pub update_service: Option<String>,
+    pub pull_secret: LocalReference,
+    #[serde(deserialize_with = "nullable")]
+    pub image_content_sources: Vec<MirrorRule>,
+    pub networking: HostedNetworking,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct HostedNetworking {
+    pub network_type: String,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
@@ -52,6 +66,13 @@ pub struct HostedPlatform {
     /// `AWS`, `Agent`, `KubeVirt`, `None`, and others.
     #[serde(rename = "type")]
     pub kind: String,
+    pub agent: Option<AgentPlatform>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct AgentPlatform {
+    pub agent_namespace: String,
 }
 
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
@@ -62,6 +83,8 @@ pub struct HostedClusterStatus {
     pub version: ClusterVersionStatus,
     /// The Secret with the admin kubeconfig, in the HostedCluster's namespace.
     pub kubeconfig: Option<LocalReference>,
+    /// `AMD64`, `ARM64`, `Multi`, and others; empty with older operators.
+    pub payload_arch: String,
     #[serde(deserialize_with = "nullable")]
     pub conditions: Vec<Condition>,
 }
@@ -148,4 +171,37 @@ view!(
 pub struct CapiClusterSpec {
     #[serde(deserialize_with = "nullable")]
     pub paused: bool,
+}
+
+/// One part of a control plane. Older releases have none.
+#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct ControlPlaneComponent {
+    pub metadata: ObjectMeta,
+    #[serde(deserialize_with = "nullable")]
+    pub status: ControlPlaneComponentStatus,
+}
+view!(
+    ControlPlaneComponent,
+    Namespaced,
+    "hypershift.openshift.io",
+    "v1beta1",
+    "ControlPlaneComponent",
+    "controlplanecomponents"
+);
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct ControlPlaneComponentStatus {
+    /// Set when a rollout completes.
+    pub version: String,
+    /// Available, RolloutComplete.
+    #[serde(deserialize_with = "nullable")]
+    pub conditions: Vec<Condition>,
+}
+
+impl Conditions for ControlPlaneComponent {
+    fn conditions(&self) -> &[Condition] {
+        &self.status.conditions
+    }
 }

@@ -1,7 +1,11 @@
 //! The objects of hosted control planes (HyperShift) on a management cluster.
 
+mod agent;
 mod hosted_cluster;
+mod machine;
 mod node_pool;
 
+pub use agent::*;
 pub use hosted_cluster::*;
+pub use machine::*;
 pub use node_pool::*;

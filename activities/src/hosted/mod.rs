@@ -5,6 +5,7 @@ pub mod pause;
 pub mod rbac;
 pub mod scale;
 mod target;
+pub(crate) mod tenants;
 pub mod wait;
 
 pub use target::{HostedRef, ManagementApi, PeerContext, ResolveHosted};

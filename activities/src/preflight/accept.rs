@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use super::{AcceptedCheck, Check, CheckVerdict, Facts, Preflight, judge};
+use windlass_cluster::views::hosted::HostedCluster;
+
+use super::{AcceptedCheck, Check, CheckVerdict, Facts, OptionalRead, Preflight, judge};
 use crate::text::spelling::close_to;
 
 /// Checks that can't be accepted: data or a quorum would be lost, or the update could not work.
@@ -63,8 +65,12 @@ impl fmt::Display for NotAcceptable {
 /// Resolves a check ID or number to IDs; a number may cover two checks.
 pub fn acceptable(name: &str) -> Result<Vec<String>, NotAcceptable> {
     // IDs are defined in the check functions, which also return them for an empty cluster.
+    let facts = Facts {
+        hosted: OptionalRead::Seen(vec![HostedCluster::default()]),
+        ..Facts::default()
+    };
     let all = judge(
-        &Facts::default(),
+        &facts,
         &Preflight::new(crate::update::release::Minor::new(4, 18), 0),
     )
     .checks;

@@ -15,6 +15,7 @@ mod rbac;
 mod releases;
 mod report;
 mod services;
+mod tenants;
 mod time;
 mod upgradeable;
 mod workloads;
@@ -85,13 +86,18 @@ const CHECKS: [(&str, CheckFn); 35] = [
     ("P33", time::freeze),
 ];
 
+/// Only for a management cluster of hosted control planes.
+const HOSTED_CHECK: (&str, CheckFn) = ("P52", tenants::hosted_clusters);
+
 /// Runs every check and predicts every drain.
 pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
     let numbered = |(number, check): &(&str, CheckFn)| {
         check(facts, plan).numbered(number).knowing(&facts.unread)
     };
+    let hosted = tenants::is_management_cluster(facts).then_some(&HOSTED_CHECK);
     let checks = CHECKS
         .iter()
+        .chain(hosted)
         .map(numbered)
         .map(|check| check.accepted(&plan.accepted_checks));
     PreflightReport {

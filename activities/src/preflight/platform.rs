@@ -38,7 +38,9 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> Check {
     let platform = facts.platform.seen();
     if platform.is_some_and(|platform| platform.status.control_plane_topology == "External") {
         found.block([
-            "the control plane is hosted outside this cluster: update it there".to_owned(),
+            "the control plane is hosted outside this cluster: run hosted-update on its \
+             management cluster"
+                .to_owned(),
         ]);
     }
     let plugin = facts

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::card::Card;
+use crate::hosted::tenants::LIST_HOSTED;
 use crate::rbac::{
     CONFIG, LEASE, LIST_HEALTH_CHECKS, LIST_OS_CONFIGS, LIST_POOLS, MACHINE_CONFIG, OPERATOR_GROUP,
     Permission, READ_VERSION, on, within,
@@ -25,6 +26,7 @@ pub(super) const OPTIONAL_READS: &[Permission] = &[
     on("list", CONFIG, "imagedigestmirrorsets"),
     on("list", OPERATOR_GROUP, "imagecontentsourcepolicies"),
     LIST_OS_CONFIGS,
+    LIST_HOSTED,
     on("get", CONFIG, "infrastructures").named("cluster"),
     on("get", CONFIG, "networks").named("cluster"),
     on("get", CONFIG, "proxies").named("cluster"),

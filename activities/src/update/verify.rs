@@ -12,6 +12,7 @@ use crate::condition::{
     Concern, Reason, Verdict, control_plane_done, nodes_healthy, operators_healthy,
     pool_rolled_out, pool_troubles,
 };
+use crate::hosted::tenants::{LIST_HOSTED, await_hosted_etcds};
 use crate::rbac::{LIST_HEALTH_CHECKS, Permission, WAIT};
 use crate::text::requests::ASSUMED;
 use crate::update::machine_health::{described, health_checks, is_ours};
@@ -29,10 +30,13 @@ pub(crate) const SETTLED: WaitOptions = WaitOptions {
 };
 
 /// Waits until the cluster is healthy several times in a row.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct CheckHealth {
     /// Whether the cluster must also accept a new minor release.
     pub before_hop: bool,
+    /// Whether to go on although the etcd of a hosted cluster lacks a member.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignore_hosted: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -67,6 +71,9 @@ impl Activity for CheckHealth {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Healthy, ActivityError> {
         let seen = wait_for(&cx, SETTLED, |snapshot| healthy(snapshot, self.before_hop)).await?;
+        if !self.ignore_hosted {
+            await_hosted_etcds(&cx).await?;
+        }
         Ok(Healthy {
             evidence: seen.evidence,
             samples: SETTLED.samples,
@@ -79,7 +86,7 @@ impl ClusterActivity for CheckHealth {
     card!();
 
     fn permissions() -> Vec<Permission> {
-        WAIT.to_vec()
+        [WAIT, &[LIST_HOSTED]].concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {

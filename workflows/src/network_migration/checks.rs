@@ -38,10 +38,7 @@ impl MigrationRun<'_> {
     pub(crate) async fn preflight(&mut self) -> WorkflowResult<MigrationReport> {
         let report = self.check().await?;
         let limit = Duration::from_secs(self.input.health_seconds.unwrap_or(HEALTH_SECONDS));
-        self.ctx
-            .run(CheckHealth { before_hop: false })
-            .timeout(limit)
-            .await?;
+        self.ctx.run(CheckHealth::default()).timeout(limit).await?;
         Ok(report)
     }
 

@@ -101,7 +101,7 @@ impl MigrationRun<'_> {
     }
 
     pub(super) async fn healthy_with(&self, retry: RetryPolicy, name: &str) -> WorkflowResult<()> {
-        let check = CheckHealth { before_hop: false };
+        let check = CheckHealth::default();
         retry_or_ask(self.ctx, &format!("health-{name}"), |_| {
             self.ctx
                 .run(check.clone())

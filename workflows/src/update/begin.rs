@@ -79,9 +79,12 @@ async fn healthy(
     terms: &Terms,
     step: &Disruptive<'_>,
 ) -> WorkflowResult<()> {
+    let mut accepted = terms.accepted_checks.iter();
+    let ignore_hosted = accepted.any(|one| one.check == "hosted-clusters");
     let check = |_| {
         ctx.run(CheckHealth {
             before_hop: step.before_hop,
+            ignore_hosted,
         })
         .timeout(HEALTH_LIMIT)
         .retry(WAIT_RETRIES)

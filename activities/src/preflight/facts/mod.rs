@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use windlass_cluster::lease::Holder;
+use windlass_cluster::views::hosted::HostedCluster;
 use windlass_cluster::views::{
     ApiRequestCount, BareMetalHost, Budget, CephCluster, ClusterNetwork, ClusterOperator,
     ClusterVersion, ConfigMap, EtcdOperator, Infrastructure, InstalledOperator, Lease,
@@ -56,6 +57,8 @@ pub struct Facts {
     pub volumes: OptionalRead<Vec<PersistentVolume>>,
     /// The running virtual machines.
     pub virtual_machines: OptionalRead<Vec<VirtualMachineInstance>>,
+    /// The hosted clusters whose control planes run here.
+    pub hosted: OptionalRead<Vec<HostedCluster>>,
     pub platform: OptionalRead<Infrastructure>,
     pub network: OptionalRead<ClusterNetwork>,
     /// The etcd operator's status.

@@ -51,6 +51,7 @@ impl Facts {
         report_progress("volumes and virtual machines");
         self.volumes = listed(cx, &all).await?;
         self.virtual_machines = listed(cx, &all).await?;
+        self.hosted = listed(cx, &all).await?;
         report_progress("the platform and etcd");
         self.platform = one(cx, None, "cluster").await?;
         self.network = one(cx, None, "cluster").await?;

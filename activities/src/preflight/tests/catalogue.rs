@@ -135,7 +135,8 @@ fn p01_update_path_must_fit_the_cluster() {
     look(
         "platform",
         |facts, _| facts.platform = seen(json!({"status": {"controlPlaneTopology": "External"}})),
-        "block: the control plane is hosted outside this cluster: update it there",
+        "block: the control plane is hosted outside this cluster: run hosted-update on its \
+         management cluster",
     );
     look(
         "platform",

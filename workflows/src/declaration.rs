@@ -132,6 +132,7 @@ pub enum Purpose {
     Disconnected,
     AdoptProcedure,
     Secrets,
+    HostedSecrets,
     Mirror,
 }
 
@@ -161,6 +162,11 @@ impl Purpose {
                 "-secrets",
                 "Gives the private keys and cloud credentials in these Secrets, which amounts to \
                  administrator. windlass reads only their metadata, but RBAC can't limit that.",
+            ),
+            Self::HostedSecrets => (
+                "-secrets",
+                "Reads Secrets of the hosted cluster. Its admin kubeconfig gives administrator \
+                 there.",
             ),
             Self::Mirror => (
                 "-mirror",

@@ -3,11 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use windlass_activities::card::Card;
+use windlass_activities::hosted::checks::HostedCheck;
 use windlass_activities::hosted::rbac::for_hosted;
 use windlass_activities::network::narrowed;
 use windlass_activities::ovn::{OvnNamespace, in_namespace};
+use windlass_activities::preflight::{Check, CheckFindings};
 use windlass_activities::rbac::{LEASE, MIRROR, Permission, lacking, on};
-use windlass_cluster::{CallError, Cluster};
+use windlass_cluster::{CallError, Cluster, HostedName};
 
 use crate::catalogue::CATALOGUE;
 pub use crate::declaration::Purpose;
@@ -21,8 +24,9 @@ const IDENTIFY: Permission = on("get", "", "namespaces").named("kube-system");
 
 pub type Roles = BTreeMap<Purpose, BTreeSet<Permission>>;
 
-/// All roles that a workflow may need; none if there is no such workflow.
-pub fn of(workflow: &str, kube_ovn: &OvnNamespace) -> Option<Roles> {
+/// All roles that a workflow may need; none if there is no such workflow. Without `hosted`, the
+/// roles of a workflow on a hosted cluster cover all of them.
+pub fn of(workflow: &str, kube_ovn: &OvnNamespace, hosted: Option<&HostedName>) -> Option<Roles> {
     let workflow = CATALOGUE.iter().find(|known| known.name == workflow)?;
     let mut roles = Roles::new();
     for group in workflow.groups() {
@@ -33,6 +37,7 @@ pub fn of(workflow: &str, kube_ovn: &OvnNamespace) -> Option<Roles> {
             workflow.scope,
             purpose,
             kube_ovn,
+            hosted,
         ));
     }
     let mut always = roles.remove(&Purpose::Always).unwrap_or_default();
@@ -46,7 +51,12 @@ pub fn of(workflow: &str, kube_ovn: &OvnNamespace) -> Option<Roles> {
         always.insert(IDENTIFY);
     }
     always.extend(LEASE);
-    Some(complete(always, roles))
+    let mut roles = complete(always, roles);
+    if workflow.is_hosted() {
+        let secrets = roles.remove(&Purpose::Secrets);
+        roles.extend(secrets.map(|secrets| (Purpose::HostedSecrets, secrets)));
+    }
+    Some(roles)
 }
 
 /// The roles of a command that needs these permissions and takes no lease.
@@ -59,10 +69,11 @@ fn scoped(
     scope: RoleScope,
     purpose: Purpose,
     kube_ovn: &OvnNamespace,
+    hosted: Option<&HostedName>,
 ) -> BTreeSet<Permission> {
     match scope {
         RoleScope::Cluster => permissions,
-        RoleScope::Hosted => for_hosted(permissions, None),
+        RoleScope::Hosted => for_hosted(permissions, hosted),
         RoleScope::KubeOvn => in_namespace(permissions, kube_ovn),
         RoleScope::Migration { from, to } => {
             // Only adopting a migration reads objects of the new plugin.
@@ -104,7 +115,8 @@ pub async fn missing(
     purpose: Purpose,
     kube_ovn: &OvnNamespace,
 ) -> Result<Option<String>, CallError> {
-    let Some(needed) = of(workflow, kube_ovn).and_then(|mut roles| roles.remove(&purpose)) else {
+    let Some(needed) = of(workflow, kube_ovn, None).and_then(|mut roles| roles.remove(&purpose))
+    else {
         return Ok(None);
     };
     let lacking: Vec<String> = lacking(cluster, &needed)
@@ -128,4 +140,24 @@ pub async fn missing(
         lacking.join(", ")
     );
     Ok((!lacking.is_empty()).then_some(blocker))
+}
+
+/// Checks that this login may do what these steps on a hosted cluster do. Otherwise the run would
+/// fail halfway. Reading Secrets is optional, and has checks of its own.
+pub(crate) async fn check_hosted_steps(
+    cluster: &Cluster,
+    (workflow, hosted): (&str, &HostedName),
+    steps: Vec<Card>,
+) -> Check {
+    let permissions = steps.iter().flat_map(Card::permissions);
+    let required = permissions.filter(|one| !(one.is_on_secrets() && one.verb == "get"));
+    let needed = for_hosted(required.chain(LEASE).collect(), Some(hosted));
+    let mut found = CheckFindings::default();
+    match lacking(cluster, &needed).await {
+        Ok(lacking) => found.block(lacking.iter().map(|one| format!("may not {one}"))),
+        Err(error) => found.unknown(error.to_string(), "run the preflight again"),
+    }
+    found.fine(format!("all {} that the steps need", needed.len()));
+    let remedy = format!("`windlass rbac {workflow} --cluster {hosted}` prints the roles");
+    HostedCheck::PERMISSIONS.judge(found, &remedy)
 }

@@ -13,6 +13,8 @@ pub struct HostedCheck {
 }
 
 impl HostedCheck {
+    pub const PERMISSIONS: Self = Self::new("P02", "access", "this login has the permissions")
+        .firm("the run would stop half-way, at the first step that lacks a permission");
     pub const SUPPORTED: Self = Self::new(
         "P35",
         "hosted-supported",
@@ -86,6 +88,7 @@ impl HostedCheck {
     .firm("other hosted clusters could be overwritten");
 
     const ALL: &[Self] = &[
+        Self::PERMISSIONS,
         Self::SUPPORTED,
         Self::ACCESS,
         Self::PATH,

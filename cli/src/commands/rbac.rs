@@ -4,7 +4,7 @@ use clap::ValueEnum;
 use serde_json::{Value, json};
 use windlass_activities::ovn::OvnNamespace;
 use windlass_activities::rbac::{Grantee, Permission, bindings, on, roles_granting};
-use windlass_cluster::lease;
+use windlass_cluster::{HostedName, lease};
 use windlass_runner::{Failure, IN_CLUSTER};
 use windlass_sim::snapshot::{CaptureScope, CapturedKind, KINDS};
 use windlass_workflows::EUS_UPDATE;
@@ -31,6 +31,9 @@ pub(crate) struct Args {
     /// Where Kube-OVN is installed, for the ovn-central workflows
     #[arg(long, value_name = "NAMESPACE", default_value_t)]
     kube_ovn_namespace: OvnNamespace,
+    /// Narrow the roles of a hosted-… workflow to this hosted cluster [default: all of them]
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = hosted_cluster)]
+    cluster: Option<HostedName>,
     /// Also bind the roles to this user, as shown by `oc whoami`
     #[arg(long, value_name = "USER")]
     to_user: Vec<String>,
@@ -50,7 +53,8 @@ enum With {
     Disconnected,
     /// `windlass adopt-procedure`
     AdoptProcedure,
-    /// Check the dates of signers and the cloud's root credentials; gives access to their keys
+    /// Check the dates of signers and the cloud's root credentials, or reach a hosted cluster's API;
+    /// gives access to their keys
     Secrets,
     /// Hosts are reached over ssh: no role for that
     Ssh,
@@ -70,6 +74,14 @@ impl With {
             Self::Ssh | Self::Openstack | Self::Live => Purpose::Hosts,
         }
     }
+}
+
+fn hosted_cluster(text: &str) -> Result<HostedName, String> {
+    let name = HostedName::try_from(text.to_owned())?;
+    if name.namespace.is_empty() {
+        return Err("write it as NAMESPACE/NAME".to_owned());
+    }
+    Ok(name)
 }
 
 fn service_account(text: &str) -> Result<Grantee, String> {
@@ -92,6 +104,7 @@ impl Args {
         match purpose {
             Purpose::Always => true,
             Purpose::Hosts => !is_named,
+            Purpose::HostedSecrets => self.wants(Purpose::Secrets),
             Purpose::Mirror => self.mirror.is_some(),
             Purpose::Canary
             | Purpose::Disconnected
@@ -121,7 +134,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     let roles = if workflow == SNAPSHOT {
         Some(roles::of_command(KINDS.iter().flat_map(reads).collect()))
     } else {
-        roles::of(workflow, &args.kube_ovn_namespace)
+        roles::of(workflow, &args.kube_ovn_namespace, args.cluster.as_ref())
     };
     let roles = roles.ok_or_else(|| {
         let known = windlass_workflows::CATALOGUE
@@ -166,7 +179,9 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     print(app, &objects)?;
     let is_left_out = |with: &&With| {
         let purpose = with.concerns();
-        purpose != Purpose::Hosts && !args.wants(purpose) && roles.contains_key(&purpose)
+        let exists = roles.contains_key(&purpose)
+            || purpose == Purpose::Secrets && roles.contains_key(&Purpose::HostedSecrets);
+        purpose != Purpose::Hosts && !args.wants(purpose) && exists
     };
     for option in With::value_variants()
         .iter()

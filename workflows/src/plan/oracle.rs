@@ -24,9 +24,10 @@ use windlass_engine::dry_run::{
 use windlass_engine::{Activity, ActivityError, Clock, FailureKind, Json, Registry, Timestamp};
 
 use crate::catalogue;
-use crate::hosted::HostedInput;
+use crate::hosted::{HostedInput, HostedTerms};
 use crate::kuryr_to_ovn::KuryrMigration;
 use crate::network_migration::NetworkMigration;
+use crate::roles::check_hosted_steps;
 
 /// A dry run and its findings.
 pub struct Draft {
@@ -67,6 +68,7 @@ pub async fn draft(
         clock,
         estimates: estimates.clone(),
         cards: catalogue::cards(),
+        asked: BTreeMap::new(),
         state: PlanState {
             hop: estimates.hop,
             node: estimates.node,
@@ -100,10 +102,10 @@ pub async fn draft(
         .map(|deed| &deed.what)
         .map(of_step)
         .collect();
-    let reported = oracle
-        .findings
-        .as_ref()
-        .map(|found| as_report(found, input));
+    let reported = match input.to::<HostedInput>() {
+        Ok(input) => Some(oracle.hosted_report(cluster, workflow, &input.terms).await),
+        Err(_) => None,
+    };
     Ok(Draft {
         dry_run,
         preflight: oracle.preflight.or(reported),
@@ -116,24 +118,13 @@ pub async fn draft(
     })
 }
 
-/// The checks, with those that the input accepts downgraded to warnings.
-fn as_report(findings: &PlanFindings, input: &Json) -> PreflightReport {
-    let accepted = input
-        .to::<HostedInput>()
-        .map(|input| input.terms.accepted_checks)
-        .unwrap_or_default();
-    let checks = findings.checks.iter().cloned();
-    PreflightReport {
-        checks: checks.map(|check| check.accepted(&accepted)).collect(),
-        drains: Vec::new(),
-    }
-}
-
 struct PlanOracle<'a> {
     registry: &'a Registry,
     clock: &'a Arc<dyn Clock>,
     estimates: Estimates,
     cards: BTreeMap<&'static str, Card>,
+    /// The activities that the run has asked for so far.
+    asked: BTreeMap<&'static str, Card>,
     state: PlanState,
     waves: Option<Waves>,
     preflight: Option<PreflightReport>,
@@ -157,6 +148,7 @@ impl Oracle for PlanOracle<'_> {
             .cards
             .get(asked.activity.as_str())
             .ok_or_else(|| unpredictable(asked))?;
+        self.asked.insert(card.name(), card);
         let (planned, spread) = card
             .plan(&asked.input, &self.state)
             .map_err(|e| unreadable(&e))?;
@@ -188,6 +180,26 @@ impl Oracle for PlanOracle<'_> {
 }
 
 impl PlanOracle<'_> {
+    /// The reported checks and that of the permissions, with accepted ones downgraded to warnings.
+    async fn hosted_report(
+        &mut self,
+        cluster: &Cluster,
+        workflow: &str,
+        terms: &HostedTerms,
+    ) -> PreflightReport {
+        let steps = std::mem::take(&mut self.asked).into_values().collect();
+        let access = check_hosted_steps(cluster, (workflow, &terms.cluster), steps).await;
+        let findings = self.findings.get_or_insert_default();
+        findings.merge(PlanFindings::of(vec![access]));
+        let checks = findings.checks.iter().cloned();
+        PreflightReport {
+            checks: checks
+                .map(|check| check.accepted(&terms.accepted_checks))
+                .collect(),
+            drains: Vec::new(),
+        }
+    }
+
     /// Retries a read for as long as an API server restart takes.
     async fn read_with_retries(
         &self,

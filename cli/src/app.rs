@@ -10,6 +10,7 @@ use windlass_runner::{BlockingRun, ClusterAccess, ClusterEndpoint, Failure, Plan
 use crate::args::global::Global;
 use crate::live::notify::Channels;
 use crate::output::ui::Ui;
+use crate::procedure::Procedure;
 use crate::{clock, render};
 
 pub(crate) struct App {
@@ -44,8 +45,12 @@ impl App {
     }
 
     /// Connects for planning, and prints which run is open on the cluster.
-    pub(crate) async fn planner(&self) -> Result<(Planner, Option<BlockingRun>), Failure> {
-        let (planner, blocking) = self.runner.planner(&self.cluster_access()).await?;
+    pub(crate) async fn planner(
+        &self,
+        workflow: &Procedure,
+    ) -> Result<(Planner, Option<BlockingRun>), Failure> {
+        let planner = self.runner.planner(&self.cluster_access()).await?;
+        let blocking = planner.blocking_run(&workflow.input()?).cloned();
         if let Some(run) = &blocking {
             self.ui.info(&run.summary);
             self.ui.info(&format!("next: {}", run.next));

@@ -15,7 +15,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::identity::{BUILD, current_user};
 use crate::journal::{PLAN_SIGNAL, find_worker};
 use crate::ownership;
-use crate::plan::{Planner, PreparedRun};
+use crate::plan::{Planner, PreparedRun, WorkflowInput};
 use crate::replica::ReplicaOptions;
 use crate::request::user_request;
 use crate::runner::{Runner, RunnerFuture};
@@ -40,14 +40,15 @@ pub struct StartOptions {
 }
 
 impl Runner {
-    /// Fails if the cluster has an open run, or if another worker holds the journal or the lease.
+    /// Fails if an open run excludes all others, or if another worker holds the journal or the
+    /// lease.
     pub fn starter<'a>(&'a self, access: &'a ClusterAccess) -> RunnerFuture<'a, Starter> {
         Box::pin(async move {
             let dir = self.journal_dir()?;
             refuse_newer(dir)?;
             private::check(dir)?;
-            let (planner, blocking) = self.planner(access).await?;
-            if let Some(blocking) = blocking {
+            let planner = self.planner(access).await?;
+            if let Some(blocking) = planner.open.iter().find(|run| !run.allows_any()) {
                 return Err(blocking.refusal());
             }
             if let Some(owner) = find_worker(dir).await {
@@ -75,7 +76,11 @@ impl Runner {
             cluster.keep_files_in(self.unchecked_dir()?.join(COPIES));
             Ok(Starter {
                 runner: self.clone(),
-                planner: Planner { cluster, clock },
+                planner: Planner {
+                    cluster,
+                    clock,
+                    open: Vec::new(),
+                },
                 rehearsal_seed: Some(seed),
             })
         })
@@ -85,6 +90,12 @@ impl Runner {
 impl Starter {
     pub fn planner(&self) -> &Planner {
         &self.planner
+    }
+
+    /// Fails if an open run does not allow this one beside it.
+    pub fn refuse_open_run(&self, input: &WorkflowInput) -> Result<(), Failure> {
+        let blocking = self.planner.blocking_run(input);
+        blocking.map_or(Ok(()), |run| Err(run.refusal()))
     }
 
     /// A disallowed probe would park the run mid-window.
@@ -108,7 +119,11 @@ impl Starter {
     ) -> RunnerFuture<'_, (RunId, Session)> {
         Box::pin(async move {
             prepared.refuse_blocked()?;
-            let Planner { cluster, clock } = &self.planner;
+            self.refuse_open_run(&WorkflowInput::read(
+                &prepared.plan.workflow,
+                &prepared.input,
+            )?)?;
+            let Planner { cluster, clock, .. } = &self.planner;
             let run = match self.rehearsal_seed {
                 Some(seed) => rehearsal_id(clock, seed),
                 None => RunId::generate(clock.now()),

@@ -45,9 +45,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         // The signing key is stored with the journal.
         refuse_newer(&app.journal()?)?;
     }
-    let (planner, open) = app.planner().await?;
-    // Do not blame usage errors on an open run.
-    args.workflow.input()?;
+    let (planner, open) = app.planner(&args.workflow).await?;
     let explained = |failure| match &open {
         Some(open) => open.with_next_step(failure),
         None => failure,

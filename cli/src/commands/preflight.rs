@@ -25,7 +25,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let (planner, open) = app.planner().await?;
+    let (planner, open) = app.planner(&args.workflow).await?;
     let reading = ReadProgress::of(planner.cluster(), &app.ui);
     let mut report = planner.preflight(args.workflow.input()?).await?;
     drop(reading);

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use windlass_runner::{Failure, FailureClass, Planner, PreparedRun, StartOptions, WorkflowInput};
+use windlass_runner::{Failure, FailureClass, PreparedRun, StartOptions, Starter, WorkflowInput};
 use windlass_workflows::Plan;
 
 use crate::app::App;
@@ -75,7 +75,7 @@ impl Args {
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let starter = app.runner.starter(&app.cluster_access()).await?;
-    let ProposedRun { prepared, drift } = propose(app, args, starter.planner()).await?;
+    let ProposedRun { prepared, drift } = propose(app, args, &starter).await?;
     starter.refuse_plain_http(&prepared)?;
     let shown = plan::text(
         &prepared.plan,
@@ -121,9 +121,11 @@ struct ProposedRun {
 }
 
 /// From a plan file or from a workflow and its arguments; in both cases the cluster is read now.
-async fn propose(app: &App, args: &Args, planner: &Planner) -> Result<ProposedRun, Failure> {
+async fn propose(app: &App, args: &Args, starter: &Starter) -> Result<ProposedRun, Failure> {
+    let planner = starter.planner();
     match (&args.plan, &args.workflow) {
         (None, Some(workflow)) => {
+            starter.refuse_open_run(&workflow.input()?)?;
             let _reading = ReadProgress::of(planner.cluster(), &app.ui);
             Ok(ProposedRun {
                 prepared: workflow.prepare(planner).await?,
@@ -138,6 +140,7 @@ async fn propose(app: &App, args: &Args, planner: &Planner) -> Result<ProposedRu
                 &[args.signer.as_slice(), std::slice::from_ref(&own)].concat(),
             )?;
             let input = WorkflowInput::read(&file.plan.workflow, &plan_file::input(&file)?)?;
+            starter.refuse_open_run(&input)?;
             // Planning already contacts what the input names. Plans of earlier versions did not
             // show it to their author.
             let uses = input.local_use()?.lines();

@@ -1,14 +1,20 @@
 //! A cluster's open run takes precedence: no other run can start, and a new plan's checks would
-//! only flag its changes.
+//! only flag its changes. Runs on hosted clusters are the exception; see `BlockingRun::allows`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
-use windlass_cluster::{Cluster, lease};
+use windlass_cluster::{Cluster, HostedName, lease};
 use windlass_engine::journal::LockOwner;
 use windlass_engine::{OpenRun, RunId};
+use windlass_workflows::hosted::HostedInput;
+use windlass_workflows::{
+    CLUSTER_UPDATE, EUS_UPDATE, HOSTED_BACKUP, HOSTED_ETCD_REPLACE, HOSTED_ETCD_RESTORE,
+    HOSTED_POOL_REPLACE, HOSTED_RESTART, HOSTED_UPDATE,
+};
 
+use super::input::WorkflowInput;
 use crate::connect::ClusterAccess;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
@@ -17,7 +23,7 @@ use crate::runner::Runner;
 use crate::{local_time, ownership};
 
 /// A run of this journal that is open on the cluster at hand.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct BlockingRun {
     run: RunId,
     /// Which run, and whether it is running.
@@ -25,17 +31,36 @@ pub struct BlockingRun {
     /// The command that continues it, or shows it if it is running.
     pub next: String,
     kind: FailureClass,
+    workflow: String,
+    hosted: Option<HostedName>,
+    is_paused: bool,
 }
 
+/// The workflows that may run while one of [`REPAIRABLE`] is paused.
+const REPAIRS: [&str; 3] = [HOSTED_BACKUP, HOSTED_ETCD_REPLACE, HOSTED_ETCD_RESTORE];
+
+/// The workflows that can't go on with a broken hosted etcd, and that change no etcd themselves.
+const REPAIRABLE: [&str; 5] = [
+    CLUSTER_UPDATE,
+    EUS_UPDATE,
+    HOSTED_POOL_REPLACE,
+    HOSTED_RESTART,
+    HOSTED_UPDATE,
+];
+
 /// The checks that fail because a run is in progress.
-const CHECKS_AFFECTED_BY_RUN: [&str; 9] = [
+const CHECKS_AFFECTED_BY_RUN: [&str; 13] = [
     "acknowledgements",
     "cordons",
     "health-checks",
+    "hosted-health",
+    "hosted-leftovers",
+    "hosted-remediation",
     "leftovers",
     "nodes",
     "operators",
     "pools",
+    "pools-steady",
     "upgradeable",
     "version",
 ];
@@ -45,7 +70,7 @@ impl Runner {
     pub(super) async fn connect_and_find_open_run(
         &self,
         access: &ClusterAccess,
-    ) -> Result<(Arc<Cluster>, Option<BlockingRun>), Failure> {
+    ) -> Result<(Arc<Cluster>, Vec<BlockingRun>), Failure> {
         let mut open = open_runs(self);
         let cluster = self.connect(access).await.inspect_err(|_| {
             for run in &open {
@@ -57,7 +82,7 @@ impl Runner {
         })?;
         open.retain(|run| run.cluster.as_deref() == Some(cluster.id().as_str()));
         if open.is_empty() {
-            return Ok((cluster, None));
+            return Ok((cluster, Vec::new()));
         }
         let dir = self.journal_dir()?;
         let elsewhere = match ownership::existing_holder(dir)? {
@@ -67,11 +92,11 @@ impl Runner {
                 .unwrap_or_default(),
             None => BTreeSet::new(),
         };
-        let blocking = match open.iter().rfind(|run| !elsewhere.contains(&run.run)) {
-            Some(run) => Some(BlockingRun::of(run, find_worker(dir).await.as_ref())),
-            None => None,
-        };
-        Ok((cluster, blocking))
+        open.retain(|run| !elsewhere.contains(&run.run));
+        let worker = find_worker(dir).await;
+        let newest_first = open.iter().rev();
+        let blocking = newest_first.map(|run| BlockingRun::of(run, worker.as_ref()));
+        Ok((cluster, blocking.collect()))
     }
 }
 
@@ -97,7 +122,13 @@ fn title(run: &OpenRun) -> String {
     let target = target
         .map(|target| format!(" to {target}"))
         .unwrap_or_default();
-    format!("run {:#} ({}{target})", run.run, run.workflow)
+    let hosted = hosted_cluster(run).map_or_else(String::new, |name| format!(" of {name}"));
+    format!("run {:#} ({}{hosted}{target})", run.run, run.workflow)
+}
+
+fn hosted_cluster(run: &OpenRun) -> Option<HostedName> {
+    let input: HostedInput = run.input.to().ok()?;
+    Some(input.terms.cluster)
 }
 
 impl BlockingRun {
@@ -147,12 +178,39 @@ impl BlockingRun {
             summary,
             next,
             kind,
+            workflow: run.workflow.clone(),
+            hosted: hosted_cluster(run),
+            is_paused: run.paused.is_some(),
         }
     }
 
+    /// Whether a run with this input may start although this one is open: on another hosted
+    /// cluster, or to repair a hosted etcd while an update is paused for that.
+    pub(super) fn allows(&self, input: &WorkflowInput) -> bool {
+        let WorkflowInput::Hosted(workflow, input) = input else {
+            return false;
+        };
+        let wanted = &input.terms.cluster;
+        let is_other = |ours: &HostedName| {
+            let differs = |wanted: &str, ours: &str| !wanted.is_empty() && wanted != ours;
+            differs(&wanted.name, &ours.name) || differs(&wanted.namespace, &ours.namespace)
+        };
+        self.hosted.as_ref().is_some_and(is_other)
+            || self.awaits_repair() && REPAIRS.contains(workflow)
+    }
+
+    /// Whether some run could start beside this one.
+    pub(crate) fn allows_any(&self) -> bool {
+        self.hosted.is_some() || self.awaits_repair()
+    }
+
+    fn awaits_repair(&self) -> bool {
+        self.is_paused && REPAIRABLE.contains(&self.workflow.as_str())
+    }
+
     /// The error for starting a second run.
-    pub(crate) fn refusal(self) -> Failure {
-        Failure::new(self.kind, self.summary, self.next)
+    pub(crate) fn refusal(&self) -> Failure {
+        Failure::new(self.kind, self.summary.clone(), self.next.clone())
     }
 
     pub fn id(&self) -> RunId {

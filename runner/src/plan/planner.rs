@@ -25,28 +25,30 @@ use crate::runner::{Runner, RunnerFuture};
 pub struct Planner {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) clock: Arc<dyn Clock>,
+    /// The journal's open runs on this cluster, newest first.
+    pub(crate) open: Vec<BlockingRun>,
 }
 
 impl Runner {
-    /// Connects for planning. Also returns the open run that would keep a plan from starting.
-    pub fn planner<'a>(
-        &'a self,
-        access: &'a ClusterAccess,
-    ) -> RunnerFuture<'a, (Planner, Option<BlockingRun>)> {
+    /// Connects for planning.
+    pub fn planner<'a>(&'a self, access: &'a ClusterAccess) -> RunnerFuture<'a, Planner> {
         Box::pin(async move {
-            let (cluster, blocking) = self.connect_and_find_open_run(access).await?;
-            Ok((
-                Planner {
-                    cluster,
-                    clock: access.settings.clock.clone(),
-                },
-                blocking,
-            ))
+            let (cluster, open) = self.connect_and_find_open_run(access).await?;
+            Ok(Planner {
+                cluster,
+                clock: access.settings.clock.clone(),
+                open,
+            })
         })
     }
 }
 
 impl Planner {
+    /// The open run that would keep this input from starting.
+    pub fn blocking_run(&self, input: &WorkflowInput) -> Option<&BlockingRun> {
+        self.open.iter().find(|run| !run.allows(input))
+    }
+
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
@@ -63,7 +65,7 @@ impl Planner {
         detect_layered: bool,
     ) -> RunnerFuture<'_, PreparedRun> {
         Box::pin(async move {
-            let Self { cluster, clock } = self;
+            let Self { cluster, clock, .. } = self;
             if input.terms().is_some() {
                 cluster.check_openshift()?;
             }
@@ -91,7 +93,7 @@ impl Planner {
     /// Completes the name of the hosted cluster, if the input has one.
     pub(super) async fn resolve_hosted(&self, input: &mut WorkflowInput) -> Result<(), Failure> {
         if let WorkflowInput::Hosted(_, input) = input {
-            let Self { cluster, clock } = self;
+            let Self { cluster, clock, .. } = self;
             let given = input.terms.cluster.clone();
             input.terms.cluster = Survey { cluster, clock }
                 .read(ResolveHosted { given })
@@ -103,7 +105,7 @@ impl Planner {
     /// Plans an input whose terms are resolved.
     pub fn replan(&self, input: WorkflowInput) -> RunnerFuture<'_, PreparedRun> {
         Box::pin(async move {
-            let Self { cluster, clock } = self;
+            let Self { cluster, clock, .. } = self;
             let inventory = match input.terms() {
                 Some(_) => Survey { cluster, clock }.read(ReadInventory {}).await?,
                 None => Inventory::default(),

@@ -16,7 +16,7 @@ impl Planner {
     /// Checks whether the cluster is ready; changes nothing.
     pub fn preflight(&self, mut input: WorkflowInput) -> RunnerFuture<'_, PreflightReport> {
         Box::pin(async move {
-            let Self { cluster, clock } = self;
+            let Self { cluster, clock, .. } = self;
             self.resolve_hosted(&mut input).await?;
             if input.terms().is_none() {
                 let no_estimates = Estimates::default();

@@ -60,10 +60,37 @@ impl Cluster {
         exec: &'a Exec<'a>,
         stdout: &'a mut (dyn AsyncWrite + Send + Unpin),
     ) -> BoxFuture<'a, Result<CommandOutput, CallError>> {
+        self.exec_streams(exec, None, stdout)
+    }
+
+    /// Like [`Cluster::exec`], but streams `stdin` to the command.
+    ///
+    /// The command never sees the end of its input, because servers before Kubernetes 1.30 can't
+    /// signal it. It must stop reading by itself, as `dd count=N` does.
+    ///
+    /// # Errors
+    /// As [`Cluster::exec`]; a failed read of `stdin` is `Unreadable`.
+    pub async fn exec_from(
+        &self,
+        exec: &Exec<'_>,
+        stdin: &mut (dyn AsyncRead + Send + Unpin),
+    ) -> Result<CommandOutput, CallError> {
+        let mut stdout = Vec::new();
+        let ended = self.exec_streams(exec, Some(stdin), &mut stdout).await?;
+        Ok(CommandOutput { stdout, ..ended })
+    }
+
+    fn exec_streams<'a>(
+        &'a self,
+        exec: &'a Exec<'a>,
+        stdin: Option<Input<'a>>,
+        stdout: &'a mut (dyn AsyncWrite + Send + Unpin),
+    ) -> BoxFuture<'a, Result<CommandOutput, CallError>> {
         Box::pin(async move {
             let client = self.transport.client().borrow().clone();
             let running = Box::pin(async {
-                let outcome = tokio::time::timeout(exec.limit, exec.run(client, stdout)).await;
+                let running = exec.run(client, stdin, stdout);
+                let outcome = tokio::time::timeout(exec.limit, running).await;
                 outcome.unwrap_or(Err(CallFailure::TimedOut(exec.limit)))
             });
             let outcome = self.fenced(exec.call(), Some(exec.words), running).await;
@@ -118,11 +145,13 @@ impl Exec<'_> {
     async fn run(
         &self,
         client: kube::Client,
+        input: Option<Input<'_>>,
         to: &mut (dyn AsyncWrite + Send + Unpin),
     ) -> Result<CommandOutput, CallFailure> {
         let pods: Api<Pod> = Api::namespaced(client, self.namespace);
         let params = AttachParams::default()
-            .stdin(false)
+            .stdin(input.is_some())
+            .max_stdin_buf_size(PIECE)
             .stdout(true)
             .stderr(true)
             .container(self.container);
@@ -132,7 +161,14 @@ impl Exec<'_> {
             .map_err(|error| refused(&error))?;
         let (stdout, stderr, status) = streams(&mut process)?;
         // Abort on excess output: once we stop reading, the wait would never end.
-        let status = async { Ok(status.await) };
+        let stdin = process.stdin();
+        let status = async {
+            tokio::select! {
+                biased;
+                status = status => Ok(status),
+                failure = feed(input, stdin) => Err(failure),
+            }
+        };
         let mut said = Vec::new();
         let ((), (), status) = tokio::try_join!(
             self.copy_stream(stdout, to),
@@ -188,6 +224,29 @@ impl Exec<'_> {
 /// Read buffer size, matching the kubelet's chunks.
 const PIECE: usize = 32 << 10;
 
+type Input<'a> = &'a mut (dyn AsyncRead + Send + Unpin);
+
+/// Sends the input and keeps the stream open. Ends only if the input can't be read.
+async fn feed(from: Option<Input<'_>>, mut to: Option<impl AsyncWrite + Unpin>) -> CallFailure {
+    if let (Some(from), Some(to)) = (from, &mut to) {
+        let mut piece = vec![0; PIECE];
+        loop {
+            let read = match from.read(&mut piece).await {
+                Ok(read) => read,
+                Err(error) => {
+                    let cause = format!("the input of the command could not be read: {error}");
+                    return CallFailure::Unreadable(cause);
+                }
+            };
+            // After a failed write, the exit status or its absence explains what happened.
+            if read == 0 || to.write_all(&piece[..read]).await.is_err() {
+                break;
+            }
+        }
+    }
+    std::future::pending().await
+}
+
 type Stream = Box<dyn AsyncRead + Send + Unpin>;
 
 type Streams = (Stream, Stream, BoxFuture<'static, Option<Status>>);
@@ -238,7 +297,11 @@ fn refused(error: &kube::Error) -> CallFailure {
 fn is_read_only(words: &[&str]) -> bool {
     matches!(
         words.strip_prefix(&["chroot", "/rootfs"]).unwrap_or(words),
-        ["cat" | "ls" | "test", ..]
+        ["cat" | "df" | "du" | "ls" | "sha256sum" | "test", ..]
+            | ["etcdctl", "endpoint", "status" | "hashkv", ..]
+            | ["etcdctl", "member", "list", ..]
+            | ["etcdctl" | "etcdutl", "snapshot", "status", ..]
+            | ["etcdctl" | "etcdutl", "snapshot", "restore", "--help"]
             | ["hostname", "-I"]
             | ["ip", "-o", "addr"]
             | ["systemctl", "show", ..]
@@ -289,6 +352,9 @@ mod tests {
         assert!(is_fenced(&["mv", "a", "b"]).await);
         assert!(is_fenced(&["chroot", "/rootfs", "systemctl", "reboot"]).await);
         assert!(!is_fenced(&["chroot", "/rootfs", "cat", "/proc/stat"]).await);
+        assert!(is_fenced(&["etcdctl", "member", "add", "etcd-0"]).await);
+        assert!(is_fenced(&["etcdutl", "snapshot", "restore", "file"]).await);
+        assert!(!is_fenced(&["etcdctl", "member", "list"]).await);
 
         let ssh = Ssh::new(&cluster, "192.0.2.1".parse().unwrap(), "root").unwrap();
         assert!(

@@ -49,6 +49,8 @@ pub struct PodSpec {
         skip_serializing_if = "Vec::is_empty"
     )]
     pub containers: Vec<Container>,
+    #[serde(deserialize_with = "super::nullable", skip_serializing)]
+    pub init_containers: Vec<Container>,
     #[serde(
         deserialize_with = "super::nullable",
         skip_serializing_if = "Vec::is_empty"
@@ -87,6 +89,12 @@ pub struct PodStatus {
         skip_serializing_if = "Vec::is_empty"
     )]
     pub containers: Vec<ContainerStatus>,
+    #[serde(
+        rename = "initContainerStatuses",
+        deserialize_with = "super::nullable",
+        skip_serializing
+    )]
+    pub init_containers: Vec<ContainerStatus>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

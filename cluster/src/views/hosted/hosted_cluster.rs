@@ -1,6 +1,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 
+use super::etcd::{HostedEtcdSpec, SecretEncryption};
 use crate::ids::HostedName;
 use crate::views::{
     ClusterVersionStatus, Condition, Conditions, MirrorRule, View as _, nullable, view,
@@ -40,6 +41,8 @@ pub struct HostedClusterSpec {
     /// `HighlyAvailable`, `SingleReplica`.
     pub controller_availability_policy: String,
     pub platform: HostedPlatform,
+    pub etcd: HostedEtcdSpec,
+    pub secret_encryption: Option<SecretEncryption>,
     /// Where the update graph is served; the vendor's own service if absent.
     pub update_service: Option<String>,
     pub pull_secret: LocalReference,

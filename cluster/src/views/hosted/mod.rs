@@ -1,11 +1,13 @@
 //! The objects of hosted control planes (HyperShift) on a management cluster.
 
 mod agent;
+mod etcd;
 mod hosted_cluster;
 mod machine;
 mod node_pool;
 
 pub use agent::*;
+pub use etcd::*;
 pub use hosted_cluster::*;
 pub use machine::*;
 pub use node_pool::*;

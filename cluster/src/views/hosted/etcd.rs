@@ -1,0 +1,128 @@
+//! A hosted cluster's etcd settings, and the objects around its members.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::views::{Condition, Conditions, Quantity, nullable, view};
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct HostedEtcdSpec {
+    /// `Managed`, `Unmanaged`.
+    pub management_type: String,
+    #[serde(deserialize_with = "nullable")]
+    pub managed: ManagedEtcdSpec,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct ManagedEtcdSpec {
+    /// Further etcd clusters that hold some of the resources.
+    #[serde(deserialize_with = "nullable")]
+    pub shards: Vec<Value>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct SecretEncryption {
+    /// `aescbc`, `kms`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    #[serde(deserialize_with = "nullable")]
+    pub aescbc: AesKeys,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct AesKeys {
+    pub active_key: Option<KeySecret>,
+    pub backup_key: Option<KeySecret>,
+}
+
+/// A Secret in the HostedCluster's namespace.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct KeySecret {
+    pub name: String,
+}
+
+#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct VolumeClaim {
+    pub metadata: ObjectMeta,
+    #[serde(deserialize_with = "nullable")]
+    pub status: VolumeClaimStatus,
+}
+view!(
+    VolumeClaim,
+    Namespaced,
+    "",
+    "v1",
+    "PersistentVolumeClaim",
+    "persistentvolumeclaims"
+);
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct VolumeClaimStatus {
+    #[serde(deserialize_with = "nullable")]
+    pub capacity: BTreeMap<String, Quantity>,
+}
+
+impl VolumeClaim {
+    /// The size of its volume, once it is bound.
+    pub fn bytes(&self) -> Option<u64> {
+        let milli = self.status.capacity.get("storage")?.milli()?;
+        u64::try_from(milli / 1000).ok()
+    }
+}
+
+#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct BatchJob {
+    pub metadata: ObjectMeta,
+    #[serde(deserialize_with = "nullable")]
+    pub status: BatchJobStatus,
+}
+view!(BatchJob, Namespaced, "batch", "v1", "Job", "jobs");
+
+#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct BatchJobStatus {
+    /// `Complete`, `Failed`.
+    #[serde(deserialize_with = "nullable")]
+    pub conditions: Vec<Condition>,
+}
+
+impl Conditions for BatchJob {
+    fn conditions(&self) -> &[Condition] {
+        &self.status.conditions
+    }
+}
+
+/// A pod with its whole spec, to copy settings from.
+#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct RawPod {
+    pub metadata: ObjectMeta,
+    pub spec: Value,
+}
+view!(RawPod, Namespaced, "", "v1", "Pod", "pods");
+
+#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct RawStatefulSet {
+    pub metadata: ObjectMeta,
+    pub spec: Value,
+}
+view!(
+    RawStatefulSet,
+    Namespaced,
+    "apps",
+    "v1",
+    "StatefulSet",
+    "statefulsets"
+);

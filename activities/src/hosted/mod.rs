@@ -1,6 +1,7 @@
 //! Hosted control planes (HyperShift): operations on a management cluster and its hosted clusters.
 
 pub mod checks;
+pub mod etcd;
 pub mod pause;
 pub mod rbac;
 pub mod scale;

@@ -1,0 +1,132 @@
+//! P42: etcd is whole, and has room to grow.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::guard::may_discard;
+use super::layout::bytes_text;
+use super::observe::read_settled;
+use super::rbac::READ_ETCD;
+use super::status::{EtcdMember, EtcdStatus, OperatorRepair};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::hosted::checks::HostedCheck;
+use crate::hosted::target::HostedRef;
+use crate::preflight::{Check, CheckFindings, PlanFindings};
+use crate::rbac::Permission;
+
+pub(super) const UNMANAGED: &str = "etcd is unmanaged: it runs outside of the management cluster";
+
+/// The share of its volume that a database may take, in percent.
+const WARN_AT: u64 = 50;
+const BLOCK_AT: u64 = 80;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CheckEtcd {
+    pub cluster: HostedRef,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct EtcdReport {
+    pub findings: PlanFindings,
+    pub status: EtcdStatus,
+}
+
+impl Activity for CheckEtcd {
+    const NAME: ActivityName = ActivityName::new("check-hosted-etcd");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = EtcdReport;
+
+    fn summary(&self) -> String {
+        format!("check every etcd member of {}", self.cluster)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<EtcdReport, ActivityError> {
+        let status = read_settled(&cx, &self.cluster, &|it| it.problems().is_empty()).await?;
+        Ok(EtcdReport {
+            findings: PlanFindings::of(vec![status.check(&self.cluster)]),
+            status,
+        })
+    }
+}
+
+impl ClusterActivity for CheckEtcd {
+    const PLANNING: Planning<Self> =
+        Planning::Report(|report: &mut EtcdReport| &mut report.findings);
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_ETCD.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+impl EtcdStatus {
+    /// The verdict of P42.
+    pub fn check(&self, cluster: &HostedRef) -> Check {
+        let mut findings = CheckFindings::default();
+        if self.members.is_empty() {
+            findings.unknown(UNMANAGED, "check it with its own tools");
+        }
+        let problems = self.problems();
+        let remedy = if problems.is_empty() {
+            "defragment etcd, or expand its volume claims".to_owned()
+        } else {
+            self.remedy(cluster)
+        };
+        findings.block(problems);
+        for (percent, text) in self.members.iter().filter_map(usage) {
+            if percent > BLOCK_AT {
+                findings.block([text]);
+            } else if percent > WARN_AT {
+                findings.warn([text]);
+            }
+        }
+        for line in self.describe() {
+            findings.fine(line);
+        }
+        HostedCheck::ETCD.judge(findings, &remedy)
+    }
+
+    /// The one broken member, if the others allow replacing it.
+    pub(super) fn replaceable(&self) -> Option<&str> {
+        let mut broken = self.members.iter().filter(|it| it.problem().is_some());
+        let name = broken.next()?.name.as_str();
+        may_discard(self, name).is_ok().then_some(name)
+    }
+
+    /// What to do about an etcd that is not whole.
+    pub(super) fn remedy(&self, cluster: &HostedRef) -> String {
+        let name = &cluster.name;
+        if self.repair == OperatorRepair::Running {
+            "wait for the operator's repair".to_owned()
+        } else if let Some(member) = self.replaceable() {
+            format!(
+                "if it does not recover, run `windlass plan hosted-etcd-replace --cluster {name} \
+                 --member {member}`"
+            )
+        } else if !self.has_quorum() || self.data_differs() || self.restores_from_url {
+            format!(
+                "if it does not recover, run `windlass plan hosted-etcd-restore --cluster {name}`"
+            )
+        } else {
+            format!("see `{} get pods -l app=etcd`", cluster.oc())
+        }
+    }
+}
+
+fn usage(member: &EtcdMember) -> Option<(u64, String)> {
+    let used = member.report.as_ref().ok()?.db_bytes;
+    let volume = member.volume_bytes?;
+    let percent = used.saturating_mul(100).checked_div(volume)?;
+    let text = format!(
+        "the database of {} takes {percent}% of its volume of {}",
+        member.name,
+        bytes_text(volume)
+    );
+    Some((percent, text))
+}

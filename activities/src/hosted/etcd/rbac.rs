@@ -1,0 +1,29 @@
+//! Permissions that several etcd activities share.
+
+use super::layout::{RECOVERY_JOB, STATEFUL_SET};
+use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED};
+use crate::rbac::{Permission, within};
+
+pub(super) const GET_POD: Permission = within(CONTROL_PLANE, "get", "", "pods");
+pub(super) const LIST_PODS: Permission = within(CONTROL_PLANE, "list", "", "pods");
+pub(super) const CREATE_POD: Permission = within(CONTROL_PLANE, "create", "", "pods");
+pub(super) const DELETE_POD: Permission = within(CONTROL_PLANE, "delete", "", "pods");
+pub(super) const GET_JOB: Permission =
+    within(CONTROL_PLANE, "get", "batch", "jobs").named(RECOVERY_JOB);
+
+/// Exec uses GET over WebSocket, and POST otherwise.
+pub(super) const EXEC: &[Permission] = &[
+    within(CONTROL_PLANE, "get", "", "pods/exec"),
+    within(CONTROL_PLANE, "create", "", "pods/exec"),
+];
+
+/// For [`read_etcd`](super::read_etcd).
+pub const READ_ETCD: &[Permission] = &[
+    GET_HOSTED,
+    within(CONTROL_PLANE, "get", "apps", "statefulsets").named(STATEFUL_SET),
+    within(CONTROL_PLANE, "list", "", "persistentvolumeclaims"),
+    LIST_PODS,
+    GET_JOB,
+    EXEC[0],
+    EXEC[1],
+];

@@ -1,0 +1,297 @@
+//! The preflight of a restore. A broken etcd is no blocker here; what the restore needs is.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::hosted::{HostedCluster, RawPod, RawStatefulSet};
+use windlass_cluster::{Cluster, HostedName};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::data::VOLUME_RESERVE;
+use super::pod::VolumePodTemplate;
+use super::volumes::EtcdVolumes;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::hosted::checks::HostedCheck;
+use crate::hosted::etcd::check::UNMANAGED;
+use crate::hosted::etcd::file::{SnapshotFile, SnapshotOrigin};
+use crate::hosted::etcd::layout::{POD_SELECTOR, STATEFUL_SET, bytes_text, claim_name};
+use crate::hosted::etcd::observe::{is_paused, read_etcd};
+use crate::hosted::etcd::rbac::READ_ETCD;
+use crate::hosted::etcd::snapshot::encryption_key;
+use crate::hosted::etcd::status::{EtcdMember, EtcdStatus};
+use crate::hosted::target::HostedRef;
+use crate::preflight::{Check, CheckFindings, PlanFindings};
+use crate::rbac::Permission;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CheckEtcdRestore {
+    pub cluster: HostedName,
+    /// A snapshot on this machine.
+    pub from: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct EtcdRestoreReport {
+    pub findings: PlanFindings,
+    pub status: EtcdStatus,
+    pub volumes: EtcdVolumes,
+    /// The snapshot, if one was given and is intact.
+    pub file: Option<SnapshotFile>,
+    pub origin: Option<SnapshotOrigin>,
+    /// Whether the hosted cluster is already paused.
+    pub paused: bool,
+}
+
+impl Activity for CheckEtcdRestore {
+    const NAME: ActivityName = ActivityName::new("check-etcd-restore");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = EtcdRestoreReport;
+
+    fn summary(&self) -> String {
+        format!("check that the etcd of {} can be restored", self.cluster)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<EtcdRestoreReport, ActivityError> {
+        let cluster = HostedRef::from(self.cluster.clone());
+        let management = cx.world();
+        let hosted = cluster.read(management).await?;
+        let status = read_etcd(management, &cluster).await?;
+        let namespace = self.cluster.control_plane_namespace();
+        let set: Option<RawStatefulSet> = management.get(Some(&namespace), STATEFUL_SET).await?;
+        let set = set.unwrap_or_default();
+        let mut pods: Vec<RawPod> = management
+            .list(&cluster.in_control_plane(Some(POD_SELECTOR)))
+            .await?;
+        // A pod has the user and the SELinux label that admission chose; the template does not.
+        pods.push(RawPod {
+            spec: set.spec["template"]["spec"].clone(),
+            ..RawPod::default()
+        });
+        let template = pods.iter().find_map(VolumePodTemplate::of);
+        let examined = match &self.from {
+            Some(path) => Some(SnapshotFile::examine_in_background(path.into()).await),
+            None => None,
+        };
+        let file = examined.clone().and_then(Result::ok);
+        let origin = match &file {
+            Some(file) => file.origin().await,
+            None => None,
+        };
+        let mut obstacles = obstacles(&cluster, &hosted, &status, &set);
+        if template.is_none() && obstacles.is_empty() {
+            obstacles.push("StatefulSet etcd has no container etcd".to_owned());
+        }
+        obstacles.extend(
+            status
+                .members
+                .iter()
+                .filter_map(|member| volume_problem(member, &status, file.as_ref())),
+        );
+        let mut checks = vec![self.etcd_check(&status, obstacles), pause_check(&hosted)];
+        checks.extend(examined.as_ref().map(content_check));
+        checks.extend(
+            file.as_ref()
+                .map(|_| origin_check(&hosted, origin.as_ref())),
+        );
+        Ok(EtcdRestoreReport {
+            findings: self.findings(checks, file.as_ref(), origin.as_ref()),
+            volumes: EtcdVolumes {
+                cluster: self.cluster,
+                members: status.names(),
+                template: template.unwrap_or_default(),
+            },
+            status,
+            file,
+            origin,
+            paused: is_paused(&hosted),
+        })
+    }
+}
+
+impl CheckEtcdRestore {
+    fn findings(
+        &self,
+        checks: Vec<Check>,
+        file: Option<&SnapshotFile>,
+        origin: Option<&SnapshotOrigin>,
+    ) -> PlanFindings {
+        let findings = PlanFindings::of(checks).fact("Hosted", self.cluster.to_string());
+        let findings = match (file, &self.from) {
+            (Some(file), _) => findings
+                .fact("Source", file.describe(origin))
+                .pin("the snapshot's SHA-256", &file.sha256),
+            (None, Some(path)) => findings.fact("Source", path),
+            (None, None) => findings.fact("Source", "the volume with the highest revision"),
+        };
+        findings.fact(
+            "Outage",
+            "the hosted API is down during the restore; workloads keep running",
+        )
+    }
+
+    fn etcd_check(&self, status: &EtcdStatus, obstacles: Vec<String>) -> Check {
+        let mut findings = CheckFindings::default();
+        let problems = status.problems();
+        let has_no_data = |member: &EtcdMember| {
+            member
+                .report
+                .as_ref()
+                .is_err_and(|why| why.contains("restoreSnapshotURL"))
+        };
+        let remedy = if !obstacles.is_empty() {
+            findings.block(obstacles);
+            "fix that, then plan again".to_owned()
+        } else if self.from.is_none() && status.members.iter().all(has_no_data) {
+            findings.block(problems);
+            "no volume has data; download the snapshot, and give it with --from".to_owned()
+        } else if problems.is_empty() {
+            findings.warn(["etcd is healthy".to_owned()]);
+            "restore it only to go back to older data".to_owned()
+        } else if let Some(member) = status.replaceable() {
+            findings.warn([format!("etcd has its quorum, and only {member} is broken")]);
+            format!(
+                "`windlass plan hosted-etcd-replace --cluster {} --member {member}` loses no \
+                 write and causes no outage",
+                self.cluster
+            )
+        } else {
+            findings.warn(problems);
+            "the restore replaces the data of all members".to_owned()
+        };
+        HostedCheck::ETCD.judge(findings, &remedy)
+    }
+}
+
+/// What keeps the run from stopping and starting etcd.
+fn obstacles(
+    cluster: &HostedRef,
+    hosted: &HostedCluster,
+    status: &EtcdStatus,
+    set: &RawStatefulSet,
+) -> Vec<String> {
+    if status.members.is_empty() {
+        return vec![UNMANAGED.to_owned()];
+    }
+    let oc = cluster.oc();
+    let wanted = status.members.len();
+    let scale =
+        |problem| format!("{problem}: run `{oc} scale statefulset/etcd --replicas={wanted}`");
+    let mut found = Vec::from_iter(status.scale_problem().map(scale));
+    if !hosted.spec.etcd.managed.shards.is_empty() {
+        found.push("etcd is sharded, and a snapshot has only the default shard".to_owned());
+    }
+    if set.spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete" {
+        found.push(format!(
+            "stopping etcd would delete its volumes: set \
+             persistentVolumeClaimRetentionPolicy.whenScaled to Retain with `{oc} edit \
+             statefulset/etcd`"
+        ));
+    }
+    found
+}
+
+/// An estimate that spares an outage. The restore measures the free space.
+fn volume_problem(
+    member: &EtcdMember,
+    status: &EtcdStatus,
+    file: Option<&SnapshotFile>,
+) -> Option<String> {
+    let claim = claim_name(&member.name);
+    if member.claim.as_ref().is_none_or(|claim| claim.terminating) {
+        return Some(format!(
+            "volume claim {claim} is missing or being deleted: delete pod {}, so that it gets a \
+             new one",
+            member.name
+        ));
+    }
+    let old = member.report.as_ref().map_or(0, |report| report.db_bytes);
+    let largest = status.answering().map(|(_, report)| report.db_bytes).max();
+    let new = file.map(|file| file.bytes).or(largest)?;
+    let needed = old + new + VOLUME_RESERVE;
+    let volume = member.volume_bytes.filter(|volume| *volume < needed)?;
+    Some(format!(
+        "the old and the restored data need {}, and {claim} has {}: expand that claim",
+        bytes_text(needed),
+        bytes_text(volume)
+    ))
+}
+
+fn pause_check(hosted: &HostedCluster) -> Check {
+    let mut findings = CheckFindings::default();
+    if is_paused(hosted) {
+        findings.warn(["the hosted cluster is already paused".to_owned()]);
+    }
+    findings.fine("the hosted cluster is not paused");
+    let remedy = "it stays paused, so the run can't restart its control plane";
+    HostedCheck::LEFTOVERS.judge(findings, remedy)
+}
+
+fn content_check(examined: &Result<SnapshotFile, String>) -> Check {
+    let mut findings = CheckFindings::default();
+    match examined {
+        Err(why) => findings.block([why.clone()]),
+        Ok(file) if file.has_checksum => findings.fine("the snapshot matches its own checksum"),
+        Ok(file) => findings.warn([format!(
+            "{} has no checksum: it is a member's db file, or a truncated snapshot",
+            file.path
+        )]),
+    }
+    let remedy = "use a file from `windlass start hosted-backup --etcd-only` or `etcdctl snapshot \
+                  save`";
+    HostedCheck::BACKUP_CONTENT.judge(findings, remedy)
+}
+
+fn origin_check(hosted: &HostedCluster, origin: Option<&SnapshotOrigin>) -> Check {
+    let mut findings = CheckFindings::default();
+    match origin {
+        None => findings.unknown(
+            "the snapshot's cluster, age and encryption key are not recorded beside it",
+            "make sure that it is from this hosted cluster",
+        ),
+        Some(origin) if origin.infra_id != hosted.spec.infra_id => findings.block([format!(
+            "the snapshot is from {} (infra ID {}), and this cluster has infra ID {}",
+            origin.cluster, origin.infra_id, hosted.spec.infra_id
+        )]),
+        Some(origin) => {
+            let changed = origin.encryption_key.as_ref();
+            let changed = changed.filter(|key| Some(*key) != encryption_key(hosted).as_ref());
+            findings.warn(changed.map(|key| {
+                format!("the snapshot's Secrets need {key}, but spec.secretEncryption has changed")
+            }));
+            findings.fine(format!("the snapshot is from {}", origin.cluster));
+        }
+    }
+    HostedCheck::COPY.judge(
+        findings,
+        "use a snapshot of this cluster, with its current key",
+    )
+}
+
+impl SnapshotFile {
+    pub fn describe(&self, origin: Option<&SnapshotOrigin>) -> String {
+        let taken = origin.map(|origin| {
+            let time = origin.taken.to_datetime().format("%Y-%m-%d %H:%M UTC");
+            format!(", revision {}, taken {time}", origin.revision)
+        });
+        format!(
+            "{} ({}{}, sha256 {})",
+            self.path,
+            bytes_text(self.bytes),
+            taken.unwrap_or_default(),
+            self.sha256
+        )
+    }
+}
+
+impl ClusterActivity for CheckEtcdRestore {
+    const PLANNING: Planning<Self> =
+        Planning::Report(|report: &mut EtcdRestoreReport| &mut report.findings);
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_ETCD.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}

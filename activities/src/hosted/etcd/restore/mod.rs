@@ -1,0 +1,15 @@
+//! Restores every member from one file, and keeps the old data until a person deletes it.
+
+mod check;
+mod data;
+mod pod;
+mod resume;
+mod volumes;
+
+pub use check::{CheckEtcdRestore, EtcdRestoreReport};
+pub use data::{RevertEtcdData, StageEtcdData, StagedData, SwapEtcdData, old_data_directory};
+pub use pod::{VolumePodTemplate, volume_pod_name};
+pub use resume::ResumeEtcdWriter;
+pub use volumes::{
+    CopyEtcdDatabase, EtcdVolumes, InspectEtcdVolumes, MemberVolume, RemoveEtcdVolumePods,
+};

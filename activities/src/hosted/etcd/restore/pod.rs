@@ -1,0 +1,236 @@
+//! Our pod on a member's volume. It runs only while etcd is stopped.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use windlass_cluster::Cluster;
+use windlass_cluster::views::hosted::RawPod;
+use windlass_cluster::views::{Pod, View as _};
+use windlass_engine::{ActivityContext, ActivityError, Timestamp};
+
+use crate::hosted::etcd::container::EtcdContainer;
+use crate::hosted::etcd::layout::{CONTAINER, SCRATCH, VOLUME, claim_name};
+use crate::hosted::etcd::observe::why_down;
+
+/// A volume takes up to six minutes to detach from a dead node.
+const START_LIMIT: Duration = Duration::from_secs(10 * 60);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// A pod that is never deleted releases the volume after this long.
+const LIFE_SECONDS: u32 = 24 * 3600;
+
+const OURS: (&str, &str) = ("app.kubernetes.io/managed-by", "windlass");
+const RUN: &str = "windlass.dev/run";
+const ADMITTED_BY: &str = "openshift.io/scc";
+const REQUIRED_SCC: &str = "openshift.io/required-scc";
+
+/// The settings of a member's pod that let ours pull its image and reach its volume.
+const INHERITED: [&str; 6] = [
+    "imagePullSecrets",
+    "nodeSelector",
+    "priorityClassName",
+    "securityContext",
+    "serviceAccountName",
+    "tolerations",
+];
+
+/// What our pods take over from the members' pods. With another user or SELinux label, etcd could
+/// not read the files that they write.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct VolumePodTemplate {
+    image: String,
+    scc: String,
+    pod: Map<String, Value>,
+    container_security: Value,
+}
+
+impl VolumePodTemplate {
+    /// From a member's pod, or the StatefulSet's template. `None` if it has no etcd container.
+    pub(super) fn of(pod: &RawPod) -> Option<Self> {
+        let spec = &pod.spec;
+        let mut containers = spec["containers"].as_array()?.iter();
+        let container = containers.find(|container| container["name"] == CONTAINER)?;
+        let inherited = INHERITED
+            .into_iter()
+            .filter_map(|field| Some((field.to_owned(), spec.get(field)?.clone())));
+        // Without this, an administrator's pod would be admitted as root.
+        let scc = pod.annotation(ADMITTED_BY);
+        Some(Self {
+            image: container["image"].as_str()?.to_owned(),
+            scc: scc.unwrap_or("restricted-v2").to_owned(),
+            pod: inherited.collect(),
+            container_security: container["securityContext"].clone(),
+        })
+    }
+}
+
+pub fn volume_pod_name(member: &str) -> String {
+    format!("windlass-disk-{member}")
+}
+
+pub(super) struct VolumePod<'a> {
+    cx: &'a ActivityContext<Cluster>,
+    namespace: String,
+    member: &'a str,
+    name: String,
+}
+
+impl<'a> VolumePod<'a> {
+    pub(super) fn new(
+        cx: &'a ActivityContext<Cluster>,
+        namespace: String,
+        member: &'a str,
+    ) -> Self {
+        Self {
+            cx,
+            namespace,
+            member,
+            name: volume_pod_name(member),
+        }
+    }
+
+    pub(super) fn container(&self) -> EtcdContainer<'_> {
+        EtcdContainer {
+            cluster: self.cx.world(),
+            namespace: &self.namespace,
+            pod: &self.name,
+        }
+    }
+
+    /// Creates the pod, unless this run has one that can still be used.
+    pub(super) async fn create(&self, template: &VolumePodTemplate) -> Result<(), ActivityError> {
+        let run = self.cx.attempt().run.to_string();
+        if let Some(pod) = self.find().await? {
+            let is_live = !pod.has_ended() && pod.metadata.deletion_timestamp.is_none();
+            if is_live && pod.annotation(RUN) == Some(&run) {
+                return Ok(());
+            }
+            self.remove().await?;
+        }
+        let manifest = self.manifest(template, &run);
+        let created = self
+            .cx
+            .world()
+            .create::<Pod>(Some(&self.namespace), &manifest);
+        Ok(created.await.map(drop)?)
+    }
+
+    pub(super) async fn open(&self, template: &VolumePodTemplate) -> Result<(), ActivityError> {
+        self.create(template).await?;
+        let until = self.cx.now().plus(START_LIMIT);
+        loop {
+            let Some(pod) = self.find().await?.filter(|pod| !pod.has_ended()) else {
+                let message = format!("pod {} has ended or was deleted", self.name);
+                return Err(ActivityError::transient("volume-pod-gone", message));
+            };
+            if pod.runs() {
+                return Ok(());
+            }
+            let why = format!(
+                "pod {} is not running yet: {}",
+                self.name,
+                why_down(&pod).unwrap_or_default()
+            );
+            self.pause(until, why).await?;
+        }
+    }
+
+    /// Deletes the pod, and waits until its commands have ended and it has released the volume.
+    pub(super) async fn remove(&self) -> Result<(), ActivityError> {
+        let until = self.cx.now().plus(START_LIMIT);
+        while self.delete().await? {
+            let why = format!("pod {} is still terminating", self.name);
+            self.pause(until, why).await?;
+        }
+        Ok(())
+    }
+
+    /// Requests the deletion. Returns whether the pod existed.
+    pub(super) async fn delete(&self) -> Result<bool, ActivityError> {
+        let Some(pod) = self.find().await? else {
+            return Ok(false);
+        };
+        if pod.metadata.deletion_timestamp.is_none() {
+            let cluster = self.cx.world();
+            match cluster
+                .delete::<Pod>(Some(&self.namespace), &self.name, pod.uid_text())
+                .await
+            {
+                Err(error) if error.is_not_found() || error.is_precondition() => {}
+                outcome => outcome?,
+            }
+        }
+        Ok(true)
+    }
+
+    async fn pause(&self, until: Timestamp, why: String) -> Result<(), ActivityError> {
+        if self.cx.now() >= until {
+            let message = format!(
+                "{why}; see `oc describe pod -n {} {}`",
+                self.namespace, self.name
+            );
+            return Err(ActivityError::permanent("volume-pod-stuck", message));
+        }
+        self.cx.progress(why);
+        self.cx.sleep(POLL_INTERVAL).await;
+        Ok(())
+    }
+
+    async fn find(&self) -> Result<Option<Pod>, ActivityError> {
+        let found: Option<Pod> = self
+            .cx
+            .world()
+            .get(Some(&self.namespace), &self.name)
+            .await?;
+        if found
+            .as_ref()
+            .is_none_or(|pod| pod.label(OURS.0) == Some(OURS.1))
+        {
+            return Ok(found);
+        }
+        let message = format!(
+            "pod {} in {} was not created by windlass; find out whose it is, delete it, then retry",
+            self.name, self.namespace
+        );
+        Err(ActivityError::permanent("foreign-pod", message))
+    }
+
+    fn manifest(&self, template: &VolumePodTemplate, run: &str) -> Value {
+        let mut spec = json!({
+            "restartPolicy": "Never",
+            // With 0, the pod would vanish from the API while its commands still run.
+            "terminationGracePeriodSeconds": 1,
+            "automountServiceAccountToken": false,
+            "enableServiceLinks": false,
+            "containers": [{
+                "name": CONTAINER,
+                "image": template.image,
+                "imagePullPolicy": "IfNotPresent",
+                "command": ["sleep", LIFE_SECONDS.to_string()],
+                "securityContext": template.container_security,
+                "volumeMounts": [
+                    {"name": "data", "mountPath": VOLUME},
+                    {"name": "scratch", "mountPath": SCRATCH},
+                ],
+            }],
+            "volumes": [
+                {"name": "data", "persistentVolumeClaim": {"claimName": claim_name(self.member)}},
+                {"name": "scratch", "emptyDir": {}},
+            ],
+        });
+        for (field, value) in &template.pod {
+            spec[field] = value.clone();
+        }
+        json!({
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {
+                "name": self.name,
+                "namespace": self.namespace,
+                "labels": {OURS.0: OURS.1},
+                "annotations": {RUN: run, REQUIRED_SCC: template.scc},
+            },
+            "spec": spec,
+        })
+    }
+}

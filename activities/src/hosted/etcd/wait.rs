@@ -1,0 +1,178 @@
+//! Waits on a hosted etcd.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect, Timestamp};
+
+use super::check::UNMANAGED;
+use super::observe::{add_hashes, member_pods, read_members, read_repair};
+use super::rbac::{GET_JOB, LIST_PODS, READ_ETCD};
+use super::status::OperatorRepair;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::condition::{Reason, Verdict};
+use crate::hosted::rbac::GET_HOSTED;
+use crate::hosted::target::HostedRef;
+use crate::hosted::wait::poll;
+use crate::rbac::Permission;
+use crate::text::requests::ASSUMED;
+
+/// The operator looks for a crash loop every 10 s, unless its repair is switched off.
+const REPAIR_STARTS_WITHIN: Duration = Duration::from_secs(120);
+
+/// Waits until all members agree on their list, their leader and their keys.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitEtcdWhole {
+    pub cluster: HostedRef,
+    /// A lower revision means that they agree on the wrong data.
+    pub min_revision: u64,
+}
+
+impl AwaitEtcdWhole {
+    pub fn of(cluster: &HostedRef) -> Self {
+        Self {
+            cluster: cluster.clone(),
+            min_revision: 0,
+        }
+    }
+
+    pub(super) async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
+        let management = self.cluster.management(world).await?;
+        let mut status = read_members(&management, &self.cluster).await?;
+        if status.members.is_empty() {
+            let evidence = UNMANAGED.to_owned();
+            return Ok(Verdict::Met { evidence });
+        }
+        let mut problems = status.membership_problems();
+        if problems.is_empty() {
+            add_hashes(&management, &self.cluster, &mut status).await?;
+            problems = status.problems();
+        }
+        let found = problems.join("; ");
+        let revision = status.revision().unwrap_or_default();
+        Ok(if status.is_split() {
+            Verdict::Failed {
+                code: "etcd-split",
+                message: format!("{found}; {}", status.remedy(&self.cluster)),
+            }
+        } else if !problems.is_empty() {
+            let look = format!("{} get pods -l app=etcd", self.cluster.oc());
+            Verdict::not_yet(Reason::waiting("etcd", format!("is not whole: {found}")).look(look))
+        } else if revision < self.min_revision {
+            Verdict::Failed {
+                code: "etcd-behind",
+                message: format!(
+                    "etcd is at revision {revision}, but the restored data has {}: its members \
+                     did not start from that data",
+                    self.min_revision
+                ),
+            }
+        } else {
+            let evidence = status.describe().join("; ");
+            Verdict::Met { evidence }
+        })
+    }
+}
+
+impl Activity for AwaitEtcdWhole {
+    const NAME: ActivityName = ActivityName::new("await-hosted-etcd");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!(
+            "wait until all etcd members of {} have the same data",
+            self.cluster
+        )
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+    }
+}
+
+impl ClusterActivity for AwaitEtcdWhole {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        READ_ETCD.to_vec()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::POD_ROLLOUT
+    }
+}
+
+/// Waits until the operator's own repair has ended, or has not started in time.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitEtcdRepair {
+    pub cluster: HostedRef,
+}
+
+impl AwaitEtcdRepair {
+    async fn observe(
+        &self,
+        cx: &ActivityContext<Cluster>,
+        began: Timestamp,
+    ) -> Result<Verdict, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        let hosted = self.cluster.read(&management).await?;
+        let pods = member_pods(&management, &self.cluster).await?;
+        let waiting = |what: &str| {
+            let look = format!("{} logs job/etcd-recovery", self.cluster.oc());
+            Verdict::not_yet(Reason::waiting("the HyperShift operator", what).look(look))
+        };
+        let met = |evidence: &str| Verdict::Met {
+            evidence: evidence.to_owned(),
+        };
+        let repair = read_repair(&management, &self.cluster, &hosted, &pods).await?;
+        Ok(match repair {
+            OperatorRepair::Running => waiting("is repairing etcd (Job etcd-recovery)"),
+            OperatorRepair::Expected if cx.now().since(began) < REPAIR_STARTS_WITHIN => {
+                waiting("may start its own repair of etcd within two minutes")
+            }
+            OperatorRepair::Failed => met("the operator's repair has failed"),
+            OperatorRepair::Expected | OperatorRepair::Idle => met("the operator is not repairing"),
+        })
+    }
+}
+
+impl Activity for AwaitEtcdRepair {
+    const NAME: ActivityName = ActivityName::new("await-etcd-repair");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        "wait until the operator is not repairing etcd".to_owned()
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        let began = cx.now();
+        poll(&cx, 1, &|| Box::pin(self.observe(&cx, began))).await
+    }
+}
+
+impl ClusterActivity for AwaitEtcdRepair {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![GET_HOSTED, GET_JOB, LIST_PODS]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::POD_RESTART
+    }
+}

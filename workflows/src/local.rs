@@ -68,7 +68,7 @@ impl LocalUse {
                 .ok(),
             crate::HOSTED_ETCD_RESTORE => input
                 .to::<hosted::etcd_restore::HostedEtcdRestore>()
-                .map(drop)
+                .map(|input| found.etcd_snapshot(input.from))
                 .ok(),
             crate::HOSTED_MOVE => input.to::<hosted::relocate::HostedMove>().map(drop).ok(),
             crate::HOSTED_POOL_REPLACE => input
@@ -144,6 +144,11 @@ impl LocalUse {
                 join(ccoctl_arguments)
             ));
         }
+    }
+
+    fn etcd_snapshot(&mut self, file: Option<String>) {
+        let upload = |file| format!("read {} and upload it to the cluster", quote(file));
+        self.others.extend(file.map(upload));
     }
 
     fn disks(&mut self, access: Option<HostAccess>) {

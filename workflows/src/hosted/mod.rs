@@ -3,6 +3,8 @@
 pub mod backup;
 pub mod etcd_replace;
 pub mod etcd_restore;
+mod etcd_snapshot;
+mod etcd_steps;
 pub mod pool_replace;
 pub mod relocate;
 pub mod restart;

@@ -9,6 +9,9 @@ use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedEtcdReplaceArgs {
+    /// The member to replace, named as its pod
+    #[arg(long, value_name = "etcd-N", value_parser = ["etcd-0", "etcd-1", "etcd-2"])]
+    member: Option<String>,
     #[command(flatten)]
     terms: HostedTermsArgs,
 }
@@ -23,11 +26,18 @@ impl HostedArgs for HostedEtcdReplaceArgs {
     }
 
     fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure> {
-        HostedOptions::of(&HostedEtcdReplace { terms })
+        let member = self.member.clone().ok_or_else(|| {
+            Failure::usage(
+                "hosted-etcd-replace needs the member to replace",
+                "add --member etcd-N; `oc get pods -A -l app=etcd` shows which one fails",
+            )
+        })?;
+        HostedOptions::of(&HostedEtcdReplace { terms, member })
     }
 
     fn rehearsal_defaults(&mut self) {
         self.terms.rehearse_on("shop");
+        self.member.get_or_insert_with(|| "etcd-1".to_owned());
     }
 
     fn suit(&self, _: &mut ClusterShape) {}

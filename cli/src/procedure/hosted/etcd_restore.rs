@@ -1,5 +1,7 @@
 //! Arguments of `hosted-etcd-restore`.
 
+use std::path::{Path, PathBuf};
+
 use windlass_runner::Failure;
 use windlass_sim::ClusterShape;
 use windlass_workflows::hosted::HostedTerms;
@@ -9,6 +11,9 @@ use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedEtcdRestoreArgs {
+    /// Restore this snapshot [default: the data of the member with the highest revision]
+    #[arg(long, value_name = "FILE")]
+    from: Option<PathBuf>,
     #[command(flatten)]
     terms: HostedTermsArgs,
 }
@@ -23,7 +28,8 @@ impl HostedArgs for HostedEtcdRestoreArgs {
     }
 
     fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure> {
-        HostedOptions::of(&HostedEtcdRestore { terms })
+        let from = self.from.as_deref().map(absolute).transpose()?;
+        HostedOptions::of(&HostedEtcdRestore { terms, from })
     }
 
     fn rehearsal_defaults(&mut self) {
@@ -31,4 +37,17 @@ impl HostedArgs for HostedEtcdRestoreArgs {
     }
 
     fn suit(&self, _: &mut ClusterShape) {}
+}
+
+/// The run may be resumed from another directory.
+fn absolute(file: &Path) -> Result<String, Failure> {
+    let refused = |cause: String| {
+        Failure::usage(
+            format!("--from {} can't be used: {cause}", file.display()),
+            "give the path of an etcd snapshot on this machine",
+        )
+    };
+    let path = file.canonicalize().map_err(|e| refused(e.to_string()))?;
+    let text = path.into_os_string().into_string();
+    text.map_err(|_| refused("its path is not UTF-8".to_owned()))
 }

@@ -1,1 +1,4 @@
-//! Tests.
+//! The etcd of hosted clusters.
+
+mod files;
+mod guard;

@@ -92,11 +92,11 @@ impl EtcdStatus {
         HostedCheck::ETCD.judge(findings, &remedy)
     }
 
-    /// The one broken member, if the others allow replacing it.
+    /// The one member whose replacement would make etcd whole.
     pub(super) fn replaceable(&self) -> Option<&str> {
-        let mut broken = self.members.iter().filter(|it| it.problem().is_some());
-        let name = broken.next()?.name.as_str();
-        may_discard(self, name).is_ok().then_some(name)
+        let names = self.members.iter().map(|member| member.name.as_str());
+        let mut discardable = names.filter(|name| may_discard(self, name).is_ok());
+        discardable.next().filter(|_| discardable.next().is_none())
     }
 
     /// What to do about an etcd that is not whole.

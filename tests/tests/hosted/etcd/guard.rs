@@ -44,7 +44,7 @@ fn whole() -> EtcdStatus {
                 compacted: -1,
                 value: 7,
             }),
-            ..MemberReport::default();
+            ..MemberReport::default()
         }),
     };
     EtcdStatus {

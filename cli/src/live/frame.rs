@@ -117,7 +117,11 @@ fn title(run: &OpenRun, room: usize) -> String {
     let to = release
         .map(|release| format!(" to {release}"))
         .unwrap_or_default();
-    let title = format!("{}{to}  run {:#}", run.workflow, run.run);
+    let title = format!(
+        "{}{to}  run {:#}",
+        crate::render::list::subject(run),
+        run.run
+    );
     let cluster = run.cluster.as_deref().unwrap_or_default();
     let short = cluster.split('-').next().unwrap_or_default();
     let mut whole = [cluster, short]

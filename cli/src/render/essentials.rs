@@ -12,6 +12,14 @@ use crate::output::printable::{GUTTER, LONGEST};
 /// `eus-update of cluster harbour-k8l84 from 4.16.21 to 4.18.5`
 pub(crate) fn title(plan: &Plan, outline: &Outline) -> String {
     let cluster = outline.cluster_name.as_ref().unwrap_or(&plan.cluster);
+    if let Some(hosted) = &outline.hosted_cluster {
+        let path = outline.from.iter().zip(outline.updates.last());
+        let path = path
+            .map(|(from, to)| format!(" from {from} to {to}"))
+            .next();
+        let path = path.unwrap_or_default();
+        return format!("{} of {hosted}{path}, on cluster {cluster}", plan.workflow);
+    }
     match (&outline.from, outline.updates.last()) {
         (Some(from), Some(to)) => {
             format!("{} of cluster {cluster} from {from} to {to}", plan.workflow)

@@ -6,6 +6,7 @@ use windlass_engine::view::RunStatus;
 use windlass_engine::{OpenCommand, OpenRun, ParkReason, RunId, Timestamp};
 use windlass_runner::{is_interrupted, local_time, short_ids};
 use windlass_workflows::WINDOW_SIGNAL;
+use windlass_workflows::hosted::hosted_cluster;
 
 use crate::output::format;
 use crate::render::columns::columns;
@@ -17,6 +18,8 @@ pub(crate) struct ListedRun {
     workflow: String,
     state: RunStatus,
     cluster: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hosted_cluster: Option<String>,
     started_at: String,
     step: Option<String>,
 }
@@ -28,6 +31,7 @@ impl ListedRun {
             workflow: run.workflow.clone(),
             state: RunStatus::of(run),
             cluster: run.cluster.clone(),
+            hosted_cluster: hosted_cluster(&run.input).map(String::from),
             started_at: format::rfc3339(run.started_at),
             step: step(run),
         }
@@ -51,6 +55,14 @@ impl Item {
             row: ListedRun::of(run),
             interrupted: is_interrupted(run, worker),
         }
+    }
+}
+
+/// `eus-update`, or `hosted-update of clusters/shop`.
+pub(crate) fn subject(run: &OpenRun) -> String {
+    match hosted_cluster(&run.input) {
+        Some(hosted) => format!("{} of {hosted}", run.workflow),
+        None => run.workflow.clone(),
     }
 }
 
@@ -128,7 +140,7 @@ pub(crate) fn table(runs: &[OpenRun], worker: Option<&LockOwner>, width: Option<
         );
         [
             name,
-            run.workflow.clone(),
+            subject(run),
             state(run, worker).to_owned(),
             started,
             step,

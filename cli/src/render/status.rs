@@ -194,7 +194,9 @@ impl RunDetails<'_> {
                 "workflow",
                 format!(
                     "{} (revision {}, windlass {})",
-                    state.workflow, state.revision, self.view.build
+                    super::list::subject(state),
+                    state.revision,
+                    self.view.build
                 ),
             ),
             (

@@ -424,3 +424,23 @@ fn environment_proxy_applies_only_to_remote_hosts() {
         Some("socks5://jump:1080/"),
     );
 }
+
+/// Catches: a tenant's kubeconfig runs a program here, or sends a local file as its token.
+#[test]
+fn a_foreign_kubeconfig_names_nothing_on_this_machine() {
+    let text = KUBECONFIG
+        .replace(
+            "token: sesame",
+            "token: sesame, tokenFile: /x, client-key: /x, exec: {command: x}",
+        )
+        .replace(
+            "server:",
+            "proxy-url: 'http://x', certificate-authority: /x, server:",
+        );
+    let context = Kubeconfig::foreign(text.as_bytes()).unwrap();
+    let user = context.user;
+    assert_eq!(user.token.as_deref(), Some("sesame"));
+    assert!(user.token_file.is_none() && user.client_key.is_none() && user.exec.is_none());
+    let cluster = context.cluster;
+    assert!(cluster.proxy_url.is_none() && cluster.certificate_authority.is_none());
+}

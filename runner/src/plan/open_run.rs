@@ -8,7 +8,7 @@ use windlass_activities::preflight::{Check, CheckVerdict, PreflightReport};
 use windlass_cluster::{Cluster, HostedName, lease};
 use windlass_engine::journal::LockOwner;
 use windlass_engine::{OpenRun, RunId};
-use windlass_workflows::hosted::HostedInput;
+use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::{
     CLUSTER_UPDATE, EUS_UPDATE, HOSTED_BACKUP, HOSTED_ETCD_REPLACE, HOSTED_ETCD_RESTORE,
     HOSTED_POOL_REPLACE, HOSTED_RESTART, HOSTED_UPDATE,
@@ -122,13 +122,8 @@ fn title(run: &OpenRun) -> String {
     let target = target
         .map(|target| format!(" to {target}"))
         .unwrap_or_default();
-    let hosted = hosted_cluster(run).map_or_else(String::new, |name| format!(" of {name}"));
+    let hosted = hosted_cluster(&run.input).map_or_else(String::new, |name| format!(" of {name}"));
     format!("run {:#} ({}{hosted}{target})", run.run, run.workflow)
-}
-
-fn hosted_cluster(run: &OpenRun) -> Option<HostedName> {
-    let input: HostedInput = run.input.to().ok()?;
-    Some(input.terms.cluster)
 }
 
 impl BlockingRun {
@@ -179,7 +174,7 @@ impl BlockingRun {
             next,
             kind,
             workflow: run.workflow.clone(),
-            hosted: hosted_cluster(run),
+            hosted: hosted_cluster(&run.input),
             is_paused: run.paused.is_some(),
         }
     }

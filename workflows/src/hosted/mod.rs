@@ -13,4 +13,4 @@ mod suspension;
 mod terms;
 pub mod update;
 
-pub use terms::{HostedInput, HostedTerms};
+pub use terms::{HostedInput, HostedTerms, hosted_cluster};

@@ -10,7 +10,7 @@ use windlass_activities::hosted::{HostedRef, ResolveHosted};
 use windlass_activities::preflight::{AcceptedCheck, CheckVerdict, PlanFindings};
 use windlass_activities::windows::{Calendar, FindWindow};
 use windlass_cluster::HostedName;
-use windlass_engine::{WorkflowContext, WorkflowError, WorkflowResult};
+use windlass_engine::{Json, WorkflowContext, WorkflowError, WorkflowResult};
 
 use crate::declaration::{Activities, cards};
 use crate::window::in_window;
@@ -40,6 +40,12 @@ pub struct HostedInput {
     pub terms: HostedTerms,
     #[serde(flatten)]
     pub options: Map<String, Value>,
+}
+
+/// The hosted cluster that a run with this input works on, if any.
+pub fn hosted_cluster(input: &Json) -> Option<HostedName> {
+    let input: HostedInput = input.to().ok()?;
+    Some(input.terms.cluster)
 }
 
 impl HostedTerms {

@@ -18,6 +18,7 @@ use super::methods::{self, MigrationMethod};
 use super::oracle::is;
 use super::sources::{PlanSources, activities, from_results, is_step, outage};
 use super::{Plan, PlannedStep};
+use crate::hosted::hosted_cluster;
 
 /// A plan's summary.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
@@ -25,6 +26,9 @@ pub struct Outline {
     /// The cluster's own name, if it has one: `harbour-k8l84`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_name: Option<String>,
+    /// The hosted cluster that the run works on; `cluster_name` is then its management cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hosted_cluster: Option<String>,
     /// The release before an update.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
@@ -95,6 +99,7 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
     let ways = methods::compare(sources, p50_seconds);
     let outline = Outline {
         cluster_name: None,
+        hosted_cluster: hosted_cluster(sources.input).map(String::from),
         from: from.map(Release::title),
         updates: activities::<AwaitControlPlane>(sources)
             .filter_map(updated_to)

@@ -71,7 +71,7 @@ impl LiveView<'_> {
         self.ui.notice("");
         self.info_wrapped(&format!(
             "{} {run:#} waits for your approval: gate {gate}",
-            board.view.state.workflow
+            crate::render::list::subject(&board.view.state)
         ));
         for line in &quoted(text) {
             self.info_wrapped(line);

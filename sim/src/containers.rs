@@ -19,6 +19,31 @@ pub trait Containers: Send + Sync + 'static {
         command: Vec<String>,
     ) -> BoxFuture<'static, Option<Output>>;
 
+    /// How many bytes of standard input a command reads before it ends by itself.
+    fn input_limit(&self, command: &[String]) -> u64 {
+        let _ = command;
+        0
+    }
+
+    /// Like [`Containers::exec`], with the standard input that arrived before the limit, the end of
+    /// the stream, or a disconnect.
+    fn exec_with_input(
+        &self,
+        pod: Arc<Value>,
+        container: String,
+        command: Vec<String>,
+        input: Vec<u8>,
+    ) -> BoxFuture<'static, Option<Output>> {
+        let _ = input;
+        self.exec(pod, container, command)
+    }
+
+    /// Whether a container of a running pod has a process, rather than waiting for a restart.
+    fn is_running(&self, pod: &Value, container: &str) -> bool {
+        let _ = (pod, container);
+        true
+    }
+
     /// Runs a command as root on the host at an address; `None` if it is unreachable.
     fn on_host(&self, address: &str, command: &[String]) -> Option<Output> {
         let _ = (address, command);

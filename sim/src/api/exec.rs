@@ -7,6 +7,7 @@ use futures::SinkExt as _;
 use futures::StreamExt as _;
 use http::request::Parts;
 use http::{HeaderValue, Request, Response, header};
+use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tokio_tungstenite::WebSocketStream;
@@ -26,9 +27,12 @@ use crate::world::nodes::address_of;
 
 const PROTOCOLS: [&str; 2] = ["v5.channel.k8s.io", "v4.channel.k8s.io"];
 
+const STDIN: u8 = 0;
 const STDOUT: u8 = 1;
 const STDERR: u8 = 2;
 const STATUS: u8 = 3;
+/// Closes the channel named in the next byte. Version 4 has no such message.
+const CLOSE: u8 = 255;
 
 /// Bytes per message, as kubelets send them.
 pub(super) const CHUNK_BYTES: usize = 32 << 10;
@@ -38,6 +42,8 @@ pub(super) struct ExecSession {
     pod: Arc<Value>,
     container: String,
     words: Vec<String>,
+    /// Bytes of standard input to wait for.
+    input_limit: u64,
     protocol: &'static str,
     accept_key: String,
 }
@@ -70,12 +76,27 @@ fn dial_kubelet(store: &Store, node: &str) -> Result<(), ApiError> {
     Ok(())
 }
 
+/// The requested container, or else the pod's first.
+fn container_of(pod: &Value, wanted: Option<&str>) -> Result<String, String> {
+    let Some(wanted) = wanted else {
+        return Ok(text(pod, "/spec/containers/0/name").to_owned());
+    };
+    let mut containers = pod["spec"]["containers"].as_array().into_iter().flatten();
+    if containers.any(|container| container["name"] == wanted) {
+        Ok(wanted.to_owned())
+    } else {
+        let pod = text(pod, "/metadata/name");
+        Err(format!("container {wanted} is not valid for pod {pod}"))
+    }
+}
+
 impl ExecSession {
     /// Parses the request, rejecting what a kubelet would.
     pub(super) fn parse(
         parts: &Parts,
         target: &RequestedResource,
         store: &Store,
+        runtime: &dyn Containers,
     ) -> Result<Self, ApiError> {
         let name = target.name()?;
         let pod = store
@@ -97,30 +118,10 @@ impl ExecSession {
         if words.is_empty() {
             return Err(bad("you must specify at least 1 command for the container"));
         }
-        let containers = pod["spec"]["containers"]
-            .as_array()
-            .cloned()
-            .unwrap_or_default();
-        let named = |wanted: &str| {
-            containers
-                .iter()
-                .any(|container| container["name"] == wanted)
-        };
-        let container = match query.get("container") {
-            Some(wanted) if named(wanted) => wanted.to_owned(),
-            Some(wanted) => {
-                return Err(bad(&format!(
-                    "container {wanted} is not valid for pod {name}"
-                )));
-            }
-            None => containers
-                .first()
-                .and_then(|first| first["name"].as_str())
-                .unwrap_or_default()
-                .to_owned(),
-        };
+        let container = container_of(&pod, query.get("container")).map_err(|why| bad(&why))?;
         if pod["status"]["phase"] != "Running"
             || pod["spec"]["nodeName"].as_str().is_none_or(str::is_empty)
+            || !runtime.is_running(&pod, &container)
         {
             return Err(ApiError::new(
                 500,
@@ -131,10 +132,15 @@ impl ExecSession {
         dial_kubelet(store, text(&pod, "/spec/nodeName"))?;
         let accept_key =
             derive_accept_key(header_text(&parts.headers, header::SEC_WEBSOCKET_KEY).as_bytes());
+        let input_limit = match query.get("stdin") {
+            Some("true" | "1") => runtime.input_limit(&words),
+            _ => 0,
+        };
         Ok(Self {
             pod,
             container,
             words,
+            input_limit,
             protocol,
             accept_key,
         })
@@ -161,35 +167,58 @@ impl ExecSession {
         if let Ok(key) = HeaderValue::from_str(&self.accept_key) {
             headers.insert(header::SEC_WEBSOCKET_ACCEPT, key);
         }
-        tokio::spawn(async move {
-            let output =
-                tokio::spawn(containers.exec(self.pod, self.container.clone(), self.words));
-            match upgrade.await {
-                Ok(upgraded) => {
-                    let mut socket = WebSocketStream::from_raw_socket(
-                        TokioIo::new(upgraded),
-                        Role::Server,
-                        None,
-                    )
-                    .await;
-                    let output = output.await.ok().flatten();
-                    let output = output.unwrap_or_else(|| {
-                        Output::failed(
-                            126,
-                            format!(
-                                "the simulated container {} does not support this command\n",
-                                self.container
-                            ),
-                        )
-                    });
-                    if let Err(error) = send_output(&mut socket, &output).await {
-                        tracing::debug!(%error, "failed to send the result of a command");
-                    }
-                }
-                Err(error) => tracing::debug!(%error, "failed to upgrade a connection"),
-            }
-        });
+        tokio::spawn(self.run(upgrade, containers));
         reply
+    }
+
+    async fn run(self, upgrade: OnUpgrade, containers: Arc<dyn Containers>) {
+        let start = |input| {
+            let pod = Arc::clone(&self.pod);
+            let container = self.container.clone();
+            tokio::spawn(containers.exec_with_input(pod, container, self.words.clone(), input))
+        };
+        // A command that reads no input runs even if the upgrade fails.
+        let started = (self.input_limit == 0).then(|| start(vec![]));
+        let mut socket = match upgrade.await {
+            Ok(upgraded) => {
+                WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await
+            }
+            Err(error) => return tracing::debug!(%error, "failed to upgrade a connection"),
+        };
+        let running = match started {
+            Some(running) => running,
+            None => start(self.receive_input(&mut socket).await),
+        };
+        let output = running.await.ok().flatten().unwrap_or_else(|| {
+            let container = &self.container;
+            let why =
+                format!("the simulated container {container} does not support this command\n");
+            Output::failed(126, why)
+        });
+        if let Err(error) = send_output(&mut socket, &output).await {
+            tracing::debug!(%error, "failed to send the result of a command");
+        }
+    }
+
+    /// Reads standard input up to the command's limit. A disconnect looks like its end.
+    async fn receive_input(&self, socket: &mut WebSocketStream<TokioIo<Upgraded>>) -> Vec<u8> {
+        let limit = usize::try_from(self.input_limit).unwrap_or(usize::MAX);
+        let mut input = vec![];
+        while input.len() < limit {
+            let Some(Ok(message)) = socket.next().await else {
+                break;
+            };
+            let Message::Binary(bytes) = message else {
+                continue;
+            };
+            match &*bytes {
+                [STDIN, piece @ ..] => input.extend_from_slice(piece),
+                [CLOSE, STDIN] if self.protocol == PROTOCOLS[0] => break,
+                _ => {}
+            }
+        }
+        input.truncate(limit);
+        input
     }
 }
 

@@ -319,7 +319,8 @@ impl ApiService {
             return Ok(self.refused(&parts, &Bytes::new(), incoming, &error));
         }
         let target = incoming.target.as_ref().ok_or(ConnectionLost::Reset)?;
-        let command = match exec::ExecSession::parse(&parts, target, &self.inner.store) {
+        let store = &self.inner.store;
+        let command = match exec::ExecSession::parse(&parts, target, store, containers.as_ref()) {
             Ok(command) => command,
             Err(error) => return Ok(self.refused(&parts, &Bytes::new(), incoming, &error)),
         };

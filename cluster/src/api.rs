@@ -53,7 +53,7 @@ pub(crate) enum Projection {
 
 /// Only the lease's own writes are exempt: they are what the fence checks.
 #[derive(Clone, Copy)]
-enum Fencing {
+pub(crate) enum Fencing {
     Enforced,
     Exempt,
 }
@@ -282,7 +282,7 @@ impl Cluster {
         })
     }
 
-    fn send_patch(
+    pub(crate) fn send_patch(
         &self,
         resource: ApiResource<'_>,
         namespace: Option<&str>,
@@ -321,7 +321,7 @@ impl Cluster {
         )
     }
 
-    fn send_delete(
+    pub(crate) fn send_delete(
         &self,
         resource: ApiResource<'_>,
         namespace: Option<&str>,

@@ -1,14 +1,103 @@
-//! Reads full objects of kinds without a view. For cluster snapshots, never for decisions.
+//! Objects of kinds without a view: for cluster snapshots, and for steps that treat many kinds
+//! alike.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::Deserialize;
 use serde_json::Value;
 
-use crate::api::{Projection, Query};
+use crate::api::{Fencing, Patch, Projection, Query};
 use crate::client::Cluster;
 use crate::error::CallError;
 use crate::transport::ApiResponse;
 use crate::views::{ApiResource, ListPage};
 
+/// The metadata and desired state of an object of any kind.
+#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct UntypedObject {
+    pub metadata: ObjectMeta,
+    pub spec: Value,
+}
+
+impl UntypedObject {
+    pub fn name(&self) -> &str {
+        self.metadata.name.as_deref().unwrap_or_default()
+    }
+
+    pub fn uid(&self) -> &str {
+        self.metadata.uid.as_deref().unwrap_or_default()
+    }
+
+    pub fn label(&self, key: &str) -> Option<&str> {
+        self.metadata.labels.as_ref()?.get(key).map(String::as_str)
+    }
+
+    pub fn annotation(&self, key: &str) -> Option<&str> {
+        let annotations = self.metadata.annotations.as_ref()?;
+        annotations.get(key).map(String::as_str)
+    }
+
+    pub fn finalizers(&self) -> &[String] {
+        self.metadata.finalizers.as_deref().unwrap_or_default()
+    }
+
+    pub fn is_terminating(&self) -> bool {
+        self.metadata.deletion_timestamp.is_some()
+    }
+}
+
 impl Cluster {
+    /// Lists a kind in one namespace, or a cluster-scoped one; empty if it is not served.
+    pub async fn list_untyped(
+        &self,
+        served: ApiResource<'_>,
+        namespace: Option<&str>,
+    ) -> Result<Vec<UntypedObject>, CallError> {
+        let query = Query {
+            namespace: namespace.map(str::to_owned),
+            ..Query::default()
+        };
+        let mut objects = Vec::new();
+        let mut on_page = |response: &ApiResponse| {
+            let mut page: ListPage<UntypedObject> =
+                response.parse(|text| serde_json::from_str(text))?;
+            objects.append(&mut page.items);
+            Ok(page.metadata.continue_token)
+        };
+        let listed = self.send_list(served, &query, Projection::Full, &mut on_page);
+        match listed.await {
+            Err(error) if !error.is_not_found() => Err(error),
+            Ok(()) | Err(_) => Ok(objects),
+        }
+    }
+
+    /// Patches an object that was listed. Does nothing if it is gone.
+    pub async fn patch_untyped(
+        &self,
+        served: ApiResource<'_>,
+        object: &UntypedObject,
+        patch: &Patch,
+    ) -> Result<(), CallError> {
+        let namespace = object.metadata.namespace.as_deref();
+        let sent = self.send_patch(served, namespace, object.name(), patch, Fencing::Enforced);
+        unless_gone(sent.await)
+    }
+
+    /// Deletes an object that was listed, if its UID still matches. Does nothing if it is gone or
+    /// terminating.
+    pub async fn delete_untyped(
+        &self,
+        served: ApiResource<'_>,
+        object: &UntypedObject,
+    ) -> Result<(), CallError> {
+        if object.is_terminating() {
+            return Ok(());
+        }
+        let namespace = object.metadata.namespace.as_deref();
+        let sent = self.send_delete(served, namespace, object.name(), object.uid());
+        unless_gone(sent.await)
+    }
+
     /// Streams all objects of a kind, holding at most one page. Yields nothing if the kind is not
     /// served.
     pub async fn each_object(
@@ -54,6 +143,13 @@ impl Cluster {
         response
             .map(|response| response.parse(str::parse))
             .transpose()
+    }
+}
+
+fn unless_gone(outcome: Result<ApiResponse, CallError>) -> Result<(), CallError> {
+    match outcome {
+        Err(error) if !error.is_not_found() => Err(error),
+        Ok(_) | Err(_) => Ok(()),
     }
 }
 

@@ -67,6 +67,7 @@ pub use api::{FIELD_MANAGER, Patch, Query};
 pub use client::{Cluster, Settings};
 pub use connect::error::ConnectError;
 pub use connect::kubeconfig::Connection;
+pub use dynamic::UntypedObject;
 pub use error::{ApiCall, CallError, CallFailure, classify, retry_on_conflict};
 pub use external::ExternalTransport;
 pub use ids::{

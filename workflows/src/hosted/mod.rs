@@ -12,5 +12,6 @@ pub mod restore;
 mod suspension;
 mod terms;
 pub mod update;
+mod velero;
 
 pub use terms::{HostedInput, HostedTerms, hosted_cluster};

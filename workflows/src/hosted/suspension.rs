@@ -48,6 +48,22 @@ impl<'a> Suspension<'a> {
     /// Pauses the hosted cluster, and its pools if asked, and waits until the operators have
     /// stopped. A pause with an end is made indefinite, so that it can't run out midway.
     pub(super) async fn pause(&mut self, with_pools: bool) -> WorkflowResult<()> {
+        self.request_pause(with_pools).await?;
+        let wait = AwaitHostedPause {
+            cluster: self.cluster.clone(),
+            paused: true,
+        };
+        let step = |_| {
+            self.ctx
+                .run(wait.clone())
+                .timeout(LIMIT)
+                .retry(WAIT_RETRIES)
+        };
+        retry_or_ask(self.ctx, "pause", step).await.map(drop)
+    }
+
+    /// Like [`Self::pause`], but does not wait for the operators.
+    pub(super) async fn request_pause(&mut self, with_pools: bool) -> WorkflowResult<()> {
         let cluster = self.cluster.clone();
         let found = self.ctx.run(ReadHostedPause { cluster }).await?;
         let pools = found.pools.into_iter().filter(|_| with_pools);
@@ -62,17 +78,7 @@ impl<'a> Suspension<'a> {
             self.pauses.push((pool.clone(), prior));
             self.set_pause(pool, Some("true".to_owned())).await?;
         }
-        let wait = AwaitHostedPause {
-            cluster: self.cluster.clone(),
-            paused: true,
-        };
-        let step = |_| {
-            self.ctx
-                .run(wait.clone())
-                .timeout(LIMIT)
-                .retry(WAIT_RETRIES)
-        };
-        retry_or_ask(self.ctx, "pause", step).await.map(drop)
+        Ok(())
     }
 
     /// Scales workloads to zero, in this order, and waits until their pods are gone. Skips those

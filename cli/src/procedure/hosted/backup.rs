@@ -1,14 +1,23 @@
 //! Arguments of `hosted-backup`.
 
+use std::time::Duration;
+
 use windlass_runner::Failure;
 use windlass_sim::ClusterShape;
 use windlass_workflows::hosted::HostedTerms;
 use windlass_workflows::hosted::backup::HostedBackup;
 
 use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
+use crate::output::format::parse_duration;
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedBackupArgs {
+    /// How long Velero keeps the backup
+    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = parse_duration)]
+    keep: Duration,
+    /// Only save a snapshot of etcd, beside the journal; needs no OADP
+    #[arg(long, conflicts_with = "keep")]
+    etcd_only: bool,
     #[command(flatten)]
     terms: HostedTermsArgs,
 }
@@ -23,7 +32,11 @@ impl HostedArgs for HostedBackupArgs {
     }
 
     fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure> {
-        HostedOptions::of(&HostedBackup { terms })
+        HostedOptions::of(&HostedBackup {
+            terms,
+            keep_seconds: self.keep.as_secs(),
+            etcd_only: self.etcd_only,
+        })
     }
 
     fn rehearsal_defaults(&mut self) {

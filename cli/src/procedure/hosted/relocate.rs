@@ -9,6 +9,9 @@ use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedMoveArgs {
+    /// The kubeconfig context of the management cluster to move to
+    #[arg(long, value_name = "CONTEXT")]
+    to_context: Option<String>,
     #[command(flatten)]
     terms: HostedTermsArgs,
 }
@@ -23,11 +26,18 @@ impl HostedArgs for HostedMoveArgs {
     }
 
     fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure> {
-        HostedOptions::of(&HostedMove { terms })
+        let to_context = self.to_context.clone().ok_or_else(|| {
+            Failure::usage(
+                "hosted-move needs a target",
+                "add --to-context CONTEXT; `oc config get-contexts` lists them",
+            )
+        })?;
+        HostedOptions::of(&HostedMove { terms, to_context })
     }
 
     fn rehearsal_defaults(&mut self) {
         self.terms.rehearse_on("shop");
+        self.to_context.get_or_insert_with(|| "target".to_owned());
     }
 
     fn suit(&self, _: &mut ClusterShape) {}

@@ -9,6 +9,9 @@ use super::terms::{HostedArgs, HostedOptions, HostedTermsArgs};
 
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct HostedRestoreArgs {
+    /// The backup, as `oc -n openshift-adp get backups.velero.io` lists it
+    #[arg(long, value_name = "BACKUP")]
+    from: Option<String>,
     #[command(flatten)]
     terms: HostedTermsArgs,
 }
@@ -23,11 +26,18 @@ impl HostedArgs for HostedRestoreArgs {
     }
 
     fn input(&self, terms: HostedTerms) -> Result<HostedOptions, Failure> {
-        HostedOptions::of(&HostedRestore { terms })
+        let from = self.from.clone().ok_or_else(|| {
+            Failure::usage(
+                "hosted-restore needs a backup",
+                "add --from BACKUP; `oc -n openshift-adp get backups.velero.io` lists them",
+            )
+        })?;
+        HostedOptions::of(&HostedRestore { terms, from })
     }
 
     fn rehearsal_defaults(&mut self) {
         self.terms.rehearse_on("shop");
+        self.from.get_or_insert_with(|| "nightly".to_owned());
     }
 
     fn suit(&self, _: &mut ClusterShape) {}

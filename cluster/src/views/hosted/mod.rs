@@ -5,9 +5,11 @@ mod etcd;
 mod hosted_cluster;
 mod machine;
 mod node_pool;
+mod velero;
 
 pub use agent::*;
 pub use etcd::*;
 pub use hosted_cluster::*;
 pub use machine::*;
 pub use node_pool::*;
+pub use velero::*;

@@ -1,0 +1,115 @@
+//! The checks before a backup.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::View as _;
+use windlass_cluster::{Cluster, UntypedObject};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::kinds::{self, HOSTED_CLUSTERS, grants};
+use super::tool::{BackupTool, READ_TOOL, judge_tool};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::hosted::checks::HostedCheck;
+use crate::hosted::rbac::HOSTED;
+use crate::hosted::target::HostedRef;
+use crate::preflight::{Check, CheckFindings, PlanFindings};
+use crate::rbac::Permission;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CheckBackup {
+    pub cluster: HostedRef,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct BackupSurvey {
+    pub findings: PlanFindings,
+    pub scope: BackupScope,
+}
+
+/// What a backup covers, and where it goes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct BackupScope {
+    pub platform: String,
+    pub namespaces: Vec<String>,
+    pub location: String,
+}
+
+impl BackupSurvey {
+    pub(crate) fn of(cluster: &HostedRef, hosted: &UntypedObject, tool: &BackupTool) -> Self {
+        let name = &cluster.name;
+        let location = tool.default_location();
+        let mut problems = tool.problems(location);
+        let read_only = location.filter(|location| location.spec.access_mode == "ReadOnly");
+        problems.extend(
+            read_only.map(|one| format!("BackupStorageLocation {} is read-only", one.name())),
+        );
+        let mut namespaces = vec![name.namespace.clone(), name.control_plane_namespace()];
+        let hosts = kinds::agent_namespace(hosted).map(str::to_owned);
+        namespaces.extend(hosts.filter(|hosts| !namespaces.contains(hosts)));
+        let scope = BackupScope {
+            platform: kinds::platform(hosted).to_owned(),
+            namespaces,
+            location: location.map_or("default", |one| one.name()).to_owned(),
+        };
+        let checks = vec![judge_copy(hosted), judge_tool(problems, location)];
+        let findings = PlanFindings::of(checks)
+            .fact("Hosted cluster", format!("{name} on {}", scope.platform))
+            .fact(
+                "Backs up",
+                format!(
+                    "{} to location {}",
+                    scope.namespaces.join(", "),
+                    scope.location
+                ),
+            );
+        Self { findings, scope }
+    }
+}
+
+/// P43: what a restore needs and the backup can't hold.
+fn judge_copy(hosted: &UntypedObject) -> Check {
+    let mut findings = CheckFindings::default();
+    if kinds::etcd_volumes(hosted) == 0 {
+        findings.warn(["etcd is unmanaged, so its data is not in the backup".to_owned()]);
+    }
+    if hosted.spec["secretEncryption"]["type"] == "kms" {
+        findings.warn(["a KMS key encrypts etcd's Secrets, and is not in the backup".to_owned()]);
+    }
+    findings.fine("this run takes one, with the Secrets that etcd's data needs");
+    HostedCheck::COPY.judge(findings, "keep it for as long as the backup")
+}
+
+impl Activity for CheckBackup {
+    const NAME: ActivityName = ActivityName::new("check-hosted-backup");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = BackupSurvey;
+
+    fn summary(&self) -> String {
+        format!("check that {} can be backed up", self.cluster)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<BackupSurvey, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        let hosted = kinds::require_hosted(&management, &self.cluster).await?;
+        let tool = BackupTool::read(&management).await?;
+        Ok(BackupSurvey::of(&self.cluster, &hosted, &tool))
+    }
+}
+
+impl ClusterActivity for CheckBackup {
+    const PLANNING: Planning<Self> =
+        Planning::Report(|survey: &mut BackupSurvey| &mut survey.findings);
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [
+            grants(HOSTED, &["list"], &[HOSTED_CLUSTERS]),
+            READ_TOOL.to_vec(),
+        ]
+        .concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}

@@ -1,0 +1,13 @@
+//! Backing up a hosted cluster with OADP.
+
+mod check;
+pub mod content;
+mod create;
+pub(super) mod kinds;
+mod pauses;
+pub(super) mod tool;
+
+pub use check::{BackupScope, BackupSurvey, CheckBackup};
+pub use create::{AwaitBackup, CreateBackup};
+pub use pauses::{ListPausedObjects, PausedObject, PausedObjects, UnpauseObjects};
+pub use tool::{OADP, object_name};

@@ -1,0 +1,181 @@
+//! The pauses that a backup leaves behind and a restore brings back.
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use windlass_cluster::{Cluster, Patch, UntypedObject};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::kinds::{
+    self, AGENT_CLUSTERS, AGENT_MACHINES, CAPI_CLUSTERS, CAPI_PAUSED, HOSTED_CLUSTERS, NODE_POOLS,
+    ObjectKind, grants,
+};
+use super::tool::{running_backups, velero};
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
+use crate::hosted::target::HostedRef;
+use crate::rbac::Permission;
+use crate::text::requests::ASSUMED;
+
+/// Older releases of OADP's HyperShift plugin mark what they pause.
+const PAUSED_BY: &str = "oadp.openshift.io/paused-by";
+const PAUSED_AT: &str = "oadp.openshift.io/paused-at";
+
+/// No operator removes the annotation from these.
+const BY_ANNOTATION: [ObjectKind; 3] = [AGENT_MACHINES, AGENT_CLUSTERS, CAPI_CLUSTERS];
+const BY_FIELD: [ObjectKind; 2] = [NODE_POOLS, HOSTED_CLUSTERS];
+
+/// The HostedCluster comes last.
+async fn paused(
+    management: &Cluster,
+    cluster: &HostedRef,
+) -> Result<Vec<(ObjectKind, UntypedObject)>, ActivityError> {
+    let mut found = Vec::new();
+    for kind in BY_ANNOTATION.into_iter().chain(BY_FIELD) {
+        let objects = kinds::owned(management, cluster, kind).await?.into_iter();
+        let is_paused = |object: &UntypedObject| {
+            if BY_FIELD.contains(&kind) {
+                kinds::is_paused(object)
+            } else {
+                object.annotation(CAPI_PAUSED).is_some()
+            }
+        };
+        found.extend(objects.filter(is_paused).map(|object| (kind, object)));
+    }
+    Ok(found)
+}
+
+fn access(verbs: &[&'static str]) -> Vec<Permission> {
+    [
+        grants(CONTROL_PLANE, verbs, &BY_ANNOTATION),
+        grants(HOSTED, verbs, &BY_FIELD),
+    ]
+    .concat()
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ListPausedObjects {
+    pub cluster: HostedRef,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PausedObjects {
+    pub objects: Vec<PausedObject>,
+    /// The other hosted clusters in the namespace that the plugin has paused.
+    pub neighbours: Vec<String>,
+    pub running_backups: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PausedObject {
+    /// For example `nodepool/shop-a`.
+    pub name: String,
+    pub by_plugin: bool,
+}
+
+impl Activity for ListPausedObjects {
+    const NAME: ActivityName = ActivityName::new("list-paused-objects");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = PausedObjects;
+
+    fn summary(&self) -> String {
+        format!("list what is paused of {}", self.cluster)
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<PausedObjects, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        let by_plugin = |object: &UntypedObject| object.annotation(PAUSED_BY).is_some();
+        let described = |(kind, object): (ObjectKind, UntypedObject)| PausedObject {
+            name: kinds::named(kind, &object),
+            by_plugin: by_plugin(&object),
+        };
+        let objects = paused(&management, &self.cluster).await?;
+        let mut others = kinds::neighbours(&management, &self.cluster).await?;
+        others.retain(|other| kinds::is_paused(other) && by_plugin(other));
+        Ok(PausedObjects {
+            objects: objects.into_iter().map(described).collect(),
+            neighbours: others.iter().map(|one| one.name().to_owned()).collect(),
+            running_backups: running_backups(&management, &self.cluster).await?,
+        })
+    }
+}
+
+impl ClusterActivity for ListPausedObjects {
+    const PLANNING: Planning<Self> = Planning::Run;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [access(&["list"]), vec![velero("list", "backups")]].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+/// Removes pauses, with the plugin's marks.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct UnpauseObjects {
+    pub cluster: HostedRef,
+    /// The names of [`PausedObject`]s; `None` means all.
+    pub only: Option<Vec<String>>,
+}
+
+impl Activity for UnpauseObjects {
+    const NAME: ActivityName = ActivityName::new("unpause-hosted-objects");
+    const EFFECT: Effect = Effect::Declare;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        match &self.only {
+            Some(only) => format!("unpause {}", only.join(", ")),
+            None => format!("unpause {}, its pools and its machines", self.cluster),
+        }
+    }
+
+    fn requests(&self) -> Vec<String> {
+        vec![
+            format!("PATCH each paused machine object: remove the annotation {CAPI_PAUSED}"),
+            "PATCH each paused NodePool and HostedCluster: remove spec.pausedUntil".to_owned(),
+        ]
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        for (kind, object) in paused(&management, &self.cluster).await? {
+            let name = kinds::named(kind, &object);
+            if self.only.as_ref().is_some_and(|only| !only.contains(&name)) {
+                continue;
+            }
+            let mut patch =
+                json!({"metadata": {"annotations": {PAUSED_BY: null, PAUSED_AT: null}}});
+            if BY_FIELD.contains(&kind) {
+                patch["spec"] = json!({"pausedUntil": null});
+            } else {
+                patch["metadata"]["annotations"][CAPI_PAUSED] = json!(null);
+            }
+            management
+                .patch_untyped(kind, &object, &Patch::Merge(patch))
+                .await?;
+        }
+        Ok("the pauses are removed".to_owned())
+    }
+}
+
+impl ClusterActivity for UnpauseObjects {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        access(&["list", "patch"])
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}

@@ -1,0 +1,344 @@
+//! The checks before a move, on both management clusters.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use windlass_cluster::views::hosted::{HostedCluster, StorageLocation};
+use windlass_cluster::views::{Condition, Conditions as _, ConfigMap, Deployment, Namespace};
+use windlass_cluster::{Cluster, UntypedObject};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::hosted::backup::kinds::{
+    self, CLAIMS, HOSTED_CLUSTERS, NODE_POOLS, STORAGE_CLASSES, grants,
+};
+use crate::hosted::backup::tool::{BackupTool, READ_TOOL};
+use crate::hosted::backup::{BackupScope, BackupSurvey};
+use crate::hosted::checks::HostedCheck;
+use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED};
+use crate::hosted::restore::hosts::BoundHosts;
+use crate::hosted::restore::selection::HostObjects;
+use crate::hosted::target::{HostedRef, PeerContext};
+use crate::preflight::{Check, CheckFindings, PlanFindings};
+use crate::rbac::{Permission, on, within};
+
+/// Where the HyperShift operator is installed by default.
+const OPERATOR: &str = "hypershift";
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CheckMove {
+    pub cluster: HostedRef,
+    /// The target's kubeconfig context.
+    pub to_context: String,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct MoveSurvey {
+    pub findings: PlanFindings,
+    /// The HostedCluster's uid on the source.
+    pub uid: String,
+    pub target: HostedRef,
+    pub scope: BackupScope,
+    pub hosts: Option<HostObjects>,
+    /// The DNS names that must follow the control plane.
+    pub names: Vec<String>,
+}
+
+/// Each published service, with its DNS name if that is fixed.
+fn published(hosted: &UntypedObject) -> Vec<(&str, Option<&str>)> {
+    fn named(service: &Value) -> (&str, Option<&str>) {
+        let strategy = &service["servicePublishingStrategy"];
+        let name = match strategy["type"].as_str() {
+            Some("LoadBalancer") => &strategy["loadBalancer"]["hostname"],
+            Some("NodePort") => &strategy["nodePort"]["address"],
+            Some(_) | None => &strategy["route"]["hostname"],
+        };
+        let is_name = |name: &&str| !name.is_empty() && name.parse::<IpAddr>().is_err();
+        let service = service["service"].as_str().unwrap_or_default();
+        (service, name.as_str().filter(is_name))
+    }
+    let services = hosted.spec["services"].as_array().into_iter().flatten();
+    // The operators no longer publish these two.
+    let is_used = |(service, _): &(&str, _)| !matches!(*service, "OIDC" | "OVNSbDb");
+    services.map(named).filter(is_used).collect()
+}
+
+/// P55.
+fn judge_names(hosted: &UntypedObject) -> Check {
+    let mut findings = CheckFindings::default();
+    let services = published(hosted);
+    let api = services.iter().find(|(service, _)| *service == "APIServer");
+    match api.and_then(|(_, name)| *name) {
+        Some(name) => findings.fine(format!("the nodes reach the API as {name}")),
+        None => findings.block([
+            "service APIServer has no host name, so the nodes would keep calling the source"
+                .to_owned(),
+        ]),
+    }
+    if hosted.spec["platform"]["aws"]["endpointAccess"] == "Private" {
+        findings.block(["the API is only reachable over the source's private link".to_owned()]);
+    }
+    let unnamed = services
+        .iter()
+        .filter(|(service, name)| name.is_none() && *service != "APIServer");
+    findings.warn(
+        unnamed.map(|(service, _)| {
+            format!("service {service} has no host name, so its address changes")
+        }),
+    );
+    HostedCheck::FIXED_NAMES.judge(findings, "spec.services can't be changed after creation")
+}
+
+/// P39 and P40. The target resumes everything, so it can't keep a pause.
+fn judge_state(hosted: &HostedCluster, parts: &[(String, &UntypedObject)]) -> [Check; 2] {
+    let mut health = CheckFindings::default();
+    if hosted.holds("Available").is_none() {
+        let why = hosted.condition("Available").map(Condition::explanation);
+        health.block([format!(
+            "it is not available: {}",
+            why.unwrap_or("it has no status")
+        )]);
+    }
+    let updating = ["Progressing", "ClusterVersionProgressing"].map(|kind| hosted.holds(kind));
+    let updating = updating.into_iter().flatten().next();
+    health.block(updating.map(|one| format!("it is being updated: {}", one.explanation())));
+    health.fine("it is available, and no update is under way");
+    let mut leftovers = CheckFindings::default();
+    let paused = parts.iter().filter(|(_, object)| {
+        let until = object.spec["pausedUntil"].as_str();
+        until.is_some_and(|until| !until.eq_ignore_ascii_case("false"))
+    });
+    leftovers
+        .block(paused.map(|(name, _)| format!("{name} is paused, and the move would resume it")));
+    leftovers.fine("nothing is paused");
+    [
+        HostedCheck::HEALTH.judge(health, "fix that first, or wait for the update to end"),
+        HostedCheck::LEFTOVERS.judge(leftovers, "remove spec.pausedUntil"),
+    ]
+}
+
+impl CheckMove {
+    /// P59, on the target.
+    async fn judge_collisions(
+        &self,
+        target: &Cluster,
+        pools: &[UntypedObject],
+    ) -> Result<Check, ActivityError> {
+        let name = &self.cluster.name;
+        let plane = name.control_plane_namespace();
+        let mut taken = Vec::new();
+        if kinds::find_hosted(target, &self.cluster).await?.is_some() {
+            taken.push(format!("hosted cluster {name}"));
+        }
+        if target.get::<Namespace>(None, &plane).await?.is_some() {
+            taken.push(format!("namespace {plane}"));
+        }
+        let theirs = target
+            .list_untyped(NODE_POOLS, Some(&name.namespace))
+            .await?;
+        let twins = theirs
+            .iter()
+            .filter(|one| pools.iter().any(|pool| pool.name() == one.name()));
+        taken.extend(twins.map(|pool| format!("node pool {}", pool.name())));
+        let mut findings = CheckFindings::default();
+        findings.block(
+            taken
+                .iter()
+                .map(|what| format!("{} already has {what}", self.to_context)),
+        );
+        findings.fine(format!(
+            "only {name} moves, and its names are free on the target"
+        ));
+        Ok(HostedCheck::NAMESPACE_SHARED
+            .judge(findings, "remove it there, or choose another target"))
+    }
+
+    /// P56.
+    async fn judge_target(
+        &self,
+        (source, target): (&Cluster, &Cluster),
+        hosted: &HostedCluster,
+        location: Option<&StorageLocation>,
+    ) -> Result<Check, ActivityError> {
+        let context = &self.to_context;
+        let mut findings = CheckFindings::default();
+        let tool = BackupTool::read(target).await?;
+        let bucket = location.map(|location| &location.spec.object_storage);
+        let shared = tool
+            .locations
+            .iter()
+            .find(|one| Some(&one.spec.object_storage) == bucket);
+        findings.block(
+            tool.problems(shared)
+                .iter()
+                .map(|problem| format!("on {context}: {problem}")),
+        );
+        let classes = target.list_untyped(STORAGE_CLASSES, None).await?;
+        let claims = kinds::owned(source, &self.cluster, CLAIMS).await?;
+        let mut needed: BTreeSet<&str> = claims
+            .iter()
+            .filter_map(|claim| claim.spec["storageClassName"].as_str())
+            .collect();
+        needed.retain(|name| classes.iter().all(|class| class.name() != *name));
+        findings.block(
+            needed
+                .iter()
+                .map(|name| format!("{context} lacks StorageClass {name}")),
+        );
+        let minor = minor_of(hosted);
+        match supported_minors(target).await? {
+            Some(minors) if minors.contains(&minor) => {}
+            Some(minors) => findings.block([format!(
+                "the HyperShift operator on {context} supports {}, but not {minor}",
+                minors.join(", ")
+            )]),
+            None => findings.block([format!(
+                "{context} has no ConfigMap {OPERATOR}/supported-versions; is HyperShift installed?"
+            )]),
+        }
+        if hosted.spec.platform.kind == "AWS" {
+            let ours: Option<Deployment> = source.get(Some(OPERATOR), "external-dns").await?;
+            let theirs: Option<Deployment> = target.get(Some(OPERATOR), "external-dns").await?;
+            if ours.is_some() && theirs.is_none() {
+                findings.warn([format!(
+                    "{context} has no external-dns to publish the names"
+                )]);
+            }
+        }
+        findings.fine(format!(
+            "{context} supports {minor}, and has the bucket and storage class"
+        ));
+        let remedy = "set up the target like the source, with OADP on the same bucket and prefix";
+        Ok(HostedCheck::TARGET_CLUSTER.judge(findings, remedy))
+    }
+}
+
+fn minor_of(hosted: &HostedCluster) -> String {
+    let newest = hosted.status.version.history.first();
+    let parts = newest.map_or("", |entry| &entry.version).split('.');
+    parts.take(2).collect::<Vec<_>>().join(".")
+}
+
+async fn supported_minors(target: &Cluster) -> Result<Option<Vec<String>>, ActivityError> {
+    #[derive(Deserialize)]
+    struct MinorList {
+        versions: Vec<String>,
+    }
+    let map: Option<ConfigMap> = target.get(Some(OPERATOR), "supported-versions").await?;
+    let text = map.and_then(|mut map| map.data.remove("supported-versions"));
+    let list = text
+        .map(|text| serde_json::from_str::<MinorList>(&text))
+        .transpose();
+    let list = list.map_err(|error| {
+        let message = format!("ConfigMap {OPERATOR}/supported-versions can't be read: {error}");
+        ActivityError::permanent("unreadable", message)
+    })?;
+    Ok(list.map(|list| list.versions))
+}
+
+impl Activity for CheckMove {
+    const NAME: ActivityName = ActivityName::new("check-hosted-move");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = MoveSurvey;
+
+    fn summary(&self) -> String {
+        format!(
+            "check that {} can move to {}",
+            self.cluster, self.to_context
+        )
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<MoveSurvey, ActivityError> {
+        let source = cx.world();
+        let cluster = &self.cluster;
+        let hosted = kinds::require_hosted(source, cluster).await?;
+        let platform = kinds::platform(&hosted);
+        if !matches!(platform, "Agent" | "AWS") {
+            let message = format!(
+                "{cluster} is on {platform}, and only nodes on Agent and AWS can follow their \
+                 control plane; create a new hosted cluster with `hcp create cluster`"
+            );
+            return Err(ActivityError::permanent("unsupported-platform", message));
+        }
+        let target = Box::pin(source.peer(&self.to_context, None)).await?;
+        let typed = cluster.read(source).await?;
+        let pools = kinds::owned(source, cluster, NODE_POOLS).await?;
+        let hosts = BoundHosts::read(source, cluster, &hosted).await?;
+        let tool = BackupTool::read(source).await?;
+        let mut parts = vec![(kinds::named(HOSTED_CLUSTERS, &hosted), &hosted)];
+        parts.extend(
+            pools
+                .iter()
+                .map(|pool| (kinds::named(NODE_POOLS, pool), pool)),
+        );
+        let BackupSurvey {
+            mut findings,
+            scope,
+        } = BackupSurvey::of(cluster, &hosted, &tool);
+        findings.checks.extend(judge_state(&typed, &parts));
+        findings
+            .checks
+            .extend(hosts.as_ref().map(BoundHosts::judge));
+        findings.checks.extend([
+            judge_names(&hosted),
+            self.judge_target((source, &target), &typed, tool.default_location())
+                .await?,
+            self.judge_collisions(&target, &pools).await?,
+        ]);
+        let pin = format!("the cluster behind context {}", self.to_context);
+        findings.pins.insert(pin, target.id().to_string());
+        let pin = format!("the uid of {cluster}");
+        findings.pins.insert(pin, hosted.uid().to_owned());
+        let names = published(&hosted).into_iter().filter_map(|(_, name)| name);
+        let names: BTreeSet<String> = names.map(str::to_owned).collect();
+        let on = Some(PeerContext {
+            context: self.to_context.clone(),
+            cluster: target.id().clone(),
+        });
+        Ok(MoveSurvey {
+            findings: findings.fact(
+                "Target",
+                format!("{} (cluster {})", self.to_context, target.id()),
+            ),
+            target: HostedRef {
+                name: cluster.name.clone(),
+                on,
+            },
+            scope,
+            hosts: hosts.as_ref().map(BoundHosts::objects),
+            names: names.into_iter().collect(),
+            uid: hosted.uid().to_owned(),
+        })
+    }
+}
+
+impl ClusterActivity for CheckMove {
+    const PLANNING: Planning<Self> =
+        Planning::Report(|survey: &mut MoveSurvey| &mut survey.findings);
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        let others = vec![
+            GET_HOSTED,
+            on("get", "", "namespaces"),
+            on("list", "storage.k8s.io", "storageclasses"),
+            within(OPERATOR, "get", "", "configmaps").named("supported-versions"),
+            within(OPERATOR, "get", "apps", "deployments").named("external-dns"),
+        ];
+        [
+            grants(HOSTED, &["list"], &[HOSTED_CLUSTERS, NODE_POOLS]),
+            grants(CONTROL_PLANE, &["list"], &[CLAIMS]),
+            READ_TOOL.to_vec(),
+            BoundHosts::permissions(),
+            others,
+        ]
+        .concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}

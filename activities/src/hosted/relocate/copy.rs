@@ -1,0 +1,159 @@
+//! The copy on the target of a move: the backup's arrival, and its removal if the move is given up.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_cluster::views::View as _;
+use windlass_cluster::views::hosted::{VeleroBackup, VeleroRestore};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::condition::{Reason, Verdict};
+use crate::hosted::backup::tool::{OADP, RESTORE_LABEL, RUN_LABEL, in_oadp, velero};
+use crate::hosted::backup::{content, kinds};
+use crate::hosted::restore::TearDownHosted;
+use crate::hosted::target::HostedRef;
+use crate::hosted::wait::poll;
+use crate::rbac::Permission;
+use crate::text::requests::ASSUMED;
+
+/// Waits until the target's Velero has found a backup in the bucket.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitBackupSynced {
+    pub target: HostedRef,
+    pub backup: String,
+}
+
+impl AwaitBackupSynced {
+    async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
+        let management = self.target.management(world).await?;
+        let backup: Option<VeleroBackup> = management.get(Some(OADP), &self.backup).await?;
+        let subject = format!("backup {}", self.backup);
+        if backup.is_some_and(|backup| backup.status.has_ended()) {
+            let evidence = format!("the target has {subject}");
+            return Ok(Verdict::Met { evidence });
+        }
+        let look = format!("{} get backupstoragelocations", self.target.oc_in(OADP));
+        let reason = Reason::waiting(subject, "has not been synced from the bucket to the target");
+        Ok(Verdict::not_yet(reason.look(look)))
+    }
+}
+
+impl Activity for AwaitBackupSynced {
+    const NAME: ActivityName = ActivityName::new("await-backup-synced");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        "wait until the target has found the backup".to_owned()
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+    }
+}
+
+impl ClusterActivity for AwaitBackupSynced {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![velero("get", "backups")]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::POD_RESTART
+    }
+}
+
+/// Deletes the copy that this run restored and never started. It shares its machines and its cloud
+/// identity with the source, so an ordinary deletion would destroy those.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DiscardCopy {
+    pub target: HostedRef,
+}
+
+impl DiscardCopy {
+    async fn restores(
+        &self,
+        cx: &ActivityContext<Cluster>,
+    ) -> Result<Vec<VeleroRestore>, ActivityError> {
+        let management = self.target.management(cx.world()).await?;
+        let query = in_oadp(Some(format!("{RUN_LABEL}={}", cx.attempt().run)));
+        Ok(management.list(&query).await?)
+    }
+
+    /// A Restore can't be stopped, and would bring back what is deleted under it.
+    async fn settled(&self, cx: &ActivityContext<Cluster>) -> Result<Verdict, ActivityError> {
+        let restores = self.restores(cx).await?;
+        let running = restores
+            .iter()
+            .filter(|one| !one.status.has_ended())
+            .map(|one| {
+                Reason::waiting(
+                    format!("restore {}", one.name()),
+                    content::progress(&one.status),
+                )
+            });
+        Ok(Verdict::from_reasons(running.collect(), String::new))
+    }
+}
+
+impl Activity for DiscardCopy {
+    const NAME: ActivityName = ActivityName::new("discard-move-copy");
+    const EFFECT: Effect = Effect::Guarded;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!(
+            "delete the unused copy {}, but not its machines",
+            self.target
+        )
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        poll(&cx, 1, &|| Box::pin(self.settled(&cx))).await?;
+        let restores = self.restores(&cx).await?;
+        let management = self.target.management(cx.world()).await?;
+        let found = kinds::find_hosted(&management, &self.target).await?;
+        let copy = found.filter(|hosted| {
+            let restore = hosted.label(RESTORE_LABEL);
+            restores.iter().any(|one| Some(one.name()) == restore)
+        });
+        let Some(copy) = copy else {
+            return Ok("the target has no copy that this run made".to_owned());
+        };
+        let teardown = TearDownHosted {
+            cluster: self.target.clone(),
+            uid: Some(copy.uid().to_owned()),
+            keeps_namespace: false,
+        };
+        teardown.tear_down(cx.world()).await
+    }
+}
+
+impl ClusterActivity for DiscardCopy {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [
+            TearDownHosted::permissions(),
+            vec![velero("list", "restores")],
+        ]
+        .concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::RECONCILE
+    }
+}

@@ -1,0 +1,203 @@
+//! The source of a move must stay stopped from its last backup on (P58).
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use windlass_cluster::views::hosted::HostedCluster;
+use windlass_cluster::{Cluster, Patch};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
+};
+
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::condition::Verdict;
+use crate::hosted::backup::kinds::{self, DEPLOYMENTS, HOSTED_CLUSTERS, grants};
+use crate::hosted::checks::HostedCheck;
+use crate::hosted::rbac::{CONTROL_PLANE, HOSTED};
+use crate::hosted::restore::teardown::{writer_names, writers};
+use crate::hosted::scale::AwaitPlaneStopped;
+use crate::hosted::target::HostedRef;
+use crate::preflight::CheckFindings;
+use crate::rbac::Permission;
+use crate::text::requests::{ASSUMED, patch_line};
+
+/// The generation of each stopped deployment. Scaling one up and down again changes it.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct SourceFence(BTreeMap<String, i64>);
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CheckSourceFence {
+    pub source: HostedRef,
+    /// The result of an earlier check.
+    pub since: Option<SourceFence>,
+}
+
+impl CheckSourceFence {
+    async fn check(&self, world: &Cluster) -> Result<SourceFence, ActivityError> {
+        let source = &self.source;
+        let management = source.management(world).await?;
+        let mut breaches = Vec::new();
+        if !kinds::is_paused(&kinds::require_hosted(&management, source).await?) {
+            breaches.push(format!("{source} is no longer paused"));
+        }
+        let stopped = AwaitPlaneStopped {
+            cluster: source.clone(),
+            workloads: writers(),
+        };
+        if !matches!(stopped.observe(world).await?, Verdict::Met { .. }) {
+            breaches.push("an API server or a controller of the source runs again".to_owned());
+        }
+        let deployments = kinds::owned(&management, source, DEPLOYMENTS).await?;
+        let generations: BTreeMap<String, i64> = deployments
+            .iter()
+            .filter(|one| writer_names().any(|name| name == one.name()))
+            .map(|one| {
+                (
+                    one.name().to_owned(),
+                    one.metadata.generation.unwrap_or_default(),
+                )
+            })
+            .collect();
+        let earlier = self.since.iter().flat_map(|fence| &fence.0);
+        let changed = earlier.filter(|(name, before)| generations.get(*name) != Some(before));
+        breaches.extend(changed.map(|(name, _)| format!("deployment {name} was changed")));
+        if breaches.is_empty() {
+            return Ok(SourceFence(generations));
+        }
+        let mut findings = CheckFindings::default();
+        findings.block(breaches);
+        let remedy = "the backup may lack later writes, so the target must not start; find what \
+                      restarted the source, then move again";
+        let check = HostedCheck::SOURCE_FENCED.judge(findings, remedy);
+        Err(ActivityError::permanent(
+            "source-not-fenced",
+            check.to_string(),
+        ))
+    }
+}
+
+impl Activity for CheckSourceFence {
+    const NAME: ActivityName = ActivityName::new("check-source-fence");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = SourceFence;
+
+    fn summary(&self) -> String {
+        match self.since {
+            None => "check that the source is stopped".to_owned(),
+            Some(_) => "check that the source has stayed stopped".to_owned(),
+        }
+    }
+
+    fn assumed(&self) -> Option<SourceFence> {
+        Some(SourceFence::default())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<SourceFence, ActivityError> {
+        self.check(cx.world()).await
+    }
+}
+
+impl ClusterActivity for CheckSourceFence {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [
+            grants(HOSTED, &["list"], &[HOSTED_CLUSTERS]),
+            grants(CONTROL_PLANE, &["list"], &[DEPLOYMENTS]),
+            AwaitPlaneStopped::permissions(),
+        ]
+        .concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+/// Unpauses the HostedCluster on the target, right after checking the fence. From its first write
+/// on, the source's etcd is out of date.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ResumeTarget {
+    pub target: HostedRef,
+    pub fence: CheckSourceFence,
+}
+
+impl ResumeTarget {
+    fn patch() -> Patch {
+        Patch::Merge(json!({"spec": {"pausedUntil": null}}))
+    }
+
+    fn evidence(&self) -> String {
+        format!("{} is not paused", self.target)
+    }
+}
+
+impl Activity for ResumeTarget {
+    const NAME: ActivityName = ActivityName::new("resume-move-target");
+    const EFFECT: Effect = Effect::Irreversible;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!("start {}, if the source is still stopped", self.target)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        let name = &self.target.name;
+        vec![patch_line::<HostedCluster>(
+            Some(&name.namespace),
+            &name.name,
+            &Self::patch(),
+        )]
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        let management = self.target.management(cx.world()).await?;
+        let hosted = kinds::require_hosted(&management, &self.target).await?;
+        if kinds::is_paused(&hosted) {
+            self.fence.check(cx.world()).await?;
+            management
+                .patch_untyped(HOSTED_CLUSTERS, &hosted, &Self::patch())
+                .await?;
+        }
+        Ok(self.evidence())
+    }
+
+    async fn check_outcome(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<OutcomeCheck<String>, ActivityError> {
+        let management = self.target.management(cx.world()).await?;
+        Ok(match kinds::find_hosted(&management, &self.target).await? {
+            None => OutcomeCheck::CannotTell(format!("{} is gone", self.target)),
+            Some(hosted) if kinds::is_paused(&hosted) => {
+                OutcomeCheck::DidNotHappen(format!("{} is still paused", self.target))
+            }
+            Some(_) => OutcomeCheck::Happened {
+                output: self.evidence(),
+                evidence: self.evidence(),
+            },
+        })
+    }
+}
+
+impl ClusterActivity for ResumeTarget {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        let patch = grants(HOSTED, &["patch"], &[HOSTED_CLUSTERS]);
+        [CheckSourceFence::permissions(), patch].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}

@@ -1,0 +1,11 @@
+//! Moving a hosted cluster to another management cluster.
+
+mod check;
+mod copy;
+mod fence;
+mod network;
+
+pub use check::{CheckMove, MoveSurvey};
+pub use copy::{AwaitBackupSynced, DiscardCopy};
+pub use fence::{CheckSourceFence, ResumeTarget, SourceFence};
+pub use network::{ListNetworkPods, NetworkPod, RestartNetworkPod, WithdrawRoutes};

@@ -1,0 +1,276 @@
+//! Deleting a hosted cluster through its operator, and the waits around any removal.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::views::hosted::HostedCluster;
+use windlass_cluster::views::{Conditions as _, Namespace, Status, View as _};
+use windlass_cluster::{Cluster, UntypedObject};
+use windlass_engine::{
+    Activity, ActivityContext, ActivityError, ActivityName, Effect, OutcomeCheck,
+};
+
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::condition::{Reason, Verdict};
+use crate::hosted::backup::kinds::{
+    self, CAPI_CLUSTERS, CLAIMS, CONTROL_PLANES, HOSTED_CLUSTERS, MACHINES, NODE_POOLS, ObjectKind,
+    PODS, grants,
+};
+use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, HOSTED};
+use crate::hosted::target::HostedRef;
+use crate::hosted::wait::poll;
+use crate::rbac::{Permission, on};
+use crate::text::list::and_more;
+use crate::text::requests::ASSUMED;
+
+/// Makes a deletion remove the hosted cluster's load balancers and persistent volumes too.
+pub(super) const CLEAN_UP_CLOUD: &str = "hypershift.openshift.io/cleanup-cloud-resources";
+
+/// Velero does not replace these if they exist.
+const IN_PLANE: [ObjectKind; 5] = [MACHINES, CAPI_CLUSTERS, CONTROL_PLANES, PODS, CLAIMS];
+const IN_NAMESPACE: [ObjectKind; 2] = [NODE_POOLS, HOSTED_CLUSTERS];
+
+/// What is left of a hosted cluster, by kind.
+pub(super) async fn remains(
+    management: &Cluster,
+    cluster: &HostedRef,
+) -> Result<Vec<(ObjectKind, Vec<UntypedObject>)>, ActivityError> {
+    let mut left = Vec::new();
+    for kind in IN_PLANE.into_iter().chain(IN_NAMESPACE) {
+        left.push((kind, kinds::owned(management, cluster, kind).await?));
+    }
+    left.retain(|(_, objects)| !objects.is_empty());
+    Ok(left)
+}
+
+pub(super) fn read_remains() -> Vec<Permission> {
+    [
+        grants(CONTROL_PLANE, &["list"], &IN_PLANE),
+        grants(HOSTED, &["list"], &IN_NAMESPACE),
+    ]
+    .concat()
+}
+
+/// The HostedCluster if it is still there to delete. Fails if another one has taken its name.
+pub(super) async fn doomed(
+    management: &Cluster,
+    cluster: &HostedRef,
+    uid: Option<&str>,
+) -> Result<Option<UntypedObject>, ActivityError> {
+    match kinds::find_hosted(management, cluster).await? {
+        Some(found) if Some(found.uid()) != uid => {
+            let message = format!(
+                "hosted cluster {cluster} was created after the approval, and was not deleted; \
+                 start a new run"
+            );
+            Err(ActivityError::permanent("replaced", message))
+        }
+        found => Ok(found.filter(|found| !found.is_terminating())),
+    }
+}
+
+pub(super) async fn deletion_outcome(
+    world: &Cluster,
+    cluster: &HostedRef,
+    uid: &str,
+) -> Result<OutcomeCheck<String>, ActivityError> {
+    let management = cluster.management(world).await?;
+    let found = kinds::find_hosted(&management, cluster).await?;
+    if found.is_some_and(|found| found.uid() == uid && !found.is_terminating()) {
+        return Ok(OutcomeCheck::DidNotHappen(format!(
+            "{cluster} still has uid {uid}"
+        )));
+    }
+    let evidence = format!("{cluster} with uid {uid} is deleted");
+    Ok(OutcomeCheck::Happened {
+        output: evidence.clone(),
+        evidence,
+    })
+}
+
+/// Deletes a HostedCluster. The operator then destroys its machines and its control plane.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct DeleteHosted {
+    pub cluster: HostedRef,
+    pub uid: String,
+}
+
+impl Activity for DeleteHosted {
+    const NAME: ActivityName = ActivityName::new("delete-hosted-cluster");
+    const EFFECT: Effect = Effect::Irreversible;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!("delete hosted cluster {} with its machines", self.cluster)
+    }
+
+    fn requests(&self) -> Vec<String> {
+        let name = &self.cluster.name;
+        let path = HostedCluster::RESOURCE.path(Some(&name.namespace));
+        vec![format!("DELETE {path}/{}", name.name)]
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        let management = self.cluster.management(cx.world()).await?;
+        if let Some(hosted) = doomed(&management, &self.cluster, Some(&self.uid)).await? {
+            management.delete_untyped(HOSTED_CLUSTERS, &hosted).await?;
+        }
+        Ok(format!("{} with uid {} is deleted", self.cluster, self.uid))
+    }
+
+    async fn check_outcome(
+        &self,
+        cx: ActivityContext<Cluster>,
+    ) -> Result<OutcomeCheck<String>, ActivityError> {
+        deletion_outcome(cx.world(), &self.cluster, &self.uid).await
+    }
+}
+
+impl ClusterActivity for DeleteHosted {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        grants(HOSTED, &["list", "delete"], &[HOSTED_CLUSTERS])
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::REQUEST
+    }
+}
+
+/// Waits until the HyperShift operator has seen a pause. The control-plane operator is not asked:
+/// it may be the reason for the restore.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitOperatorPause {
+    pub cluster: HostedRef,
+}
+
+impl AwaitOperatorPause {
+    async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
+        let management = self.cluster.management(world).await?;
+        let hosted = self.cluster.read(&management).await?;
+        let active = hosted.current("ReconciliationActive", hosted.generation());
+        if active.is_some_and(|active| active.status == Status::False) {
+            let evidence = "the HyperShift operator reports it as paused".to_owned();
+            return Ok(Verdict::Met { evidence });
+        }
+        let what = format!("does not report {} as paused yet", self.cluster);
+        let look = format!(
+            "{} get deployment operator",
+            self.cluster.oc_in("hypershift")
+        );
+        Ok(Verdict::not_yet(
+            Reason::waiting("the HyperShift operator", what).look(look),
+        ))
+    }
+}
+
+impl Activity for AwaitOperatorPause {
+    const NAME: ActivityName = ActivityName::new("await-operator-pause");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!("wait until {} is paused", self.cluster)
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+    }
+}
+
+impl ClusterActivity for AwaitOperatorPause {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        vec![GET_HOSTED]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::RECONCILE
+    }
+}
+
+/// Waits until nothing is left that a restore would have to replace.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitHostedRemoved {
+    pub cluster: HostedRef,
+}
+
+impl AwaitHostedRemoved {
+    async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
+        let management = self.cluster.management(world).await?;
+        let plane = self.cluster.name.control_plane_namespace();
+        let reason = |(kind, objects): &(ObjectKind, Vec<UntypedObject>)| {
+            let names: Vec<&str> = objects.iter().map(UntypedObject::name).collect();
+            let is_shared = IN_NAMESPACE.contains(kind);
+            let namespace = if is_shared {
+                &self.cluster.name.namespace
+            } else {
+                &plane
+            };
+            let oc = self.cluster.oc_in(namespace);
+            Reason::waiting(
+                kind.plural,
+                format!("not deleted yet: {}", and_more(&names, 3)),
+            )
+            .look(format!("{oc} get {}", kinds::qualified(*kind)))
+        };
+        let left = remains(&management, &self.cluster).await?;
+        let mut reasons: Vec<Reason> = left.iter().map(reason).collect();
+        let namespace: Option<Namespace> = management.get(None, &plane).await?;
+        if namespace.is_some_and(|one| one.metadata.deletion_timestamp.is_some()) {
+            let look = format!("{} describe namespace {plane}", self.cluster.oc());
+            reasons
+                .push(Reason::waiting(format!("namespace {plane}"), "is terminating").look(look));
+        }
+        Ok(Verdict::from_reasons(reasons, || {
+            format!(
+                "no pod, volume or machine object is left of {}",
+                self.cluster
+            )
+        }))
+    }
+}
+
+impl Activity for AwaitHostedRemoved {
+    const NAME: ActivityName = ActivityName::new("await-hosted-removed");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!("wait until nothing is left of {}", self.cluster)
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        poll(&cx, 1, &|| Box::pin(self.observe(cx.world()))).await
+    }
+}
+
+impl ClusterActivity for AwaitHostedRemoved {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        [read_remains(), vec![on("get", "", "namespaces")]].concat()
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread::POD_ROLLOUT
+    }
+}

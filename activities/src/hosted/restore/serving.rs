@@ -1,0 +1,135 @@
+//! Waits until a restored hosted cluster serves, with all its nodes.
+
+use serde::{Deserialize, Serialize};
+use windlass_cluster::Cluster;
+use windlass_cluster::views::hosted::{HostedCluster, NodePool};
+use windlass_cluster::views::{Conditions as _, Deployment, Status, View as _};
+use windlass_engine::{Activity, ActivityContext, ActivityError, ActivityName, Effect};
+
+use super::teardown::writer_names;
+use crate::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use crate::condition::{Concern, Reason, Verdict};
+use crate::hosted::rbac::{CONTROL_PLANE, GET_HOSTED, LIST_NODE_POOLS};
+use crate::hosted::target::HostedRef;
+use crate::hosted::wait::poll;
+use crate::rbac::{Permission, within};
+use crate::text::plural::count;
+use crate::text::requests::ASSUMED;
+
+/// The restored etcd says that every node is Ready, until a heartbeat is 50 s overdue. Samples are
+/// 30 s apart.
+const SAMPLES: u32 = 4;
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitHostedServing {
+    pub cluster: HostedRef,
+}
+
+impl AwaitHostedServing {
+    async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
+        let cluster = &self.cluster;
+        let management = cluster.management(world).await?;
+        let hosted = cluster.read(&management).await?;
+        let pools = cluster.pools(&management).await?;
+        let deployments: Vec<Deployment> = management.list(&cluster.in_control_plane(None)).await?;
+        let mut reasons = self.of_cluster(&hosted);
+        let is_down = |one: &&Deployment| {
+            let wanted = one.spec.replicas.unwrap_or(1).max(1);
+            writer_names().any(|name| name == one.name()) && one.status.available_replicas < wanted
+        };
+        reasons.extend(deployments.iter().filter(is_down).map(|one| {
+            Reason::waiting(format!("deployment {}", one.name()), "is not available yet").look(
+                format!("{} describe deployment {}", cluster.oc(), one.name()),
+            )
+        }));
+        reasons.extend(pools.iter().filter_map(|pool| self.of_pool(pool)));
+        let nodes: i32 = pools.iter().map(|pool| pool.status.replicas).sum();
+        Ok(Verdict::from_reasons(reasons, || {
+            let nodes = count(usize::try_from(nodes).unwrap_or_default(), "ready node");
+            format!("{cluster} is available, with {nodes}")
+        }))
+    }
+
+    fn of_cluster(&self, hosted: &HostedCluster) -> Vec<Reason> {
+        let name = &self.cluster.name;
+        let subject = format!("hosted cluster {}", self.cluster);
+        let oc = self.cluster.oc_in(&name.namespace);
+        let look = format!("{oc} describe hostedcluster {}", name.name);
+        let mut reasons = Vec::new();
+        let identity = hosted.condition("ValidAWSIdentityProvider");
+        if let Some(identity) = identity.filter(|one| one.status == Status::False) {
+            let what = format!("has no valid AWS identity: {}", identity.explanation());
+            let remedy = format!(
+                "if this lasts, run `hypershift fix dr-oidc-iam --hc-namespace {} --hc-name {}`",
+                name.namespace, name.name
+            );
+            let reason = Reason::waiting(&subject, what).look(look.clone());
+            reasons.push(reason.graded(Concern::Broken).remedy(remedy));
+        }
+        if hosted.holds("Available").is_none() {
+            let why = hosted.condition("Available");
+            let why = why.map_or("it has no status", |one| one.explanation());
+            reasons.push(Reason::waiting(subject, format!("is not available: {why}")).look(look));
+        }
+        reasons
+    }
+
+    fn of_pool(&self, pool: &NodePool) -> Option<Reason> {
+        let ready = pool.status.replicas;
+        let health = pool.condition("AllNodesHealthy");
+        let is_healthy = pool.holds("AllNodesHealthy").is_some();
+        let what = match pool.spec.replicas {
+            Some(0) => return None,
+            Some(wanted) if ready < wanted => format!("has {ready} of {wanted} nodes ready"),
+            // An autoscaled pool may be empty.
+            None if ready == 0 && health.is_some_and(|one| one.reason == "NotFound") => {
+                return None;
+            }
+            Some(_) | None if is_healthy => return None,
+            Some(_) | None => "has nodes that are not ready".to_owned(),
+        };
+        let why = health.filter(|_| !is_healthy);
+        let why = why.map_or_else(String::new, |one| format!(": {}", one.explanation()));
+        let look = format!("{} get machines.cluster.x-k8s.io", self.cluster.oc());
+        Some(Reason::waiting(format!("node pool {}", pool.name()), what + &why).look(look))
+    }
+}
+
+impl Activity for AwaitHostedServing {
+    const NAME: ActivityName = ActivityName::new("await-hosted-serving");
+    const EFFECT: Effect = Effect::Observe;
+    type World = Cluster;
+    type Output = String;
+
+    fn summary(&self) -> String {
+        format!(
+            "wait until {} is available, with all its nodes",
+            self.cluster
+        )
+    }
+
+    fn assumed(&self) -> Option<String> {
+        Some(ASSUMED.to_owned())
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
+        poll(&cx, SAMPLES, &|| Box::pin(self.observe(cx.world()))).await
+    }
+}
+
+impl ClusterActivity for AwaitHostedServing {
+    const PLANNING: Planning<Self> = Planning::Assume;
+    card!();
+
+    fn permissions() -> Vec<Permission> {
+        let deployments = within(CONTROL_PLANE, "list", "apps", "deployments");
+        vec![GET_HOSTED, LIST_NODE_POOLS, deployments]
+    }
+
+    fn duration(&self, _: &PlanState) -> Spread {
+        Spread {
+            p50_seconds: 12 * 60,
+            p90_seconds: 30 * 60,
+        }
+    }
+}
